@@ -45,7 +45,7 @@ type SourceEngine interface {
 	CopyMemory(ctx context.Context, a Attempt) (memory.Source, error)
 	// Arm starts whatever can be started before the freeze (CRIU, which has its request and waits, the frame holder). The container runs.
 	Arm(ctx context.Context, a Attempt) error
-	// Throttle lets the container have that share of the CPU time that it may have, in (0, 1]; 1 ends it. Freezing and thawing end it, too.
+	// Throttle lets the container have that share of the CPU time that it used before it was first slowed down, in (0, 1]; 1 ends it. Freezing and thawing end it, too.
 	Throttle(ctx context.Context, a Attempt, share float64) error
 	// Freeze cuts the network off (frames for the container are held, not dropped) and freezes all its tasks.
 	// On failure the container runs and its network is back.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
-	"runtime"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
@@ -27,6 +26,7 @@ type sourceMove struct {
 	memory  *memcopy.Copier // nil: all memory comes with the dump. The migration closes it
 	dump    *dump           // nil: none is prepared, or under way
 	holder  *network.Holder
+	cpuUse  int64 // before it was slowed down, in microseconds per period; 0: it was not
 }
 
 // abandon lets go of everything without touching the container.
@@ -173,25 +173,6 @@ func (r *Runtime) Halt(ctx context.Context, a migrate.Attempt) error {
 		return err
 	}
 	return r.Stop(ctx, a.Container)
-}
-
-// Throttle implements [migrate.SourceEngine].
-func (r *Runtime) Throttle(_ context.Context, a migrate.Attempt, share float64) error {
-	m, cfg, err := r.newCgroups(a.Container)
-	if err != nil {
-		return fmt.Errorf("throttle %s: %w", a.Container.CTID, err)
-	}
-	quota := cfg.Cgroups.Resources.CpuQuota
-	if share < 1 {
-		if quota <= 0 {
-			quota = int64(runtime.NumCPU()) * cpuPeriod
-		}
-		quota = max(int64(float64(quota)*share), minCPUQuota)
-	}
-	if err := setCPUQuota(m, quota); err != nil {
-		return fmt.Errorf("throttle %s: %w", a.Container.CTID, err)
-	}
-	return nil
 }
 
 // endRepair heals the sockets that a killed dump left unable to send.
