@@ -137,6 +137,9 @@ func frozenLine(s cluster.MigrationStats) string {
 	if s.Expected > 0 {
 		line += fmt.Sprintf(" (%s expected)", millis(s.Expected))
 	}
+	if s.Widened > 0 {
+		line += fmt.Sprintf("; widened to %d streams", s.Widened)
+	}
 	if s.Throttled > 0 {
 		line += fmt.Sprintf("; slowed down to %.0f%% of its CPU time before", 100*s.Throttled)
 	}

@@ -54,7 +54,7 @@ func TestThrottled(t *testing.T) {
 		t.Fatalf("it runs on %s: %s", node, m.Reason)
 	}
 	t.Logf("with %v of its CPU time it was frozen for %v", m.Stats.Throttled, m.Stats.Frozen)
-	if m.Stats.Throttled <= 0 || m.Stats.Expected > limit || m.Stats.Frozen > 2*limit { // one of ten may take longer than the limit
+	if m.Stats.Widened < 2 || m.Stats.Throttled <= 0 || m.Stats.Expected > limit || m.Stats.Frozen > 2*limit { // one of ten may take longer than the limit
 		t.Errorf("not as ordered: %+v", m.Stats)
 	}
 	if now, err := c.CPUQuota("n1", rec.CTID); err != nil || now != quota {

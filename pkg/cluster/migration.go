@@ -91,6 +91,7 @@ type MigrationStats struct {
 	MemoryRate   uint64        `json:"memory_rate,omitempty"`   // bytes per second that went over, before compression
 	MemoryDirty  uint64        `json:"memory_dirty,omitempty"`  // bytes per second that the container wrote to meanwhile, a page written twice counted once
 	MemoryLate   uint64        `json:"memory_late,omitempty"`   // bytes that came when the container ran already
+	Widened      int           `json:"widened,omitempty"`       // how many streams memory took in the end, if it needed more than at first
 	Throttled    float64       `json:"throttled,omitempty"`     // the share of its CPU time that the container was left with in the end; 0: all
 	Expected     time.Duration `json:"expected,omitempty"`      // what the source, right before the freeze, expected of Frozen; 0: nothing
 	Frozen       time.Duration `json:"frozen"`                  // from freeze at the source to release at the target, by the wall clock

@@ -63,6 +63,7 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 	to.ImageBytes = max(to.ImageBytes, s.ImageBytes)
 	to.Rounds = max(to.Rounds, s.Rounds)
 	to.MemoryLate = max(to.MemoryLate, s.MemoryLate)
+	to.Widened = max(to.Widened, s.Widened)
 	to.Throttled = max(to.Throttled, s.Throttled)
 	if s.Way != "" {
 		to.Way, to.Why = s.Way, s.Why

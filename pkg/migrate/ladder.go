@@ -10,6 +10,7 @@ import (
 
 // A container that writes to its memory faster than that goes over would stand still for longer than is wished. Then the next rung is tried:
 //
+//	more streams       a connection may be the limit, and not the link
 //	another round      what a container writes comes in bursts
 //	less CPU time      if that is allowed
 //	post-copy          if that is allowed
@@ -39,6 +40,7 @@ func ladderOf(m cluster.Migration) ladder {
 // rung is what to do next.
 type rung struct {
 	freeze, refuse, post bool    // else another round
+	widen                bool    // over more streams, from now on
 	share                float64 // of the CPU time, from now on; 0: as it is
 }
 
@@ -73,7 +75,7 @@ func (l ladder) next(expected, base time.Duration, rounds int) rung {
 		tries = strictTries
 	}
 	if rounds < tries {
-		return rung{}
+		return rung{widen: rounds == 0}
 	}
 	if slow := rounds - tries; l.throttle && slow < settling*len(shares) {
 		if slow%settling > 0 {
@@ -172,6 +174,11 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 				s.log.Warn("the container will stand still for longer than wished", "expected", s.stats.Expected, "aim", l.limit, "dirty", uint64(dirty), "rate", uint64(rate))
 			}
 			return nil
+		case r.widen:
+			if err := s.out.Widen(ctx); err != nil { // if the others are broken, too, the round says so
+				s.log.Warn("no more streams can be opened", "err", err)
+			}
+			s.stats.Widened = s.out.Streams()
 		case r.share > 0:
 			s.log.Info("the container is slowed down", "share", r.share, "expected", s.stats.Expected, "limit", l.limit)
 			if err := s.cfg.Engine.Throttle(ctx, s.attempt, r.share); err != nil {

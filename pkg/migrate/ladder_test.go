@@ -48,6 +48,16 @@ func TestLadder(t *testing.T) {
 	}
 }
 
+// What the container does not notice is tried first.
+func TestMoreStreamsComeFirst(t *testing.T) {
+	l := ladder{limit: time.Millisecond, throttle: true, postcopy: true}
+	for rounds, want := range []rung{{widen: true}, {}, {share: .5}} {
+		if got := l.next(time.Second, 0, rounds); got != want {
+			t.Errorf("after %d rounds: %+v, want %+v", rounds, got, want)
+		}
+	}
+}
+
 // Whatever the container does, the ladder ends, and nothing is frozen for longer than was ordered.
 func TestLadderEnds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {

@@ -34,6 +34,7 @@ type Client struct {
 	limit   *Limiter
 	first   *stream
 	more    []*stream
+	streams int // to be opened after a cut
 	number  uint32
 	done    chan *vzpb.TransferRoundDone
 	mem     memoryRounds
@@ -58,7 +59,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	if cfg.Open == nil {
 		cfg.Open = &vzpb.TransferOpen{Versions: []vzpb.TransferVersion{vzpb.TransferVersion_TRANSFER_VERSION_2}}
 	}
-	c := &Client{cfg: cfg, session: make([]byte, sessionSize), limit: NewLimiter(cfg.BWLimit)}
+	c := &Client{cfg: cfg, streams: cfg.Streams, session: make([]byte, sessionSize), limit: NewLimiter(cfg.BWLimit)}
 	if _, err := rand.Read(c.session); err != nil {
 		return nil, err
 	}
@@ -95,18 +96,7 @@ func (c *Client) Connect(ctx context.Context) error {
 			c.cfg.Reply(r)
 		}
 	}
-	open := func(lane int, reply func(*vzpb.TransferReply)) (*stream, *vzpb.TransferOpened, error) {
-		o := proto.Clone(c.cfg.Open).(*vzpb.TransferOpen)
-		o.Lane, o.Session = uint32(lane), c.session
-		live, cancel := context.WithCancel(context.WithoutCancel(ctx))
-		stop := context.AfterFunc(ctx, cancel)
-		s, opened, err := openStream(live, c.cfg.Dial, o, c.limit, &c.moved, reply)
-		if err != nil || !stop() {
-			cancel()
-		}
-		return s, opened, err
-	}
-	first, opened, err := open(0, reply)
+	first, opened, err := c.open(ctx, 0, reply)
 	if err != nil {
 		return err
 	}
@@ -119,16 +109,49 @@ func (c *Client) Connect(ctx context.Context) error {
 	}
 	c.sender.Offered(first.known)
 	first.known = nil
-	for i := 1; i < c.cfg.Streams; i++ {
-		s, _, err := open(i, nil)
+	if err := c.openMore(ctx, c.streams); err != nil {
+		c.Disconnect()
+		return err
+	}
+	return nil
+}
+
+// open opens one stream. ctx is for the connecting.
+func (c *Client) open(ctx context.Context, lane int, reply func(*vzpb.TransferReply)) (*stream, *vzpb.TransferOpened, error) {
+	o := proto.Clone(c.cfg.Open).(*vzpb.TransferOpen)
+	o.Lane, o.Session = uint32(lane), c.session
+	live, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, cancel)
+	s, opened, err := openStream(live, c.cfg.Dial, o, c.limit, &c.moved, reply)
+	if err != nil || !stop() {
+		cancel()
+	}
+	return s, opened, err
+}
+
+// openMore opens streams beside the first one until there are n in all.
+func (c *Client) openMore(ctx context.Context, n int) error {
+	for lane := len(c.more) + 1; lane < n; lane++ {
+		s, _, err := c.open(ctx, lane, nil)
 		if err != nil {
-			c.Disconnect()
 			return err
 		}
 		c.more = append(c.more, s)
 	}
 	return nil
 }
+
+// Widen has later rounds go over twice as many streams as were configured. That helps where a connection, and not the link, is the limit: by one
+// processor's encryption, by one member of a bond, by its share of a busy link. No round may be under way. After an error the transfer goes on with the
+// streams that it has.
+func (c *Client) Widen(ctx context.Context) error {
+	err := c.openMore(ctx, 2*c.cfg.Streams)
+	c.streams = len(c.more) + 1
+	return err
+}
+
+// Streams is how many connections the transfer takes.
+func (c *Client) Streams() int { return c.streams }
 
 // TakesFiles tells whether the target takes small files together.
 func (c *Client) TakesFiles() bool { return c.files }

@@ -229,3 +229,43 @@ func TestLimitedCopyIsCompressed(t *testing.T) {
 	}
 	l.equal(t)
 }
+
+// More streams are added once, are there again after a cut, and a transfer that gets none goes on.
+func TestWiden(t *testing.T) {
+	l := newLab(t, rootsync.Limits{})
+	var refusal error
+	c, err := Open(t.Context(), Config{Root: l.src, Streams: 2, Dial: func(opts ...grpc.DialOption) (*grpc.ClientConn, error) {
+		if refusal != nil {
+			return nil, refusal
+		}
+		return l.dial(opts...)
+	}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	for _, step := range []struct {
+		name    string
+		do      func(context.Context) error
+		refusal error
+		streams int
+	}{
+		{"refused", c.Widen, errors.New("no more"), 2},
+		{"widened", c.Widen, nil, 4},
+		{"again", c.Widen, nil, 4},
+		{"connected anew", c.Connect, nil, 4},
+	} {
+		refusal = step.refusal
+		if err := step.do(t.Context()); !errors.Is(err, refusal) {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		if lanes := len(c.BeginMemory().Lanes); lanes != step.streams || c.Streams() != lanes {
+			t.Errorf("%s: %d lanes of %d streams, want %d", step.name, lanes, c.Streams(), step.streams)
+		}
+		write(t, l.src, step.name, 12<<20)
+		if _, err := c.Round(t.Context(), false); err != nil {
+			t.Fatalf("%s: %v", step.name, err)
+		}
+		l.equal(t)
+	}
+}
