@@ -4,6 +4,8 @@ import (
 	"context"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // TestMemoryArrivesAsItWas moves a program that knows what has to be in each word of its memory, while it writes, forks, and moves its mappings: with
@@ -41,4 +43,25 @@ func TestMemoryArrivesAsItWas(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestForkedMemoryGoesOnce moves six processes that have 16 MiB in common, as those of a server that forks its workers do.
+func TestForkedMemoryGoesOnce(t *testing.T) {
+	ctx := testContext(t, 2*time.Minute)
+	redis(t, ctx, "forked", "10.77.1.85", "n1", 1)
+	const workers = `open R, "/dev/urandom"; read R, $data, 16 << 20;
+		sub save { open F, ">$_[0].new"; print F $data; close F; rename "$_[0].new", $_[0] }
+		for $i (1..5) { fork or do { select undef, undef, undef, 0.1 until -e "moved"; save "after$i"; exit } }
+		save "before"; sleep`
+	must(t, ctx, "exec", "forked", "--", "sh", "-c", `cd /srv; setsid perl -e "$0" </dev/null >/dev/null 2>&1 & until [ -e before ]; do sleep 0.1; done`, workers)
+	var m cluster.Migration
+	if err := c.JSON(ctx, &m, "migrate", "forked", "--to", "n2"); err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("%d MiB of memory went over", m.Stats.MemoryBytes>>20)
+	if m.Stats.MemoryBytes < 16<<20 || m.Stats.MemoryBytes > 32<<20 {
+		t.Errorf("not once: %+v", m.Stats)
+	}
+	oneCopy(t, ctx, "forked", 10*time.Second)
+	must(t, ctx, "exec", "forked", "--", "sh", "-ec", `cd /srv; touch moved; for i in 1 2 3 4 5; do until [ -e after$i ]; do sleep 0.1; done; cmp before after$i; done`)
 }

@@ -9,7 +9,7 @@ func pace(rounds []Round) (rate, dirty float64) {
 	var took time.Duration
 	for i, r := range rounds {
 		if r.Took > 0 {
-			rate = max(rate, float64(r.Bytes)/r.Took.Seconds()) // the slower ones had company
+			rate = max(rate, float64(r.Bytes-r.Elided)/r.Took.Seconds()) // the slower ones had company
 		}
 		if i > 0 {
 			bytes, took = bytes+r.Bytes, took+rounds[i-1].Took
@@ -22,11 +22,12 @@ func pace(rounds []Round) (rate, dirty float64) {
 }
 
 // forecast is how long a container will stand still if it is frozen now: base is what that takes without memory, and as much memory will be
-// left as the last round had.
+// left as the last round had. That takes no longer than it did then, which was less than the link needs if it was zeros.
 func forecast(base time.Duration, rounds []Round) time.Duration {
 	rate, _ := pace(rounds)
 	if rate == 0 {
 		return base
 	}
-	return base + time.Duration(float64(rounds[len(rounds)-1].Bytes)/rate*float64(time.Second))
+	last := rounds[len(rounds)-1]
+	return base + min(seconds(last.Bytes, rate), last.Took)
 }

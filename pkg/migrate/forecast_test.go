@@ -16,11 +16,13 @@ func TestForecast(t *testing.T) {
 		rate, dirty float64 // MiB per second
 		frozen      time.Duration
 	}{
-		"nothing is known":  {nil, 0, 0, 50 * time.Millisecond},
-		"no time passed":    {[]Round{round(mib, 0)}, 0, 0, 50 * time.Millisecond},
-		"idle":              {[]Round{round(1000*mib, 10*time.Second), round(0, time.Millisecond)}, 100, 0, 50 * time.Millisecond},
-		"writes as it goes": {[]Round{round(1000*mib, 10*time.Second), round(400*mib, 4*time.Second), round(160*mib, 1600*time.Millisecond)}, 100, 40, 1650 * time.Millisecond},
-		"had company first": {[]Round{round(1000*mib, 20*time.Second), round(100*mib, time.Second)}, 100, 5, 1050 * time.Millisecond},
+		"nothing is known":   {nil, 0, 0, 50 * time.Millisecond},
+		"no time passed":     {[]Round{round(mib, 0)}, 0, 0, 50 * time.Millisecond},
+		"idle":               {[]Round{round(1000*mib, 10*time.Second), round(0, time.Millisecond)}, 100, 0, 50 * time.Millisecond},
+		"writes as it goes":  {[]Round{round(1000*mib, 10*time.Second), round(400*mib, 4*time.Second), round(160*mib, 1600*time.Millisecond)}, 100, 40, 1650 * time.Millisecond},
+		"mostly zeros first": {[]Round{{Bytes: 1000 * mib, Elided: 900 * mib, Took: time.Second}, round(50*mib, time.Second/2)}, 100, 50, 550 * time.Millisecond},
+		"writes zeros":       {[]Round{round(100*mib, time.Second), {Bytes: 100 * mib, Elided: 100 * mib, Took: time.Second / 10}}, 100, 100, 150 * time.Millisecond},
+		"had company first":  {[]Round{round(1000*mib, 20*time.Second), round(100*mib, time.Second)}, 100, 5, 1050 * time.Millisecond},
 	} {
 		rate, dirty := pace(c.rounds)
 		if rate != c.rate*mib || dirty != c.dirty*mib {

@@ -189,7 +189,7 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 	}
 	for _, reply := range replies {
 		if o := reply.GetOpened(); o != nil {
-			o.Memory, o.MemoryRound, o.Arms, o.Files = true, kept, true, true
+			o.Memory, o.MemoryRound, o.Arms, o.Files, o.Duplicates = true, kept, true, true, true
 		}
 		if err := r.send(reply); err != nil {
 			return err

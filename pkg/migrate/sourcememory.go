@@ -62,8 +62,11 @@ func seconds(bytes uint64, rate float64) time.Duration {
 }
 
 func (p *memoryProgress) progress() *vzpb.Progress {
-	bytes := p.round.Pages() * memory.PageSize
-	out := &vzpb.Progress{What: fmt.Sprintf("copying memory, round %d", p.number), DoneBytes: bytes, RateBps: uint64(float64(bytes) / max(time.Since(p.began).Seconds(), .001))}
+	bytes := p.round.Done.Load() * memory.PageSize
+	out := &vzpb.Progress{
+		What: fmt.Sprintf("copying memory, round %d", p.number), DoneBytes: bytes, TotalBytes: p.round.Total.Load() * memory.PageSize,
+		RateBps: uint64(float64(bytes) / max(time.Since(p.began).Seconds(), .001)),
+	}
 	if p.expected > 0 {
 		out.What += fmt.Sprintf("; it would stand still for %v now", p.expected.Round(time.Millisecond))
 	}
@@ -134,6 +137,12 @@ func (s *Source) memoryRound(ctx context.Context) error {
 	defer s.out.Guard(ctx)()
 	start, wire := time.Now(), s.out.MemoryWire()
 	r := s.out.BeginMemory()
+	if len(s.mem.rounds) == 0 && s.out.TakesDuplicates() { // later rounds have what was written to, which is each process's own
+		var err error
+		if r.Originals, err = memory.NewOriginals(); err != nil {
+			s.log.Warn("equal pages are sent each time", "err", err)
+		}
+	}
 	s.copying.Store(&memoryProgress{r, len(s.mem.rounds) + 1, start, s.expected()})
 	defer s.copying.Store(nil)
 	sent, err := s.mem.source.Copy(ctx, r)
@@ -152,9 +161,9 @@ func (s *Source) memoryRound(ctx context.Context) error {
 	s.mem.source.Confirm()
 	s.mem.last, s.mem.sent = r.Number, sent
 	took := time.Since(start)
-	s.mem.rounds = append(s.mem.rounds, Round{Bytes: sent.Bytes, Took: took})
+	s.mem.rounds = append(s.mem.rounds, Round{Bytes: sent.Bytes, Elided: sent.Elided, Took: took})
 	s.countMemory(sent, s.out.MemoryWire()-wire)
-	s.log.Info("round of memory", "number", len(s.mem.rounds), "bytes", sent.Bytes, "took", took)
+	s.log.Info("round of memory", "number", len(s.mem.rounds), "bytes", sent.Bytes, "elided", sent.Elided, "took", took)
 	return nil
 }
 

@@ -15,6 +15,7 @@ const (
 // Round is what one running round sent.
 type Round struct {
 	Files, Bytes uint64
+	Elided       uint64 // the part of Bytes that took no room on the link
 	Took         time.Duration
 }
 

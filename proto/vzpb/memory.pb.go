@@ -30,8 +30,9 @@ type MemoryBatch struct {
 	Round         uint32                 `protobuf:"varint,1,opt,name=round,proto3" json:"round,omitempty"` // from 1, ascending. The first batch of a later round means that nothing of the earlier ones will follow
 	Pages         []*MemoryPages         `protobuf:"bytes,2,rep,name=pages,proto3" json:"pages,omitempty"`
 	Compression   TreeCompression        `protobuf:"varint,3,opt,name=compression,proto3,enum=vz.v1.TreeCompression" json:"compression,omitempty"`
-	Size          uint32                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`      // of the payload when decompressed, in bytes; at most 1 MiB
-	Payload       []byte                 `protobuf:"bytes,5,opt,name=payload,proto3" json:"payload,omitempty"` // whole pages
+	Size          uint32                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`            // of the payload when decompressed, in bytes; at most 1 MiB
+	Payload       []byte                 `protobuf:"bytes,5,opt,name=payload,proto3" json:"payload,omitempty"`       // whole pages
+	Duplicates    []*MemoryDuplicate     `protobuf:"bytes,6,rep,name=duplicates,proto3" json:"duplicates,omitempty"` // only to a target that has said that it takes them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -101,6 +102,98 @@ func (x *MemoryBatch) GetPayload() []byte {
 	return nil
 }
 
+func (x *MemoryBatch) GetDuplicates() []*MemoryDuplicate {
+	if x != nil {
+		return x.Duplicates
+	}
+	return nil
+}
+
+// MemoryDuplicate is pages of a process that equal others, which some batch of the same round brings.
+type MemoryDuplicate struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	First         uint64                 `protobuf:"varint,2,opt,name=first,proto3" json:"first,omitempty"`
+	Pages         uint64                 `protobuf:"varint,3,opt,name=pages,proto3" json:"pages,omitempty"` // 256 at most
+	OfId          uint64                 `protobuf:"varint,4,opt,name=of_id,json=ofId,proto3" json:"of_id,omitempty"`
+	OfFirst       uint64                 `protobuf:"varint,5,opt,name=of_first,json=ofFirst,proto3" json:"of_first,omitempty"`
+	Digest        uint64                 `protobuf:"fixed64,6,opt,name=digest,proto3" json:"digest,omitempty"` // xxh3 of the last page, seeded with the like of those before it; the first seed is 0
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemoryDuplicate) Reset() {
+	*x = MemoryDuplicate{}
+	mi := &file_memory_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemoryDuplicate) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemoryDuplicate) ProtoMessage() {}
+
+func (x *MemoryDuplicate) ProtoReflect() protoreflect.Message {
+	mi := &file_memory_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemoryDuplicate.ProtoReflect.Descriptor instead.
+func (*MemoryDuplicate) Descriptor() ([]byte, []int) {
+	return file_memory_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MemoryDuplicate) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *MemoryDuplicate) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *MemoryDuplicate) GetPages() uint64 {
+	if x != nil {
+		return x.Pages
+	}
+	return 0
+}
+
+func (x *MemoryDuplicate) GetOfId() uint64 {
+	if x != nil {
+		return x.OfId
+	}
+	return 0
+}
+
+func (x *MemoryDuplicate) GetOfFirst() uint64 {
+	if x != nil {
+		return x.OfFirst
+	}
+	return 0
+}
+
+func (x *MemoryDuplicate) GetDigest() uint64 {
+	if x != nil {
+		return x.Digest
+	}
+	return 0
+}
+
 // MemoryPages are pages of one space: the private memory of a process, or a shared segment.
 type MemoryPages struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -116,7 +209,7 @@ type MemoryPages struct {
 
 func (x *MemoryPages) Reset() {
 	*x = MemoryPages{}
-	mi := &file_memory_proto_msgTypes[1]
+	mi := &file_memory_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -128,7 +221,7 @@ func (x *MemoryPages) String() string {
 func (*MemoryPages) ProtoMessage() {}
 
 func (x *MemoryPages) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[1]
+	mi := &file_memory_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -141,7 +234,7 @@ func (x *MemoryPages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryPages.ProtoReflect.Descriptor instead.
 func (*MemoryPages) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{1}
+	return file_memory_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *MemoryPages) GetShared() bool {
@@ -185,7 +278,7 @@ type MemoryRoundEnd struct {
 
 func (x *MemoryRoundEnd) Reset() {
 	*x = MemoryRoundEnd{}
-	mi := &file_memory_proto_msgTypes[2]
+	mi := &file_memory_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -197,7 +290,7 @@ func (x *MemoryRoundEnd) String() string {
 func (*MemoryRoundEnd) ProtoMessage() {}
 
 func (x *MemoryRoundEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[2]
+	mi := &file_memory_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -210,7 +303,7 @@ func (x *MemoryRoundEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryRoundEnd.ProtoReflect.Descriptor instead.
 func (*MemoryRoundEnd) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{2}
+	return file_memory_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MemoryRoundEnd) GetRound() uint32 {
@@ -252,7 +345,7 @@ type MemoryRequest struct {
 
 func (x *MemoryRequest) Reset() {
 	*x = MemoryRequest{}
-	mi := &file_memory_proto_msgTypes[3]
+	mi := &file_memory_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -264,7 +357,7 @@ func (x *MemoryRequest) String() string {
 func (*MemoryRequest) ProtoMessage() {}
 
 func (x *MemoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[3]
+	mi := &file_memory_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -277,7 +370,7 @@ func (x *MemoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryRequest.ProtoReflect.Descriptor instead.
 func (*MemoryRequest) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{3}
+	return file_memory_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MemoryRequest) GetOpen() *MemoryOpen {
@@ -304,7 +397,7 @@ type MemoryOpen struct {
 
 func (x *MemoryOpen) Reset() {
 	*x = MemoryOpen{}
-	mi := &file_memory_proto_msgTypes[4]
+	mi := &file_memory_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -316,7 +409,7 @@ func (x *MemoryOpen) String() string {
 func (*MemoryOpen) ProtoMessage() {}
 
 func (x *MemoryOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[4]
+	mi := &file_memory_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -329,7 +422,7 @@ func (x *MemoryOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryOpen.ProtoReflect.Descriptor instead.
 func (*MemoryOpen) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{4}
+	return file_memory_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MemoryOpen) GetMigration() string {
@@ -357,7 +450,7 @@ type MemoryRange struct {
 
 func (x *MemoryRange) Reset() {
 	*x = MemoryRange{}
-	mi := &file_memory_proto_msgTypes[5]
+	mi := &file_memory_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -369,7 +462,7 @@ func (x *MemoryRange) String() string {
 func (*MemoryRange) ProtoMessage() {}
 
 func (x *MemoryRange) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[5]
+	mi := &file_memory_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -382,7 +475,7 @@ func (x *MemoryRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryRange.ProtoReflect.Descriptor instead.
 func (*MemoryRange) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{5}
+	return file_memory_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MemoryRange) GetId() uint64 {
@@ -411,13 +504,23 @@ var File_memory_proto protoreflect.FileDescriptor
 const file_memory_proto_rawDesc = "" +
 	"\n" +
 	"\fmemory.proto\x12\x05vz.v1\x1a\n" +
-	"tree.proto\"\xb5\x01\n" +
+	"tree.proto\"\xed\x01\n" +
 	"\vMemoryBatch\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12(\n" +
 	"\x05pages\x18\x02 \x03(\v2\x12.vz.v1.MemoryPagesR\x05pages\x128\n" +
 	"\vcompression\x18\x03 \x01(\x0e2\x16.vz.v1.TreeCompressionR\vcompression\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\rR\x04size\x12\x18\n" +
-	"\apayload\x18\x05 \x01(\fR\apayload\"]\n" +
+	"\apayload\x18\x05 \x01(\fR\apayload\x126\n" +
+	"\n" +
+	"duplicates\x18\x06 \x03(\v2\x16.vz.v1.MemoryDuplicateR\n" +
+	"duplicates\"\x95\x01\n" +
+	"\x0fMemoryDuplicate\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
+	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x14\n" +
+	"\x05pages\x18\x03 \x01(\x04R\x05pages\x12\x13\n" +
+	"\x05of_id\x18\x04 \x01(\x04R\x04ofId\x12\x19\n" +
+	"\bof_first\x18\x05 \x01(\x04R\aofFirst\x12\x16\n" +
+	"\x06digest\x18\x06 \x01(\x06R\x06digest\"]\n" +
 	"\vMemoryPages\x12\x16\n" +
 	"\x06shared\x18\x01 \x01(\bR\x06shared\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x04R\x02id\x12\x12\n" +
@@ -452,26 +555,28 @@ func file_memory_proto_rawDescGZIP() []byte {
 	return file_memory_proto_rawDescData
 }
 
-var file_memory_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_memory_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_memory_proto_goTypes = []any{
-	(*MemoryBatch)(nil),    // 0: vz.v1.MemoryBatch
-	(*MemoryPages)(nil),    // 1: vz.v1.MemoryPages
-	(*MemoryRoundEnd)(nil), // 2: vz.v1.MemoryRoundEnd
-	(*MemoryRequest)(nil),  // 3: vz.v1.MemoryRequest
-	(*MemoryOpen)(nil),     // 4: vz.v1.MemoryOpen
-	(*MemoryRange)(nil),    // 5: vz.v1.MemoryRange
-	(TreeCompression)(0),   // 6: vz.v1.TreeCompression
+	(*MemoryBatch)(nil),     // 0: vz.v1.MemoryBatch
+	(*MemoryDuplicate)(nil), // 1: vz.v1.MemoryDuplicate
+	(*MemoryPages)(nil),     // 2: vz.v1.MemoryPages
+	(*MemoryRoundEnd)(nil),  // 3: vz.v1.MemoryRoundEnd
+	(*MemoryRequest)(nil),   // 4: vz.v1.MemoryRequest
+	(*MemoryOpen)(nil),      // 5: vz.v1.MemoryOpen
+	(*MemoryRange)(nil),     // 6: vz.v1.MemoryRange
+	(TreeCompression)(0),    // 7: vz.v1.TreeCompression
 }
 var file_memory_proto_depIdxs = []int32{
-	1, // 0: vz.v1.MemoryBatch.pages:type_name -> vz.v1.MemoryPages
-	6, // 1: vz.v1.MemoryBatch.compression:type_name -> vz.v1.TreeCompression
-	4, // 2: vz.v1.MemoryRequest.open:type_name -> vz.v1.MemoryOpen
-	5, // 3: vz.v1.MemoryRequest.ranges:type_name -> vz.v1.MemoryRange
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	2, // 0: vz.v1.MemoryBatch.pages:type_name -> vz.v1.MemoryPages
+	7, // 1: vz.v1.MemoryBatch.compression:type_name -> vz.v1.TreeCompression
+	1, // 2: vz.v1.MemoryBatch.duplicates:type_name -> vz.v1.MemoryDuplicate
+	5, // 3: vz.v1.MemoryRequest.open:type_name -> vz.v1.MemoryOpen
+	6, // 4: vz.v1.MemoryRequest.ranges:type_name -> vz.v1.MemoryRange
+	5, // [5:5] is the sub-list for method output_type
+	5, // [5:5] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_memory_proto_init() }
@@ -486,7 +591,7 @@ func file_memory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_memory_proto_rawDesc), len(file_memory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -949,6 +949,7 @@ type TransferOpened struct {
 	MemoryRound   uint32                 `protobuf:"varint,4,opt,name=memory_round,json=memoryRound,proto3" json:"memory_round,omitempty"` // of this session: the last round of memory that is complete here, 0: nothing is kept
 	Arms          bool                   `protobuf:"varint,5,opt,name=arms,proto3" json:"arms,omitempty"`                                  // a TransferArmed follows
 	Files         bool                   `protobuf:"varint,6,opt,name=files,proto3" json:"files,omitempty"`                                // it takes TransferFiles
+	Duplicates    bool                   `protobuf:"varint,7,opt,name=duplicates,proto3" json:"duplicates,omitempty"`                      // it takes MemoryDuplicate
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1021,6 +1022,13 @@ func (x *TransferOpened) GetArms() bool {
 func (x *TransferOpened) GetFiles() bool {
 	if x != nil {
 		return x.Files
+	}
+	return false
+}
+
+func (x *TransferOpened) GetDuplicates() bool {
+	if x != nil {
+		return x.Duplicates
 	}
 	return false
 }
@@ -1452,14 +1460,17 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05armed\x18\t \x01(\v2\x14.vz.v1.TransferArmedH\x00R\x05armed\x128\n" +
 	"\tannounced\x18\n" +
 	" \x01(\v2\x18.vz.v1.TransferAnnouncedH\x00R\tannouncedB\x06\n" +
-	"\x04partJ\x04\b\x06\x10\a\"\xc1\x01\n" +
+	"\x04partJ\x04\b\x06\x10\a\"\xe1\x01\n" +
 	"\x0eTransferOpened\x120\n" +
 	"\aversion\x18\x01 \x01(\x0e2\x16.vz.v1.TransferVersionR\aversion\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x16\n" +
 	"\x06memory\x18\x03 \x01(\bR\x06memory\x12!\n" +
 	"\fmemory_round\x18\x04 \x01(\rR\vmemoryRound\x12\x12\n" +
 	"\x04arms\x18\x05 \x01(\bR\x04arms\x12\x14\n" +
-	"\x05files\x18\x06 \x01(\bR\x05files\"\\\n" +
+	"\x05files\x18\x06 \x01(\bR\x05files\x12\x1e\n" +
+	"\n" +
+	"duplicates\x18\a \x01(\bR\n" +
+	"duplicates\"\\\n" +
 	"\rTransferKnown\x12\x18\n" +
 	"\adigests\x18\x01 \x01(\fR\adigests\x12\x14\n" +
 	"\x05sizes\x18\x02 \x03(\rR\x05sizes\x12\x1b\n" +

@@ -55,21 +55,30 @@ var zeroPage [PageSize]byte
 
 // Builder makes batches. The zero value is ready for use.
 type Builder struct {
-	Names map[uint64]string // of segments; they go along
+	Names     map[uint64]string // of segments; they go along
+	Originals *Originals        // of the round; nil: duplicates are sent
 
 	payload []byte
 	pages   []*vzpb.MemoryPages
 	end     uint64 // of the last run of the last space
 	runs    int
-	count   uint64 // pages, zeros included
+	count   uint64 // pages, elided ones included
+
+	duplicates []*vzpb.MemoryDuplicate
+	tag        [16]byte // room for addDuplicate
 }
 
 // Full tells whether the batch has to be taken before the next page.
-func (b *Builder) Full() bool { return len(b.payload) >= BatchPages*PageSize || b.runs >= maxRuns/2 }
+func (b *Builder) Full() bool {
+	return len(b.payload) >= BatchPages*PageSize || b.runs >= maxRuns/2 || len(b.duplicates) >= BatchPages
+}
 
-// Add adds a page, of which it keeps a copy.
-func (b *Builder) Add(s Space, page uint64, content []byte) {
+// Add adds a page, of which it keeps a copy, and tells whether its content is left out: that of zeros and duplicates is.
+func (b *Builder) Add(s Space, page uint64, content []byte) (elided bool) {
 	zero := bytes.Equal(content, zeroPage[:])
+	if !zero && !s.Shared && b.Originals != nil && b.addDuplicate(place{s.ID, page}, content) {
+		return true
+	}
 	if !zero {
 		if b.payload == nil {
 			b.payload = wire.Buffer(BatchPages * PageSize)[:0]
@@ -77,6 +86,7 @@ func (b *Builder) Add(s Space, page uint64, content []byte) {
 		b.payload = append(b.payload, content...)
 	}
 	b.run(s, page, zero)
+	return zero
 }
 
 func (b *Builder) run(s Space, page uint64, zero bool) {
@@ -110,8 +120,8 @@ func (b *Builder) Pages() uint64 { return b.count }
 
 // Take returns the batch and begins a new one. Its payload goes with the frame that it is sent in: see package wire.
 func (b *Builder) Take(round uint32) *vzpb.MemoryBatch {
-	out := &vzpb.MemoryBatch{Round: round, Pages: b.pages, Size: uint32(len(b.payload)), Payload: b.payload}
-	*b = Builder{Names: b.Names}
+	out := &vzpb.MemoryBatch{Round: round, Pages: b.pages, Size: uint32(len(b.payload)), Payload: b.payload, Duplicates: b.duplicates}
+	*b = Builder{Names: b.Names, Originals: b.Originals}
 	return out
 }
 

@@ -41,6 +41,12 @@ func (s *Sum) add(b *vzpb.MemoryBatch, payload []byte) {
 			}
 		}
 	}
+	for _, d := range b.Duplicates {
+		for _, n := range []uint64{d.Id, d.First, d.Pages, d.OfId, d.OfFirst, d.Digest} {
+			names = binary.AppendUvarint(names, n)
+		}
+		pages += d.Pages
+	}
 	h := xxh3.Hash128Seed(payload, xxh3.Hash(names))
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -48,13 +54,6 @@ func (s *Sum) add(b *vzpb.MemoryBatch, payload []byte) {
 	s.pages += pages
 	s.digest.Lo += h.Lo
 	s.digest.Hi += h.Hi
-}
-
-// counted is how many pages have been.
-func (s *Sum) counted() uint64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.pages
 }
 
 // End says what has been counted, and begins anew.
@@ -81,7 +80,8 @@ type Receiver struct {
 	round   uint32
 	done    uint32 // the last complete one
 	sum     *Sum
-	changed chan struct{} // closed when sum has changed
+	later   []*vzpb.MemoryDuplicate // to be made at the end of the round
+	changed chan struct{}           // closed when sum has changed
 }
 
 // NewReceiver returns a receiver for one attempt. Close it.
@@ -118,12 +118,18 @@ func (r *Receiver) Apply(b *vzpb.MemoryBatch) error {
 	}()
 	r.mu.Lock()
 	if b.Round > r.round { // the sender has given up the earlier one, or it is complete
-		r.round, r.sum = b.Round, &Sum{}
+		r.round, r.sum, r.later = b.Round, &Sum{}, nil
 	}
-	round, sum := r.round, r.sum
+	round, sum, fits := r.round, r.sum, len(r.later)+len(b.Duplicates) <= maxDuplicates
+	if b.Round == round && fits {
+		r.later = append(r.later, b.Duplicates...)
+	}
 	r.mu.Unlock()
 	if b.Round < round {
 		return fmt.Errorf("memory of round %d in round %d", b.Round, round)
+	}
+	if !fits {
+		return errors.New("a round of memory with too many duplicates")
 	}
 	for _, run := range runs {
 		if err := r.store.Put(run); err != nil {
@@ -143,7 +149,7 @@ func (r *Receiver) End(ctx context.Context, e *vzpb.MemoryRoundEnd) error {
 	for {
 		r.mu.Lock()
 		if e.Round > r.round { // it was empty, or its batches are still on their way
-			r.round, r.sum = e.Round, &Sum{}
+			r.round, r.sum, r.later = e.Round, &Sum{}, nil
 		}
 		round, sum, changed := r.round, r.sum, r.changed
 		r.mu.Unlock()
@@ -155,10 +161,7 @@ func (r *Receiver) End(ctx context.Context, e *vzpb.MemoryRoundEnd) error {
 			if got.Batches != e.Batches || got.Pages != e.Pages || string(got.Digest) != string(e.Digest) {
 				return errors.New("memory differs from what was sent")
 			}
-			r.mu.Lock()
-			r.done = e.Round
-			r.mu.Unlock()
-			return nil
+			return r.finish(ctx, e.Round)
 		}
 		select {
 		case <-ctx.Done():
@@ -166,6 +169,21 @@ func (r *Receiver) End(ctx context.Context, e *vzpb.MemoryRoundEnd) error {
 		case <-changed:
 		}
 	}
+}
+
+// finish completes a round of which all batches have come.
+func (r *Receiver) finish(ctx context.Context, round uint32) error {
+	r.mu.Lock()
+	later := r.later
+	r.later = nil
+	r.mu.Unlock()
+	if err := r.duplicate(ctx, later); err != nil {
+		return err
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.done = round
+	return nil
 }
 
 func (s *Sum) complete(e *vzpb.MemoryRoundEnd) bool {

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"sync/atomic"
 
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -16,7 +17,12 @@ type Round struct {
 	Number uint32
 	Lanes  []Lane
 	Left   *Left // not nil: pages that can come later are noted here instead
-	sum    Sum
+	// Originals is for the builders of all lanes; nil: duplicates are sent.
+	Originals *Originals
+	// Total is how many pages the round has to read, and Done how many it has: for whoever watches meanwhile.
+	Total, Done atomic.Uint64
+
+	sum Sum
 }
 
 // Send sends what the builder has, if anything, over a lane.
@@ -29,16 +35,14 @@ func (r *Round) Send(ctx context.Context, lane int, b *Builder) error {
 	return r.Lanes[lane].SendMemory(ctx, batch)
 }
 
-// Pages is how many have been sent. It may be asked meanwhile.
-func (r *Round) Pages() uint64 { return r.sum.counted() }
-
 // End tells the target what it has to have when the round is over: after the last Send.
 func (r *Round) End() *vzpb.MemoryRoundEnd { return r.sum.End(r.Number) }
 
 // Sent is what a round, or several, have sent.
 type Sent struct {
-	Pages uint64 // zeros included
-	Bytes uint64 // of content, before compression
+	Pages  uint64 // zeros included
+	Bytes  uint64 // of those pages, before compression
+	Elided uint64 // the part of Bytes that was only named: zeros and duplicates
 	// What the freeze will have to do with memory even if nothing changes in it any more, in bytes:
 	FileBytes   uint64 // files in memory, and segments of System V: compared, and at the target put into their place
 	SharedBytes uint64 // other shared memory: compared

@@ -181,6 +181,31 @@ func (s *Store) Put(r memory.Run) error {
 	return nil
 }
 
+var _ memory.Reader = (*Store)(nil)
+
+// Read implements [memory.Reader], for a store that is not sealed yet.
+func (s *Store) Read(id, first uint64, buf []byte) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.sealed {
+		return errSealed
+	}
+	ls, page := s.spaces[memory.Space{ID: id}], first
+	for to := range slices.Chunk(buf, pageSize) {
+		l := ls[page/leafPages]
+		if l == nil || l[page%leafPages] == absent {
+			return fmt.Errorf("page store: page %#x of process %d has not come", page, id)
+		}
+		if at, ok := l[page%leafPages].slot(); ok {
+			copy(to, s.slotData(at))
+		} else {
+			clear(to)
+		}
+		page++
+	}
+	return nil
+}
+
 var zeroPage [pageSize]byte
 
 // hashOf is never 0, which stands for zeros.

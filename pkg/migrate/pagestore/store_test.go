@@ -56,6 +56,13 @@ func TestKeepsTheLastOfEachPage(t *testing.T) {
 				want[place{sp, first + uint64(i)}] = c
 			}
 		}
+		for page := range uint64(leafPages + 16) {
+			got := pageOf(9)
+			c, there := want[place{spaces[0], page}]
+			if err := s.Read(spaces[0].ID, page, got); (err == nil) != there || there && !bytes.Equal(got, pageOf(c)) {
+				t.Fatalf("page %d is read as %d, %v; want %d, %v", page, got[0], err, c, there)
+			}
+		}
 		if err := s.Seal(); err != nil {
 			t.Fatal(err)
 		}

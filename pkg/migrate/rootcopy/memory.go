@@ -9,18 +9,22 @@ import (
 
 // memoryRounds are the rounds of a container's memory that go over the same streams as the tree.
 type memoryRounds struct {
-	taken  bool   // the target has a store for them
-	kept   uint32 // the last complete round that it knows of, when the streams were opened
-	number uint32
-	done   chan uint32
+	taken      bool   // the target has a store for them
+	duplicates bool   // and makes duplicates
+	kept       uint32 // the last complete round that it knows of, when the streams were opened
+	number     uint32
+	done       chan uint32
 }
 
 func (m *memoryRounds) connected(o *vzpb.TransferOpened, done chan uint32) {
-	m.taken, m.kept, m.done = o.Memory, o.MemoryRound, done
+	m.taken, m.duplicates, m.kept, m.done = o.Memory, o.Duplicates, o.MemoryRound, done
 }
 
 // TakesMemory tells whether the target takes memory before the freeze.
 func (c *Client) TakesMemory() bool { return c.mem.taken }
+
+// TakesDuplicates tells whether a round may have [memory.Originals].
+func (c *Client) TakesDuplicates() bool { return c.mem.duplicates }
 
 // KeptMemory is the last complete round of memory that the target still had when it was last connected to; 0: none.
 func (c *Client) KeptMemory() uint32 { return c.mem.kept }

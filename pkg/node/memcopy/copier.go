@@ -195,6 +195,9 @@ func idInContainer(pid int) (uint64, error) {
 
 // send reads the pieces and sends them over all lanes.
 func (c *Copier) send(ctx context.Context, r *memory.Round, work []piece) (memory.Sent, error) {
+	for _, p := range work {
+		r.Total.Add(p.pages)
+	}
 	var next sync.Mutex
 	take := func() (p piece, ok bool) {
 		next.Lock()
@@ -213,12 +216,13 @@ func (c *Copier) send(ctx context.Context, r *memory.Round, work []piece) (memor
 	sent := make([]memory.Sent, len(r.Lanes))
 	for lane := range r.Lanes {
 		g.Go(func() error {
-			w := &worker{c: c, r: r, lane: lane, buf: wire.Buffer(memory.BatchPages * memory.PageSize), b: memory.Builder{Names: names}}
+			w := &worker{c: c, r: r, lane: lane, buf: wire.Buffer(memory.BatchPages * memory.PageSize), b: memory.Builder{Names: names, Originals: r.Originals}}
 			defer func() { sent[lane] = w.sent; wire.Recycle(w.buf) }()
 			for p, ok := take(); ok; p, ok = take() {
 				if err := w.piece(gctx, p); err != nil {
 					return err
 				}
+				r.Done.Add(p.pages)
 			}
 			return r.Send(gctx, lane, &w.b)
 		})
@@ -226,7 +230,7 @@ func (c *Copier) send(ctx context.Context, r *memory.Round, work []piece) (memor
 	err := g.Wait()
 	var all memory.Sent
 	for _, s := range sent {
-		all.Pages, all.Bytes = all.Pages+s.Pages, all.Bytes+s.Bytes
+		all.Pages, all.Bytes, all.Elided = all.Pages+s.Pages, all.Bytes+s.Bytes, all.Elided+s.Elided
 	}
 	return all, err
 }

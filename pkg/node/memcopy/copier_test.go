@@ -179,6 +179,9 @@ func testCopyIsTheDump(t *testing.T, path, preload string) (taken, all uint64) {
 			t.Fatal(err)
 		}
 		t.Logf("round %d: %d pages", n+1, sent.Pages)
+		if done, total := r.Done.Load(), r.Total.Load(); done != total || total < sent.Pages {
+			t.Errorf("who watches is told of %d of %d pages", done, total)
+		}
 		if n != 2 { // as if the streams had been cut
 			c.Confirm()
 		}

@@ -269,5 +269,5 @@ func (c *Copier) End(ctx context.Context) (memory.Sent, error) {
 	if err != nil {
 		return memory.Sent{}, fmt.Errorf("copy memory: %w", err)
 	}
-	return memory.Sent{Pages: l.sent.Pages + l.w.sent.Pages, Bytes: l.sent.Bytes + l.w.sent.Bytes}, nil
+	return memory.Sent{Pages: l.sent.Pages + l.w.sent.Pages, Bytes: l.sent.Bytes + l.w.sent.Bytes, Elided: l.sent.Elided + l.w.sent.Elided}, nil
 }

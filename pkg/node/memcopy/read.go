@@ -126,7 +126,9 @@ func (w *worker) add(ctx context.Context, id memory.Space, page uint64, content 
 			return err
 		}
 	}
-	w.b.Add(id, page, content)
+	if w.b.Add(id, page, content) {
+		w.sent.Elided += memory.PageSize
+	}
 	w.sent.Pages++
 	w.sent.Bytes += memory.PageSize
 	return nil
