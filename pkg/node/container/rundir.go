@@ -1,7 +1,6 @@
 package container
 
 import (
-	"errors"
 	"fmt"
 	"os"
 
@@ -23,7 +22,10 @@ func MountRunDir(dir string) error {
 		return err
 	}
 	err = unix.Mount("vzcluster", dir, "tmpfs", unix.MS_NOSUID|unix.MS_NODEV, "mode=711,size=100%")
-	if err = errors.Join(err, unix.Mount("", dir, "", unix.MS_PRIVATE, "")); err != nil {
+	if err == nil {
+		err = unix.Mount("", dir, "", unix.MS_PRIVATE, "")
+	}
+	if err != nil {
 		return fmt.Errorf("mount a tmpfs at %s: %w", dir, err)
 	}
 	return nil
