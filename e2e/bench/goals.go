@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// What was asked of live migration: issue 6, "Acceptance". Its numbers are those of the table.
+// The goals of live migration, numbered as in the table that is printed.
 const (
 	goalEmptyGap     = 60 * time.Millisecond  // 1: median, with no data
 	goalGrowth       = 120 * time.Millisecond // 2: of the median gap per GiB, idle

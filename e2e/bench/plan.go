@@ -67,20 +67,20 @@ func planned(plan string, sizes []int, most int, ways []string) ([]part, error) 
 	return out, nil
 }
 
-// partTime keeps the short plan within three quarters of an hour, whatever the machine.
+// partTime keeps the short plan to about an hour.
 const partTime = 2 * time.Minute
 
-const shortPlan = `short plan: 10 moves of ours with each setting, or as many as begin within 2 minutes; 2 of the classic way, 1 from 1024 MiB on; 1 of podman, idle and
-without a cap. 4096 MiB only like that and, ours, capped and written to. -plan full has 10 of each everywhere, and takes hours.`
+const shortPlan = `short plan: 10 moves of ours with each setting, or as many as begin within 2 minutes; 2 of the classic way, 1 from 1024 MiB on; 1 of podman, idle,
+without a cap, up to 1024 MiB. -plan full has 10 of each everywhere, and takes hours.`
 
 // shortRuns is how many moves of a way are in the short plan.
 func shortRuns(way string, mib int, s Setting) int {
 	switch {
-	case way == oursName && (mib <= goalMiB || s == idle || s == slowWriting):
+	case way == oursName:
 		return 10
 	case way == classicName && mib < goalMiB:
 		return 2
-	case way == classicName && (mib == goalMiB || s == idle), way == podmanName && mib <= goalMiB && s == idle:
+	case way == classicName, way == podmanName && mib <= goalMiB && s == idle:
 		return 1
 	}
 	return 0
