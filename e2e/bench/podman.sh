@@ -7,8 +7,9 @@ set -euo pipefail
 
 IMAGE=localhost/redis-bench
 
+# Its storage is apart from what goes with a container, and ends with the host: podman cleans up in the background, and mounts it again for that.
 podman() {
-	command podman --root "$BASE/podman" --runroot "$RUN/podman" --tmpdir "$RUN/podman-tmp" --events-backend none --cgroup-manager cgroupfs --runtime "$RUNC" "$@"
+	command podman --root "$BASE/podman-storage" --runroot "$RUN/podman-run" --tmpdir "$RUN/podman-tmp" --events-backend none --cgroup-manager cgroupfs --runtime "$RUNC" "$@"
 }
 
 prepare_container() { podman image exists "$IMAGE" || podman import -q "$CLASSIC_TEMPLATE" "$IMAGE" >&2; }
@@ -31,10 +32,6 @@ exec_container() {
 	podman exec "$name" "$@" </dev/null
 }
 
-# podman now and then leaves its storage mounted on itself, more than once, and something of its own still in it.
-remove_container() {
-	podman rm -f -t 0 "$name" >/dev/null 2>&1 || true
-	while umount -l "$BASE/podman/overlay" 2>/dev/null; do :; done
-}
+remove_container() { podman rm -f -t 0 "$name" >/dev/null 2>&1 || true; }
 
 "$@"
