@@ -32,7 +32,7 @@ func planned(plan string, sizes []int, most int, ways []string) ([]part, error) 
 	var out []part
 	add := func(s Setting, mib int, compared bool) {
 		p := part{Setting: s, mib: mib, runs: map[string]int{}}
-		if plan == planShort {
+		if plan == planShort && mib > goalMiB {
 			p.within = partTime
 		}
 		for _, way := range ways {
@@ -68,9 +68,9 @@ func planned(plan string, sizes []int, most int, ways []string) ([]part, error) 
 }
 
 // partTime keeps the short plan to about an hour.
-const partTime = 2 * time.Minute
+const partTime = 4 * time.Minute
 
-const shortPlan = `short plan: 10 moves of ours with each setting, or as many as begin within 2 minutes; 2 of the classic way, 1 from 1024 MiB on; 1 of podman, idle,
+const shortPlan = `short plan: 10 moves of ours with each setting, with 4096 MiB as many as begin within 4 minutes; 2 of the classic way, 1 from 1024 MiB on; 1 of podman, idle,
 without a cap, up to 1024 MiB. -plan full has 10 of each everywhere, and takes hours.`
 
 // shortRuns is how many moves of a way are in the short plan.

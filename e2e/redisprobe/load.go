@@ -79,12 +79,8 @@ func readThroughput(out io.Reader, now func() time.Time) (t Throughput) {
 	return t
 }
 
-// drift is how much less the clients may get in the end, as a share of what they got before, without a reason that they are asked about: a virtual machine's
-// speed changes by a fifth and more within seconds.
-const drift = 0.75
-
-// Back returns how long after the time resumed it took until an interval had the given share of the median of those before the time begun; or of what the
-// clients settled at, if that is less by no more than drift. settled is that, as a share of the median before. If no interval had so much, back is the whole
+// Back returns how long after the time resumed it took until an interval had the given share of the median of those before the time begun.
+// settled is what the clients got in the end, as a share of that median. If no interval had so much, back is the whole
 // time from resumed to the end, and ok is false.
 func (t Throughput) Back(begun, resumed time.Time, share float64) (back time.Duration, settled float64, ok bool) {
 	var before, after Throughput
@@ -105,9 +101,6 @@ func (t Throughput) Back(begun, resumed time.Time, share float64) (back time.Dur
 	}
 	usual := before.median()
 	settled = after[len(after)/2:].median() / usual
-	if settled < 1 && settled >= drift {
-		usual *= settled
-	}
 	for _, n := range after {
 		if n.PerSecond >= share*usual {
 			return n.End.Sub(resumed), settled, true

@@ -21,8 +21,8 @@ func TestThroughputBack(t *testing.T) {
 		{"at once", []float64{100, 90, 110, 0, 0, 95, 100}, 300, 480, 120 * time.Millisecond, 1, true},
 		{"slowly", []float64{100, 90, 110, 0, 0, 50, 80, 89, 90, 100, 100, 100}, 300, 500, 400 * time.Millisecond, 1, true},
 		{"an interval that it was away for a part of does not count", []float64{100, 100, 95, 40, 100}, 200, 210, 290 * time.Millisecond, 1, true},
-		{"on a machine that has become slower", []float64{100, 100, 0, 60, 71, 72, 80, 80, 80}, 200, 300, 300 * time.Millisecond, 0.8, true},
-		{"never, and not for the machine's sake", []float64{100, 100, 0, 30, 70, 70, 70}, 200, 300, 400 * time.Millisecond, 0.7, false},
+		{"nearly is not enough", []float64{100, 100, 0, 60, 71, 72, 80, 80, 80}, 200, 300, 600 * time.Millisecond, 0.8, false},
+		{"never", []float64{100, 100, 0, 30, 70, 70, 70}, 200, 300, 400 * time.Millisecond, 0.7, false},
 		{"nothing before", []float64{100, 100}, 50, 60, 140 * time.Millisecond, 0, false},
 		{"resumed after the end", []float64{100}, 100, 500, 0, 0, false},
 	} {
