@@ -75,3 +75,14 @@ func traps(host string) (failpoint.Dir, error) {
 	dir, err := c.Lab.RunPath(host, trapDir)
 	return failpoint.Dir(dir), err
 }
+
+// destroyAfter has a container destroyed when the test ends.
+func destroyAfter(t *testing.T, name string) {
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		if _, err := c.Must(ctx, "destroy", name, "--force", "--yes"); err != nil {
+			t.Errorf("destroy after the test: %v", err)
+		}
+	})
+}

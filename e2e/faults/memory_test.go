@@ -20,13 +20,7 @@ func TestMemoryIsCompletedAfterAll(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if _, err := c.Must(ctx, "destroy", "lazy", "--force", "--yes"); err != nil {
-			t.Errorf("destroy after the test: %v", err)
-		}
-	})
+	destroyAfter(t, "lazy")
 	before, err := r.Digest(ctx)
 	if err != nil {
 		t.Fatal(err)

@@ -21,13 +21,7 @@ func TestMemoryOfAnOldKernel(t *testing.T) {
 	if _, err := c.Must(ctx, "create", "memory", "--ostemplate", "busybox", "--ram", "400M", "--diskspace", "64M", "--on", "n1", "--start"); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if _, err := c.Must(ctx, "destroy", "memory", "--force", "--yes"); err != nil {
-			t.Errorf("destroy after the test: %v", err)
-		}
-	})
+	destroyAfter(t, "memory")
 	if err := c.Memcheck(ctx, "memory", 8); err != nil {
 		t.Fatal(err)
 	}

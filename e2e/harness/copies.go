@@ -109,7 +109,7 @@ func standsStill(dir string) bool {
 	return err == nil && strings.TrimSpace(string(b)) == "1"
 }
 
-// OneCopy waits until exactly one copy of the container exists in the kernel, running, on the node that the record names, with no
+// OneCopy waits until exactly one copy of the container exists in the kernel, running as and where the record says, with no
 // migration open, no dead copy reported by any node, and returns the node. It fails when that is not so at the deadline.
 func (c *Cluster) OneCopy(ctx context.Context, ctid string, within time.Duration) (string, error) {
 	deadline := time.Now().Add(within)
@@ -136,6 +136,9 @@ func (c *Cluster) oneCopy(ctx context.Context, ctid string) (string, error) {
 	}
 	if r.Migration != "" {
 		return "", fmt.Errorf("migration %s is open", r.Migration)
+	}
+	if r.State != cluster.ContainerRunning { // the kernel has tasks of one that is still being started, too
+		return "", fmt.Errorf("the record says that it is %s", r.State)
 	}
 	copies, err := c.KernelCopies(r.CTID)
 	if err != nil {
