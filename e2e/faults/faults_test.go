@@ -116,6 +116,8 @@ var placements = []placement{
 	{failpoint.HostPlug.After(), target, killed, commit, lost, false},
 	{failpoint.HostRun.After(), target, killed, commit, unsure, false},
 	{failpoint.HostAnnounce.After(), target, killed, commit, unsure, false},
+	{failpoint.HostAdopt.Before(), target, killed, commit, kept, false},
+	{failpoint.HostAdopt.After(), target, killed, commit, kept, false},
 	{failpoint.TargetRelease.After(), target, killed, commit, kept, false},
 	{targetRunning.Before(), target, killed, commit, kept, false},
 	{failpoint.TargetDiscard.Before(), target, killed, abort, kept, true},
@@ -135,6 +137,7 @@ var placements = []placement{
 	{targetReleasing.After(), target, unplugged, commit, lost, false},
 	{failpoint.HostLive.Before(), target, unplugged, commit, lost, false},
 	{failpoint.HostLive.After(), target, unplugged, commit, lost, false},
+	{failpoint.HostAdopt.Before(), target, unplugged, commit, lost, false}, // it has run in a root whose new name was not durable
 	{failpoint.TargetRelease.After(), target, unplugged, commit, lost, false},
 
 	// An agent stands still for two leases.

@@ -30,7 +30,7 @@ var steps = map[string][]Step{
 		Journal("target", "releasing"), TargetRelease, Journal("target", "running"), TargetDiscard, Journal("target", "discarded"),
 		AgentForget,
 
-		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostKill, HostRetire, HostFill,
+		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostAdopt, HostKill, HostRetire, HostFill,
 	},
 	Master: {
 		LeaderCreate, LeaderCall, LeaderFailover,

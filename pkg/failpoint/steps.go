@@ -37,6 +37,7 @@ const (
 	HostPlug     Step = "host.plug"
 	HostRun      Step = "host.run" // the first instruction here
 	HostAnnounce Step = "host.announce"
+	HostAdopt    Step = "host.adopt" // restored tasks, which run, become known as a container
 	HostKill     Step = "host.kill"
 	HostRetire   Step = "host.retire" // a root leaves its place
 	HostFill     Step = "host.fill"   // of a process's memory, while it runs; by a process of its own

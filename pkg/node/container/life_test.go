@@ -334,8 +334,11 @@ func TestRootInPlaceLeavesNoStaging(t *testing.T) {
 	stage := h.r.stageDir("101", "7")
 	h.must(os.MkdirAll(stageRoot(stage), 0o755))
 	h.must(h.r.makeLive(t.Context(), a, c.Epoch+1))
-	h.must(os.MkdirAll(stage, 0o700)) // as if it had not been removed any more
-	h.must(h.r.makeLive(t.Context(), a, c.Epoch+1))
+	for range 2 {
+		if err := h.r.Release(t.Context(), a, c.Epoch+1, func() {}); !errors.Is(err, migrate.ErrLost) {
+			t.Fatalf("a release without tasks: %v", err)
+		}
+	}
 	if _, err := os.Lstat(stage); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the staging directory stays for ever: %v", err)
 	}

@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -234,6 +235,9 @@ func (r *Runtime) Release(ctx context.Context, a migrate.Attempt, epoch cluster.
 	} else {
 		err = r.resume(ctx, a, epoch)
 	}
+	if err == nil || errors.Is(err, migrate.ErrLost) { // either way its root is in place
+		err = cmp.Or(r.endRelease(a), err)
+	}
 	if err != nil {
 		return fmt.Errorf("release %s: %w", ctid, err)
 	}
@@ -285,7 +289,8 @@ func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove,
 	if networked {
 		r.calm(ctid, t.pid)
 	}
-	if _, err := r.adopt(ctid, t.cfg, t.manager, t.pid); err != nil {
+	adopt := func() (*libcontainer.Container, error) { return r.adopt(ctid, t.cfg, t.manager, t.pid) }
+	if _, err := failpoint.Get(ctx, failpoint.HostAdopt, adopt); err != nil {
 		return fmt.Errorf("its files are live and its tasks run, init is %d: %w", t.pid, err)
 	}
 	return os.RemoveAll(r.workDir(a.ID, roleTarget))
@@ -329,7 +334,8 @@ func liveRecord(a migrate.Attempt, epoch cluster.Epoch) Record {
 }
 
 // makeLive turns the staging directory into the container's root under the new epoch. The record is durable before the root counts.
-// Idempotent.
+// The root's new name is not, until endRelease: if the power fails the same files may be staged again, and the journal has them released
+// once more. Idempotent.
 func (r *Runtime) makeLive(ctx context.Context, a migrate.Attempt, epoch cluster.Epoch) error {
 	ctid := a.Container.CTID
 	if old, ok, err := r.held(ctid); err != nil {
@@ -345,7 +351,7 @@ func (r *Runtime) makeLive(ctx context.Context, a migrate.Attempt, epoch cluster
 				return err
 			}
 		}
-		return os.RemoveAll(r.stageDir(ctid, a.ID))
+		return nil
 	}
 	root, ok := r.Staged(a)
 	if !ok {
@@ -369,13 +375,22 @@ func (r *Runtime) makeLive(ctx context.Context, a migrate.Attempt, epoch cluster
 		if err := r.claim(ctx, rec.Spec); err != nil {
 			return err
 		}
-		if err := r.link(ctid, s); err != nil {
-			return err
-		}
-	} else if err := failpoint.Do(ctx, failpoint.HostLive, func() error { return renameDurably(root, r.rootDir(ctid)) }); err != nil {
+		return r.link(ctid, s)
+	}
+	return failpoint.Do(ctx, failpoint.HostLive, func() error { return os.Rename(root, r.rootDir(ctid)) })
+}
+
+// endRelease ends a release: it makes the root's new name durable, and removes the staging directory. Not before the tasks are adopted:
+// until then only that directory tells [Runtime.Sweep] that they are no remains. Idempotent.
+func (r *Runtime) endRelease(a migrate.Attempt) error {
+	stage := r.stageDir(a.Container.CTID, a.ID)
+	if err := syncDir(r.privateDir()); err != nil {
 		return err
 	}
-	return os.RemoveAll(r.stageDir(ctid, a.ID))
+	if err := syncDir(stage); err != nil && !errors.Is(err, os.ErrNotExist) {
+		return err
+	}
+	return os.RemoveAll(stage)
 }
 
 // resume carries a release on that another agent, or another boot of this host, has begun. It restores nothing.
@@ -404,7 +419,7 @@ func (r *Runtime) resume(ctx context.Context, a migrate.Attempt, epoch cluster.E
 		return err
 	}
 	pid := findInit(all)
-	if pid == 0 {
+	if pid == 0 || !processAlive(pid) {
 		return errors.Join(migrate.ErrLost, r.clean(ctid))
 	}
 	if err := setCPUQuota(m, cfg.Cgroups.Resources.CpuQuota); err != nil {
@@ -431,11 +446,6 @@ func (r *Runtime) awaitWork(ctx context.Context, attempt, role string) error {
 		return os.RemoveAll(dir)
 	}
 	return r.endWork(ctx, attempt, role)
-}
-
-func processAlive(pid int) bool {
-	v, err := statusField(pid, "State")
-	return err == nil && v != "" && v[0] != 'Z' && v[0] != 'X'
 }
 
 // openToInit makes the images readable for the restored init, which opens some of them by itself: at first as a root of the host that

@@ -67,3 +67,15 @@ func parentOf(pid int) (int, error) {
 	}
 	return strconv.Atoi(v)
 }
+
+// processAlive tells whether a process is there and not about to end: one with much memory takes a while for that.
+func processAlive(pid int) bool {
+	for _, pending := range []string{"SigPnd", "ShdPnd"} {
+		v, _ := statusField(pid, pending)
+		if signals, err := strconv.ParseUint(v, 16, 64); err != nil || signals&(1<<(unix.SIGKILL-1)) != 0 {
+			return false
+		}
+	}
+	_, err := statusField(pid, "VmSize") // the first thing that it gives up
+	return err == nil
+}
