@@ -117,16 +117,6 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		return err
 	}
 	begun()
-	var early errgroup.Group
-	early.Go(func() error {
-		rec := liveRecord(a, a.Epoch+1)
-		if err := writeRecord(r.confPath(rec.CTID), rec); err != nil {
-			return err
-		}
-		t.record = &rec
-		return nil
-	})
-	defer func() { _ = early.Wait() }() // without it the release takes longer
 	// Held tasks wait for the verdict for as long as it takes: only until then is the caller's context theirs.
 	life, kill := context.WithCancel(context.WithoutCancel(ctx))
 	t.kill = kill
@@ -359,8 +349,8 @@ func (r *Runtime) makeLive(ctx context.Context, a migrate.Attempt, epoch cluster
 	}
 	rec := liveRecord(a, epoch)
 	write := func() error {
-		if t, _ := r.moves.target(a); t != nil && reflect.DeepEqual(t.record, &rec) {
-			return nil // Restore has done it
+		if t, _ := r.moves.target(a); t != nil && reflect.DeepEqual(t.record, rec) {
+			return nil // Prepare has done it
 		}
 		return writeRecord(r.confPath(ctid), rec)
 	}

@@ -35,7 +35,7 @@ type targetMove struct {
 	shared   *sharedmem.Segments
 	inherit  *inherit.Memory
 	files    *imageFiles   // where CRIU reads the images
-	record   *Record       // that is written already
+	record   Record        // that is written already
 	images   string        // the directory that this CRIU waits for images in
 	opts     *rpc.CriuOpts // that it has already
 	// neighbours are those that the container knew at the source.
@@ -208,6 +208,10 @@ func (r *Runtime) makeReady(ctx context.Context, a migrate.Attempt, root string,
 		if err := r.watchOver(ctx, a.Container); err != nil { // before anything can run
 			return nil, err
 		}
+	}
+	t.record = liveRecord(a, a.Epoch+1) // now, so that the freeze has no syncs for it
+	if err := writeRecord(r.confPath(ctid), t.record); err != nil {
+		return nil, err
 	}
 	if err := r.mountRoot(ctid, root); err != nil {
 		return nil, err
