@@ -46,6 +46,10 @@ type dump struct {
 	ended   chan error // CRIU's result, once
 }
 
+// dumpNice is the nice value of a CRIU that dumps: the container stands still for as long as that one waits for a processor. One that
+// restores lives in the container's cgroups, where it has nobody to get ahead of.
+const dumpNice = -15
+
 // prepareDump has CRIU ready to dump.
 func (r *Runtime) prepareDump(ctx context.Context, a migrate.Attempt, memory *memcopy.Copier) (_ *dump, err error) {
 	ctid := a.Container.CTID
@@ -89,6 +93,9 @@ func (r *Runtime) prepareDump(ctx context.Context, a migrate.Attempt, memory *me
 			d.end()
 		}
 	}()
+	if err := unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), dumpNice); err != nil {
+		r.log.Debug("on a busy host the freeze takes longer", "ctid", ctid, "err", err)
+	}
 	if err := emptyDir(d.images); err != nil {
 		return nil, err
 	}
