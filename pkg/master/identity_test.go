@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
+	"github.com/vzcluster/vzcluster/pkg/rpc/rpctest"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -32,7 +33,7 @@ type realCluster struct {
 func newRealCluster(t *testing.T, n int) *realCluster {
 	c := &realCluster{t: t, masters: make([]*realMaster, n)}
 	for range n {
-		c.apis, c.rafts, c.dirs = append(c.apis, freePort(t)), append(c.rafts, freePort(t)), append(c.dirs, t.TempDir())
+		c.apis, c.rafts, c.dirs = append(c.apis, rpctest.FreeAddr(t)), append(c.rafts, rpctest.FreeAddr(t)), append(c.dirs, t.TempDir())
 	}
 	t.Cleanup(func() {
 		for i := range c.masters {
@@ -196,7 +197,7 @@ func TestClonedMasterIsRefused(t *testing.T) {
 	_, i := c.leader()
 	clone := t.TempDir() + "/clone"
 	copyDir(t, c.dirs[i], clone)
-	m := startReal(t, fmt.Sprintf("m%d", i+1), clone, freePort(t), freePort(t), false, c.apis, 0)
+	m := startReal(t, fmt.Sprintf("m%d", i+1), clone, rpctest.FreeAddr(t), rpctest.FreeAddr(t), false, c.apis, 0)
 	select {
 	case err := <-m.ended:
 		var refused *RefusedError

@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
+	"github.com/vzcluster/vzcluster/pkg/rpc/rpctest"
 	"github.com/vzcluster/vzcluster/pkg/store/raftlog"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -58,18 +59,6 @@ func (r *realMaster) stop(t *testing.T) {
 	}
 }
 
-// freePort reserves nothing: it only finds a port that is free now. It is on an address that no outgoing connection begins at, so none
-// of them takes it before the test does.
-func freePort(t *testing.T) string {
-	t.Helper()
-	lis, err := net.Listen("tcp", "127.0.1.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer lis.Close()
-	return lis.Addr().String()
-}
-
 // until asks f again and again until it is content; a test that waits in vain says what for.
 func until(t *testing.T, what string, f func(ctx context.Context) error) {
 	t.Helper()
@@ -93,7 +82,7 @@ func until(t *testing.T, what string, f func(ctx context.Context) error) {
 func TestThreeRealMasters(t *testing.T) {
 	var apis, rafts, dirs []string
 	for range 3 {
-		apis, rafts, dirs = append(apis, freePort(t)), append(rafts, freePort(t)), append(dirs, t.TempDir())
+		apis, rafts, dirs = append(apis, rpctest.FreeAddr(t)), append(rafts, rpctest.FreeAddr(t)), append(dirs, t.TempDir())
 	}
 	masters := make([]*realMaster, 3)
 	start := func(i int) {

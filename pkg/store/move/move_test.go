@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/rpc/rpctest"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/pkg/store/etcdlog"
 	"github.com/vzcluster/vzcluster/pkg/store/internal/etcdtest"
@@ -92,19 +92,9 @@ func patient(t *testing.T) context.Context {
 	return ctx
 }
 
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
-}
-
 func raft(t *testing.T, dir, id string, bootstrap bool) backend {
 	t.Helper()
-	addr := freePort(t)
+	addr := rpctest.FreeAddr(t)
 	log, err := raftlog.New(raftlog.Config{ID: id, Identity: identitytest.Master(id), DataDir: dir, RaftAddr: addr, APIAddr: id + ":7700", Bootstrap: bootstrap, Logger: quiet})
 	if err != nil {
 		t.Fatal(err)

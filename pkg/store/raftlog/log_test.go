@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/rpc/rpctest"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/pkg/store/raftlog"
 )
@@ -263,7 +263,7 @@ func TestSoleLeaderTriesAgain(t *testing.T) {
 func TestTCP(t *testing.T) {
 	dir := t.TempDir()
 	conf := func(i int) raftlog.Config {
-		return raftlog.Config{ID: id(i), Identity: identitytest.Master(id(i)), DataDir: filepath.Join(dir, id(i)), RaftAddr: freePort(t), Bootstrap: i == 0}
+		return raftlog.Config{ID: id(i), Identity: identitytest.Master(id(i)), DataDir: filepath.Join(dir, id(i)), RaftAddr: rpctest.FreeAddr(t), Bootstrap: i == 0}
 	}
 	first, second := conf(0), conf(1)
 	lead, other := run(t, first), run(t, second)
@@ -279,14 +279,4 @@ func TestTCP(t *testing.T) {
 	if err := lead.stop(); err != nil {
 		t.Error(err)
 	}
-}
-
-func freePort(t *testing.T) string {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
-	return l.Addr().String()
 }
