@@ -45,3 +45,7 @@ func (s *State) writable(kind string) error {
 	}
 	return nil
 }
+
+// FormatInForce is the newest format that every master supports. Compare it with a constant such as [cluster.Format4] before writing
+// a field which that format introduced.
+func (s *State) FormatInForce() int { return s.inForce() }

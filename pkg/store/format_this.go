@@ -2,4 +2,4 @@
 
 package store
 
-const thisFormat = 3
+const thisFormat = 4
