@@ -38,6 +38,9 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		cg := *cfg.Cgroups
 		cg.Resources = resources(c.Spec)
 		cfg.Cgroups = &cg
+		if err := reclaimTo(r.taskCgroup(c), cg.Resources.Memory); err != nil {
+			return err
+		}
 		if err := lc.Set(cfg); err != nil {
 			return err
 		}

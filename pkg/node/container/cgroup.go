@@ -7,7 +7,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/opencontainers/cgroups"
@@ -54,7 +53,7 @@ const unlimited = -1
 // or more, with everybody waiting.
 func setCPUQuota(m cgroups.Manager, quota int64) error {
 	dir, file, value := m.Path("cpu"), "cpu.cfs_quota_us", strconv.FormatInt(quota, 10)
-	if dir == "" { // v2
+	if cgroups.IsCgroup2UnifiedMode() {
 		dir, file, value = m.Path(""), "cpu.max", fmt.Sprintf("%d %d", quota, cpuPeriod)
 		if quota == unlimited {
 			value = "max"
@@ -127,12 +126,3 @@ func RemoveCgroupParent(parent string) error {
 	}
 	return errors.Join(errs...)
 }
-
-// swapAccounting tells whether this kernel can limit swap.
-var swapAccounting = sync.OnceValue(func() bool {
-	if cgroups.IsCgroup2UnifiedMode() {
-		return true // the manager passes over a missing memory.swap.max
-	}
-	_, err := os.Stat("/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes")
-	return err == nil
-})

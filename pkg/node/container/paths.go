@@ -36,5 +36,3 @@ func (r *Runtime) imageBase() string            { return filepath.Join(r.cfg.Run
 func (r *Runtime) imageDir(attempt string) string {
 	return filepath.Join(r.imageBase(), attempt)
 }
-
-func (r *Runtime) cgroupPath(ctid string) string { return "/" + r.cfg.CgroupParent + "/" + ctid }

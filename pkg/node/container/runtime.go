@@ -29,6 +29,8 @@ type Runtime struct {
 	mu       sync.Mutex
 	sessions map[string]int // running Exec calls by CTID
 
+	oldParents []string // other cgroup parents, under which a previous agent started containers
+
 	disk     diskMeter
 	keeperMu sync.Mutex // one keeper is started at a time
 }
@@ -59,6 +61,9 @@ func New(cfg Config) (*Runtime, error) {
 		if err := os.MkdirAll(d.path, d.mode); err != nil {
 			return nil, fmt.Errorf("make the runtime's directories: %w", err)
 		}
+	}
+	if err := r.openCgroupParent(); err != nil {
+		return nil, err
 	}
 	if len(cfg.Storage) > 0 {
 		argv := []string{"/proc/self/exe", "guard", "--dir", cfg.GuardDir(), "--watchdog", cfg.Watchdog}

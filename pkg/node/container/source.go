@@ -232,7 +232,10 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 	if networked {
 		errs = append(errs, network.OpenPort(n))
 	}
-	errs = append(errs, r.Throttle(ctx, a, 1), failpoint.Do(ctx, failpoint.HostThaw, fr.thaw))
+	if err := r.Throttle(ctx, a, 1); err != nil { // a wrong quota must not keep the abort open and the container locked
+		r.log.Error("cannot restore the CPU limit; 'set --cpus' or a restart applies it again", "ctid", ctid, "migration", a.ID, "err", err)
+	}
+	errs = append(errs, failpoint.Do(ctx, failpoint.HostThaw, fr.thaw))
 	if s.holder != nil {
 		held, dropped, err := s.holder.PutBack()
 		errs = append(errs, err)
