@@ -46,3 +46,4 @@ fi
 "$here/template-debian.sh"
 "$here/template-postgres.sh"
 "$here/template-busybox.sh"
+"$here/template-systemd.sh"
