@@ -125,6 +125,7 @@ func (s *Source) burden(m cluster.Migration, dirty float64) string {
 // stoppedInTime is inTime for a container whose memory goes over under the freeze: only the masters can tell how long that takes.
 func (s *Source) stoppedInTime(m cluster.Migration, l ladder) error {
 	way, known := m.Predicted.Of(cluster.ModeStopCopy)
+	way.Frozen += s.unlinkedDowntime()
 	s.stats.Expected = way.Frozen
 	worst := m.Predicted.Worst(way.Frozen)
 	switch {

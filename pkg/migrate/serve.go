@@ -171,7 +171,7 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 	if err := errors.Join(os.RemoveAll(t.consoleDir()), os.Mkdir(t.consoleDir(), 0o700)); err != nil {
 		return err
 	}
-	if r.files, err = newFileReceiver(t.images(), t.consoleDir(), t.imageLimit()); err != nil {
+	if r.files, err = newFileReceiver(t.images(), t.consoleDir(), t.imageLimit()+t.unlinkedLimit()); err != nil {
 		return err
 	}
 	defer r.files.close()
@@ -190,6 +190,9 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 	for _, reply := range replies {
 		if o := reply.GetOpened(); o != nil {
 			o.Memory, o.MemoryRound, o.Arms, o.Files, o.Duplicates = true, kept, true, true, true
+			if c, ok := carrierOf(t.cfg.Engine); ok {
+				o.Carries = c.Carries()
+			}
 		}
 		if err := r.send(reply); err != nil {
 			return err

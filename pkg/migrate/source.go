@@ -58,6 +58,7 @@ type Source struct {
 	hasty     atomic.Bool // it stands still, and nobody has asked for a long freeze: the masters' deadline counts
 	way       headway     // with mu held
 	rungs     int         // of the ladder
+	unlinked  uint64      // bytes: see Carrier
 	stats     cluster.MigrationStats
 }
 

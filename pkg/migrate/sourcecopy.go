@@ -207,6 +207,9 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 		}
 		return s.cfg.Quiesce()
 	}
+	if err := s.updateCarrier(ctx); err != nil {
+		return err
+	}
 	g, gctx := errgroup.WithContext(ctx)
 	// Whatever changed until now is not left for the freeze. With a change tracker that costs little.
 	g.Go(func() error { return s.round(gctx) })

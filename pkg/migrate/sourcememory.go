@@ -54,7 +54,7 @@ func (s *Source) base(m cluster.Migration) time.Duration {
 	if 2*sent.SharedBytes > m.Reserved.MemoryBytes { // there is no room to make it beforehand: see sharedmem.Make
 		placed += sent.SharedBytes
 	}
-	return m.Predicted.Base + seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
+	return m.Predicted.Base + s.unlinkedDowntime() + seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
 }
 
 func seconds(bytes uint64, rate float64) time.Duration {

@@ -23,6 +23,94 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type NodeCheckRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ctid          string                 `protobuf:"bytes,1,opt,name=ctid,proto3" json:"ctid,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeCheckRequest) Reset() {
+	*x = NodeCheckRequest{}
+	mi := &file_node_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeCheckRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeCheckRequest) ProtoMessage() {}
+
+func (x *NodeCheckRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeCheckRequest.ProtoReflect.Descriptor instead.
+func (*NodeCheckRequest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *NodeCheckRequest) GetCtid() string {
+	if x != nil {
+		return x.Ctid
+	}
+	return ""
+}
+
+type NodeCheckResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NodeCheckResponse) Reset() {
+	*x = NodeCheckResponse{}
+	mi := &file_node_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NodeCheckResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NodeCheckResponse) ProtoMessage() {}
+
+func (x *NodeCheckResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NodeCheckResponse.ProtoReflect.Descriptor instead.
+func (*NodeCheckResponse) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *NodeCheckResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type PutTemplateResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -33,7 +121,7 @@ type PutTemplateResponse struct {
 
 func (x *PutTemplateResponse) Reset() {
 	*x = PutTemplateResponse{}
-	mi := &file_node_proto_msgTypes[0]
+	mi := &file_node_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -45,7 +133,7 @@ func (x *PutTemplateResponse) String() string {
 func (*PutTemplateResponse) ProtoMessage() {}
 
 func (x *PutTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[0]
+	mi := &file_node_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -58,7 +146,7 @@ func (x *PutTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTemplateResponse.ProtoReflect.Descriptor instead.
 func (*PutTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{0}
+	return file_node_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *PutTemplateResponse) GetDigest() string {
@@ -84,7 +172,7 @@ type GetTemplateRequest struct {
 
 func (x *GetTemplateRequest) Reset() {
 	*x = GetTemplateRequest{}
-	mi := &file_node_proto_msgTypes[1]
+	mi := &file_node_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -96,7 +184,7 @@ func (x *GetTemplateRequest) String() string {
 func (*GetTemplateRequest) ProtoMessage() {}
 
 func (x *GetTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[1]
+	mi := &file_node_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -109,7 +197,7 @@ func (x *GetTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTemplateRequest.ProtoReflect.Descriptor instead.
 func (*GetTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{1}
+	return file_node_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *GetTemplateRequest) GetDigest() string {
@@ -128,7 +216,7 @@ type TemplateChunk struct {
 
 func (x *TemplateChunk) Reset() {
 	*x = TemplateChunk{}
-	mi := &file_node_proto_msgTypes[2]
+	mi := &file_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -140,7 +228,7 @@ func (x *TemplateChunk) String() string {
 func (*TemplateChunk) ProtoMessage() {}
 
 func (x *TemplateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[2]
+	mi := &file_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -153,7 +241,7 @@ func (x *TemplateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateChunk.ProtoReflect.Descriptor instead.
 func (*TemplateChunk) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{2}
+	return file_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *TemplateChunk) GetData() []byte {
@@ -168,18 +256,23 @@ var File_node_proto protoreflect.FileDescriptor
 const file_node_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\x0etransfer.proto\"A\n" +
+	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\x0etransfer.proto\"&\n" +
+	"\x10NodeCheckRequest\x12\x12\n" +
+	"\x04ctid\x18\x01 \x01(\tR\x04ctid\"'\n" +
+	"\x11NodeCheckResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"A\n" +
 	"\x13PutTemplateResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x04R\x04size\",\n" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xda\x03\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xa0\x04\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
 	"\n" +
-	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12S\n" +
+	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
+	"\x05Check\x12\x17.vz.v1.NodeCheckRequest\x1a\x18.vz.v1.NodeCheckResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12S\n" +
 	"\vPutTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x1a.vz.v1.PutTemplateResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12J\n" +
 	"\vGetTemplate\x12\x19.vz.v1.GetTemplateRequest\x1a\x14.vz.v1.TemplateChunk\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12Q\n" +
 	"\bTransfer\x12\x14.vz.v1.TransferFrame\x1a\x14.vz.v1.TransferReply\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.source0\x01(\x010\x01\x12R\n" +
@@ -197,36 +290,40 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_node_proto_goTypes = []any{
-	(*PutTemplateResponse)(nil),   // 0: vz.v1.PutTemplateResponse
-	(*GetTemplateRequest)(nil),    // 1: vz.v1.GetTemplateRequest
-	(*TemplateChunk)(nil),         // 2: vz.v1.TemplateChunk
-	(*ExecRequest)(nil),           // 3: vz.v1.ExecRequest
-	(*ConsoleLogRequest)(nil),     // 4: vz.v1.ConsoleLogRequest
-	(*ImportTemplateRequest)(nil), // 5: vz.v1.ImportTemplateRequest
-	(*TransferFrame)(nil),         // 6: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),         // 7: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),          // 8: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),    // 9: vz.v1.ConsoleLogResponse
-	(*TransferReply)(nil),         // 10: vz.v1.TransferReply
-	(*MemoryBatch)(nil),           // 11: vz.v1.MemoryBatch
+	(*NodeCheckRequest)(nil),      // 0: vz.v1.NodeCheckRequest
+	(*NodeCheckResponse)(nil),     // 1: vz.v1.NodeCheckResponse
+	(*PutTemplateResponse)(nil),   // 2: vz.v1.PutTemplateResponse
+	(*GetTemplateRequest)(nil),    // 3: vz.v1.GetTemplateRequest
+	(*TemplateChunk)(nil),         // 4: vz.v1.TemplateChunk
+	(*ExecRequest)(nil),           // 5: vz.v1.ExecRequest
+	(*ConsoleLogRequest)(nil),     // 6: vz.v1.ConsoleLogRequest
+	(*ImportTemplateRequest)(nil), // 7: vz.v1.ImportTemplateRequest
+	(*TransferFrame)(nil),         // 8: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),         // 9: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),          // 10: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),    // 11: vz.v1.ConsoleLogResponse
+	(*TransferReply)(nil),         // 12: vz.v1.TransferReply
+	(*MemoryBatch)(nil),           // 13: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
-	3,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
-	4,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	5,  // 2: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
-	1,  // 3: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
-	6,  // 4: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	7,  // 5: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	8,  // 6: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	9,  // 7: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	0,  // 8: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	2,  // 9: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	10, // 10: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	11, // 11: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	6,  // [6:12] is the sub-list for method output_type
-	0,  // [0:6] is the sub-list for method input_type
+	5,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
+	6,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	0,  // 2: vz.v1.Node.Check:input_type -> vz.v1.NodeCheckRequest
+	7,  // 3: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
+	3,  // 4: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
+	8,  // 5: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	9,  // 6: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	10, // 7: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	11, // 8: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 9: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	2,  // 10: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	4,  // 11: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	12, // 12: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	13, // 13: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	7,  // [7:14] is the sub-list for method output_type
+	0,  // [0:7] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -247,7 +344,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Node_Exec_FullMethodName        = "/vz.v1.Node/Exec"
 	Node_ConsoleLog_FullMethodName  = "/vz.v1.Node/ConsoleLog"
+	Node_Check_FullMethodName       = "/vz.v1.Node/Check"
 	Node_PutTemplate_FullMethodName = "/vz.v1.Node/PutTemplate"
 	Node_GetTemplate_FullMethodName = "/vz.v1.Node/GetTemplate"
 	Node_Transfer_FullMethodName    = "/vz.v1.Node/Transfer"
@@ -36,6 +37,8 @@ type NodeClient interface {
 	// Exec is Cluster.Exec on the container's own node; Start.name is the CTID.
 	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
 	ConsoleLog(ctx context.Context, in *ConsoleLogRequest, opts ...grpc.CallOption) (*ConsoleLogResponse, error)
+	// Check lists what prevents a live migration of a running container, without freezing it.
+	Check(ctx context.Context, in *NodeCheckRequest, opts ...grpc.CallOption) (*NodeCheckResponse, error)
 	// PutTemplate stores template content; the answer has its digest. Refused if it is not a tar that can be unpacked.
 	PutTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, PutTemplateResponse], error)
 	// GetTemplate sends a template's content to another agent.
@@ -72,6 +75,16 @@ func (c *nodeClient) ConsoleLog(ctx context.Context, in *ConsoleLogRequest, opts
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConsoleLogResponse)
 	err := c.cc.Invoke(ctx, Node_ConsoleLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeClient) Check(ctx context.Context, in *NodeCheckRequest, opts ...grpc.CallOption) (*NodeCheckResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NodeCheckResponse)
+	err := c.cc.Invoke(ctx, Node_Check_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -143,6 +156,8 @@ type NodeServer interface {
 	// Exec is Cluster.Exec on the container's own node; Start.name is the CTID.
 	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
 	ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error)
+	// Check lists what prevents a live migration of a running container, without freezing it.
+	Check(context.Context, *NodeCheckRequest) (*NodeCheckResponse, error)
 	// PutTemplate stores template content; the answer has its digest. Refused if it is not a tar that can be unpacked.
 	PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error
 	// GetTemplate sends a template's content to another agent.
@@ -167,6 +182,9 @@ func (UnimplementedNodeServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecRe
 }
 func (UnimplementedNodeServer) ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConsoleLog not implemented")
+}
+func (UnimplementedNodeServer) Check(context.Context, *NodeCheckRequest) (*NodeCheckResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
 }
 func (UnimplementedNodeServer) PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error {
 	return status.Error(codes.Unimplemented, "method PutTemplate not implemented")
@@ -226,6 +244,24 @@ func _Node_ConsoleLog_Handler(srv interface{}, ctx context.Context, dec func(int
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Node_Check_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NodeCheckRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).Check(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_Check_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).Check(ctx, req.(*NodeCheckRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Node_PutTemplate_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).PutTemplate(&grpc.GenericServerStream[ImportTemplateRequest, PutTemplateResponse]{ServerStream: stream})
 }
@@ -268,6 +304,10 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConsoleLog",
 			Handler:    _Node_ConsoleLog_Handler,
+		},
+		{
+			MethodName: "Check",
+			Handler:    _Node_Check_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -950,6 +950,7 @@ type TransferOpened struct {
 	Arms          bool                   `protobuf:"varint,5,opt,name=arms,proto3" json:"arms,omitempty"`                                  // a TransferArmed follows
 	Files         bool                   `protobuf:"varint,6,opt,name=files,proto3" json:"files,omitempty"`                                // it takes TransferFiles
 	Duplicates    bool                   `protobuf:"varint,7,opt,name=duplicates,proto3" json:"duplicates,omitempty"`                      // it takes MemoryDuplicate
+	Carries       []string               `protobuf:"bytes,8,rep,name=carries,proto3" json:"carries,omitempty"`                             // the kinds of state that it restores in addition to CRIU
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1031,6 +1032,13 @@ func (x *TransferOpened) GetDuplicates() bool {
 		return x.Duplicates
 	}
 	return false
+}
+
+func (x *TransferOpened) GetCarries() []string {
+	if x != nil {
+		return x.Carries
+	}
+	return nil
 }
 
 // TransferKnown comes before Opened, as often as needed: pieces of files that the target has already, such as those of the container's template.
@@ -1460,7 +1468,7 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05armed\x18\t \x01(\v2\x14.vz.v1.TransferArmedH\x00R\x05armed\x128\n" +
 	"\tannounced\x18\n" +
 	" \x01(\v2\x18.vz.v1.TransferAnnouncedH\x00R\tannouncedB\x06\n" +
-	"\x04partJ\x04\b\x06\x10\a\"\xe1\x01\n" +
+	"\x04partJ\x04\b\x06\x10\a\"\xfb\x01\n" +
 	"\x0eTransferOpened\x120\n" +
 	"\aversion\x18\x01 \x01(\x0e2\x16.vz.v1.TransferVersionR\aversion\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x16\n" +
@@ -1470,7 +1478,8 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05files\x18\x06 \x01(\bR\x05files\x12\x1e\n" +
 	"\n" +
 	"duplicates\x18\a \x01(\bR\n" +
-	"duplicates\"\\\n" +
+	"duplicates\x12\x18\n" +
+	"\acarries\x18\b \x03(\tR\acarries\"\\\n" +
 	"\rTransferKnown\x12\x18\n" +
 	"\adigests\x18\x01 \x01(\fR\adigests\x12\x14\n" +
 	"\x05sizes\x18\x02 \x03(\rR\x05sizes\x12\x1b\n" +

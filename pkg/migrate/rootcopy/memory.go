@@ -9,16 +9,21 @@ import (
 
 // memoryRounds are the rounds of a container's memory that go over the same streams as the tree.
 type memoryRounds struct {
-	taken      bool   // the target has a store for them
-	duplicates bool   // and makes duplicates
-	kept       uint32 // the last complete round that it knows of, when the streams were opened
+	taken      bool     // the target has a store for them
+	duplicates bool     // and makes duplicates
+	kept       uint32   // the last complete round that it knows of, when the streams were opened
+	carries    []string // see Client.Carries
 	number     uint32
 	done       chan uint32
 }
 
 func (m *memoryRounds) connected(o *vzpb.TransferOpened, done chan uint32) {
 	m.taken, m.duplicates, m.kept, m.done = o.Memory, o.Duplicates, o.MemoryRound, done
+	m.carries = o.Carries
 }
+
+// Carries names the kinds of state that the target restores in addition to CRIU.
+func (c *Client) Carries() []string { return c.mem.carries }
 
 // TakesMemory tells whether the target takes memory before the freeze.
 func (c *Client) TakesMemory() bool { return c.mem.taken }

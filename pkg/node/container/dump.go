@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/memcopy"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -30,6 +31,7 @@ import (
 type dump struct {
 	worker  *criu.Worker
 	memory  *memcopy.Copier // nil: all memory is in the images
+	carry   *carry.Source
 	cgroup  cgroups.Manager
 	freezer freezer
 	pid     int    // of init
@@ -134,9 +136,19 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	defer func() { err = errors.Join(err, d.early.Stop()) }()
 	complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	holds := sync.OnceFunc(func() { close(held) })
+	save := sync.OnceValue(d.carry.Save)
 	hooks := criu.Hooks{
 		criu.QueryExtFiles: func(context.Context, int) error { holds(); return nil },
-		criu.PostDump:      func(context.Context, int) error { close(complete); return nil },
+		criu.PostDump: func(context.Context, int) error {
+			err := save()
+			if err == nil {
+				err = d.carry.Write(d.images)
+			}
+			if err == nil {
+				close(complete)
+			}
+			return err
+		},
 	}
 	d.begun = true
 	if last != nil {
@@ -170,6 +182,11 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	}()
 	// All only read, from tasks that stand still; and not before CRIU holds those, which waits for this process.
 	var g errgroup.Group
+	g.Go(func() error {
+		<-held
+		_ = save() // the PostDump hook reports its error
+		return nil
+	})
 	g.Go(func() error {
 		<-held
 		var beforehand copiedFiles

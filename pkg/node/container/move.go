@@ -32,8 +32,8 @@ const (
 	criuLimit = 10 * time.Minute
 	// settleLimit bounds what CRIU does after the verdict: resuming takes milliseconds.
 	settleLimit = 20 * time.Second
-	// ghostLimit is how large an open but deleted file may be to travel with the images, in bytes.
-	ghostLimit = 256 << 20
+	// ghostLimit is the most that CRIU allows an open but deleted file, in bytes. Preflight applies the container's own limit.
+	ghostLimit = 1<<32 - 1
 	// drain is how long the frame holder lives on after its frames were put back: frames may still be on their way into it.
 	drain = 200 * time.Millisecond
 )

@@ -6,196 +6,199 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	"github.com/moby/sys/mountinfo"
 	"github.com/opencontainers/runc/libcontainer"
-	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netns"
-	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
-// Preflight implements [migrate.SourceEngine]. It finds what is known to fail, so that the container is not frozen for it; what it does
-// not find, CRIU will, and the container then runs on.
+// How long a transient condition may last before it is reported.
+const (
+	checkPatience     = time.Second
+	preflightPatience = 5 * time.Second
+)
+
+// Preflight implements [migrate.SourceEngine]. A refusal wraps [cluster.Blockers].
 func (r *Runtime) Preflight(ctx context.Context, a migrate.Attempt) error {
-	if err := r.preflight(ctx, a); err != nil {
+	found, err := r.blockers(ctx, a.Container, preflightPatience)
+	if err == nil && len(found) > 0 {
+		err = found
+	}
+	if err == nil {
+		err = lazypages.Await(ctx, r.memoryRecord(a.Container.CTID)) // it has just come here
+	}
+	if err != nil {
 		return fmt.Errorf("%s cannot be moved live: %w", a.Container.CTID, err)
 	}
 	return nil
 }
 
-func (r *Runtime) preflight(ctx context.Context, a migrate.Attempt) error {
-	ctid := a.Container.CTID
-	_, st, pid, err := r.running(ctid)
+// Blockers implements [node.Checker].
+func (r *Runtime) Blockers(ctx context.Context, ctid string) (cluster.Blockers, error) {
+	rec, ok, err := r.held(ctid)
+	if err != nil || !ok {
+		return nil, errors.Join(err, ErrNotRunning)
+	}
+	return r.blockers(ctx, rec.Spec, checkPatience)
+}
+
+func (r *Runtime) blockers(ctx context.Context, c cluster.Container, patience time.Duration) (cluster.Blockers, error) {
+	g, err := r.runningGuest(c)
 	if err != nil {
-		return err
+		return nil, err
+	}
+	defer g.Close()
+	found, err := carry.Check(ctx, g, r.units(), patience)
+	if err := r.hostCanDump(ctx, c); err != nil {
+		found = append(found, cluster.Blocker{Code: "host", Reason: err.Error(), Remedy: "correct that, or " + carry.RestartRemedy})
+	}
+	return found, err
+}
+
+func (r *Runtime) runningGuest(c cluster.Container) (*carry.Guest, error) {
+	_, st, pid, err := r.running(c.CTID)
+	if err != nil {
+		return nil, err
 	}
 	if st != libcontainer.Running {
-		return ErrNotRunning
+		return nil, ErrNotRunning
 	}
-	r.mu.Lock()
-	sessions := r.sessions[ctid]
-	r.mu.Unlock()
-	if sessions > 0 {
-		return fmt.Errorf("%d exec session(s) open in the container: end them first", sessions)
+	m, _, err := r.newCgroups(c)
+	if err != nil {
+		return nil, err
 	}
-	if err := lazypages.Await(ctx, r.memoryRecord(ctid)); err != nil { // it has just come here
-		return err
-	}
+	return r.guest(c, m, pid), nil
+}
+
+func (r *Runtime) hostCanDump(ctx context.Context, c cluster.Container) error {
 	if _, err := criu.Probe(ctx, r.cfg.CRIU); err != nil {
 		return err
 	}
-	if err := r.checkNetwork(a, pid); err != nil {
+	if _, err := r.freezerOf(migrate.Attempt{Container: c}); err != nil {
 		return err
 	}
-	m, _, err := r.newCgroups(a.Container)
-	if err != nil {
-		return err
+	if n, networked := r.attachment(c); networked {
+		return network.CheckBridge(n.Bridge)
 	}
-	if _, err := newFreezer(m); err != nil {
-		return err
-	}
-	all, err := pids(m)
-	if err != nil {
-		return err
-	}
-	for _, p := range all {
-		// A process that ends while it is looked at is none to worry about.
-		if err := checkProcess(p, pid); err != nil && processAlive(p) {
-			return err
-		}
-	}
-	if err := r.checkMounts(ctid, pid); err != nil {
-		return err
-	}
-	if a.Container.Spec.Storage != "" {
-		return r.checkShared(ctid, pid, all)
+	if len(c.Spec.Net.Addresses) > 0 {
+		return errors.New("its network has no fixed MAC address")
 	}
 	return nil
 }
 
-// checkNetwork makes sure that the target can make the same network: it makes one device with the container's addresses, and nothing else.
-func (r *Runtime) checkNetwork(a migrate.Attempt, pid int) error {
-	n, networked := r.attachment(a.Container)
-	if networked {
-		if err := network.CheckBridge(n.Bridge); err != nil {
-			return err
+// dumpable is the unit that finds the processes and mounts which CRIU or the target's image check would refuse.
+type dumpable struct{ r *Runtime }
+
+func (*dumpable) Name() string { return "tasks" }
+
+// Inventory lists the processes.
+func (*dumpable) Inventory(g *carry.Guest) (lines []string, err error) {
+	all, err := g.Processes()
+	for _, p := range all {
+		lines = append(lines, fmt.Sprintf("process %d with %s thread(s)", p.PID, carry.Field(p.Status, "Threads")))
+	}
+	return lines, err
+}
+
+func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
+	ctid := g.Container.CTID
+	u.r.mu.Lock()
+	sessions := u.r.sessions[ctid]
+	u.r.mu.Unlock()
+	if sessions > 0 {
+		found = append(found, cluster.Blocker{
+			Code: cluster.BlockerSession, Reason: fmt.Sprintf("%d exec session(s) open in the container", sessions), Remedy: "end them first",
+		})
+	}
+	all, err := g.Processes()
+	if err != nil {
+		return nil, err
+	}
+	hosts, err := g.Pids()
+	if err != nil {
+		return nil, err
+	}
+	mountNamespaces := map[string]bool{}
+	for _, p := range all {
+		parent, _ := strconv.Atoi(carry.Field(p.Status, "PPid"))
+		if sessions == 0 && p.Host != g.Init && !slices.Contains(hosts, parent) {
+			found = append(found, p.Blocker("process", "was started from outside", "end it"))
 		}
-	} else if len(a.Container.Spec.Net.Addresses) > 0 {
-		return errors.New("its network has no fixed MAC address")
-	}
-	ns, err := netns.GetFromPid(pid)
-	if err != nil {
-		return err
-	}
-	defer ns.Close()
-	h, err := netlink.NewHandleAt(ns, unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer h.Close()
-	links, err := h.LinkList()
-	if err != nil {
-		return err
-	}
-	for _, l := range links {
-		name := l.Attrs().Name
-		fallback := l.Attrs().Flags&unix.IFF_UP == 0 // tunl0 and the like, which come with a namespace
-		if name != "lo" && name != "eth0" && !fallback {
-			return fmt.Errorf("it has made a network device of its own, %s", name)
+		found = append(found, checkProcess(g, p, hosts)...)
+		if ns, err := os.Readlink(p.Proc("ns/mnt")); err == nil && !mountNamespaces[ns] {
+			mountNamespaces[ns] = true
+			found = append(found, u.r.checkMounts(ctid, p)...)
 		}
 	}
-	return nil
+	if g.Container.Spec.Storage != "" {
+		if err := u.r.checkShared(ctid, g.Init, hosts); err != nil {
+			found = append(found, cluster.Blocker{Code: "shared-storage", Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy})
+		}
+	}
+	return found, nil
 }
 
 // sharedNamespaces are those that every process must share with init: CRIU restores one of each.
-var sharedNamespaces = []string{"pid", "net", "user", "uts", "ipc", "cgroup"}
+var sharedNamespaces = []string{"pid", "net", "user", "uts", "ipc", "cgroup", "time", "mnt"}
 
 // dumpableAnon are the files without a name that CRIU knows.
 var dumpableAnon = []string{"[eventfd]", "[eventpoll]", "[timerfd]", "[signalfd]", "inotify", "[pidfd]"}
 
-// checkProcess tells why a process cannot be dumped.
-func checkProcess(pid, init int) error {
-	comm, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", pid))
-	if err != nil {
-		return err
-	}
-	name := fmt.Sprintf("process %d (%s)", pid, strings.TrimSpace(string(comm)))
-	for p := pid; p != init; {
-		up, err := parentOf(p)
-		if err != nil {
-			return err
-		}
-		if up <= 1 {
-			return fmt.Errorf("%s was started from outside", name)
-		}
-		p = up
-	}
+// checkProcess tells why a process cannot be dumped. hosts are the pids of the container on this host.
+func checkProcess(g *carry.Guest, p *carry.Process, hosts []int) (found []cluster.Blocker) {
+	const remedy = "end it, or " + carry.RestartRemedy
 	for _, ns := range sharedNamespaces {
-		his, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", pid, ns))
-		if err != nil {
-			return err
-		}
-		if inits, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", init, ns)); err != nil || his != inits {
-			return errors.Join(err, fmt.Errorf("%s is in a %s namespace of its own", name, ns))
+		own, err := os.Readlink(p.Proc("ns/" + ns))
+		if inits, _ := os.Readlink(g.Proc("ns/" + ns)); err == nil && own != inits {
+			found = append(found, p.Blocker("namespace", "is in a "+ns+" namespace of its own", remedy))
 		}
 	}
-	return checkFiles(pid, name)
-}
-
-func checkFiles(pid int, name string) error {
-	dir := fmt.Sprintf("/proc/%d/fd", pid)
-	fds, err := os.ReadDir(dir)
-	if err != nil {
-		return err
+	if tracer, _ := strconv.Atoi(carry.Field(p.Status, "TracerPid")); slices.Contains(hosts, tracer) {
+		found = append(found, p.Blocker("process", "is being traced", "detach the debugger"))
 	}
-	for _, fd := range fds {
-		to, err := os.Readlink(dir + "/" + fd.Name())
-		if err != nil {
-			continue // closed meanwhile
-		}
-		kind, anon := strings.CutPrefix(to, "anon_inode:")
-		if anon && !slices.Contains(dumpableAnon, kind) {
-			return fmt.Errorf("%s holds %s, which cannot be dumped", name, to)
+	if strings.HasPrefix(carry.Field(p.Status, "State"), "Z") {
+		found = append(found, p.Blocker("process", "runs on after its main thread has exited", remedy))
+	}
+	for _, f := range p.Files {
+		// The memory tracker has a process hold a userfaultfd for a moment; the seccomp filter denies it one of its own.
+		if kind, anon := strings.CutPrefix(f.Link, "anon_inode:"); anon && kind != "[userfaultfd]" && !slices.Contains(dumpableAnon, kind) {
+			found = append(found, p.Blocker("descriptor", "holds "+f.Link+", which cannot be dumped", remedy))
 		}
 	}
-	return nil
+	return found
 }
 
 // remakeable are file systems that CRIU mounts anew.
-var remakeable = []string{"proc", "sysfs", "devpts", "tmpfs", "ramfs", "mqueue", "cgroup", "cgroup2", "devtmpfs"}
+var remakeable = []string{"proc", "sysfs", "devpts", "tmpfs", "mqueue", "cgroup", "cgroup2", "devtmpfs"}
 
-// checkMounts tells which mount the target could not make: one of another device than the root's, from outside or from the network.
-func (r *Runtime) checkMounts(ctid string, pid int) error {
-	mounts, err := mountinfo.GetMountsFromReader(openOrEmpty(fmt.Sprintf("/proc/%d/mountinfo", pid)), nil)
-	if err != nil {
-		return err
-	}
+// checkMounts finds the mounts in the namespace of a process that the target could not make.
+func (r *Runtime) checkMounts(ctid string, p *carry.Process) (found []cluster.Blocker) {
+	mounts, _ := mountinfo.GetMountsFromReader(openOrEmpty(p.Proc("mountinfo")), nil) // none if it has exited
 	external := map[string]bool{}
 	for _, e := range r.externalMounts(ctid) {
 		external[e.Destination] = true
 	}
-	var root *mountinfo.Info
-	for _, m := range mounts {
-		if m.Mountpoint == "/" {
-			root = m
-		}
-	}
-	if root == nil {
-		return errors.New("its mounts cannot be read")
+	at := slices.IndexFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == "/" })
+	if at < 0 { // it is in a chroot
+		return nil
 	}
 	for _, m := range mounts {
-		ours := external[m.Mountpoint] || m.Major == root.Major && m.Minor == root.Minor
+		ours := external[m.Mountpoint] || m.Major == mounts[at].Major && m.Minor == mounts[at].Minor
 		if !ours && !slices.Contains(remakeable, m.FSType) {
-			return fmt.Errorf("it has a file system of type %s mounted at %s", m.FSType, m.Mountpoint)
+			reason := fmt.Sprintf("has a file system of type %s mounted at %q", m.FSType, m.Mountpoint)
+			found = append(found, p.Blocker("mount", reason, "unmount it, or "+carry.RestartRemedy))
 		}
 	}
-	return nil
+	return found
 }
 
 func openOrEmpty(file string) *strings.Reader {

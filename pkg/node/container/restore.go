@@ -21,6 +21,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/imagecheck"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
@@ -66,8 +67,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		return sharedmem.Charge(ctx, parts, memoryCgroup(t.manager), r.cfg.MemoryAllocator)
 	}
 	g.Go(func() error {
-		return imagecheck.Check(os.DirFS(checked), r.allowed(a.Container), devicesImage, tmpfsImage, migrate.LeftFile)
+		return imagecheck.Check(os.DirFS(checked), r.allowed(a.Container), devicesImage, tmpfsImage, carry.Image, migrate.LeftFile)
 	})
+	g.Go(func() error { return t.carry.Load(checked) })
 	g.Go(func() error {
 		neighbours, err := unpackDevices(filepath.Join(checked, devicesImage), r.deviceDir(a.Container.CTID), memory, pay)
 		t.neighbours = neighbours
@@ -134,7 +136,10 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		if err := r.checkHeld(t); err != nil {
 			return err
 		}
-		return unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, pay)
+		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, pay); err != nil {
+			return err
+		}
+		return t.carry.Restore(t.pid, carry.Held)
 	case err := <-t.result:
 		t.result <- nil // for end
 		return errors.Join(err, errors.New("nothing was held"))
@@ -171,22 +176,27 @@ const feedLimit = 10 * time.Second
 
 // restoreHooks has the container's network made beside what CRIU does in the other namespaces.
 func (r *Runtime) restoreHooks(a migrate.Attempt, t *targetMove, attached *errgroup.Group) criu.Hooks {
+	var init int // CRIU does not tell it at every notification
 	return criu.Hooks{
 		criu.SetupNamespaces: func(ctx context.Context, pid int) error {
+			init = pid
 			attached.Go(func() error {
 				t.holds = t.worker.Holds()
-				n, ok := r.attachment(a.Container)
-				if !ok {
-					return network.Loopback(pid)
-				}
-				n.Unplugged, n.Neighbours = true, t.neighbours
-				return network.Attach(ctx, n, pid)
+				return r.restoreNetwork(ctx, a.Container, t, pid)
 			})
 			return nil
 		},
 		// Sockets come next, and they need their addresses.
-		criu.PostSetupNS: func(context.Context, int) error { return attached.Wait() },
+		criu.PostSetupNS: func(context.Context, int) error {
+			if err := attached.Wait(); err != nil {
+				return err
+			}
+			return t.carry.Restore(init, carry.Mounted)
+		},
 		criu.PostRestore: func(ctx context.Context, pid int) error {
+			if err := t.carry.Restore(pid, carry.Restored); err != nil {
+				return err
+			}
 			t.pid = pid
 			close(t.held)
 			if t.holds { // while CRIU goes on with what does not let them run
@@ -269,6 +279,7 @@ func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove,
 		announced()
 	}
 	err = t.settle(ctx)
+	defer t.carry.Close()
 	r.moves.setTarget(a, nil)
 	if err != nil && !processAlive(t.pid) {
 		return errors.Join(migrate.ErrLost, fmt.Errorf("its files are live, its tasks died: %w", err), r.clean(ctid))
@@ -279,6 +290,7 @@ func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove,
 	if networked {
 		r.calm(ctid, t.pid)
 	}
+	r.releaseUnits(ctid, t)
 	adopt := func() (*libcontainer.Container, error) { return r.adopt(ctid, t.cfg, t.manager, t.pid) }
 	if _, err := failpoint.Get(ctx, failpoint.HostAdopt, adopt); err != nil {
 		return fmt.Errorf("its files are live and its tasks run, init is %d: %w", t.pid, err)

@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/memcopy"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -27,11 +28,16 @@ type sourceMove struct {
 	dump    *dump           // nil: none is prepared, or under way
 	holder  *network.Holder
 	cpuUse  int64 // before it was slowed down, in microseconds per period; 0: it was not
+
+	carry     *carry.Source // nil: not armed
+	peerUnits []string      // the units of the target; nil: the same as here
 }
 
 // abandon lets go of everything without touching the container.
 func (s *sourceMove) abandon() {
 	s.endDump()
+	s.carry.Close()
+	s.carry = nil
 	if s.holder != nil {
 		h := s.holder
 		s.holder = nil
@@ -100,6 +106,10 @@ func (r *Runtime) Arm(ctx context.Context, a migrate.Attempt) error {
 		}
 		s.dump = d
 	}
+	if err := r.armUnits(ctx, a, s); err != nil {
+		s.abandon()
+		return fmt.Errorf("arm %s: %w", a.Container.CTID, err)
+	}
 	if n, ok := r.attachment(a.Container); ok && s.holder == nil {
 		h, err := network.NewHolder(n)
 		if err != nil {
@@ -144,12 +154,15 @@ func (r *Runtime) freeze(ctx context.Context, a migrate.Attempt) error {
 	}
 	// First nothing comes in any more, so that the kernel acknowledges nothing that no process will see. Then the tasks stop. Then nothing
 	// goes out: what they had sent has left, for the frames of a device pair are handed over as they are sent.
-	if networked {
-		if err := failpoint.Do(ctx, failpoint.HostFence, s.holder.Redirect); err != nil {
-			return err
+	stop := func() error {
+		if networked {
+			if err := failpoint.Do(ctx, failpoint.HostFence, s.holder.Redirect); err != nil {
+				return err
+			}
 		}
+		return failpoint.Do(ctx, failpoint.HostFreeze, func() error { return freezeWhole(ctx, s.dump.freezer, s.dump.cgroup) })
 	}
-	if err := failpoint.Do(ctx, failpoint.HostFreeze, func() error { return freezeWhole(ctx, s.dump.freezer, s.dump.cgroup) }); err != nil {
+	if err := s.carry.Freeze(ctx, stop, s.drain); err != nil {
 		return err
 	}
 	if err := setCPUQuota(s.dump.cgroup, unlimited); err != nil {
@@ -228,6 +241,7 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 		return errors.Join(errs...)
 	}
 	errs = append(errs, r.endRepair(a))
+	s.carry.Close()
 	n, networked := r.attachment(a.Container)
 	if networked {
 		errs = append(errs, network.OpenPort(n))

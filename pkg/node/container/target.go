@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/inherit"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
@@ -34,6 +35,7 @@ type targetMove struct {
 	endBegin func()            // ends the beginning of images, and waits for it
 	shared   *sharedmem.Segments
 	inherit  *inherit.Memory
+	carry    *carry.Target
 	files    *imageFiles   // where CRIU reads the images
 	record   Record        // that is written already
 	images   string        // the directory that this CRIU waits for images in
@@ -196,6 +198,9 @@ func (r *Runtime) makeReady(ctx context.Context, a migrate.Attempt, root string,
 	if t.manager, t.cfg, err = r.prepareCgroups(a.Container); err != nil {
 		return nil, err
 	}
+	if t.carry, err = carry.Prepare(r.guest(a.Container, t.manager, 0), r.units()); err != nil {
+		return nil, err
+	}
 	if err := setCPUQuota(t.manager, unlimited); err != nil {
 		return nil, err
 	}
@@ -348,6 +353,7 @@ func (t *targetMove) end() {
 		case <-time.After(settleLimit):
 		}
 	}
+	t.carry.Close()
 	t.endLazyPages()
 }
 

@@ -35,6 +35,9 @@ type Holder struct {
 	bytes   int
 	dropped int
 	passing bool // put frames back at once
+
+	draining bool     // see Drain
+	direct   *os.File // for that; nil until then
 }
 
 // holderName is the name of the tap device.
@@ -142,9 +145,18 @@ func (h *Holder) read() {
 func (h *Holder) take(frame []byte) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	h.route(frame)
+}
+
+// route holds a frame or passes it on. mu is held.
+func (h *Holder) route(frame []byte) {
 	switch {
 	case h.passing:
 		_ = h.put(frame)
+	case h.draining && !opensConnection(frame):
+		if _, err := h.direct.Write(frame); err != nil {
+			h.dropped++
+		}
 	case h.bytes+len(frame) > holdLimit:
 		h.dropped++
 	default:
@@ -185,7 +197,7 @@ func (h *Holder) forContainer(frame []byte) []byte {
 // Redirect sends all frames for the container to the holder from now on, even while the container still sends frames itself.
 func (h *Holder) Redirect() error {
 	h.mu.Lock()
-	h.passing = false
+	h.passing, h.draining = false, false
 	h.mu.Unlock()
 	return steer(h.c.MAC, h.index, netlink.NUD_NOARP, netlink.NTF_STICKY)
 }
@@ -236,5 +248,8 @@ func Forget(c Config) error {
 func (h *Holder) Close() error {
 	err := h.file.Close()
 	<-h.done
+	if h.direct != nil {
+		h.direct.Close()
+	}
 	return err
 }

@@ -34,12 +34,21 @@ func HostName(ctid string) string { return "vz" + ctid }
 // The container's end is made where it belongs, not moved there: a move makes the kernel wait for grace periods, some 20 ms during which a
 // restored container would stand still.
 func Attach(ctx context.Context, c Config, pid int) error {
-	if err := ctx.Err(); err != nil {
-		return err
-	}
 	addrs, gw, err := c.parse()
 	if err != nil {
 		return fmt.Errorf("network of %s: %w", c.Host, err)
+	}
+	return attach(ctx, c, pid, func(h *netlink.Handle) error { return configure(h, addrs, gw) })
+}
+
+// AttachWith is [Attach] for a caller that sets the links up and adds addresses and routes itself, in setup.
+func AttachWith(ctx context.Context, c Config, pid int, setup func() error) error {
+	return attach(ctx, c, pid, func(*netlink.Handle) error { return setup() })
+}
+
+func attach(ctx context.Context, c Config, pid int, setup func(*netlink.Handle) error) error {
+	if err := ctx.Err(); err != nil {
+		return err
 	}
 	if err := Detach(c.Host); err != nil {
 		return err
@@ -53,7 +62,7 @@ func Attach(ctx context.Context, c Config, pid int) error {
 	if err := create(c, ns); err != nil {
 		return err
 	}
-	err = configure(h, addrs, gw)
+	err = setup(h)
 	if err == nil && len(c.Neighbours) > 0 {
 		_ = introduce(h, c.Neighbours)
 	}

@@ -1,0 +1,42 @@
+package migrate
+
+import (
+	"context"
+	"time"
+)
+
+// Carrier is an optional interface of an engine that migrates state which CRIU drops.
+type Carrier interface {
+	// Carries names the kinds of state that this engine restores.
+	Carries() []string
+	// TargetCarries tells the source's engine, before Arm, what the target's Carries has returned.
+	TargetCarries(a Attempt, kinds []string)
+	// UnlinkedBytes is the size of the container's open files without a name, which are copied during the downtime.
+	UnlinkedBytes(ctx context.Context, a Attempt) (uint64, error)
+}
+
+func carrierOf(engine any) (Carrier, bool) {
+	switch e := engine.(type) {
+	case sourceSteps:
+		engine = e.SourceEngine
+	case targetSteps:
+		engine = e.TargetEngine
+	}
+	c, ok := engine.(Carrier)
+	return c, ok
+}
+
+// updateCarrier exchanges with the engine what has to be known before the freeze.
+func (s *Source) updateCarrier(ctx context.Context) (err error) {
+	if c, ok := carrierOf(s.cfg.Engine); ok {
+		c.TargetCarries(s.attempt, s.out.Carries())
+		s.unlinked, err = c.UnlinkedBytes(ctx, s.attempt)
+	}
+	return err
+}
+
+// unlinkedLimit is how many bytes unlinked files may add to the images, which are kept in memory.
+func (t *Target) unlinkedLimit() uint64 { return t.attempt.Container.Spec.Resources.MemoryBytes }
+
+// unlinkedDowntime estimates what unlinked files add: they are written into an image, sent, and written out again.
+func (s *Source) unlinkedDowntime() time.Duration { return 3 * seconds(s.unlinked, placeRate) }

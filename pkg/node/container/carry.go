@@ -1,0 +1,86 @@
+package container
+
+import (
+	"context"
+
+	"github.com/opencontainers/cgroups"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
+)
+
+var _ migrate.Carrier = (*Runtime)(nil)
+
+// units returns new units for one migration or check, in the order in which they run.
+func (r *Runtime) units() []carry.Unit {
+	return []carry.Unit{
+		&dumpable{r},
+		&netstate.Sysctls{},
+		&netstate.Routing{},
+		&firewall.Unit{},
+	}
+}
+
+func (r *Runtime) guest(c cluster.Container, m cgroups.Manager, init int) *carry.Guest {
+	return &carry.Guest{Container: c, Init: init, Pids: func() ([]int, error) { return pids(m) }, StableInodes: c.Spec.Storage != ""}
+}
+
+// Carries implements [migrate.Carrier].
+func (r *Runtime) Carries() []string { return carry.Names(r.units()) }
+
+// TargetCarries implements [migrate.Carrier].
+func (r *Runtime) TargetCarries(a migrate.Attempt, kinds []string) {
+	r.moves.source(a).peerUnits = append([]string{}, kinds...)
+}
+
+// UnlinkedBytes implements [migrate.Carrier].
+func (r *Runtime) UnlinkedBytes(_ context.Context, a migrate.Attempt) (uint64, error) {
+	return 0, nil
+}
+
+// armUnits prepares the units for the dump that s has prepared. Idempotent.
+func (r *Runtime) armUnits(ctx context.Context, a migrate.Attempt, s *sourceMove) (err error) {
+	if s.peerUnits == nil {
+		s.peerUnits = r.Carries()
+	}
+	if s.carry == nil {
+		s.carry, err = carry.Arm(ctx, r.guest(a.Container, s.dump.cgroup, s.dump.pid), r.units, s.peerUnits)
+	}
+	s.dump.carry = s.carry
+	return err
+}
+
+// drain lets a frozen container finish what it has begun, while new connections wait in the holder.
+func (s *sourceMove) drain() error {
+	if err := s.dump.freezer.thaw(); err != nil || s.holder == nil {
+		return err
+	}
+	return s.holder.Drain()
+}
+
+// restoreNetwork fills the empty network namespace of a restored init.
+func (r *Runtime) restoreNetwork(ctx context.Context, c cluster.Container, t *targetMove, pid int) error {
+	n, ok := r.attachment(c)
+	n.Unplugged, n.Neighbours = true, t.neighbours
+	setup := func() error { return t.carry.Restore(pid, carry.Network) }
+	switch saved := t.carry.Has(&netstate.Routing{}); {
+	case saved && ok:
+		return network.AttachWith(ctx, n, pid, setup)
+	case saved:
+		return setup()
+	case ok: // the source's agent is of an older release: the record is all there is
+		return network.Attach(ctx, n, pid)
+	}
+	return network.Loopback(pid)
+}
+
+// releaseUnits runs the last stage, whose failure cannot undo the migration.
+func (r *Runtime) releaseUnits(ctid string, t *targetMove) {
+	if err := t.carry.Restore(t.pid, carry.Released); err != nil {
+		r.log.Error("the container runs, but some of its settings were not restored", "ctid", ctid, "err", err)
+	}
+}

@@ -1,0 +1,147 @@
+// Package firewall has the unit for a container's netfilter state: nftables, legacy iptables, ipsets and connection tracking.
+// It replays the kernel's own dumps, so the host needs no tools, and the versions of the guest's do not matter.
+package firewall
+
+import (
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// Unit carries the firewall.
+type Unit struct {
+	IPSets      []nlmsg.Message
+	Tables      []table
+	Legacy      []legacyTable
+	Connections []nlmsg.Message
+}
+
+// Name implements [carry.Unit].
+func (*Unit) Name() string { return "firewall" }
+
+// none begins a list of attributes.
+var none nlmsg.Attrs
+
+func message(subsystem, command uint16, family byte, flags uint16, attrs nlmsg.Attrs) nlmsg.Message {
+	return nlmsg.Message{Type: subsystem<<8 | command, Flags: flags, Header: []byte{family, 0, 0, 0}, Attrs: attrs}
+}
+
+func dump(g *carry.Guest, request nlmsg.Message) (all []nlmsg.Message, err error) {
+	type missing uint16 // remembered, because the kernel runs modprobe at each try
+	lacks, _ := carry.Keep(g, missing(request.Type), func() (*bool, error) { return new(bool), nil })
+	if *lacks {
+		return nil, nil
+	}
+	c, err := g.Netlink(unix.NETLINK_NETFILTER)
+	if err == nil {
+		all, err = c.Dump(request, len(request.Header))
+	}
+	if *lacks = nlmsg.Unsupported(err) || errors.Is(err, unix.EINVAL); *lacks { // nfnetlink's answer for an unknown subsystem
+		return nil, nil
+	}
+	return all, err
+}
+
+func readRules(g *carry.Guest) (Unit, error) {
+	type key struct{}
+	return carry.Snapshot(g, key{}, func() (u Unit, err error) {
+		var errs [3]error
+		u.IPSets, errs[0] = readIPSets(g)
+		u.Tables, errs[1] = readTables(g)
+		u.Legacy, errs[2] = readLegacy(g)
+		return u, errors.Join(errs[:]...)
+	})
+}
+
+func (u *Unit) empty() bool { return len(u.IPSets)+len(u.Tables)+len(u.Legacy) == 0 }
+
+// load writes everything into the calling thread's namespace, to which c belongs.
+func (u *Unit) load(c *nlmsg.Conn) error {
+	if err := loadIPSets(c, u.IPSets); err != nil {
+		return err
+	}
+	for _, t := range u.Tables {
+		if err := t.load(c); err != nil {
+			return fmt.Errorf("nftables table %q: %w", t.name(), err)
+		}
+	}
+	for _, t := range u.Legacy {
+		if err := t.load(); err != nil {
+			return fmt.Errorf("%s table %q: %w", t.Family, t.name(), err)
+		}
+	}
+	return loadConnections(c, u.Connections)
+}
+
+// Detect loads the rules into a scratch namespace: the kernel does not accept everything that it dumps.
+func (*Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
+	rules, err := readRules(g)
+	if err == nil && !rules.empty() {
+		err = thread.Do(rules.trial)
+	}
+	if err != nil { // also if they were just being changed; the second look then finds nothing
+		reason := "its firewall cannot be restored: " + err.Error()
+		return []cluster.Blocker{{Code: "firewall", Reason: reason, Remedy: "remove those rules, or " + carry.RestartRemedy}}, nil
+	}
+	return nil, nil
+}
+
+func (u *Unit) trial() error {
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return os.NewSyscallError("unshare", err)
+	}
+	if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer"}); err != nil {
+		return err
+	}
+	c, err := nlmsg.Open(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return u.load(c)
+}
+
+// Save implements [carry.Saver].
+func (u *Unit) Save(g *carry.Guest) (err error) {
+	if *u, err = readRules(g); err != nil || u.empty() { // without rules nothing is tracked
+		return err
+	}
+	g.Require(u, "its firewall")
+	u.Connections, err = readConnections(g)
+	return err
+}
+
+// Restore comes late, because sockets are restored with packets that the rules might drop.
+func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage != carry.Restored || u.empty() {
+		return nil
+	}
+	c, err := g.Netlink(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
+	return g.Inside(func() error { return u.load(c) })
+}
+
+// Inventory implements [carry.Lister].
+func (u *Unit) Inventory(g *carry.Guest) (lines []string, err error) {
+	if u.empty() {
+		return nil, nil
+	}
+	now, err := readRules(g)
+	for _, t := range now.Tables {
+		lines = append(lines, fmt.Sprintf("nftables table %q of family %d with %d objects and %d rules", t.name(), t.Family, len(t.Objects), len(t.Rules)))
+	}
+	for _, t := range now.Legacy {
+		lines = append(lines, fmt.Sprintf("%s table %q of %d bytes", t.Family, t.name(), len(t.Entries)))
+	}
+	return lines, err
+}

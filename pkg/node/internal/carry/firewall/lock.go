@@ -1,0 +1,49 @@
+package firewall
+
+import (
+	"encoding/binary"
+	"fmt"
+	"math"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+)
+
+const (
+	lockTable = "vzcluster-migration"
+	// PassMark on a packet takes it through [LockTCP]. It is the mark of the packets with which CRIU restores sockets.
+	PassMark = 0xC114
+)
+
+// LockTCP drops the container's incoming TCP packets until unlock is called, the guest is closed, or the agent dies.
+func LockTCP(g *carry.Guest) (unlock func() error, err error) {
+	c, err := g.Netlink(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return nil, err
+	}
+	match := func(key, op uint32, value []byte) nlmsg.Attrs {
+		return slices.Concat(
+			expression("meta", none.AddBE32(unix.NFTA_META_KEY, key).AddBE32(unix.NFTA_META_DREG, unix.NFT_REG_1)),
+			expression("cmp", none.AddBE32(unix.NFTA_CMP_SREG, unix.NFT_REG_1).AddBE32(unix.NFTA_CMP_OP, op).
+				Nest(unix.NFTA_CMP_DATA, none.Add(unix.NFTA_DATA_VALUE, value))))
+	}
+	const drop, firstPriority = 0, math.MaxInt32 + 2
+	rule := slices.Concat(
+		match(unix.NFT_META_L4PROTO, unix.NFT_CMP_EQ, []byte{unix.IPPROTO_TCP}),
+		match(unix.NFT_META_MARK, unix.NFT_CMP_NEQ, binary.NativeEndian.AppendUint32(nil, PassMark)),
+		expression("immediate", none.AddBE32(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT).
+			Nest(unix.NFTA_IMMEDIATE_DATA, none.Nest(unix.NFTA_DATA_VERDICT, none.AddBE32(unix.NFTA_VERDICT_CODE, drop)))))
+	hook := none.AddBE32(unix.NFTA_HOOK_HOOKNUM, unix.NF_INET_PRE_ROUTING).AddBE32(unix.NFTA_HOOK_PRIORITY, firstPriority)
+	t := table{Family: unix.NFPROTO_INET, Attrs: none.AddText(attrTable, lockTable)}
+	err = commit(c,
+		t.message(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, t.Attrs.AddBE32(unix.NFTA_TABLE_FLAGS, tableOwned)),
+		t.message(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_CHAIN_NAME, "lock").Nest(unix.NFTA_CHAIN_HOOK, hook)),
+		t.message(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_RULE_CHAIN, "lock").Nest(unix.NFTA_RULE_EXPRESSIONS, rule)))
+	if err != nil {
+		return nil, fmt.Errorf("lock TCP with nftables: %w", err)
+	}
+	return func() error { return commit(c, t.message(unix.NFT_MSG_DELTABLE, 0, t.Attrs)) }, nil
+}

@@ -1,0 +1,155 @@
+package carry
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// Guest is a container as the units see it. It is not safe for concurrent use.
+type Guest struct {
+	Container cluster.Container
+	Init      int                   // pid on this host
+	Pids      func() ([]int, error) // lists the container's cgroups
+	// StableInodes: the files of its root have the same inode numbers on the target.
+	StableInodes bool
+
+	unsupported []string // units that the target lacks
+	required    cluster.Blockers
+	snapshot    map[any]any
+	kept        map[any]any
+	onRefresh   []func()
+	onClose     []func()
+}
+
+// Supported tells whether the target has a unit.
+func (g *Guest) Supported(u Unit) bool { return !slices.Contains(g.unsupported, u.Name()) }
+
+// Require is called by a [Saver] that has found state which would be lost without it. If the target lacks the unit, the
+// migration is refused: for such a target Save also runs once before the freeze.
+func (g *Guest) Require(u Unit, what string) {
+	b := cluster.Blocker{Code: "old-agent", Reason: "the target's agent is too old to restore " + what, Remedy: "upgrade it, or " + RestartRemedy}
+	if !g.Supported(u) && !slices.Contains(g.required, b) {
+		g.required = append(g.required, b)
+	}
+}
+
+// Snapshot shares the result of load between units until [Guest.Refresh].
+func Snapshot[T any](g *Guest, key any, load func() (T, error)) (T, error) {
+	return cached(&g.snapshot, key, load)
+}
+
+// Keep shares the result of load between units until [Guest.Close].
+func Keep[T any](g *Guest, key any, load func() (T, error)) (T, error) {
+	return cached(&g.kept, key, load)
+}
+
+func cached[T any](cache *map[any]any, key any, load func() (T, error)) (T, error) {
+	if v, ok := (*cache)[key]; ok {
+		return v.(T), nil
+	}
+	v, err := load()
+	if err == nil {
+		if *cache == nil {
+			*cache = map[any]any{}
+		}
+		(*cache)[key] = v
+	}
+	return v, err
+}
+
+// Refresh discards all snapshots.
+func (g *Guest) Refresh() {
+	for _, f := range g.onRefresh {
+		f()
+	}
+	g.snapshot, g.onRefresh = nil, nil
+}
+
+// Defer runs f when the migration ends on this host; after an abort, before the thaw.
+func (g *Guest) Defer(f func()) { g.onClose = append(g.onClose, f) }
+
+// Close releases what the units hold. It may be called repeatedly.
+func (g *Guest) Close() {
+	g.Refresh()
+	for _, f := range slices.Backward(g.onClose) {
+		f()
+	}
+	g.kept, g.onClose = nil, nil
+}
+
+// Proc is a path below init's directory in /proc.
+func (g *Guest) Proc(name string) string { return fmt.Sprintf("/proc/%d/%s", g.Init, name) }
+
+// Inside runs f on a thread in the container's network and IPC namespaces. f must not call Inside.
+func (g *Guest) Inside(f func() error) error {
+	type key struct{}
+	run, err := Keep(g, key{}, g.enter)
+	if err != nil {
+		return err
+	}
+	return run(f)
+}
+
+func (g *Guest) enter() (func(func() error) error, error) {
+	pidfd, err := unix.PidfdOpen(g.Init, 0)
+	if err != nil {
+		return nil, os.NewSyscallError("pidfd_open", err)
+	}
+	defer unix.Close(pidfd)
+	calls, results := make(chan func() error), make(chan error)
+	go func() {
+		_ = thread.Do(func() error {
+			for f := range calls {
+				results <- f()
+			}
+			return nil
+		})
+	}()
+	g.Defer(func() { close(calls) })
+	run := func(f func() error) error { calls <- f; return <-results }
+	return run, run(func() error {
+		return os.NewSyscallError("setns", unix.Setns(pidfd, unix.CLONE_NEWNET|unix.CLONE_NEWIPC))
+	})
+}
+
+// Socket creates a socket in the container's network namespace.
+func (g *Guest) Socket(family, typ, proto int) (fd int, err error) {
+	err = g.Inside(func() (err error) {
+		fd, err = unix.Socket(family, typ|unix.SOCK_CLOEXEC, proto)
+		return os.NewSyscallError("socket", err)
+	})
+	return fd, err
+}
+
+// Gone tells whether an error means that a process has exited or a descriptor was closed.
+func Gone(err error) bool {
+	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF)
+}
+
+// ReadFile reads a file of /proc, with half the system calls of [os.ReadFile].
+func ReadFile(path string) (string, error) {
+	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return "", &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	defer unix.Close(fd)
+	var buf [4096]byte
+	var all []byte
+	for {
+		n, err := unix.Read(fd, buf[:])
+		if err != nil {
+			return "", &os.PathError{Op: "read", Path: path, Err: err}
+		}
+		if n == 0 {
+			return string(all), nil
+		}
+		all = append(all, buf[:n]...)
+	}
+}

@@ -1,0 +1,30 @@
+package carry
+
+import "github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+
+// Netlink returns the units' shared connection to a netlink protocol in the container's network namespace.
+func (g *Guest) Netlink(protocol int) (*nlmsg.Conn, error) {
+	type key int
+	return Keep(g, key(protocol), func() (c *nlmsg.Conn, err error) {
+		err = g.Inside(func() (err error) {
+			c, err = nlmsg.Open(protocol)
+			return err
+		})
+		if err == nil {
+			g.Defer(c.Close)
+		}
+		return c, err
+	})
+}
+
+// Dump is [nlmsg.Conn.Dump] in the container. A kernel without the protocol or the request has no such objects.
+func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Message, err error) {
+	c, err := g.Netlink(protocol)
+	if err == nil {
+		all, err = c.Dump(nlmsg.Message{Type: typ, Header: header}, len(header))
+	}
+	if nlmsg.Unsupported(err) {
+		return nil, nil
+	}
+	return all, err
+}

@@ -1,0 +1,209 @@
+package netstate
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+const (
+	sysctlDir  = "/proc/sys/net/"
+	pingGroups = "ipv4/ping_group_range"
+)
+
+// Sysctls is the unit for /proc/sys/net. All values travel, because the hosts' defaults may differ.
+type Sysctls struct {
+	Values []setting // "all" before "default" before the devices, since each can overwrite the later ones
+
+	files    []sysctlFile
+	defaults map[string]string
+}
+
+type setting struct {
+	Name, Value string
+	Custom      bool // it differs from the source's default, so the target must accept it
+}
+
+type sysctlFile struct {
+	name string
+	fd   int
+}
+
+// Name implements [carry.Unit].
+func (*Sysctls) Name() string { return "sysctls" }
+
+// skipped are deprecated aliases, and settings of the whole host that every namespace shows.
+var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max"}
+
+// openSysctls opens the writable settings of the calling thread's namespace.
+func openSysctls() (files []sysctlFile, err error) {
+	err = fs.WalkDir(os.DirFS(sysctlDir), ".", func(name string, d fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case d.IsDir() && slices.Contains(fallbackDevices, d.Name()):
+			return fs.SkipDir
+		case d.IsDir() || slices.Contains(skipped, d.Name()):
+			return nil
+		}
+		fd, err := unix.Open(sysctlDir+name, unix.O_RDWR|unix.O_CLOEXEC, 0)
+		if err == nil {
+			files = append(files, sysctlFile{name, fd})
+		} else if err != unix.EACCES {
+			return fmt.Errorf("open %s: %w", name, err)
+		}
+		return nil
+	})
+	return files, err
+}
+
+func closeSysctls(files []sysctlFile) {
+	for _, f := range files {
+		unix.Close(f.fd)
+	}
+}
+
+func readSysctls(files []sysctlFile) []setting {
+	all := make([]setting, 0, len(files))
+	buf := make([]byte, 128) // the kernel allocates and clears as much at each read
+	for _, f := range files {
+		n, err := unix.Pread(f.fd, buf, 0)
+		for n >= len(buf)-1 {
+			buf = make([]byte, 4*len(buf))
+			n, err = unix.Pread(f.fd, buf, 0)
+		}
+		if err == nil { // an unset stable_secret cannot be read
+			all = append(all, setting{Name: f.name, Value: string(buf[:n])})
+		}
+	}
+	return all
+}
+
+var defaultsCache struct {
+	sync.Mutex
+	values map[string]string
+	read   time.Time
+}
+
+// Prepare finds the values of a new namespace on this host.
+func (u *Sysctls) Prepare() error {
+	c := &defaultsCache
+	c.Lock()
+	defer c.Unlock()
+	if time.Since(c.read) > time.Minute { // some are inherited from the host's own settings
+		values := map[string]string{}
+		toDevice := strings.NewReplacer("/conf/default/", "/conf/"+device+"/", "/neigh/lo/", "/neigh/"+device+"/")
+		err := thread.Do(func() error {
+			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+				return os.NewSyscallError("unshare", err)
+			}
+			files, err := openSysctls()
+			defer closeSysctls(files)
+			for _, s := range readSysctls(files) {
+				values[s.Name], values[toDevice.Replace(s.Name)] = s.Value, s.Value
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		values["ipv6/conf/"+device+"/mtu"] = "1500\n"
+		c.values, c.read = values, time.Now()
+	}
+	u.defaults = c.values
+	return nil
+}
+
+// Arm opens the files, which takes several times as long as reading them.
+func (u *Sysctls) Arm(g *carry.Guest) error {
+	g.Defer(func() { closeSysctls(u.files); u.files = nil })
+	return errors.Join(u.Prepare(), g.Inside(func() (err error) {
+		u.files, err = openSysctls()
+		return err
+	}))
+}
+
+// Save implements [carry.Saver].
+func (u *Sysctls) Save(g *carry.Guest) error {
+	return g.Inside(func() error { // some handlers look at the reader's namespace
+		u.Values = readSysctls(u.files)
+		for i, s := range u.Values {
+			standard, known := u.defaults[s.Name]
+			u.Values[i].Custom = s.Value != standard && (known || path.Base(s.Name) == "stable_secret")
+			if u.Values[i].Custom {
+				g.Require(u, "the sysctl net/"+s.Name)
+			}
+		}
+		return nil
+	})
+}
+
+// stage tells when to write a setting.
+func (s setting) stage() carry.Stage {
+	switch base := path.Base(s.Name); {
+	case base == "mtu": // setting the link's resets it
+		return carry.Mounted
+	case s.Name == pingGroups:
+		return carry.Restored
+	case strings.Contains(s.Name, "/neigh/"+device+"/") && (base == "retrans_time_ms" || base == "mcast_solicit"):
+		return carry.Released // package network uses them until then
+	}
+	return carry.Network
+}
+
+// Restore implements [carry.Restorer].
+func (u *Sysctls) Restore(g *carry.Guest, stage carry.Stage) error {
+	var todo []setting
+	// Writing one value can change others, so beside a changed one all are compared.
+	if !slices.ContainsFunc(u.Values, u.differs) {
+		return nil
+	}
+	spreads := slices.ContainsFunc(u.Values, func(s setting) bool { return strings.Contains(s.Name, "/conf/") && u.differs(s) && s.stage() == stage })
+	for _, s := range u.Values {
+		switch {
+		case s.Name == pingGroups && stage == carry.Network && u.differs(s): // CRIU creates ping sockets as the container's root
+			todo = append(todo, setting{Name: s.Name, Value: "0 2147483647"})
+		case s.stage() == stage && (u.differs(s) || stage == carry.Released || spreads && strings.Contains(s.Name, "/conf/")):
+			todo = append(todo, s)
+		}
+	}
+	return g.Inside(func() (err error) {
+		for range 2 { // a value may be valid only after another one, as with a pair of limits
+			err = nil
+			todo = slices.DeleteFunc(todo, func(s setting) bool {
+				failed := s.write()
+				if s.Custom {
+					err = errors.Join(err, failed)
+				}
+				return failed == nil
+			})
+		}
+		return err
+	})
+}
+
+func (u *Sysctls) differs(s setting) bool {
+	standard, known := u.defaults[s.Name]
+	return s.Custom || known && s.Value != standard
+}
+
+func (s setting) write() error {
+	if !fs.ValidPath(s.Name) || slices.Contains(skipped, path.Base(s.Name)) {
+		return fmt.Errorf("invalid sysctl %q", s.Name)
+	}
+	if now, err := carry.ReadFile(sysctlDir + s.Name); err != nil && !errors.Is(err, unix.EIO) || now == s.Value {
+		return err
+	}
+	return os.WriteFile(sysctlDir+s.Name, []byte(s.Value), 0)
+}

@@ -1,0 +1,94 @@
+package nlmsg
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// Message is a netlink message: the fixed header of its family, then attributes.
+type Message struct {
+	Type, Flags uint16
+	Header      []byte
+	Attrs       Attrs
+}
+
+// Conn is a netlink socket. The kernel answers within the system calls, so nothing here blocks.
+type Conn struct {
+	fd  int
+	buf []byte
+}
+
+// Open connects to a protocol in the calling thread's network namespace.
+func Open(protocol int) (*Conn, error) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, protocol)
+	if err != nil {
+		return nil, os.NewSyscallError("netlink socket", err)
+	}
+	const largestBatch = 256 << 20
+	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, largestBatch) // else Do reports EMSGSIZE
+	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
+	return &Conn{fd, make([]byte, 32<<10)}, nil
+}
+
+// Close closes the socket.
+func (c *Conn) Close() { unix.Close(c.fd) }
+
+// Unsupported tells whether an error means that the kernel lacks a protocol or a request.
+func Unsupported(err error) bool {
+	return errors.Is(err, unix.EOPNOTSUPP) || errors.Is(err, unix.EPROTONOSUPPORT) || errors.Is(err, unix.EAFNOSUPPORT)
+}
+
+// Do sends requests in one datagram and returns the first error.
+func (c *Conn) Do(requests ...Message) error {
+	_, err := c.exchange(requests, 0)
+	return err
+}
+
+// Dump lists objects whose messages have a fixed header of headerSize bytes.
+func (c *Conn) Dump(request Message, headerSize int) ([]Message, error) {
+	request.Flags |= unix.NLM_F_DUMP
+	return c.exchange([]Message{request}, headerSize)
+}
+
+func (c *Conn) exchange(requests []Message, headerSize int) (replies []Message, failed error) {
+	var out []byte
+	for _, m := range requests {
+		out = native.AppendUint32(out, uint32(unix.NLMSG_HDRLEN+len(m.Header)+len(m.Attrs)))
+		out = native.AppendUint16(native.AppendUint16(out, m.Type), m.Flags|unix.NLM_F_REQUEST)
+		out = append(append(native.AppendUint64(out, 0), m.Header...), m.Attrs...)
+		out = append(out, make([]byte, align(len(out))-len(out))...)
+	}
+	if _, err := unix.Write(c.fd, out); err != nil {
+		return nil, os.NewSyscallError("netlink write", err)
+	}
+	for {
+		n, from, err := unix.Recvfrom(c.fd, c.buf, 0)
+		if err == unix.EAGAIN {
+			return replies, failed
+		}
+		if err != nil {
+			return nil, os.NewSyscallError("netlink read", err)
+		}
+		if sender, ok := from.(*unix.SockaddrNetlink); !ok || sender.Pid != 0 {
+			continue // from a process in the container
+		}
+		all, err := syscall.ParseNetlinkMessage(bytes.Clone(c.buf[:align(n)]))
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range all {
+			switch typ := m.Header.Type; {
+			case typ == unix.NLMSG_ERROR || typ == unix.NLMSG_DONE:
+				if len(m.Data) >= 4 && failed == nil && int32(native.Uint32(m.Data)) < 0 {
+					failed = unix.Errno(-int32(native.Uint32(m.Data)))
+				}
+			case len(m.Data) >= headerSize:
+				replies = append(replies, Message{Type: typ, Header: m.Data[:headerSize], Attrs: m.Data[headerSize:]})
+			}
+		}
+	}
+}

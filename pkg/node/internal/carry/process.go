@@ -1,0 +1,209 @@
+package carry
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Process is a live process of the container.
+type Process struct {
+	Host   int    // pid on this host
+	PID    int    // pid in the container
+	Status string // /proc/PID/status
+	Files  []File
+	pidfd  int
+}
+
+// File is an open descriptor.
+type File struct {
+	Process *Process
+	FD      int
+	Link    string // target of /proc/PID/fd/FD
+}
+
+// Ref names a descriptor on both hosts.
+type Ref struct{ PID, FD int }
+
+func (r Ref) String() string { return fmt.Sprintf("descriptor %d of process %d", r.FD, r.PID) }
+
+// Field returns the value of a "name: value" line.
+func Field(text, name string) string {
+	for line := range strings.Lines(text) {
+		if v, ok := strings.CutPrefix(line, name); ok && strings.HasPrefix(v, ":") {
+			return strings.TrimSpace(v[1:])
+		}
+	}
+	return ""
+}
+
+// Processes is a snapshot of the processes and their descriptors, both in ascending order.
+func (g *Guest) Processes() ([]*Process, error) {
+	type key struct{}
+	return Snapshot(g, key{}, func() ([]*Process, error) {
+		status, err := ReadFile(g.Proc("status"))
+		if err != nil {
+			return nil, err
+		}
+		depth := len(strings.Fields(Field(status, "NSpid")))
+		pids, err := g.Pids()
+		if err != nil {
+			return nil, err
+		}
+		var all []*Process
+		for _, pid := range pids {
+			p, err := readProcess(pid, depth)
+			if Gone(err) {
+				continue
+			}
+			if err != nil {
+				return nil, err
+			}
+			g.onRefresh = append(g.onRefresh, func() { unix.Close(p.pidfd); p.pidfd = -1 })
+			all = append(all, p)
+		}
+		slices.SortFunc(all, func(a, b *Process) int { return a.PID - b.PID })
+		return all, nil
+	})
+}
+
+func readProcess(pid, depth int) (p *Process, err error) {
+	p = &Process{Host: pid}
+	if p.Status, err = ReadFile(p.Proc("status")); err != nil {
+		return nil, err
+	}
+	ids := strings.Fields(Field(p.Status, "NSpid"))
+	exiting := Field(p.Status, "VmSize") == "" && Field(p.Status, "Threads") == "1"
+	if depth == 0 || len(ids) < depth || exiting { // a restoring CRIU is in the cgroups, but not in the pid namespace
+		return nil, unix.ESRCH
+	}
+	if p.PID, err = strconv.Atoi(ids[depth-1]); err != nil {
+		return nil, err
+	}
+	dir, err := unix.Open(p.Proc("fd"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(dir)
+	names, err := ReadDir(dir)
+	if err != nil {
+		return nil, err
+	}
+	var buf [unix.PathMax]byte
+	for _, name := range names {
+		if n, err := unix.Readlinkat(dir, name, buf[:]); err == nil { // else it was closed meanwhile
+			fd, _ := strconv.Atoi(name)
+			p.Files = append(p.Files, File{p, fd, string(buf[:n])})
+		}
+	}
+	if p.pidfd, err = unix.PidfdOpen(pid, 0); err == unix.EINVAL { // it is being reaped
+		err = unix.ESRCH
+	}
+	return p, err
+}
+
+// ReadDir lists the remaining entries of an open directory.
+func ReadDir(dir int) (names []string, err error) {
+	var buf [8192]byte
+	for {
+		n, err := unix.Getdents(dir, buf[:])
+		if n <= 0 {
+			return names, err
+		}
+		_, _, names = unix.ParseDirent(buf[:n], -1, names)
+	}
+}
+
+// Process finds a process by its pid in the container.
+func (g *Guest) Process(pid int) (*Process, error) {
+	all, err := g.Processes()
+	if err != nil {
+		return nil, err
+	}
+	i, ok := slices.BinarySearchFunc(all, pid, func(p *Process, pid int) int { return p.PID - pid })
+	if !ok {
+		return nil, fmt.Errorf("process %d is missing", pid)
+	}
+	return all[i], nil
+}
+
+// File finds a descriptor.
+func (g *Guest) File(r Ref) (File, error) {
+	p, err := g.Process(r.PID)
+	if err != nil {
+		return File{}, err
+	}
+	i, ok := slices.BinarySearchFunc(p.Files, r.FD, func(f File, fd int) int { return f.FD - fd })
+	if !ok {
+		return File{}, fmt.Errorf("%v is missing", r)
+	}
+	return p.Files[i], nil
+}
+
+// With is [File.With] for the descriptor that r names.
+func (g *Guest) With(r Ref, use func(fd int) error) error {
+	f, err := g.File(r)
+	if err != nil {
+		return err
+	}
+	return f.With(use)
+}
+
+// EachFile visits the descriptors whose link has a prefix, and skips those that are closed meanwhile.
+func (g *Guest) EachFile(prefix string, visit func(File) error) error {
+	all, err := g.Processes()
+	for _, p := range all {
+		for _, f := range p.Files {
+			if !strings.HasPrefix(f.Link, prefix) {
+				continue
+			}
+			if err := visit(f); err != nil && !Gone(err) {
+				return err
+			}
+		}
+	}
+	return err
+}
+
+// Proc is a path below the process's directory in /proc.
+func (p *Process) Proc(name string) string { return "/proc/" + strconv.Itoa(p.Host) + "/" + name }
+
+// Dup duplicates a descriptor of the process into the agent.
+func (p *Process) Dup(fd int) (int, error) {
+	dup, err := unix.PidfdGetfd(p.pidfd, fd, 0)
+	return dup, os.NewSyscallError("pidfd_getfd", err)
+}
+
+// Blocker attributes a blocker to the process. The reason continues the sentence "process 7 (name) ...".
+func (p *Process) Blocker(code, reason, remedy string) cluster.Blocker {
+	name := strconv.Quote(Field(p.Status, "Name")) // the guest chooses it, and it is shown on terminals
+	return cluster.Blocker{Code: code, PID: p.PID, Command: name[1 : len(name)-1], Reason: reason, Remedy: remedy}
+}
+
+// Ref names the descriptor.
+func (f File) Ref() Ref { return Ref{f.Process.PID, f.FD} }
+
+// Path is the descriptor's link in /proc.
+func (f File) Path() string { return f.Process.Proc("fd/" + strconv.Itoa(f.FD)) }
+
+// Info reads the descriptor's fdinfo.
+func (f File) Info() (string, error) { return ReadFile(f.Process.Proc("fdinfo/" + strconv.Itoa(f.FD))) }
+
+// With lends use a duplicate of the descriptor, which shares its offset and flags.
+func (f File) With(use func(fd int) error) error {
+	fd, err := f.Process.Dup(f.FD)
+	if err == nil {
+		defer unix.Close(fd)
+		err = use(fd)
+	}
+	if err != nil {
+		return fmt.Errorf("%v: %w", f.Ref(), err)
+	}
+	return nil
+}

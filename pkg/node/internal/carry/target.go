@@ -1,0 +1,99 @@
+package carry
+
+import (
+	"bytes"
+	"encoding/gob"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+)
+
+// Target runs the units on the host that receives the container.
+type Target struct {
+	mu           sync.Mutex // CRIU's hooks can outlive a cancelled restore
+	guest        *Guest
+	known, units []Unit
+	inventory    []string
+}
+
+// Prepare does the work that needs nothing of the source.
+func Prepare(g *Guest, units []Unit) (*Target, error) {
+	return &Target{guest: g, known: units}, each(units, Preparer.Prepare)
+}
+
+// Load reads what the source has saved. An agent without units saves nothing, and then no unit runs here.
+func (t *Target) Load(images string) error {
+	raw, err := os.ReadFile(filepath.Join(images, Image))
+	if errors.Is(err, os.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	dec := gob.NewDecoder(bytes.NewReader(raw))
+	var h header
+	if err := dec.Decode(&h); err != nil {
+		return fmt.Errorf("%s: %w", Image, err)
+	}
+	names := Names(t.known)
+	for _, name := range h.Units {
+		i := slices.Index(names, name)
+		if i < 0 {
+			return fmt.Errorf("%s: this agent cannot restore %q", Image, name)
+		}
+		t.units = append(t.units, t.known[i])
+	}
+	t.inventory = h.Inventory
+	return each(t.units, func(u Restorer) error { return dec.Decode(u) })
+}
+
+// Has tells whether the source has sent a unit.
+func (t *Target) Has(u Unit) bool { return slices.Contains(Names(t.units), u.Name()) }
+
+// Restore runs one stage. After [Held] it compares the inventory with the source's.
+func (t *Target) Restore(init int, stage Stage) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.guest.Init = init
+	if stage != Held {
+		t.guest.Refresh()
+	}
+	if err := each(t.units, func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
+		return err
+	}
+	have, err := inventory(t.guest, t.units)
+	if err != nil {
+		return err
+	}
+	return compare(t.inventory, have)
+}
+
+func compare(want, have []string) error {
+	count := make(map[string]int, len(have))
+	for _, line := range have {
+		count[line]++
+	}
+	var missing []string
+	for _, line := range want {
+		if count[line]--; count[line] < 0 {
+			missing = append(missing, line)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return fmt.Errorf("the restored container lacks %d item(s) of the original: %s", len(missing), strings.Join(missing[:min(len(missing), 5)], "; "))
+}
+
+// Close ends the migration on the target. t may be nil.
+func (t *Target) Close() {
+	if t != nil {
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.guest.Close()
+	}
+}

@@ -1,0 +1,80 @@
+// Package carry migrates the state that CRIU drops, and finds the state that cannot be migrated.
+//
+// Each kind of state is a [Unit]. This package runs the units and gives them a view of the container, the [Guest]; the units
+// themselves are in its subpackages. The steps of a migration, in order:
+//
+//	source, running:  Detect, Busy, Arm
+//	source, frozen:   Busy (thaw and retry while it reports anything), Frozen, then beside CRIU: Save, Inventory; Dumped
+//	target:           Prepare (before the freeze), Restore at each Stage, Inventory (compared before the vote)
+package carry
+
+import "github.com/vzcluster/vzcluster/pkg/cluster"
+
+// Unit is a pointer to a struct that handles one kind of state in one migration. It implements any of the interfaces below.
+// Its exported fields travel to the target, encoded with gob, if it is a [Restorer]. The target runs only the units that the
+// source has, so an incompatible change of the fields needs a new name.
+type Unit interface{ Name() string }
+
+// Detector reports state that cannot be migrated. The container runs.
+type Detector interface {
+	Detect(*Guest) ([]cluster.Blocker, error)
+}
+
+// Waiter reports conditions that must pass before the dump. It is also called during the downtime, and must be quick.
+type Waiter interface {
+	Busy(*Guest) ([]cluster.Blocker, error)
+}
+
+// Armer does work ahead of the freeze on the source.
+type Armer interface{ Arm(*Guest) error }
+
+// Freezer has the frozen container to itself before CRIU attaches. It must leave the container able to run on.
+type Freezer interface{ Frozen(*Guest) error }
+
+// Saver reads state into the unit, and changes nothing. It runs beside the dump; see also [Guest.Require].
+type Saver interface{ Save(*Guest) error }
+
+// Editor inspects or edits CRIU's complete images while CRIU waits.
+type Editor interface {
+	Dumped(g *Guest, images string) error
+}
+
+// Preparer does work ahead of the freeze on the target, before the unit has its fields.
+type Preparer interface{ Prepare() error }
+
+// Restorer is called at every stage of the restore. An error before [Released] aborts the migration.
+type Restorer interface{ Restore(*Guest, Stage) error }
+
+// Lister describes state in lines that are independent of the host. A line that the target lacks aborts the migration.
+type Lister interface {
+	Inventory(*Guest) ([]string, error)
+}
+
+// Stage is a point in a restore.
+type Stage int
+
+// The stages, in order.
+const (
+	// Network: init is alone in its new namespaces, and its device exists, down and without addresses. CRIU mounts meanwhile.
+	Network Stage = iota
+	// Mounted: the mounts exist. CRIU waits, and has not forked the other processes.
+	Mounted
+	// Restored: all tasks and descriptors exist. CRIU waits. The tasks are untraced, still root, and without seccomp filters.
+	Restored
+	// Held: all file content is in place. CRIU may be tracing the tasks.
+	Held
+	// Released: the migration is committed and the tasks run.
+	Released
+)
+
+// RestartRemedy ends the remedy of a blocker that only concerns live migration.
+const RestartRemedy = "migrate with --mode restart"
+
+// Names lists the names of units.
+func Names(units []Unit) []string {
+	names := make([]string, len(units))
+	for i, u := range units {
+		names[i] = u.Name()
+	}
+	return names
+}
