@@ -37,10 +37,21 @@ func headline(d migrationDoc) string {
 	return cli.Line(s)
 }
 
+// cleanupNotice prints each new cleanup error once.
+type cleanupNotice struct{ shown string }
+
+func (n *cleanupNotice) notify(w io.Writer, d migrationDoc) {
+	if why := d.CleanupError(); why != "" && why != n.shown {
+		n.shown = why
+		fmt.Fprintln(w, cli.Line(fmt.Sprintf("migration %s: cleanup failed and is being retried (Ctrl-C detaches): %s", d.ID, why)))
+	}
+}
+
 // lines writes one line for each phase.
 type lines struct {
 	w    io.Writer
 	last cluster.Phase
+	cleanupNotice
 }
 
 func (l *lines) update(d migrationDoc) {
@@ -48,6 +59,7 @@ func (l *lines) update(d migrationDoc) {
 		l.last = d.Phase
 		fmt.Fprintln(l.w, headline(d))
 	}
+	l.notify(l.w, d)
 }
 
 func (l *lines) close() {}
@@ -56,6 +68,7 @@ func (l *lines) close() {}
 type bar struct {
 	container *mpb.Progress
 	bar       *mpb.Bar
+	cleanupNotice
 
 	mu  sync.Mutex
 	now migrationDoc
@@ -74,6 +87,7 @@ func (b *bar) update(d migrationDoc) {
 	b.mu.Lock()
 	b.now = d
 	b.mu.Unlock()
+	b.notify(b.container, d)
 	if p := d.Progress; p != nil {
 		b.bar.SetTotal(int64(min(p.TotalBytes, math.MaxInt64)), false)
 		b.bar.SetCurrent(int64(min(p.DoneBytes, math.MaxInt64)))

@@ -345,7 +345,8 @@ func (r *runner) runPhase(ctx context.Context, p phase) error {
 	return err
 }
 
-// insist repeats an action that has to succeed in the end, such as carrying out a verdict. What is in the way is reported.
+// insist repeats an action that has to succeed in the end, such as carrying out a verdict. What is in the way is reported;
+// [cluster.Migration.CleanupError] knows the values of what.
 func (r *runner) insist(ctx context.Context, what string, f func(context.Context) error) error {
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		err := f(ctx)
@@ -355,6 +356,7 @@ func (r *runner) insist(ctx context.Context, what string, f func(context.Context
 		if err == nil {
 			return nil
 		}
+		slog.Error("cleanup failed; retrying", "migration", r.attempt.ID, "ctid", r.attempt.Container.CTID, "step", what, "err", err)
 		r.set(func(s *Status) { s.Error = fmt.Sprintf("%s: %v", what, err) })
 		if err := sleep(ctx, wait); err != nil {
 			return err
