@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // Incompatible tells why a running container can't go from one host to another, in words for the operator; empty: it can. Comparing
@@ -30,19 +29,7 @@ func Incompatible(src, dst Node) string {
 	if olderKernel(b.Kernel, a.Kernel) {
 		return fmt.Sprintf("kernel %s on %s is older than %s on %s", b.Kernel, dst.Name, a.Kernel, src.Name)
 	}
-	var lacks []string
-	for _, f := range a.CPUFlags {
-		if !slices.Contains(b.CPUFlags, f) {
-			lacks = append(lacks, f)
-		}
-	}
-	if n := len(lacks); n > 0 {
-		if n > 5 {
-			lacks = append(lacks[:5], fmt.Sprintf("and %d more", n-5))
-		}
-		return fmt.Sprintf("the CPU of %s lacks what that of %s has: %s", dst.Name, src.Name, strings.Join(lacks, ", "))
-	}
-	return ""
+	return incompatibleCPU(src, dst)
 }
 
 // IncompatibleFiles is Incompatible for a container that is started anew at its target: only its files have to fit.

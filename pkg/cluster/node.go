@@ -23,6 +23,8 @@ type Features struct {
 	Transfer    []int32  `json:"transfer"` // versions of the transfer protocol
 	// NotLive is why no container can be moved live from here or to here; empty: nothing is known. CRIU is empty, too, if it says something.
 	NotLive string `json:"not_live,omitempty"`
+	// XSaveSize is the size of the CPU's register state in bytes; 0: not reported. Since [Format4].
+	XSaveSize uint32 `json:"xsave_size,omitempty"`
 }
 
 // NodeInfo is what an agent says about its host when its session begins.

@@ -1,0 +1,5 @@
+// Package cpuid reads CPU properties that /proc/cpuinfo does not show.
+package cpuid
+
+// XSaveSize is the size in bytes of the register state that the kernel has enabled (CPUID leaf 0xD); 0 on other architectures than amd64.
+func XSaveSize() uint32 { return xsaveSize() }
