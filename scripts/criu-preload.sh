@@ -13,12 +13,29 @@ out=/opt/vz/lib/criu # the agent looks there
 criu=$VZ_CRIU_PREFIX/bin/criu
 [[ -x $criu ]] || criu=$(command -v criu)
 sources=("$here"/../pkg/node/criu/preload/*.c)
+# The library relies on CRIU's internals. Add a version only after `make test` and `make test-vm` have passed with it.
+tested=(4.2.1)
+version=$("$criu" --version | sed -n 's/^Version: //p')
+sha256=$(sha256sum <"$criu" | cut -d' ' -f1)
 made_for=$(stat -Lc '%s %Y' "$criu")
-stamp="$(recipe_hash "$here"/../pkg/node/criu/preload/*.[ch] "${BASH_SOURCE[0]}") $made_for"
+stamp="$(recipe_hash "$here"/../pkg/node/criu/preload/*.[ch] "${BASH_SOURCE[0]}") $sha256 $made_for"
 if [[ $(cat "$out/stamp" 2>/dev/null) == "$stamp" ]]; then
 	say criu-preload "$out: already there"
 	exit
 fi
+
+# It also needs CRIU to call ptrace and alarm through the dynamic linker.
+if [[ " ${tested[*]} " != *" $version "* || $(readelf --dyn-syms -W "$criu" | grep -cE ' UND (ptrace|alarm)@') != 2 ]]; then
+	warn criu-preload "not built: untested with this build of CRIU $version (tested: ${tested[*]}). Migration works, with longer downtime"
+	rm -rf "$out"
+	exit
+fi
+
+# identify DIR: records which CRIU the libraries in DIR are for. Older agents read made-for.
+identify() {
+	printf '%s\n' "$sha256" >"$1/criu.sha256"
+	printf '%s\n' "$made_for" >"$1/made-for"
+}
 
 # stand_in SONAME VERSIONS: a library with the symbols that CRIU wants of one. VERSIONS: how those of the library begin.
 stand_in() {
@@ -35,16 +52,11 @@ new=$out.new
 rm -rf "$new"
 mkdir -p "$new/stand-ins"
 gcc -O2 -Wall -Wextra -Werror -shared -fPIC -o "$new/vz2.so" "${sources[@]}"
-# What tasks are held by has to be called by way of the dynamic linker: the agent relies on it only with a CRIU that was looked at here.
-if [[ $(readelf --dyn-syms -W "$criu" | grep -cE ' UND (ptrace|alarm)@') == 2 ]]; then
-	printf '%s\n' "$made_for" >"$new/made-for"
-else
-	warn criu-preload "$criu can't be held where it would be best, which costs some ms of each freeze"
-fi
+identify "$new"
 stand_in libgnutls.so.30 GNUTLS_
 stand_in libnftables.so.1 LIBNFTABLES_
 if LD_BIND_NOW=1 LD_PRELOAD=$(printf '%s:' "$new"/vz2.so "$new"/stand-ins/*.so.*) "$criu" --version >"$VZ_CACHE/log/criu-preload.log" 2>&1; then
-	printf '%s\n' "$made_for" >"$new/stand-ins/made-for"
+	identify "$new/stand-ins"
 else
 	warn criu-preload "$criu does not run with stand-ins, which costs some 10 ms of each freeze: $(head -n 1 "$VZ_CACHE/log/criu-preload.log")"
 fi

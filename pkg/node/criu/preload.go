@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // library has another number whenever it does not do any more, or not yet, what this package relies on: an agent may be newer than the library, or older.
@@ -30,16 +29,6 @@ func preload(dir, program string) (libraries []string) {
 	}
 	others, _ := filepath.Glob(filepath.Join(dir, "*.so.*")) // the pattern is well-formed
 	return append(libraries, others...)
-}
-
-// madeFor tells whether what is in dir was made with this very program in view.
-func madeFor(dir, program string) bool {
-	known, err := os.ReadFile(filepath.Join(dir, "made-for"))
-	if err != nil {
-		return false
-	}
-	fi, err := os.Stat(program)
-	return err == nil && strings.TrimSpace(string(known)) == fmt.Sprintf("%d %d", fi.Size(), fi.ModTime().Unix())
 }
 
 // obeys tells whether the library is in this CRIU, and CRIU calls it where it waits for a word. The dynamic loader goes on without a library that it can't load, so this looks.
