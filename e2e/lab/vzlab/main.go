@@ -86,6 +86,12 @@ func rootCommand() *cobra.Command {
 		Long:          "vzlab runs hosts (m1.. masters, n1.. nodes, client) on this machine, each with its own processes, network, /run and /vz.",
 		SilenceErrors: true,
 		SilenceUsage:  true,
+		PersistentPreRun: func(cmd *cobra.Command, _ []string) {
+			// VZLAB_DIR belongs to the lab that VZLAB_NAME names.
+			if name := os.Getenv("VZLAB_NAME"); name != "" && name != t.name && !cmd.Flags().Changed("dir") {
+				t.dir = ""
+			}
+		},
 	}
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return usageError{err} })
 	root.PersistentFlags().StringVar(&t.name, "name", envOr("VZLAB_NAME", lab.DefaultName), "the lab's name (or VZLAB_NAME)")
