@@ -72,11 +72,10 @@ func (f *flags) run(ctx context.Context) error {
 		level = slog.LevelDebug
 	}
 	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
-	f.container.DataDir, f.container.RunDir, f.container.Node = f.node.DataDir, f.node.RunDir, f.node.Name
-	if err := container.MountRunDir(f.node.RunDir); err != nil {
-		slog.Error("containers that don't fit there can't be moved live", "err", err)
-	}
-	rt, err := container.New(f.container)
+	ctx, hostShutdown, stop := watchShutdown(ctx)
+	defer stop()
+	f.node.HostShutdown, f.node.Watchdog = hostShutdown, f.container.Watchdog != ""
+	rt, err := f.openRuntime()
 	if err != nil {
 		return err
 	}
@@ -93,6 +92,33 @@ func (f *flags) run(ctx context.Context) error {
 	}
 	slog.Info("vznode", "version", cluster.Version, "name", f.node.Name)
 	return agent.Run(ctx)
+}
+
+func (f *flags) runtimeConfig() container.Config {
+	c := f.container
+	c.DataDir, c.RunDir, c.Node = f.node.DataDir, f.node.RunDir, f.node.Name
+	return c
+}
+
+// openRuntime locks the node's directories and opens the container runtime on them.
+func (f *flags) openRuntime() (*container.Runtime, error) {
+	cfg, err := f.runtimeConfig().Resolved()
+	if err != nil {
+		return nil, err
+	}
+	if os.Geteuid() != 0 {
+		return nil, errors.New("the container runtime needs root")
+	}
+	if err := lockDir(cfg.DataDir); err != nil {
+		return nil, err
+	}
+	if err := container.MountRunDir(cfg.RunDir); err != nil {
+		slog.Error("containers that don't fit there can't be moved live", "err", err)
+	}
+	if err := lockDir(cfg.RunDir); err != nil {
+		return nil, err
+	}
+	return container.New(cfg)
 }
 
 // identity is this host's; at the first start it is fetched with the join token.

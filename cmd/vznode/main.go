@@ -20,7 +20,7 @@ import (
 )
 
 func main() {
-	// SIGTERM ends the agent and nothing else: containers run on, and a next agent takes them over.
+	// Unless the host is shutting down, SIGTERM ends only the agent: containers run on, and a next agent takes them over.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := command().ExecuteContext(ctx); err != nil && !errors.Is(err, context.Canceled) {
@@ -41,6 +41,7 @@ func command() *cobra.Command {
 		RunE:          func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context()) },
 	}
 	f.register(cmd.Flags())
+	cmd.AddCommand(checkCommand(), initStorageCommand(), stopContainersCommand())
 	cmd.AddCommand(consoleKeeper(), guardCommand(), lazyPagesCommand(), memoryAllocator(), memoryOpener())
 	return cmd
 }

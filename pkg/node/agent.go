@@ -42,6 +42,10 @@ type Config struct {
 	Guard     Guard              // of the runtime's containers; nil: none of them may be started elsewhere
 	// SharedHost: other nodes run on the same machine (a lab). What the machine uses as a whole is then not reported as this node's.
 	SharedHost bool
+	// Watchdog: the guard holds a watchdog device.
+	Watchdog bool
+	// HostShutdown is asked when Run's context ends. If the host is going down, the containers are stopped before Run returns. nil: they always keep running.
+	HostShutdown func() bool
 
 	// Listener takes the place of Listen.
 	Listener net.Listener
@@ -91,6 +95,8 @@ type Agent struct {
 	templates  map[string]bool
 	fetching   map[string]*fetch
 	host       *vzpb.HostUsage // as last measured; nil: not
+
+	shuttingDown bool // the host is going down: no new work begins
 }
 
 // seenCopy is a copy with its usage.
@@ -209,7 +215,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	life, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
 	defer context.AfterFunc(ctx, func() {
-		a.takeLeave()
+		a.prepareExit(life)
 		end()
 	})()
 	group, ctx := errgroup.WithContext(life)
@@ -222,7 +228,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent runs", "address", a.info.Address, "boot", a.boot, "start", a.state.AgentStarts)
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return rpc.Serve(ctx, srv, lis) },
-		a.session, a.look, a.keepIdentity,
+		a.session, a.look, a.keepIdentity, a.reprobe,
 	}
 	if a.gossip != nil {
 		parts = append(parts, a.gossip.Run)
@@ -298,7 +304,7 @@ func (a *Agent) wake() {
 
 // report puts together everything that this agent holds. It looks at nothing: a vote must not wait.
 func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
-	own := a.info
+	own := a.nodeInfo()
 	own.Certificate = a.cfg.Identity.Info()
 	info, err := json.Marshal(own)
 	if err != nil {

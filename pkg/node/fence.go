@@ -119,7 +119,12 @@ func (a *Agent) renewFence(d *vzpb.Directive, until time.Duration, granted bool)
 	if wish && parked {
 		return
 	}
-	if f.guard.Renew(until, time.Duration(d.GraceNs)) && parked {
+	grace := time.Duration(d.GraceNs)
+	if a.cfg.Watchdog && grace > 0 && grace < cluster.DefaultGrace {
+		// The watchdog's timeout fits the default grace. With a shorter one the lease ends earlier here, so that the reset still precedes the takeover.
+		until, grace = until-(cluster.DefaultGrace-grace), cluster.DefaultGrace
+	}
+	if f.guard.Renew(until, grace) && parked {
 		a.wake() // the masters may count on the lease again
 	}
 }

@@ -140,7 +140,7 @@ func (a *Agent) discardOf(ctid string) *vzpb.Discard {
 func (a *Agent) reconcile() {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.ctx.Err() != nil {
+	if a.ctx.Err() != nil || a.shuttingDown {
 		return
 	}
 	a.startMigrations()

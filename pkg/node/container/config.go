@@ -1,6 +1,7 @@
 package container
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -52,6 +53,9 @@ const privateCRIU = "/opt/vz/criu/bin/criu"
 
 const criuPreload = "/opt/vz/lib/criu"
 
+// Resolved validates the configuration and fills in the defaults.
+func (c Config) Resolved() (Config, error) { return c.withDefaults() }
+
 func (c Config) withDefaults() (Config, error) {
 	def := func(s *string, v string) {
 		if *s == "" {
@@ -102,6 +106,11 @@ func (c Config) ConsoleSocket() string { return filepath.Join(c.RunDir, "console
 
 // GuardDir is what agent and guard share.
 func (c Config) GuardDir() string { return filepath.Join(c.RunDir, "guard") }
+
+// StorageMarker is the file that records that this node has used a shared storage at its present path.
+func (c Config) StorageMarker(name string) string {
+	return filepath.Join(c.DataDir, "lib", "storage", fmt.Sprintf("%x", sha256.Sum256([]byte(filepath.Clean(c.Storage[name])))))
+}
 
 // LogDir holds the console logs.
 func (c Config) LogDir() string { return filepath.Join(c.DataDir, "log") }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cpuid"
 	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
 )
 
@@ -26,11 +27,15 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 	}
 	f := &info.Features
 	f.Kernel, f.Arch, f.Cgroup, f.CPUFlags = unix.ByteSliceToString(uts.Release[:]), runtime.GOARCH, cgroupMode(), cpuFlags()
+	f.XSaveSize = cpuid.XSaveSize()
 	if c, err := r.probeLive(ctx); err != nil {
 		f.NotLive = err.Error()
 		r.log.Error("no live migration from or to this host", "err", err)
 	} else {
 		f.CRIU, f.CRIUVersion = c.Version, c.Number
+		if r.preloadDir() == "" {
+			r.log.Warn("no preload library for this build of CRIU: downtime is longer; see 'vznode check'", "criu", r.cfg.CRIU)
+		}
 		if c.SlowStart {
 			r.log.Warn("/run is not a tmpfs: each freeze takes about 40 ms more")
 		}
@@ -58,6 +63,19 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 		info.Capacity.DiskBytes = st.Blocks * uint64(st.Bsize)
 	}
 	return info, nil
+}
+
+// Degraded tells whether a result of [Runtime.Info] lacks something that a later probe may find.
+func (r *Runtime) Degraded(info cluster.NodeInfo) bool {
+	return info.Features.NotLive != "" || len(info.Storage) < len(r.cfg.Storage)
+}
+
+// preloadDir is the directory of the libraries for CRIU; empty if they were not tested with the CRIU that is installed now.
+func (r *Runtime) preloadDir() string {
+	if !criu.Tested(r.cfg.CRIUPreload, r.cfg.CRIU) {
+		return ""
+	}
+	return r.cfg.CRIUPreload
 }
 
 // probeLive tells why containers can't be moved live, or with which CRIU.

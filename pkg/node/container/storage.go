@@ -29,7 +29,7 @@ func (r *Runtime) storage(name string) (*volume.Storage, error) {
 	if !ok {
 		return nil, fmt.Errorf("this host has no shared storage %q", name)
 	}
-	s, err := volume.Open(path, r.cfg.Node)
+	s, err := volume.OpenMounted(path, r.cfg.Node, r.cfg.StorageMarker(name))
 	if err != nil {
 		return nil, fmt.Errorf("storage %q: %w", name, err)
 	}

@@ -1,0 +1,51 @@
+package container
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+func TestContainersSurviveAChangeOfCgroupParent(t *testing.T) {
+	h := newHost(t)
+	c, old := h.container("101"), h.cfg.CgroupParent
+	h.started(c)
+	pid := h.copyOf("101").Pid
+	h.cfg.CgroupParent += "-new"
+	h.restart()
+	h.must(h.r.Sweep(t.Context(), nil))
+	if got := h.copyOf("101").Pid; got != pid {
+		t.Fatalf("init is %d, was %d", got, pid)
+	}
+	c.RunGen, c.Force = 2, true
+	h.must(h.r.Stop(t.Context(), c))
+	h.must(RemoveCgroupParent(old)) // fails unless it is empty
+	c.RunGen = 3
+	h.must(h.r.Start(t.Context(), c))
+	if b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cgroup", h.copyOf("101").Pid)); !strings.Contains(string(b), "-new/101") {
+		t.Errorf("cgroups after a restart: %s", b)
+	}
+}
+
+func TestShutdownKeepsTheRecord(t *testing.T) {
+	h := newHost(t)
+	h.started(h.container("101"))
+	h.must(h.r.ShutdownAll(t.Context()))
+	if got := h.copyOf("101"); got.State != cluster.CopyStopped || got.RunGen != 1 || got.Epoch != 1 {
+		t.Errorf("after shutdown: %+v", got)
+	}
+}
+
+func TestMemoryLimitBelowUsageIsRefused(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	h.sh("101", "dd if=/dev/zero of=/dev/shm/fill bs=1M count=24")
+	c.Spec.Resources.MemoryBytes, c.SpecGen = 16<<20, 2
+	if err := h.r.Apply(t.Context(), c); err == nil || h.copyOf("101").State != cluster.CopyRunning {
+		t.Errorf("err = %v, copy = %+v", err, h.copyOf("101"))
+	}
+}

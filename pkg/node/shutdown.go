@@ -1,0 +1,84 @@
+package node
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+const (
+	// settleLimit is how long a host shutdown waits for migrations and other operations in progress.
+	settleLimit  = 2 * time.Minute
+	shutdownPoll = 100 * time.Millisecond
+)
+
+// shutdowner is a runtime that can stop a container without recording a stop request.
+type shutdowner interface {
+	Shutdown(ctx context.Context, ctid string) error
+}
+
+// prepareExit runs before the agent exits, while it still has its session and lease.
+func (a *Agent) prepareExit(ctx context.Context) {
+	rt, ok := a.cfg.Runtime.(shutdowner)
+	if !ok || a.cfg.HostShutdown == nil || !a.cfg.HostShutdown() {
+		a.takeLeave()
+		return
+	}
+	// The node is not parked: if the host stays down, its containers with high availability fail over.
+	a.stopContainers(ctx, rt)
+}
+
+// stopContainers stops all containers in parallel. The masters are not told: they would take it for a poweroff from inside, and not start the containers
+// after the boot.
+func (a *Agent) stopContainers(ctx context.Context, rt shutdowner) {
+	a.log.Info("host shutdown: stopping containers")
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	claimed := map[string]bool{}
+	for deadline := time.Now().Add(settleLimit); ctx.Err() == nil; time.Sleep(shutdownPoll) {
+		ready, waiting := a.claimForShutdown(claimed)
+		for _, ctid := range ready {
+			wg.Go(func() {
+				if err := rt.Shutdown(ctx, ctid); err != nil {
+					a.log.Error("host shutdown", "ctid", ctid, "err", err)
+				}
+			})
+		}
+		if len(waiting) == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			a.log.Warn("host shutdown: no longer waiting for operations in progress", "containers", waiting)
+			return
+		}
+	}
+}
+
+// claimForShutdown marks running containers as busy for good, which also pins their reported state. It returns the newly claimed ones, and those that a
+// worker or a migration still has.
+func (a *Agent) claimForShutdown(claimed map[string]bool) (ready, waiting []string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.shuttingDown = true
+	taken := a.inHands()
+	for _, m := range a.migrations {
+		if !m.over { // a source may still serve pages or forward frames
+			taken[m.begin.Attempt.Container.CTID] = true
+		}
+	}
+	for ctid := range taken {
+		if !claimed[ctid] {
+			waiting = append(waiting, ctid)
+		}
+	}
+	for ctid := range a.copies {
+		_, busy := taken[ctid]
+		if c, ok := a.liveCopy(ctid); ok && !busy && c.State == cluster.CopyRunning {
+			a.busy[ctid], claimed[ctid] = &job{cancel: func(error) {}}, true
+			ready = append(ready, ctid)
+		}
+	}
+	return ready, waiting
+}
