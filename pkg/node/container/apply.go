@@ -136,7 +136,7 @@ func (r *Runtime) forget(ctid string) error {
 		return err
 	}
 	r.disk.forget(ctid)
-	if err := lazypages.Forget(r.memoryRecord(ctid)); err != nil {
+	if err := errors.Join(lazypages.Forget(r.memoryRecord(ctid)), removeIfThere(r.statusFile(ctid))); err != nil {
 		return err
 	}
 	return syncDir(r.confDir())

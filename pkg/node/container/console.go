@@ -72,9 +72,14 @@ func (r *Runtime) attachConsole(ctx context.Context, ctid string) error {
 	if fi, err := f.Stat(); err != nil || fi.Mode().Type() != fs.ModeNamedPipe {
 		return errors.Join(fmt.Errorf("the console of %s is no FIFO", ctid), err)
 	}
+	return r.handToKeeper(ctx, ctid, f)
+}
+
+// handToKeeper has the keeper hold a descriptor under a name, and log what it reads from it.
+func (r *Runtime) handToKeeper(ctx context.Context, name string, f *os.File) error {
 	// A keeper that has nothing to keep goes away, maybe just when it is asked.
 	for try := 0; ; try++ {
-		err := r.askKeeper(ctx, opAttach, ctid, f)
+		err := r.askKeeper(ctx, opAttach, name, f)
 		if err == nil {
 			return nil
 		}
@@ -92,9 +97,11 @@ func (r *Runtime) detachConsole(ctid string) error {
 		return nil // no keeper keeps it
 	}
 	defer c.Close()
-	if err := converse(c.(*net.UnixConn), opDetach, ctid, nil); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, unix.ECONNRESET) &&
-		!errors.Is(err, unix.EPIPE) {
-		return fmt.Errorf("detach console: %w", err)
+	for _, name := range []string{ctid, ctid + heldSlave, ctid + heldLock} {
+		if err := converse(c.(*net.UnixConn), opDetach, name, nil); err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, unix.ECONNRESET) &&
+			!errors.Is(err, unix.EPIPE) {
+			return fmt.Errorf("detach console: %w", err)
+		}
 	}
 	return nil
 }
@@ -196,7 +203,7 @@ func (r *Runtime) keepUntilGone(ctx context.Context, ids []string) error {
 	defer context.AfterFunc(ctx, func() { _ = c.Close() })()
 	for _, id := range ids {
 		unlock := r.locks.lock(id)
-		err := r.attachConsole(ctx, id)
+		err := r.reattachConsole(ctx, id)
 		unlock()
 		if errors.Is(err, fs.ErrNotExist) {
 			continue // it ended meanwhile

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 
@@ -64,12 +65,26 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	if !ok {
 		return c, false
 	}
-	_, st, pid, err := r.running(ctid)
+	_, wasStarting := r.starting.Load(ctid)
+	lc, st, pid, err := r.running(ctid)
 	if err != nil {
 		r.log.Warn("a copy's state cannot be read", "ctid", ctid, "err", err)
 	}
 	c = node.Copy{CTID: ctid, Epoch: rec.Epoch, RunGen: rec.RunGen, SpecGen: rec.SpecGen, State: cluster.CopyStopped}
+	if _, starting := r.starting.Load(ctid); starting || wasStarting {
+		st, lc = libcontainer.Stopped, nil // the start may still fail
+	}
 	switch st {
+	case libcontainer.Stopped:
+		var patience time.Duration
+		if lc != nil { // it has only just ended
+			patience = statusPatience
+		}
+		if r.wantsReboot(rec, patience) {
+			c.RunGen--
+		} else if now, ok, _ := r.held(ctid); ok { // the restart after a reboot may have begun since the first look
+			c.RunGen = min(c.RunGen, now.RunGen)
+		}
 	case libcontainer.Running:
 		c.State, c.Pid = cluster.CopyRunning, pid
 	case libcontainer.Paused:

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
@@ -59,10 +60,14 @@ func (r *Runtime) watchRunning() error {
 // afterExit cleans up after an init that ended by itself.
 func (r *Runtime) afterExit(ctid string) {
 	defer r.locks.lock(ctid)()
-	_, st, _, err := r.running(ctid)
+	lc, st, _, err := r.running(ctid)
 	if err == nil && st != libcontainer.Stopped {
 		return // started again meanwhile
 	}
+	if err == nil && lc == nil {
+		return // whoever ended it has cleaned up
+	}
+	status, known := monitor.Read(r.statusFile(ctid), statusPatience) // before clean: liveCopy waits for it only until then
 	if err == nil {
 		err = r.clean(ctid)
 	}
@@ -71,6 +76,9 @@ func (r *Runtime) afterExit(ctid string) {
 		return
 	}
 	r.log.Info("container ended", "ctid", ctid)
+	if known {
+		_ = appendLog(r.consoleLog(ctid), fmt.Appendf(nil, "vznode: init %s\n", status))
+	}
 }
 
 // clean removes everything that a container has while it runs: processes, cgroups, network device, mounts, state. Idempotent.

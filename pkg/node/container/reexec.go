@@ -11,6 +11,12 @@ import (
 // serves that call before it does anything else, so that none can forget to.
 func init() {
 	if len(os.Args) > 1 && os.Args[1] == "init" && os.Getenv("_LIBCONTAINER_INITTYPE") != "" {
+		if os.Getenv("_LIBCONTAINER_INITTYPE") == "standard" {
+			go awaitConsole()
+		}
 		libcontainer.Init() // does not return
+	}
+	if os.Getenv(launcherEnv) != "" {
+		runLauncher() // does not return
 	}
 }

@@ -31,6 +31,7 @@ type Runtime struct {
 
 	oldParents []string // other cgroup parents, under which a previous agent started containers
 
+	starting sync.Map // CTIDs whose init is watched by survivesStart
 	disk     diskMeter
 	keeperMu sync.Mutex // one keeper is started at a time
 }

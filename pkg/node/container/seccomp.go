@@ -16,7 +16,7 @@ var deniedSyscalls = []string{
 	// hardware
 	"ioperm", "iopl", "pciconfig_read", "pciconfig_write", "pciconfig_iobase",
 	// the host's clock and quota, swap and accounting
-	"settimeofday", "stime", "clock_settime", "clock_settime64", "clock_adjtime", "clock_adjtime64", "adjtimex",
+	"settimeofday", "stime", "clock_settime", "clock_settime64", // adjtimex may read; writing needs CAP_SYS_TIME
 	"quotactl", "quotactl_fd", "swapon", "swapoff", "acct",
 	// file handles pass by every path check; userfaultfd lengthens races in the kernel
 	"open_by_handle_at", "userfaultfd",
@@ -26,11 +26,11 @@ var deniedSyscalls = []string{
 	"move_pages", "migrate_pages",
 }
 
-// missingSyscalls fail with ENOSYS, so that programs fall back: CRIU cannot dump a ring.
-var missingSyscalls = []string{"io_uring_setup", "io_uring_enter", "io_uring_register"}
+// missingSyscalls fail with ENOSYS, so that programs fall back: CRIU cannot dump a ring, and would silently drop Landlock rules.
+var missingSyscalls = []string{"io_uring_setup", "io_uring_enter", "io_uring_register", "landlock_create_ruleset"}
 
-// seccompFilter is the default filter, of all containers.
-func seccompFilter() *configs.Seccomp {
+// seccompFilter is the filter of a container. With fullSandbox it lets through what is denied only for the sake of live migration.
+func seccompFilter(fullSandbox bool) *configs.Seccomp {
 	f := &configs.Seccomp{DefaultAction: configs.Allow, Architectures: seccompArchs()}
 	deny := func(names []string, errno unix.Errno) {
 		for _, n := range names {
@@ -39,7 +39,13 @@ func seccompFilter() *configs.Seccomp {
 		}
 	}
 	deny(deniedSyscalls, unix.EPERM)
+	if fullSandbox {
+		return f
+	}
 	deny(missingSyscalls, unix.ENOSYS)
+	// CRIU would drop this flag too. On EINVAL systemd enforces MemoryDenyWriteExecute= with a seccomp filter, which is restored.
+	deny([]string{"prctl"}, unix.EINVAL)
+	f.Syscalls[len(f.Syscalls)-1].Args = []*configs.Arg{{Index: 0, Op: configs.EqualTo, Value: unix.PR_SET_MDWE}}
 	return f
 }
 

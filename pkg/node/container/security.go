@@ -44,17 +44,20 @@ func (r *Runtime) allowed(c cluster.Container) imagecheck.Allowed {
 	if !c.Spec.Privileged {
 		a.IDBase, a.IDs = uint32(c.IDBase), cluster.IDRange
 	}
-	for _, e := range r.externalMounts(c.CTID) {
+	for _, e := range append(plainMounts(""), systemdMounts("", "")...) {
 		a.External[e.Key] = e.Destination
 	}
 	return a
 }
 
-// maskedPaths is runc's list, reduced to what this kernel has: files are covered with /dev/null, directories with an empty one.
+// maskable is runc's list of paths that containers must not see.
+var maskable = []string{"/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats",
+	"/proc/sched_debug", "/proc/scsi", "/proc/timer_list", "/proc/timer_stats", "/sys/devices/virtual/powercap", "/sys/firmware"}
+
+// maskedPaths are those that this kernel has: files are covered with /dev/null, directories with an empty one.
 func maskedPaths() []string {
 	var have []string
-	for _, p := range []string{"/proc/acpi", "/proc/asound", "/proc/interrupts", "/proc/kcore", "/proc/keys", "/proc/latency_stats",
-		"/proc/sched_debug", "/proc/scsi", "/proc/timer_list", "/proc/timer_stats", "/sys/devices/virtual/powercap", "/sys/firmware"} {
+	for _, p := range maskable {
 		if _, err := os.Lstat(p); err == nil {
 			have = append(have, p)
 		}

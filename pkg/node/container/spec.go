@@ -34,7 +34,7 @@ func (r *Runtime) config(c cluster.Container) *configs.Config {
 		Capabilities: capabilities(c.Spec.Privileged),
 		Mounts:       r.mounts(c.CTID),
 		MaskPaths:    maskedPaths(),
-		Seccomp:      seccompFilter(),
+		Seccomp:      seccompFilter(c.Spec.FullSandbox),
 		Cgroups:      &cgroups.Cgroup{Path: r.taskCgroup(c), Resources: resources(c.Spec)},
 		Rlimits:      rlimits(),
 		OomScoreAdj:  oomScoreAdj(),
@@ -131,20 +131,6 @@ type ExternalMount struct {
 	Key         string // the same on both hosts
 	Destination string // in the container
 	Source      string // on this host
-}
-
-// externalMounts lists what is to be declared external to CRIU, for a container that [Runtime.makeDevices] was called for.
-func (r *Runtime) externalMounts(ctid string) []ExternalMount {
-	dev := r.deviceDir(ctid)
-	ext := []ExternalMount{{"vz-dev", "/dev", dev + "/dev"}, {"vz-shm", "/dev/shm", dev + "/shm"}}
-	for _, p := range maskedPaths() {
-		src := dev + "/dev/null"
-		if isDir(p) {
-			src = dev + "/mask"
-		}
-		ext = append(ext, ExternalMount{"vz-mask-" + p, p, src})
-	}
-	return ext
 }
 
 // deviceRules deny everything but the nodes that makeDevices makes and pseudo terminals.

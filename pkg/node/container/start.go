@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // Start implements [node.Runtime].
@@ -41,6 +42,9 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 	// The epoch is durable before anything of the container is touched (R8), the order only when it was carried out: if the agent dies in between,
 	// the next one carries it out.
 	rec.Epoch, rec.SpecGen, rec.Spec = c.Epoch, c.SpecGen, c
+	if st == libcontainer.Stopped && r.wantsReboot(rec, 0) {
+		rec.RunGen--
+	}
 	if err := r.record(ctx, rec); err != nil {
 		return err
 	}
@@ -61,6 +65,11 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 }
 
 func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
+	r.starting.Store(c.CTID, true)
+	defer r.starting.Delete(c.CTID)
+	if err := removeIfThere(r.statusFile(c.CTID)); err != nil {
+		return err
+	}
 	if err := r.claim(ctx, c); err != nil {
 		return err
 	}
@@ -106,24 +115,44 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 	if err := r.makeDevices(c.CTID, c.IDBase); err != nil {
 		return err
 	}
-	if err := r.attachConsole(ctx, c.CTID); err != nil {
+	dev := r.deviceDir(c.CTID)
+	if err := markIncomplete.set(dev); err != nil {
 		return err
 	}
-	lc, err := libcontainer.Create(r.stateRoot(), c.CTID, r.config(c))
+	systemd := guest.FindSystemd(r.mountPoint(c.CTID), initArgs(c)[0])
+	if systemd != nil {
+		systemd.FullSandbox = c.Spec.FullSandbox
+	}
+	output, err := createInit(r.launchRequest(c, systemd), r.statusFile(c.CTID), r.ownTable)
 	if err != nil {
 		return err
 	}
-	p := &libcontainer.Process{Args: initArgs(c), Env: initEnv(c), Cwd: "/", Init: true}
-	err = thread.Do(func() error {
-		r.ownTable()
-		return lc.Start(p)
-	})
+	defer output.Close()
+	lc, err := libcontainer.Load(r.stateRoot(), c.CTID)
 	if err != nil {
 		return err
 	}
-	// It is our child for as long as we live: collect it when it ends.
-	go func() { _, _ = p.Wait() }()
-	return r.finishStart(ctx, c, lc)
+	s, err := lc.State()
+	if err != nil {
+		return err
+	}
+	if err := r.setUpGuest(ctx, c, systemd, s.InitProcessPid, s.CgroupPaths[""]); err != nil {
+		return err
+	}
+	if err := connectOutput(output); err != nil {
+		return err
+	}
+	if err := os.Remove(markIncomplete.path(dev)); err != nil {
+		return err
+	}
+	logged := fileSize(r.consoleLog(c.CTID))
+	if err := r.finishStart(ctx, c, lc); err != nil {
+		return err
+	}
+	if !survivesStart(ctx, s.InitProcessPid, s.InitProcessStartTime) {
+		return r.startFailure(c.CTID, initArgs(c)[0], logged)
+	}
+	return nil
 }
 
 // ownTable is for the thread that a container's first process comes from.
@@ -135,6 +164,9 @@ func (r *Runtime) ownTable() {
 
 // finishStart lets an init run that waits at its exec FIFO, after its network is there.
 func (r *Runtime) finishStart(ctx context.Context, c cluster.Container, lc *libcontainer.Container) error {
+	if markIncomplete.isSet(r.deviceDir(c.CTID)) {
+		return errors.New("its set-up was interrupted")
+	}
 	s, err := lc.State()
 	if err != nil {
 		return err

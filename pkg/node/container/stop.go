@@ -52,6 +52,9 @@ func (r *Runtime) stop(ctx context.Context, c cluster.Container) error {
 	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.clean(c.CTID) }); err != nil {
 		return err
 	}
+	if err := removeIfThere(r.statusFile(c.CTID)); err != nil { // a pending reboot is void
+		return err
+	}
 	rec.Epoch, rec.RunGen = c.Epoch, c.RunGen
 	if err := r.record(ctx, rec); err != nil {
 		return err
@@ -100,9 +103,13 @@ func (r *Runtime) askToHalt(ctx context.Context, c cluster.Container, pid int) e
 func (r *Runtime) halt(ctx context.Context, ctid string, pid int, timeout time.Duration) bool {
 	exe, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
 	var sig unix.Signal
-	switch base := filepath.Base(exe); {
+	switch base := strings.TrimSuffix(filepath.Base(exe), " (deleted)"); { // a package upgrade may have replaced it
 	case base == "systemd":
 		sig = sigHaltSystemd
+		// Early in its boot the signal would be dropped.
+		for end := time.Now().Add(timeout); !catches(pid, sig) && processAlive(pid) && time.Now().Before(end) && ctx.Err() == nil; {
+			wait(ctx, 10*time.Millisecond)
+		}
 	case strings.HasPrefix(base, "busybox"):
 		sig = unix.SIGUSR2
 	case base == "init": // sysvinit: go to runlevel 0, and if nobody can be told so, a power failure

@@ -215,7 +215,11 @@ func answer(success bool) *rpc.CriuReq {
 }
 
 func (w *Worker) read(buf []byte) (int, error) {
-	n, err := w.conn.Read(buf)
+	oob := make([]byte, unix.CmsgSpace(4))
+	n, oobn, _, _, err := w.conn.ReadMsgUnix(buf, oob)
+	if oobn > 0 {
+		w.keepMaster(oob[:oobn])
+	}
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return w.waiting(buf)
 	}

@@ -11,11 +11,13 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // Config says how a worker is started.
@@ -42,19 +44,24 @@ type Config struct {
 	Inside int
 	// Move moves the thread that starts the worker to where it is to begin; nil: it begins where this process is.
 	Move func()
+	// Spawn starts the process in place of exec.Cmd.Start, and returns its pid and a function that waits for its end. It has to give it a
+	// session of its own, and its cgroups: Cgroups and NewCgroupNS must be unset. nil: it is a child of this process.
+	Spawn func(*exec.Cmd) (pid int, wait func(), err error)
 }
 
 // Worker is a `criu swrk` process that waits for its one request. Not safe for concurrent use, but for [Worker.Kill].
 type Worker struct {
-	cfg   Config
-	cmd   *exec.Cmd
-	conn  *net.UnixConn
-	pages *os.File // our end of the page server's socket; nil: none
-	word  *os.File // the way of LetGo's word; nil: nobody waits for it
-	shows bool     // it looks for what Show writes
-	asked bool     // it has its request
-	begun bool     // it may touch the tasks that it dumps
-	owes  bool     // its first notification has no answer yet
+	cfg    Config
+	cmd    *exec.Cmd
+	pid    int
+	master atomic.Pointer[os.File] // see TakeMaster
+	conn   *net.UnixConn
+	pages  *os.File // our end of the page server's socket; nil: none
+	word   *os.File // the way of LetGo's word; nil: nobody waits for it
+	shows  bool     // it looks for what Show writes
+	asked  bool     // it has its request
+	begun  bool     // it may touch the tasks that it dumps
+	owes   bool     // its first notification has no answer yet
 
 	killed sync.Once
 	ended  chan struct{} // closed when the process was reaped
@@ -160,12 +167,17 @@ func start(cfg Config) (*Worker, error) {
 		}
 	}
 	w.cmd.Dir = "/"
-	if err := w.cmd.Start(); err != nil {
+	spawn := cfg.Spawn
+	if spawn == nil {
+		spawn = spawnChild
+	}
+	var wait func()
+	if w.pid, wait, err = spawn(w.cmd); err != nil {
 		w.close()
 		return nil, err
 	}
 	go func() {
-		_ = w.cmd.Wait()
+		wait()
 		// A helper of its own may have outlived it and keep the socket open: the end of file would never come.
 		_ = w.conn.SetReadDeadline(time.Now().Add(lastWords))
 		close(w.ended)
@@ -175,6 +187,13 @@ func start(cfg Config) (*Worker, error) {
 		return nil, err
 	}
 	return w, nil
+}
+
+func spawnChild(cmd *exec.Cmd) (int, func(), error) {
+	if err := cmd.Start(); err != nil {
+		return 0, nil, err
+	}
+	return cmd.Process.Pid, func() { _ = cmd.Wait() }, nil
 }
 
 // writeExisting writes to a file of a kernel file system, which answers an attempt to create with other errors.
@@ -191,6 +210,9 @@ func writeExisting(file, s string) error {
 // close closes this process's ends of the sockets.
 func (w *Worker) close() {
 	w.conn.Close()
+	if f := w.TakeMaster(); f != nil {
+		f.Close()
+	}
 	if w.pages != nil {
 		w.pages.Close()
 	}
@@ -200,7 +222,7 @@ func (w *Worker) close() {
 }
 
 // Pid of the worker process.
-func (w *Worker) Pid() int { return w.cmd.Process.Pid }
+func (w *Worker) Pid() int { return w.pid }
 
 // Kill ends the worker and every process below it, without giving any of them the chance to do something more, and waits
 // until they are gone. After a successful restore the container is no longer below it. May be called at any time, repeatedly.

@@ -143,7 +143,7 @@ func (c *checker) tasks() error {
 			if err := root.own(namespacesOf(inv.GetRootIds()), c.allowed.IDs > 0); err != nil {
 				return forbidden(core, "%v", err)
 			}
-		} else if namespacesOf(in) != root {
+		} else if !root.admits(namespacesOf(in), namespacesOf(inv.GetRootIds())) {
 			return forbidden(core, "other namespaces than its init's")
 		}
 		if entry.GetThreadCore().GetSeccompMode() != criu_core.SeccompMode_filter {
@@ -192,6 +192,12 @@ func namespacesOf(i *criu_core.TaskKobjIdsEntry) namespaces {
 	return namespaces{i.GetPidNsId(), i.GetNetNsId(), i.GetIpcNsId(), i.GetUtsNsId(), i.GetMntNsId(), i.GetCgroupNsId(), i.GetUserNsId()}
 }
 
+// admits tells whether a task shares init's namespaces. It may have another mount namespace, unless that is the host's.
+func (n namespaces) admits(task, host namespaces) bool {
+	n.mnt = task.mnt
+	return task == n && task.mnt != 0 && task.mnt != host.mnt
+}
+
 // own tells whether all of them are the container's own, and none is that of the host's CRIU, which would be this host's here.
 func (n namespaces) own(host namespaces, user bool) error {
 	for _, ns := range []struct {
@@ -213,10 +219,19 @@ var remade = []mnt.Fstype{mnt.Fstype_PROC, mnt.Fstype_SYSFS, mnt.Fstype_DEVTMPFS
 
 func (c *checker) mounts() error {
 	names := c.of("mountpoints")
-	if len(names) != 1 {
-		return forbidden("mountpoints", "%d mount namespaces", len(names))
+	if len(names) == 0 {
+		return forbidden("mountpoints", "0 mount namespaces")
 	}
-	name := names[0]
+	for _, name := range names {
+		if err := c.mountNamespace(name); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// mountNamespace checks one namespace. Whatever the image says of its root, CRIU takes that from the container's.
+func (c *checker) mountNamespace(name string) error {
 	all, err := read(c.dir, name, &mnt.MntEntry{})
 	if err != nil {
 		return err
@@ -234,6 +249,7 @@ func (c *checker) mounts() error {
 		case m.ExtKey != nil && (!known || where != m.GetMountpoint()):
 			return forbidden(name, "the external mount %q at %s", m.GetExtKey(), m.GetMountpoint())
 		case m.ExtKey != nil, m == root, slices.Contains(remade, mnt.Fstype(m.GetFstype())):
+		case mnt.Fstype(m.GetFstype()) == mnt.Fstype_AUTO && m.GetFsname() == "ramfs":
 		case mnt.Fstype(m.GetFstype()) == mnt.Fstype_UNSUPPORTED && m.GetRootDev() == root.GetRootDev() && below(m.GetRoot(), root.GetRoot()):
 			// a directory of its own that is mounted a second time
 		default:

@@ -1,22 +1,18 @@
 package imagecheck
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 
 	"google.golang.org/protobuf/proto"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
-const (
-	common   = 0x54564319 // IMG_COMMON_MAGIC, before the magic of the kind; the inventory has only its own
-	maxImage = 64 << 20   // bytes; what is read here describes processes and holds no memory
-)
+const maxImage = 64 << 20 // bytes; what is read here describes processes and holds no memory
 
-// read decodes an image: one or two magic numbers, then entries, each behind its length. All are little endian. The kind's own magic number is not looked at: CRIU does, and
-// what is no entry of that kind does not decode, or says nothing.
+// read decodes an image.
 func read[M proto.Message](dir fs.FS, name string, entry M) ([]M, error) {
 	f, err := dir.Open(name)
 	if err != nil {
@@ -30,31 +26,9 @@ func read[M proto.Message](dir fs.FS, name string, entry M) ([]M, error) {
 	if len(raw) > maxImage {
 		return nil, fmt.Errorf("image %s: longer than %d bytes", name, maxImage)
 	}
-	out, err := decode(raw, entry)
+	out, err := criuimg.Decode(raw, entry)
 	if err != nil {
 		return nil, fmt.Errorf("image %s: %w", name, err)
-	}
-	return out, nil
-}
-
-func decode[M proto.Message](raw []byte, entry M) (out []M, err error) {
-	head := 4
-	if len(raw) >= 8 && binary.LittleEndian.Uint32(raw) == common {
-		head = 8
-	}
-	if len(raw) < head {
-		return nil, errors.New("it has no beginning")
-	}
-	for raw = raw[head:]; len(raw) > 0; {
-		if len(raw) < 4 || uint64(len(raw)-4) < uint64(binary.LittleEndian.Uint32(raw)) {
-			return nil, fmt.Errorf("it is cut off after %d entries", len(out))
-		}
-		size := binary.LittleEndian.Uint32(raw)
-		m := entry.ProtoReflect().New().Interface().(M)
-		if err := proto.Unmarshal(raw[4:4+size], m); err != nil {
-			return nil, fmt.Errorf("entry %d: %w", len(out), err)
-		}
-		out, raw = append(out, m), raw[4+size:]
 	}
 	return out, nil
 }

@@ -1,0 +1,126 @@
+package guest
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+
+	securejoin "github.com/cyphar/filepath-securejoin"
+	"golang.org/x/sys/unix"
+)
+
+const (
+	// CgroupMount is where a systemd guest sees its cgroup v2 subtree.
+	CgroupMount = "/sys/fs/cgroup"
+	// DeviceAnchor is where the host's tmpfs with a systemd guest's /dev, /dev/shm and masks is mounted as a whole. CRIU identifies
+	// external mounts by path in every mount namespace, and a sandboxed service has a different file system at /dev. So only this
+	// path is declared external, and CRIU restores the others as bind mounts of it.
+	DeviceAnchor = "/run/host/vzcluster/devices"
+)
+
+// Systemd describes a guest whose init is systemd.
+type Systemd struct {
+	Version     int  // 0: unknown
+	FullSandbox bool // services keep the features that prevent a live migration
+}
+
+// FindSystemd returns nil unless the program init in the directory root is systemd.
+func FindSystemd(root, init string) *Systemd {
+	path, err := securejoin.SecureJoin(root, init)
+	if err != nil || filepath.Base(path) != "systemd" {
+		return nil
+	}
+	s := &Systemd{}
+	dir, err := os.OpenRoot(root)
+	if err != nil {
+		return s
+	}
+	defer dir.Close()
+	for _, lib := range []string{"usr/lib*", "usr/lib/*", "lib"} {
+		found, _ := fs.Glob(dir.FS(), lib+"/systemd/libsystemd-shared-*")
+		for _, f := range found {
+			var v int
+			if _, err := fmt.Sscanf(filepath.Base(f), "libsystemd-shared-%d", &v); err == nil {
+				s.Version = max(s.Version, v)
+			}
+		}
+	}
+	return s
+}
+
+// overrides are the service settings that CRIU cannot restore, with the version of systemd that introduced each. docs/guests.md lists them.
+var overrides = []struct {
+	since   int
+	setting string
+}{
+	{0, "ProtectHostname=no"}, {0, "PrivateNetwork=no"}, {0, "PrivateUsers=no"}, {248, "PrivateIPC=no"}, {257, "PrivatePIDs=no"}, // nested namespaces
+	{254, "MemoryPressureWatch=off"}, // a PSI trigger
+}
+
+// maskedUnits mount file systems that CRIU cannot restore. In a user namespace systemd skips them by itself.
+var maskedUnits = []string{"dev-hugepages.mount", "sys-fs-fuse-connections.mount"}
+
+// noPressureWatch stops a service manager from setting a PSI trigger for itself.
+const noPressureWatch = "MEMORY_PRESSURE_WATCH=/dev/null"
+
+// Env is what init gets in addition to its usual environment.
+func (s *Systemd) Env() []string {
+	if s.FullSandbox {
+		return nil
+	}
+	return []string{noPressureWatch}
+}
+
+// files returns the configuration for /run/systemd, by relative path. An empty unit file masks the unit.
+func (s *Systemd) files() map[string]string {
+	if s.FullSandbox {
+		return nil
+	}
+	var b strings.Builder
+	b.WriteString("# Written by vznode at each start: these features would prevent a live migration.\n" +
+		"# To keep them: vzctl-cluster set CTID --sandbox full\n[Service]\n")
+	for _, o := range overrides {
+		if s.Version == 0 || s.Version >= o.since {
+			b.WriteString(o.setting + "\n")
+		}
+	}
+	files := map[string]string{"system/service.d/zz-vzcluster.conf": b.String()}
+	for _, unit := range maskedUnits {
+		files["system/"+unit] = ""
+	}
+	return files
+}
+
+// Setup fills the empty tmpfs at the container's /run, adds the mounts, and makes all mounts shared within the container, as systemd's
+// container interface asks. owner is the host id of the container's root.
+func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
+	err := inMountNamespace(pid, func() error {
+		// A tmpfs of a user namespace takes no file from the host's root. Both calls change this thread only.
+		if err := errors.Join(unix.Setfsgid(owner), unix.Setfsuid(owner)); err != nil {
+			return err
+		}
+		unix.Umask(0o022)
+		for name, text := range s.files() {
+			path := filepath.Join("/run/systemd", name)
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+				return err
+			}
+		}
+		return errors.Join(os.MkdirAll(DeviceAnchor, 0o755), os.Chmod(filepath.Dir(DeviceAnchor), 0o700))
+	})
+	if err == nil {
+		err = Mount(pid, binds...)
+	}
+	if err == nil {
+		err = inMountNamespace(pid, func() error {
+			return os.NewSyscallError("mount", unix.Mount("", "/", "", unix.MS_SHARED|unix.MS_REC, ""))
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("set up for systemd: %w", err)
+	}
+	return nil
+}
