@@ -17,12 +17,12 @@ var _ migrate.Carrier = (*Runtime)(nil)
 
 // units returns new units for one migration or check, in the order in which they run.
 func (r *Runtime) units() []carry.Unit {
-	return []carry.Unit{
+	return append(guestUnits(r),
 		&dumpable{r},
 		&netstate.Sysctls{},
 		&netstate.Routing{},
 		&firewall.Unit{},
-	}
+	)
 }
 
 func (r *Runtime) guest(c cluster.Container, m cgroups.Manager, init int) *carry.Guest {

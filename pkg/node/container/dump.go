@@ -344,7 +344,7 @@ func (r *Runtime) EndDump(ctx context.Context, a migrate.Attempt) error {
 	d.freezer.dropFrozen()
 	if err == nil {
 		var ok bool
-		if ok, err = d.freezer.frozen(); err == nil && !ok {
+		if ok, err = d.freezer.settled(ctx); err == nil && !ok {
 			err = errors.New("tasks ran while they were dumped")
 		}
 	}

@@ -65,6 +65,24 @@ func (f freezer) frozen() (bool, error) {
 	return strings.Contains(string(b), "frozen 1"), err
 }
 
+// settled tells whether the cgroup was left frozen, and waits until it is. Tasks that a tracer lets go of in a frozen v2 cgroup pass through the
+// kernel once more, without reaching their program.
+func (f freezer) settled(ctx context.Context) (bool, error) {
+	if ok, err := f.frozen(); ok || err != nil {
+		return ok, err
+	}
+	name, on, off := f.file()
+	if b, err := os.ReadFile(filepath.Join(f.dir, name)); err != nil || strings.TrimSpace(string(b)) == off {
+		return false, err
+	}
+	for start := time.Now(); time.Since(start) < freezeLimit && ctx.Err() == nil; nap(freezePoll) {
+		if ok, err := f.frozen(); ok || err != nil {
+			return ok, err
+		}
+	}
+	return false, fmt.Errorf("%s does not become %s", name, on)
+}
+
 // freeze returns when every task stands still. On failure the cgroup may be half frozen.
 func (f freezer) freeze(ctx context.Context) error {
 	_, on, off := f.file()

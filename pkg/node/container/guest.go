@@ -10,7 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/cgtree"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/cgtree"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 )
 

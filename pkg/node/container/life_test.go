@@ -113,7 +113,7 @@ func TestStopForced(t *testing.T) {
 		{"deaf", "trap '' TERM; while :; do sleep 1; done", false, time.Hour},
 		{"stubborn", "trap 'touch /asked' TERM; while :; do sleep 0.01; done", false, 300 * time.Millisecond},
 		{"force", "trap 'touch /asked' TERM; while :; do sleep 0.01; done", true, time.Hour},
-		{"fork bomb", "while :; do sleep 1000 & done", true, time.Hour},
+		{"fork bomb", "(while :; do sleep 1000 & done); while :; do :; done", true, time.Hour},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := h.container("102")

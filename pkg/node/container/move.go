@@ -204,6 +204,8 @@ func commonOpts(f *imageFiles) *rpc.CriuOpts {
 		ExtUnixSk:         proto.Bool(true),
 		LinkRemap:         proto.Bool(true),
 		GhostLimit:        proto.Uint32(ghostLimit),
+		OrphanPtsMaster:   proto.Bool(true),  // the console
+		EnableFs:          []string{"ramfs"}, // see package mounts
 		ManageCgroups:     proto.Bool(true),
 		ManageCgroupsMode: rpc.CriuCgMode_IGNORE.Enum(),
 		NetworkLock:       rpc.CriuNetworkLockMethod_SKIP.Enum(),

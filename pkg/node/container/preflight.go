@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/moby/sys/mountinfo"
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -95,7 +94,7 @@ func (r *Runtime) hostCanDump(ctx context.Context, c cluster.Container) error {
 	return nil
 }
 
-// dumpable is the unit that finds the processes and mounts which CRIU or the target's image check would refuse.
+// dumpable is the unit that finds the processes which CRIU or the target's image check would refuse.
 type dumpable struct{ r *Runtime }
 
 func (*dumpable) Name() string { return "tasks" }
@@ -127,17 +126,12 @@ func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	mountNamespaces := map[string]bool{}
 	for _, p := range all {
 		parent, _ := strconv.Atoi(carry.Field(p.Status, "PPid"))
 		if sessions == 0 && p.Host != g.Init && !slices.Contains(hosts, parent) {
 			found = append(found, p.Blocker("process", "was started from outside", "end it"))
 		}
 		found = append(found, checkProcess(g, p, hosts)...)
-		if ns, err := os.Readlink(p.Proc("ns/mnt")); err == nil && !mountNamespaces[ns] {
-			mountNamespaces[ns] = true
-			found = append(found, u.r.checkMounts(ctid, p)...)
-		}
 	}
 	if g.Container.Spec.Storage != "" {
 		if err := u.r.checkShared(ctid, g.Init, hosts); err != nil {
@@ -148,7 +142,7 @@ func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 }
 
 // sharedNamespaces are those that every process must share with init: CRIU restores one of each.
-var sharedNamespaces = []string{"pid", "net", "user", "uts", "ipc", "cgroup", "time", "mnt"}
+var sharedNamespaces = []string{"pid", "net", "user", "uts", "ipc", "cgroup", "time"}
 
 // dumpableAnon are the files without a name that CRIU knows.
 var dumpableAnon = []string{"[eventfd]", "[eventpoll]", "[timerfd]", "[signalfd]", "inotify", "[pidfd]"}
@@ -172,30 +166,6 @@ func checkProcess(g *carry.Guest, p *carry.Process, hosts []int) (found []cluste
 		// The memory tracker has a process hold a userfaultfd for a moment; the seccomp filter denies it one of its own.
 		if kind, anon := strings.CutPrefix(f.Link, "anon_inode:"); anon && kind != "[userfaultfd]" && !slices.Contains(dumpableAnon, kind) {
 			found = append(found, p.Blocker("descriptor", "holds "+f.Link+", which cannot be dumped", remedy))
-		}
-	}
-	return found
-}
-
-// remakeable are file systems that CRIU mounts anew.
-var remakeable = []string{"proc", "sysfs", "devpts", "tmpfs", "mqueue", "cgroup", "cgroup2", "devtmpfs"}
-
-// checkMounts finds the mounts in the namespace of a process that the target could not make.
-func (r *Runtime) checkMounts(ctid string, p *carry.Process) (found []cluster.Blocker) {
-	mounts, _ := mountinfo.GetMountsFromReader(openOrEmpty(p.Proc("mountinfo")), nil) // none if it has exited
-	external := map[string]bool{}
-	for _, e := range r.externalMounts(ctid) {
-		external[e.Destination] = true
-	}
-	at := slices.IndexFunc(mounts, func(m *mountinfo.Info) bool { return m.Mountpoint == "/" })
-	if at < 0 { // it is in a chroot
-		return nil
-	}
-	for _, m := range mounts {
-		ours := external[m.Mountpoint] || m.Major == mounts[at].Major && m.Minor == mounts[at].Minor
-		if !ours && !slices.Contains(remakeable, m.FSType) {
-			reason := fmt.Sprintf("has a file system of type %s mounted at %q", m.FSType, m.Mountpoint)
-			found = append(found, p.Blocker("mount", reason, "unmount it, or "+carry.RestartRemedy))
 		}
 	}
 	return found

@@ -11,7 +11,7 @@ import (
 // serves that call before it does anything else, so that none can forget to.
 func init() {
 	if len(os.Args) > 1 && os.Args[1] == "init" && os.Getenv("_LIBCONTAINER_INITTYPE") != "" {
-		if os.Getenv("_LIBCONTAINER_INITTYPE") == "standard" {
+		if os.Getenv("_LIBCONTAINER_INITTYPE") == "standard" && os.Getenv("_LIBCONTAINER_INITPIPE") != "3" { // else it was not given the descriptor
 			go awaitConsole()
 		}
 		libcontainer.Init() // does not return

@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/imagecheck"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
@@ -64,7 +65,7 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	var g errgroup.Group
 	checked := dir
 	pay := func(parts []sharedmem.Part) error {
-		return sharedmem.Charge(ctx, parts, memoryCgroup(t.manager), r.cfg.MemoryAllocator)
+		return sharedmem.Charge(ctx, parts, chargedCgroup(t.manager, t.pid), r.cfg.MemoryAllocator)
 	}
 	g.Go(func() error {
 		return imagecheck.Check(os.DirFS(checked), r.allowed(a.Container), devicesImage, tmpfsImage, carry.Image, migrate.LeftFile)
@@ -98,6 +99,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		return nil
 	})
 	if err := g.Wait(); err != nil {
+		return err
+	}
+	if err := mounts.Adapt(dir); err != nil {
 		return err
 	}
 	if err := openToInit(dir); err != nil {
@@ -137,6 +141,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 			return err
 		}
 		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, pay); err != nil {
+			return err
+		}
+		if err := r.restoreGuest(ctx, a.Container, t.pid, t.worker.TakeMaster()); err != nil {
 			return err
 		}
 		return t.carry.Restore(t.pid, carry.Held)

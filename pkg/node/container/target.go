@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"time"
@@ -20,6 +21,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/inherit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
@@ -251,7 +253,8 @@ func (r *Runtime) makeReady(ctx context.Context, a migrate.Attempt, root string,
 }
 
 func (r *Runtime) startRestorer(ctx context.Context, a migrate.Attempt, t *targetMove) (err error) {
-	cfg := criu.Config{Cgroups: cgroupDirs(t.manager), NewCgroupNS: true, Move: r.ownTable, Hold: true}
+	parent := monitor.Config{StatusFile: r.statusFile(a.Container.CTID), Cgroups: cgroupDirs(t.manager), NewCgroupNS: true}
+	cfg := criu.Config{Move: r.ownTable, Hold: true, Spawn: func(cmd *exec.Cmd) (int, func(), error) { return monitor.Start(parent, cmd) }}
 	if t.inherit != nil {
 		cfg.Inherit = r.inheritFile(a)
 	}
@@ -293,8 +296,9 @@ func (r *Runtime) restoreOptions(a migrate.Attempt, t *targetMove, dir string, l
 	opts := commonOpts(t.files)
 	opts.Root = proto.String(r.mountPoint(a.Container.CTID))
 	opts.EvasiveDevices = proto.Bool(true)
+	opts.ShellJob = proto.Bool(true) // else an open console must be a controlling terminal; init leads its session, so nothing else changes
 	opts.LazyPages = proto.Bool(lazy)
-	for _, e := range r.externalMounts(a.Container.CTID) {
+	for _, e := range restorableMounts(r.deviceDir(a.Container.CTID), t.manager.Path("")) {
 		opts.ExtMnt = append(opts.ExtMnt, &rpc.ExtMountMap{Key: proto.String(e.Key), Val: proto.String(e.Source)})
 	}
 	return opts, nil
@@ -325,7 +329,7 @@ func (r *Runtime) Discard(ctx context.Context, a migrate.Attempt) error {
 	// Names of processes, devices and mounts carry no attempt: they are another's if another attempt is open, or if the container has
 	// come here by another.
 	if !ok && !other && err == nil {
-		errs = append(errs, r.clean(ctid), removeIfThere(r.confPath(ctid)))
+		errs = append(errs, r.clean(ctid), removeIfThere(r.confPath(ctid)), removeIfThere(r.statusFile(ctid)))
 	}
 	errs = append(errs, r.keepFormer(a), os.RemoveAll(r.stageDir(ctid, a.ID)), os.RemoveAll(r.imageDir(a.ID)))
 	if err := errors.Join(errs...); err != nil {

@@ -89,6 +89,7 @@ type checker struct {
 	dir     fs.FS
 	allowed Allowed
 	names   []string
+	root    *mnt.MntEntry // of the first mount namespace
 }
 
 func (c *checker) of(kind string) (names []string) {
@@ -230,7 +231,7 @@ func (c *checker) mounts() error {
 	return nil
 }
 
-// mountNamespace checks one namespace. Whatever the image says of its root, CRIU takes that from the container's.
+// mountNamespace checks one namespace. All must have the same root, which CRIU takes from the host.
 func (c *checker) mountNamespace(name string) error {
 	all, err := read(c.dir, name, &mnt.MntEntry{})
 	if err != nil {
@@ -241,6 +242,12 @@ func (c *checker) mountNamespace(name string) error {
 		return forbidden(name, "processes without a root")
 	}
 	root := all[at]
+	if c.root == nil {
+		c.root = root
+	}
+	if a, b := root, c.root; a.GetRootDev() != b.GetRootDev() || a.GetRoot() != b.GetRoot() || a.GetFstype() != b.GetFstype() || a.GetSource() != b.GetSource() || a.GetOptions() != b.GetOptions() {
+		return forbidden(name, "mount namespaces with different roots")
+	}
 	for _, m := range all {
 		where, known := c.allowed.External[m.GetExtKey()]
 		switch {

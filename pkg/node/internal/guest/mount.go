@@ -46,6 +46,16 @@ func Mount(pid int, binds ...Bind) error {
 	})
 }
 
+// SetPropagation changes the propagation type of a mount in the namespace of a process.
+func SetPropagation(pid int, path string, flags uintptr) error {
+	return inMountNamespace(pid, func() error {
+		if err := unix.Mount("", path, "", flags, ""); err != nil {
+			return &os.PathError{Op: "set the propagation of", Path: path, Err: err}
+		}
+		return nil
+	})
+}
+
 // inMountNamespace runs f on a thread whose root directory is that of a process's mount namespace.
 func inMountNamespace(pid int, f func() error) error {
 	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid))

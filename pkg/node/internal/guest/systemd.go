@@ -115,9 +115,7 @@ func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
 		err = Mount(pid, binds...)
 	}
 	if err == nil {
-		err = inMountNamespace(pid, func() error {
-			return os.NewSyscallError("mount", unix.Mount("", "/", "", unix.MS_SHARED|unix.MS_REC, ""))
-		})
+		err = SetPropagation(pid, "/", unix.MS_SHARED|unix.MS_REC)
 	}
 	if err != nil {
 		return fmt.Errorf("set up for systemd: %w", err)

@@ -15,7 +15,7 @@ import (
 // UnsupportedError names a cgroup that cannot be carried.
 type UnsupportedError struct{ Path, Why string }
 
-func (e *UnsupportedError) Error() string { return fmt.Sprintf("cgroup /%s %s", e.Path, e.Why) }
+func (e *UnsupportedError) Error() string { return fmt.Sprintf("cgroup %q %s", e.Path, e.Why) }
 
 // Save reads the tree below dir. It skips cgroups and processes that vanish meanwhile, so it can also check a running container.
 func Save(dir string) (Tree, error) {

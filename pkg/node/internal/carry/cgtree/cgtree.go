@@ -28,20 +28,20 @@ type Tree []Cgroup
 
 // Cgroup is one directory of the tree.
 type Cgroup struct {
-	Path        string            `json:"path"`
-	Creator     Owner             `json:"creator"`          // owns every file that Owners does not name
-	Owners      map[string]Owner  `json:"owners,omitempty"` // of delegated files
-	Mode        uint32            `json:"mode"`
-	Controllers []string          `json:"controllers,omitempty"` // enabled for its children
-	Settings    map[string]string `json:"settings,omitempty"`
-	Xattrs      map[string][]byte `json:"xattrs,omitempty"`
-	Members     []int             `json:"members,omitempty"` // pids in the container
+	Path        string
+	Creator     Owner            // owns every file that Owners does not name
+	Owners      map[string]Owner // of delegated files
+	Mode        uint32
+	Controllers []string // enabled for its children
+	Settings    map[string]string
+	Xattrs      map[string][]byte
+	Members     []int // pids in the container
 }
 
 // Owner holds host ids, which are the same on every node.
 type Owner struct {
-	UID int `json:"uid"`
-	GID int `json:"gid"`
+	UID int
+	GID int
 }
 
 // Delegate lets a user manage the cgroups below dir.
