@@ -21,6 +21,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/member"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -328,7 +329,7 @@ func (a *agent) migrate(as *vzpb.MigrationAssignment) {
 		r = &vzpb.MigrationReport{Id: m.ID, Role: as.Role}
 		a.migrations[m.ID] = r
 	}
-	source := as.Role == roleSource
+	source := as.Role == session.RoleSource
 	switch {
 	case m.Phase == cluster.PhasePrepare:
 		r.Step = "prepared"
@@ -354,20 +355,20 @@ func (a *agent) migrate(as *vzpb.MigrationAssignment) {
 // verdict does what follows for one side from a decided migration, and returns its step.
 func (a *agent) verdict(role string, m cluster.Migration, c cluster.Container) (step string) {
 	switch {
-	case m.Phase == cluster.PhaseDone && role == roleSource:
+	case m.Phase == cluster.PhaseDone && role == session.RoleSource:
 		a.remove(m.CTID, 0, uint64(m.Epoch))
 		return "destroyed"
-	case (m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone) && role == roleTarget && c.Node != a.name:
+	case (m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone) && role == session.RoleTarget && c.Node != a.name:
 		if cp := a.copy(m.CTID, cluster.CopyStaged); cp != nil {
 			a.remove(m.CTID, cp.Epoch, cp.Epoch)
 		}
 		return "discarded"
-	case (m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone) && role == roleTarget:
+	case (m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone) && role == session.RoleTarget:
 		if cp := a.copy(m.CTID, cluster.CopyStaged); cp != nil {
 			cp.State, cp.Epoch, cp.RunGen, cp.SpecGen = string(cluster.CopyRunning), uint64(m.Epoch)+1, c.RunGen, c.SpecGen
 		}
 		return "running"
-	case (m.Phase == cluster.PhaseAborting || m.Phase == cluster.PhaseFailed) && role == roleSource:
+	case (m.Phase == cluster.PhaseAborting || m.Phase == cluster.PhaseFailed) && role == session.RoleSource:
 		if cp := a.copy(m.CTID, cluster.CopyFrozen); cp != nil {
 			cp.State, cp.Epoch = string(cluster.CopyRunning), uint64(c.Epoch)
 		}

@@ -4,14 +4,13 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"net"
-	"strconv"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/load"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/member"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
@@ -63,7 +62,7 @@ func (c Config) withDefaults() (Config, error) {
 		addrs = append(addrs, c.RaftAdvertise)
 	}
 	for _, a := range addrs {
-		if err := checkAddr(a); err != nil {
+		if err := peers.CheckAddr(a); err != nil {
 			return c, fmt.Errorf("address %q: %w", a, err)
 		}
 	}
@@ -99,19 +98,4 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("load window: 18s to 1h")
 	}
 	return c, nil
-}
-
-// checkAddr tells whether others can dial a.
-func checkAddr(a string) error {
-	host, port, err := net.SplitHostPort(a)
-	if err != nil {
-		return err
-	}
-	if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
-		return errors.New("others can't dial this: it needs a host")
-	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
-		return errors.New("a port is needed")
-	}
-	return nil
 }

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/pkg/store/memlog"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -26,7 +27,7 @@ func (w *world) share() {
 	w.settle(2 * time.Second)
 }
 
-func ha(priority int) func(*cluster.Spec) {
+func withHA(priority int) func(*cluster.Spec) {
 	return func(s *cluster.Spec) {
 		s.Storage, s.HA, s.HAPriority, s.Resources.MemoryBytes = "nfs", true, priority, 64<<20
 	}
@@ -35,7 +36,7 @@ func ha(priority int) func(*cluster.Spec) {
 // guarded creates and starts a container with high availability.
 func (w *world) guarded(c vzpb.ClusterClient, name, node string, priority int) string {
 	w.t.Helper()
-	r, err := c.CreateContainer(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: name, On: node, SpecJson: spec(ha(priority))})
+	r, err := c.CreateContainer(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: name, On: node, SpecJson: spec(withHA(priority))})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -64,7 +65,7 @@ func TestFailOver(t *testing.T) {
 		}
 
 		w.stop("n1")
-		w.settle(DefaultLeases.takeover() - 1500*time.Millisecond) // its last report may be a second old
+		w.settle(DefaultLeases.Takeover() - 1500*time.Millisecond) // its last report may be a second old
 		if got := w.container(id); got.Node != "n1" || got.Epoch != 1 {
 			t.Fatalf("too early: %+v", got)
 		}
@@ -99,7 +100,7 @@ func TestFailOverAfterElection(t *testing.T) {
 		w.stop("n1")
 		w.settle(10 * time.Second)
 		w.log.Elect((w.log.Leader() + 1) % 3)
-		w.settle(DefaultLeases.takeover() - time.Second)
+		w.settle(DefaultLeases.Takeover() - time.Second)
 		if got := w.container(id); got.Node != "n1" {
 			t.Fatalf("too early: %+v", got)
 		}
@@ -135,7 +136,7 @@ func TestFailOverOfTarget(t *testing.T) {
 				if both {
 					w.stop("n1")
 				}
-				w.settle(DefaultLeases.takeover() - 1500*time.Millisecond)
+				w.settle(DefaultLeases.Takeover() - 1500*time.Millisecond)
 				if got := w.container(id); got.Node != "n2" || got.Epoch != 2 {
 					t.Fatalf("too early: %+v", got)
 				}
@@ -193,7 +194,7 @@ func TestDisarm(t *testing.T) {
 			t.Errorf("its node may still run it: %+v", got)
 		}
 		w.stop("n3")
-		w.settle(DefaultLeases.takeover() + 3*time.Second)
+		w.settle(DefaultLeases.Takeover() + 3*time.Second)
 		if got := w.container(alive); got.Node != "n2" {
 			t.Errorf("armed again, and not started elsewhere: %+v", got)
 		}
@@ -208,23 +209,23 @@ func TestStorm(t *testing.T) {
 		c, done := w.client(0)
 		defer done()
 		var ids []string
-		for i := range 3 * maxStarts {
+		for i := range 3 * ha.MaxStarts {
 			ids = append(ids, w.guarded(c, fmt.Sprintf("c%d", i), "n1", i))
 		}
 		for _, n := range []string{"n2", "n3"} { // their starts take long
 			w.agents[n].do(func() { w.agents[n].slow = true })
 		}
 		w.stop("n1")
-		w.settle(DefaultLeases.takeover() + 5*time.Second)
+		w.settle(DefaultLeases.Takeover() + 5*time.Second)
 		per := map[string]int{}
 		for i, id := range ids {
 			got := w.container(id)
 			per[got.Node]++
-			if first := i >= maxStarts; first != (got.Node != "n1") {
+			if first := i >= ha.MaxStarts; first != (got.Node != "n1") {
 				t.Errorf("priority %d is on %s", i, got.Node)
 			}
 		}
-		if per["n2"] != maxStarts || per["n3"] != maxStarts {
+		if per["n2"] != ha.MaxStarts || per["n3"] != ha.MaxStarts {
 			t.Errorf("starts under way: %v", per)
 		}
 		for _, n := range []string{"n2", "n3"} {
@@ -248,11 +249,11 @@ func TestHANeeds(t *testing.T) {
 	}
 	inWorld(t, 1, []string{"n1", "n2"}, func(w *world) {
 		w.share()
-		wantCode(w.t, "with one master", create(w, ha(0)), codes.FailedPrecondition)
+		wantCode(w.t, "with one master", create(w, withHA(0)), codes.FailedPrecondition)
 	})
 	inWorld(t, 3, []string{"n1"}, func(w *world) {
 		w.share()
-		wantCode(w.t, "with one node", create(w, ha(0)), codes.FailedPrecondition)
+		wantCode(w.t, "with one node", create(w, withHA(0)), codes.FailedPrecondition)
 		wantCode(w.t, "on a storage that nobody has", create(w, func(s *cluster.Spec) { s.Storage = "ceph" }), codes.FailedPrecondition)
 		if _, err := w.leader().store.Update(w.ctx, func(tx *store.Tx) error {
 			meta := tx.Meta()
@@ -282,7 +283,7 @@ func TestSwitchOnHA(t *testing.T) {
 			t.Fatal(err)
 		}
 		w.settle(2 * time.Second)
-		if _, err := c.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: id, SpecJson: spec(ha(0)), Fields: []string{cluster.FieldHA}}); err != nil {
+		if _, err := c.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: id, SpecJson: spec(withHA(0)), Fields: []string{cluster.FieldHA}}); err != nil {
 			t.Fatal(err)
 		}
 		w.settle(2 * time.Second)
@@ -339,7 +340,7 @@ func TestBackDuringFailOver(t *testing.T) {
 					}
 					return fate
 				})
-				w.settle(DefaultLeases.takeover() + 20*time.Second)
+				w.settle(DefaultLeases.Takeover() + 20*time.Second)
 				if during != before {
 					t.Fatalf("while its container was given away it was answered %d times", during-before)
 				}

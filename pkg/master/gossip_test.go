@@ -132,7 +132,7 @@ func TestForgedGossip(t *testing.T) {
 		before := w.container(ctid)
 		rev := w.state().Rev()
 
-		stolen, _, err := w.leader().openKeyring(w.state())
+		stolen, _, err := w.leader().peers.OpenKeyring(w.state())
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -176,7 +176,7 @@ func TestForgedGossip(t *testing.T) {
 					}
 				}
 			}
-			if g, _ := w.leader().gossip.Find(identity.Node, "n1"); g.State == cluster.GossipSuspect {
+			if g, _ := w.leader().peers.Gossip.Find(identity.Node, "n1"); g.State == cluster.GossipSuspect {
 				believed = true
 			}
 			w.settle(time.Second)

@@ -290,13 +290,13 @@ func TestNobodyJudgesItself(t *testing.T) {
 	inWorld(t, 3, nil, func(w *world) {
 		lead := w.log.Leader()
 		follower := w.masters[(lead+1)%3]
-		if addr, ok := follower.leaderToAsk(w.ctx, cluster.Presence{APIAddr: w.addrs[lead]}); ok {
+		if addr, ok := follower.peers.LeaderToAsk(w.ctx, cluster.Presence{APIAddr: w.addrs[lead]}); ok {
 			t.Errorf("the judged one itself is asked: %s", addr)
 		}
-		if addr, ok := follower.leaderToAsk(w.ctx, cluster.Presence{APIAddr: w.addrs[(lead+2)%3]}); !ok || addr != w.addrs[lead] {
+		if addr, ok := follower.peers.LeaderToAsk(w.ctx, cluster.Presence{APIAddr: w.addrs[(lead+2)%3]}); !ok || addr != w.addrs[lead] {
 			t.Errorf("the leader is not asked, but %q", addr)
 		}
-		if addr, ok := w.masters[lead].leaderToAsk(w.ctx, cluster.Presence{APIAddr: "x:1"}); ok {
+		if addr, ok := w.masters[lead].peers.LeaderToAsk(w.ctx, cluster.Presence{APIAddr: "x:1"}); ok {
 			t.Errorf("a leader asks %s", addr)
 		}
 	})

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -115,7 +116,6 @@ func TestMigrateRefusals(t *testing.T) {
 		}{
 			{"nope", "n2", "", codes.NotFound, `container "nope"`},
 			{"web", "n9", "", codes.NotFound, `node "n9"`},
-			{"web", "", "", codes.InvalidArgument, "--to"},
 			{"web", "n1", "", codes.FailedPrecondition, "already"},
 			{"web", "n2", "teleport", codes.InvalidArgument, "cold"},
 			{"web", "n2", "cold", codes.FailedPrecondition, "it is running"},
@@ -401,13 +401,41 @@ func TestLoneVote(t *testing.T) {
 			}
 			w.settle(time.Millisecond)
 		}
-		w.settle(newsRest / 2)
+		w.settle(migration.NewsRest / 2)
 		if got := w.migration(m.ID); !voted() || got.From.Step == cluster.SourceShipped {
 			t.Fatalf("voted: %v; stored early: %+v", voted(), got)
 		}
-		w.settle(newsRest)
+		w.settle(migration.NewsRest)
 		if got := w.migration(m.ID); got.From.Step != cluster.SourceShipped {
 			t.Fatalf("still not stored: %+v", got)
+		}
+	})
+}
+
+// A container's memory is put into its place when its migration is over already. If that fails, the migration's record says so afterwards.
+func TestTornAfterItsMigration(t *testing.T) {
+	inWorld(t, 1, []string{"n1", "n2"}, func(w *world) {
+		t := w.t
+		w.template("t")
+		c, done := w.client(0)
+		defer done()
+		ctid := w.running(c, "web", "n1")
+		m, err := w.migrate(c, "web", "n2")
+		if err != nil {
+			t.Fatal(err)
+		}
+		w.settle(5 * time.Second)
+		if got := w.migration(m.ID); !got.Closed || got.Lost() || got.Reason != "" {
+			t.Fatalf("ended as %+v", got)
+		}
+		n2 := w.agents["n2"]
+		n2.do(func() {
+			n2.copies[0].State, n2.copies[0].Fenced, n2.copies[0].Torn = string(cluster.CopyStopped), true, true
+		})
+		w.settle(5 * time.Second)
+		w.one(ctid, "n2")
+		if got := w.migration(m.ID); !got.Lost() || got.Reason != got.Stats.Lost {
+			t.Errorf("the record says %+v", got)
 		}
 	})
 }

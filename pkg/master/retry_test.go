@@ -87,7 +87,7 @@ func TestFailedNodeFallsSilent(t *testing.T) {
 		id := failing(w, c, "start")
 		first := w.container(id).Node
 		w.stop(first)
-		w.settle(DefaultLeases.takeover() - 2*time.Second)
+		w.settle(DefaultLeases.Takeover() - 2*time.Second)
 		if got := w.container(id); got.Node != first {
 			t.Fatalf("it was given away while its node may run it: %+v", got)
 		}

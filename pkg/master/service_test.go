@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -382,7 +383,7 @@ func TestUnknownOutcome(t *testing.T) {
 func TestGarbageKeepsWhatIsNeeded(t *testing.T) {
 	inWorld(t, 1, nil, func(w *world) {
 		t := w.t
-		const n = keepMigrations + 60
+		const n = gc.KeepMigrations + 60
 		for i := 0; i < n; i += 50 {
 			if _, err := w.leader().store.Update(w.ctx, func(tx *store.Tx) error {
 				for j := i; j < min(i+50, n); j++ {
@@ -398,8 +399,8 @@ func TestGarbageKeepsWhatIsNeeded(t *testing.T) {
 			}
 		}
 		w.settle(time.Hour)
-		if got := w.state().Migrations().Len(); got != keepMigrations+10 {
-			t.Errorf("%d migrations are left, want %d", got, keepMigrations+10)
+		if got := w.state().Migrations().Len(); got != gc.KeepMigrations+10 {
+			t.Errorf("%d migrations are left, want %d", got, gc.KeepMigrations+10)
 		}
 	})
 }

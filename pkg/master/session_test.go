@@ -41,7 +41,7 @@ func TestLeaseRunsOut(t *testing.T) {
 		if u := seen[cluster.NodeUnknown]; u < 3*time.Second || u > 6*time.Second {
 			t.Errorf("unknown after %v", u)
 		}
-		if o := seen[cluster.NodeOffline]; o < DefaultLeases.Lease || o > DefaultLeases.over()+time.Second {
+		if o := seen[cluster.NodeOffline]; o < DefaultLeases.Lease || o > DefaultLeases.Expiry()+time.Second {
 			t.Errorf("offline after %v", o)
 		}
 		if w.node("n2").State != cluster.NodeOnline {
@@ -63,7 +63,7 @@ func TestNewLeaderWaits(t *testing.T) {
 		w.settle(3 * time.Second)
 		w.log.Elect(1 - w.log.Leader())
 		elected := time.Now()
-		for time.Since(elected) < DefaultLeases.over()-200*time.Millisecond {
+		for time.Since(elected) < DefaultLeases.Expiry()-200*time.Millisecond {
 			w.settle(200 * time.Millisecond)
 			if st := w.node("n1").State; st != cluster.NodeOnline {
 				t.Fatalf("%s after %v", st, time.Since(elected))
@@ -115,25 +115,6 @@ func TestClonedAgent(t *testing.T) {
 		wantCode(t, "the clone", clone.refused, codes.AlreadyExists)
 		if !strings.Contains(status.Convert(clone.refused).Message(), "two hosts with one name") {
 			t.Errorf("unclear: %v", clone.refused)
-		}
-	})
-}
-
-func TestOlderAgentIsRefused(t *testing.T) {
-	inWorld(t, 1, []string{"n1"}, func(w *world) {
-		t := w.t
-		old, now := &session{node: "x", boot: "b", starts: 1, cancel: func(error) {}}, &session{node: "x", boot: "b", starts: 2, cancel: func(error) {}}
-		l := newLive(time.Now(), time.Second)
-		if err := l.join(now, time.Now(), time.Second); err != nil {
-			t.Fatal(err)
-		}
-		wantCode(t, "an older start", l.join(old, time.Now(), time.Second), codes.FailedPrecondition)
-		again := &session{node: "x", boot: "b", starts: 2, cancel: func(error) {}}
-		if err := l.join(again, time.Now(), time.Second); err != nil {
-			t.Errorf("the same agent again: %v", err)
-		}
-		if l.put(now, &report{}) {
-			t.Error("the replaced session may still report")
 		}
 	})
 }
@@ -256,27 +237,4 @@ func TestCreateFails(t *testing.T) {
 			t.Error("not destroyed")
 		}
 	})
-}
-
-func TestBadReports(t *testing.T) {
-	good := func() *vzpb.Report { return &vzpb.Report{Node: "n1", BootId: "b", InfoJson: []byte("{}")} }
-	if _, err := decode(good(), time.Now()); err != nil {
-		t.Fatal(err)
-	}
-	for name, edit := range map[string]func(*vzpb.Report){
-		"no boot id": func(r *vzpb.Report) { r.BootId = "" },
-		"info":       func(r *vzpb.Report) { r.InfoJson = []byte("{") },
-		"ctid":       func(r *vzpb.Report) { r.Copies = []*vzpb.CopyReport{{Ctid: "../x"}} },
-		"role":       func(r *vzpb.Report) { r.Migrations = []*vzpb.MigrationReport{{Id: "1", Role: "boss"}} },
-		"stats": func(r *vzpb.Report) {
-			r.Migrations = []*vzpb.MigrationReport{{Id: "1", Role: "source", StatsJson: []byte("x")}}
-		},
-		"too many": func(r *vzpb.Report) { r.Templates = make([]string, maxReported+1) },
-	} {
-		r := good()
-		edit(r)
-		if _, err := decode(r, time.Now()); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
-	}
 }

@@ -2,36 +2,30 @@ package master
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/vzcluster/vzcluster/pkg/load"
-	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/api"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 )
 
-// term is one leadership: what exists only while this master leads. Nothing of it outlives ctx.
-type term struct {
-	m      *Master
-	number uint64
-	since  time.Time
-	ctx    context.Context
-	live   *live
-	proof  proof
-	resign func(error) // ends the term
-
-	book      *book
-	creations chan *creation // to the applier
-	meter     load.Meter
-	balance   balancer
-	ages      ages // of the migrations' loop alone
-}
-
-// lead is what this master does while it leads. Any loop that fails gives the leadership up: nothing leads by half.
+// lead wires and runs the components of one term. If any of them fails, the master gives up the leadership.
 func (m *Master) lead(ctx context.Context, number uint64) error {
-	now := time.Now()
 	g, ctx := errgroup.WithContext(ctx)
 	resigned := make(chan error, 1)
 	resign := func(err error) {
@@ -40,35 +34,28 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 		default:
 		}
 	}
-	t := &term{m: m, number: number, since: now, ctx: ctx, resign: resign, live: newLive(now, m.cfg.Leases.silent()/2), proof: proof{wanted: make(chan struct{}, 1)},
-		book: newBook(m.cfg.CPUOvercommit), creations: make(chan *creation), meter: load.Meter{Recent: m.cfg.LoadWindow}, ages: ages{}}
+	t, runner := m.newTerm(ctx, number, resign)
 	slog.Info("leading", "master", m.cfg.ID, "term", number)
-	if err := m.foundAuthority(ctx); err != nil {
+	if err := m.pki.Bootstrap(ctx); err != nil {
+		if errors.Is(err, pki.ErrNoAuthority) {
+			m.peers.Expel(&RefusedError{Text: err.Error()})
+		}
 		return fmt.Errorf("the cluster's authority: %w", err)
 	}
-	if err := m.enroll(ctx); err != nil {
+	if err := m.peers.Register(ctx); err != nil {
 		return fmt.Errorf("note the own address: %w", err)
 	}
-	m.term.Store(t)
-	defer func() {
-		m.term.CompareAndSwap(t, nil)
-		slog.Info("no longer leading", "master", m.cfg.ID, "term", number)
-	}()
-	g.Go(func() error { return t.follow(ctx) })
-	g.Go(func() error { return t.prove(ctx) })
-	for name, p := range map[string]plan{"liveness": t.liveness, "containers": t.containers, "migrations": t.migrations, "adoption": t.adoptions,
-		"fail-over": t.failovers, "retry": t.retries} {
-		g.Go(func() error { return t.loop(ctx, name, p) })
+	defer slog.Info("no longer leading", "master", m.cfg.ID, "term", number)
+	defer m.peers.Lead(&peers.Leadership{Resign: resign, Probe: t.Registry.Probe})()
+	defer m.api.Lead(t)()
+
+	for _, run := range []func(context.Context) error{t.Hub.Run, t.Provision.Run, t.Rebalance.Watch, t.Rebalance.Execute, m.peers.Promote, m.peers.RaiseFormat} {
+		g.Go(func() error { return run(ctx) })
 	}
-	g.Go(func() error { return t.every(ctx, "garbage", t.garbage) })
-	g.Go(func() error { return t.apply(ctx) })
-	g.Go(func() error { return t.watchBalance(ctx) })
-	g.Go(func() error { return t.carryPlans(ctx) })
-	g.Go(func() error { return t.tend(ctx) })
-	g.Go(func() error { return t.keepFormat(ctx) })
-	if m.gossip != nil {
-		g.Go(func() error { return t.loop(ctx, "keyring", t.keyring) })
+	for name, f := range m.reconcilers(t) {
+		g.Go(func() error { return runner.Run(ctx, name, f) })
 	}
+	g.Go(func() error { return runner.RunPeriodic(ctx, "garbage", gc.Reconcile) })
 	g.Go(func() error {
 		select {
 		case err := <-resigned:
@@ -80,47 +67,37 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	return g.Wait()
 }
 
-// leading is the context of this master's term; if it does not lead, one that never ends.
-func (m *Master) leading() context.Context {
-	if t := m.term.Load(); t != nil {
-		return t.ctx
-	}
-	return context.Background()
+// newTerm builds the components that the API calls into.
+func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error)) (*api.Term, *reconcile.Runner) {
+	cfg := m.cfg
+	t := &api.Term{Context: ctx, Number: number, Since: time.Now(), Allocator: placement.New(m.store, cfg.CPUOvercommit)}
+	t.Hub = session.NewHub(ctx, session.Config{Term: number, Leases: cfg.Leases, LoadWindow: cfg.LoadWindow,
+		GossipSetup: m.peers.GossipSetup, NotLeading: m.api.NotLeading}, m.store)
+	runner := &reconcile.Runner{Store: m.store, Registry: t.Registry, Allocator: t.Allocator, Resign: resign}
+	t.Provision = provision.New(ctx, t.Allocator, t.Registry.Held, cfg.Leases.Period)
+	t.Queue = &migration.Queue{Timeouts: cfg.Timeouts, Downtime: cfg.Downtime,
+		Usage: func(c cluster.Container) *cluster.Usage { return t.Registry.Of(c.Node).UsageOf(c) }}
+	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
+		Meter: &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, CPUOvercommit: cfg.CPUOvercommit}
+	return t, runner
 }
 
-// follow wakes who is concerned after each change of the records.
-func (t *term) follow(ctx context.Context) error {
-	for old := (&store.State{}); ; {
-		st, err := t.m.store.Wait(ctx, old.Rev())
-		if err != nil {
-			return err
-		}
-		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 {
-			t.live.pokeAll()
-		} else {
-			t.live.poke(concerned(old, st))
-		}
-		old = st
-		t.live.bump()
+// reconcilers lists what runs after every change of the records or reports.
+func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
+	cfg := m.cfg
+	observed := &lifecycle.Controller{Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts}
+	migrations := &migration.Controller{Context: t.Context, Term: t.Number, Timeouts: cfg.Timeouts, Closed: cfg.Closed}
+	failover := &ha.Controller{Context: t.Context, Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts, Voters: m.peers.Voters}
+	all := map[string]reconcile.Func{
+		"liveness":   observed.Nodes,
+		"containers": observed.Containers,
+		"adoption":   observed.Adoptions,
+		"migrations": migrations.Reconcile,
+		"fail-over":  failover.Failovers,
+		"retry":      failover.Retries,
 	}
-}
-
-// concerned lists the nodes whose containers or migrations are not the same in two states.
-func concerned(old, st *store.State) map[string]bool {
-	nodes := map[string]bool{}
-	containers, gone := st.Containers().Since(old.Containers())
-	for _, c := range containers {
-		nodes[c.Node] = true
-		gone = append(gone, c.CTID)
+	if cfg.Gossip != nil {
+		all["keyring"] = m.peers.ReconcileKeyring
 	}
-	for _, ctid := range gone {
-		if c, ok := old.Containers().Get(ctid); ok {
-			nodes[c.Node] = true
-		}
-	}
-	migrations, _ := st.Migrations().Since(old.Migrations())
-	for _, m := range migrations {
-		nodes[m.Source], nodes[m.Target] = true, true
-	}
-	return nodes
+	return all
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/api"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -44,7 +45,7 @@ func TestSlowWatchIsCutOff(t *testing.T) {
 					w.rewrite(ctid, strings.Repeat("x", 4000)+string(rune('a'+n%26)))
 					synctest.Wait()
 				}
-				w.settle(2 * slowReader)
+				w.settle(2 * api.SlowReader)
 				var end error
 				for end == nil {
 					_, end = slow.Recv()
@@ -109,27 +110,6 @@ func TestStaleRead(t *testing.T) {
 			t.Errorf("a change that says that stale will do: %v, want UNAVAILABLE", err)
 		}
 	})
-}
-
-func TestLostMutationIsUnknown(t *testing.T) {
-	gone := status.Error(codes.Unavailable, "the connection is gone")
-	for _, c := range []struct {
-		what     string
-		key      string
-		answered bool
-		err      error
-		want     codes.Code
-	}{
-		{"a change, lost", "k", false, gone, codes.Unknown},
-		{"a change, out of time", "k", false, status.Error(codes.DeadlineExceeded, "late"), codes.Unknown},
-		{"a change, refused by the leader", "k", true, gone, codes.Unavailable},
-		{"a change, forbidden", "k", false, status.Error(codes.FailedPrecondition, "no"), codes.FailedPrecondition},
-		{"a question, lost", "", false, gone, codes.Unavailable},
-	} {
-		if got := status.Code(lostMutation(c.key, c.answered, c.err)); got != c.want {
-			t.Errorf("%s: %v, want %v", c.what, got, c.want)
-		}
-	}
 }
 
 // An operation remembers which run order was its own.

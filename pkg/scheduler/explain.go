@@ -19,10 +19,12 @@ const (
 	refusedTogether
 	refusedEven
 	refusedReturn
+	refusedNoStorage
+	refusedOtherStorage
 )
 
 func (r reason) String() string {
-	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago"}[r]
+	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago", "no storage", "another storage"}[r]
 }
 
 // Candidate is a node that would do.
@@ -45,7 +47,8 @@ type Explanation struct {
 	Best  string            `json:"best_refused,omitempty"`
 	Short cluster.Resources `json:"short,omitzero"`
 
-	bestGap float64
+	bestGap   float64
+	transient bool
 }
 
 // top is how many candidates an explanation names.
@@ -89,12 +92,14 @@ type verdict struct {
 	why   string            // the first filter that refused; empty: it fits
 	short cluster.Resources // what is lacking, if only room is lacking
 	limit cluster.Resources
+
+	permanent bool // waiting for room or for the node does not help
 }
 
 // verdict runs the filters: hard ones first, so that the reason given is the one that would remain if there were room.
 func (m *Model) verdict(q *query, n int32) verdict {
 	node := &m.nodes[n]
-	v := verdict{node: node.Name, limit: node.limit}
+	v := verdict{node: node.Name, limit: node.limit, permanent: q.refuse[n] != ""}
 	switch {
 	case node.State == "":
 		v.why = "never seen"
@@ -107,9 +112,13 @@ func (m *Model) verdict(q *query, n int32) verdict {
 	case q.refuse[n] != "":
 		v.why = q.refuse[n]
 	case m.bad[q.sel][n] != 0:
-		v.why = reason(m.bad[q.sel][n]).String()
-	case q.from >= 0 && !m.platOK[m.plat[q.from]][m.plat[n]]:
-		v.why = "incompatible CPU, kernel or CRIU"
+		why := reason(m.bad[q.sel][n])
+		v.why, v.permanent = why.String(), why != refusedReturn
+		if why == refusedNoStorage || why == refusedOtherStorage {
+			v.why += " " + m.storage[q.sel].Name
+		}
+	case q.from >= 0 && !q.Cold && !m.platOK[m.plat[q.from]][m.plat[n]]:
+		v.why, v.permanent = "incompatible CPU, kernel or CRIU", true
 	default:
 		v.why = m.rules(q.member, q.from, n).String()
 	}
@@ -135,6 +144,7 @@ func (e *Explanation) add(v verdict) {
 		e.Refused = map[string]int{}
 	}
 	e.Refused[v.why]++
+	e.transient = e.transient || !v.permanent
 	if v.short == (cluster.Resources{}) {
 		return
 	}
@@ -232,3 +242,7 @@ func sizeText(b uint64) string {
 	}
 	return fmt.Sprintf("%d MiB", b/mib+min(b%mib, 1))
 }
+
+// Retryable reports whether some node was refused for its state, its free capacity or its other containers, all of which may change.
+// Labels, storage, platform and [Request.Refuse] count as permanent.
+func (e *RefusedError) Retryable() bool { return e.Explanation.transient }

@@ -27,6 +27,10 @@ type Request struct {
 	// ID names the container if it is in the model already and is to move live: its host must be able to hand it over, and it doesn't
 	// stand in its own way. Empty: a new one.
 	ID string
+	// Cold: only the files of container ID move, so CPU, kernel and CRIU need not match.
+	Cold bool
+	// Storage is the shared storage that the node must reach. An empty ID matches any storage of that name.
+	Storage cluster.Storage
 	// Refuse names nodes that are out for a reason that only the caller knows, with that reason in one to four words.
 	Refuse map[string]string
 	Policy Policy
@@ -135,8 +139,8 @@ func (m *Model) query(r Request) query {
 	for d, dim := range m.prof.Dims {
 		q.amount[d] = dim.amount(&c)
 	}
-	if !r.Rules.IsZero() {
-		q.sel, q.member = m.selectorOf(r.Rules, nil), m.groupsOf(r.Rules)
+	if !r.Rules.IsZero() || r.Storage.Name != "" {
+		q.sel, q.member = m.selectorOf(r.Rules, nil, storageRule{Storage: r.Storage}), m.groupsOf(r.Rules)
 		for _, g := range q.member {
 			if m.groups[g].kind == even {
 				q.even = append(q.even, g)
@@ -308,6 +312,6 @@ func (m *Model) byCost(a, b *best) int {
 func (m *Model) takes(q *query, n int32) bool {
 	free := &m.free[n]
 	return m.flags[n]&nodeOpen != 0 && q.need[0] <= max(free[0], 0) && q.need[1] <= max(free[1], 0) && q.need[2] <= max(free[2], 0) && m.bad[q.sel][n] == 0 &&
-		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || m.platOK[m.plat[q.from]][m.plat[n]]) &&
+		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || q.Cold || m.platOK[m.plat[q.from]][m.plat[n]]) &&
 		(len(q.member) == 0 || m.rules(q.member, q.from, n) == 0)
 }

@@ -1,0 +1,184 @@
+package api
+
+import (
+	"context"
+	"log/slog"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// ListAuthorities implements the Cluster service.
+func (s *Server) ListAuthorities(ctx context.Context, _ *vzpb.ListAuthoritiesRequest) (*vzpb.ListAuthoritiesResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return s.authorities(ctx, st)
+}
+
+func (s *Server) authorities(ctx context.Context, st *store.State) (*vzpb.ListAuthoritiesResponse, error) {
+	list := []cluster.AuthorityInfo{}
+	signs := ""
+	for a := range st.Authorities().All() {
+		info, err := identity.InfoOf(a)
+		if err != nil {
+			return nil, status.Errorf(codes.Internal, "authority %s: %v", a.ID, err)
+		}
+		info.Users = neededByUsers(st, a)
+		if info.Signs {
+			signs = info.ID
+		}
+		list = append(list, info)
+	}
+	slices.SortFunc(list, func(a, b cluster.AuthorityInfo) int { return b.Created.Compare(a.Created) })
+	certificates := s.certificates(ctx, st)
+	for i := range list {
+		if list[i].Signs {
+			continue
+		}
+		for who, c := range certificates {
+			if c.Authority == list[i].ID || !slices.Contains(c.Trusts, signs) {
+				list[i].NeededBy = append(list[i].NeededBy, who)
+			}
+		}
+		slices.Sort(list[i].NeededBy)
+	}
+	b, err := record.Encode(list)
+	return &vzpb.ListAuthoritiesResponse{Json: b}, err
+}
+
+// neededByUsers is until when a user may still have a certificate that a former authority signed; zero: nobody has one.
+func neededByUsers(st *store.State, a cluster.Authority) (until time.Time) {
+	if a.Replaced.IsZero() {
+		return until
+	}
+	for u := range st.Users().All() {
+		var newest time.Time
+		for _, c := range u.Certificates {
+			if c.Expires.After(newest) {
+				newest = c.Expires
+			}
+		}
+		if newest.Add(-identity.UserLife).Before(a.Replaced) && newest.After(until) {
+			until = newest
+		}
+	}
+	return until
+}
+
+// certificates is how every master and node stands with its certificate. One that does not say counts as one that has an old one.
+func (s *Server) certificates(ctx context.Context, st *store.State) map[string]cluster.CertificateInfo {
+	out := map[string]cluster.CertificateInfo{}
+	for _, info := range s.peers.List(ctx, st) {
+		c := cluster.CertificateInfo{}
+		if info.State != nil {
+			c = info.State.Certificate
+		}
+		out["master "+info.ID] = c
+	}
+	for n := range st.Nodes().All() {
+		out["node "+n.Name] = n.Info.Certificate
+	}
+	return out
+}
+
+// RotateAuthority implements the Cluster service.
+func (s *Server) RotateAuthority(ctx context.Context, r *vzpb.RotateAuthorityRequest) (*vzpb.ListAuthoritiesResponse, error) {
+	st, id, replayed, err := s.mutate(ctx, "RotateAuthority", r, func(tx *store.Tx, now time.Time) (string, error) {
+		var former cluster.Authority
+		for a := range tx.Authorities().All() {
+			if !a.Replaced.IsZero() {
+				return "", rpcerr.Refuse("the former authority %s is still trusted; 'ca status' shows who needs it, 'ca drop %s' ends that", a.ID, a.ID)
+			}
+			former = a
+		}
+		old, err := identity.OpenAuthority(former, s.cfg.Seal)
+		if err != nil {
+			return "", err
+		}
+		next, err := identity.NewAuthority(former.Domain, old, now)
+		if err != nil {
+			return "", err
+		}
+		rec, err := next.Record(s.cfg.Seal, now)
+		if err != nil {
+			return "", err
+		}
+		former.Replaced = now
+		tx.Authorities().Put(former)
+		tx.Authorities().Put(rec)
+		return rec.ID, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !replayed {
+		slog.Info("another authority signs from now on", "authority", id)
+	}
+	return s.authorities(ctx, st)
+}
+
+// DropAuthority implements the Cluster service.
+func (s *Server) DropAuthority(ctx context.Context, r *vzpb.DropAuthorityRequest) (*vzpb.ListAuthoritiesResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	a, known := st.Authorities().Get(r.Id)
+	if _, done := st.Operations().Get(r.OpKey); !done {
+		switch {
+		case !known:
+			return nil, rpcerr.NotFound("authority %q: unknown; 'ca status' shows them", r.Id)
+		case a.Replaced.IsZero():
+			return nil, rpcerr.Refuse("authority %s is the one that signs; 'ca rotate' first", r.Id)
+		}
+		if err := s.droppable(ctx, st, r); err != nil {
+			return nil, err
+		}
+	}
+	st, _, _, err = s.mutate(ctx, "DropAuthority", r, func(tx *store.Tx, _ time.Time) (string, error) {
+		tx.Authorities().Delete(r.Id)
+		return r.Id, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.authorities(ctx, st)
+}
+
+// droppable refuses while somebody would be cut off.
+func (s *Server) droppable(ctx context.Context, st *store.State, r *vzpb.DropAuthorityRequest) error {
+	if r.Force {
+		return nil
+	}
+	resp, err := s.authorities(ctx, st)
+	if err != nil {
+		return err
+	}
+	var list []cluster.AuthorityInfo
+	if err := record.Decode(resp.Json, &list); err != nil {
+		return status.Error(codes.Internal, err.Error())
+	}
+	for _, a := range list {
+		if a.ID != r.Id {
+			continue
+		}
+		if len(a.NeededBy) > 0 {
+			return rpcerr.Refuse("authority %s is still needed by %v: they renew their certificates by themselves while they run; with --force they would need new join tokens", r.Id, a.NeededBy)
+		}
+		if time.Now().Before(a.Users) {
+			return rpcerr.Refuse("until %s users may have certificates of authority %s; they get new ones when they use the cluster, and --force cuts off those who have not", a.Users.Format(time.DateOnly), r.Id)
+		}
+	}
+	return nil
+}

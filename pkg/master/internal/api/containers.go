@@ -1,0 +1,193 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// Bounds of how long init may take to end.
+const (
+	defaultStopTimeout = 60 * time.Second
+	maxStopTimeout     = 24 * time.Hour
+)
+
+// change is the common frame of all orders on one container: look up, check the lock, let fn change the record, store it.
+func (s *Server) change(ctx context.Context, method string, r keyed, name string, dryRun bool, fn func(tx *store.Tx, c *cluster.Container) error) (*vzpb.ContainerResponse, error) {
+	var planned cluster.Container
+	st, ctid, _, err := s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
+		c, ok := tx.FindContainer(name)
+		if !ok {
+			return "", rpcerr.UnknownContainer(name)
+		}
+		if err := record.Unlocked(tx, c); err != nil {
+			return "", err
+		}
+		was := c
+		if err := fn(tx, &c); err != nil {
+			return "", err
+		}
+		planned = c
+		if dryRun {
+			return "", record.ErrDryRun
+		}
+		if !record.SameContainer(was, c) || was.SpecGen != c.SpecGen {
+			c.Changed = now
+			tx.Containers().Put(c)
+		}
+		return c.CTID, nil
+	})
+	if dryRun && errors.Is(err, record.ErrDryRun) {
+		return containerResponse(planned, session.Snapshot{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return s.containerNow(st, ctid)
+}
+
+// reachable refuses an order that nobody could carry out now.
+func reachable(tx *store.Tx, c cluster.Container) error {
+	if n, ok := tx.Nodes().Get(c.Node); !ok || n.State == cluster.NodeOffline {
+		return rpcerr.Refuse("container %s: its node %s is offline; retry when the node is online", record.Label(c), c.Node)
+	}
+	return nil
+}
+
+// StartContainer implements the Cluster service. Starting what runs changes nothing.
+func (s *Server) StartContainer(ctx context.Context, r *vzpb.ContainerOpRequest) (*vzpb.ContainerResponse, error) {
+	return s.change(ctx, "StartContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
+		if err := record.Usable(*c); err != nil {
+			return err
+		}
+		if c.Want == cluster.WantRunning && c.Failed != c.RunGen {
+			return nil // it runs, or the order is under way
+		}
+		if err := reachable(tx, *c); err != nil {
+			return err
+		}
+		n, _ := tx.Nodes().Get(c.Node)
+		c.Want, c.BootID, c.Force, c.Reason, c.Failed = cluster.WantRunning, n.BootID, false, "", 0
+		c.RunGen++
+		return nil
+	})
+}
+
+// StopContainer implements the Cluster service. Stopping what is stopped changes nothing.
+func (s *Server) StopContainer(ctx context.Context, r *vzpb.ContainerOpRequest) (*vzpb.ContainerResponse, error) {
+	timeout := time.Duration(r.TimeoutNs)
+	if timeout < 0 || timeout > maxStopTimeout {
+		return nil, rpcerr.Invalid("timeout", timeout.String(), "out of range: 0 to "+maxStopTimeout.String(), "for example --timeout 60s")
+	}
+	if timeout == 0 {
+		timeout = defaultStopTimeout
+	}
+	return s.change(ctx, "StopContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
+		if err := record.Usable(*c); err != nil {
+			return err
+		}
+		if c.Want == cluster.WantStopped && (c.State != cluster.ContainerRunning || (c.Failed != c.RunGen && (c.Force || !r.Force))) {
+			return nil // it is stopped, or the order is under way
+		}
+		if err := reachable(tx, *c); err != nil {
+			return err
+		}
+		c.Want, c.BootID, c.Force, c.StopTimeout, c.Reason, c.Failed = cluster.WantStopped, "", r.Force, timeout, "", 0
+		c.RunGen++
+		return nil
+	})
+}
+
+// DestroyContainer implements the Cluster service. The record goes when the node no longer reports a copy.
+func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpRequest) (*vzpb.ContainerResponse, error) {
+	return s.change(ctx, "DestroyContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
+		if c.State == cluster.ContainerDestroying {
+			return nil
+		}
+		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning) && !r.Force {
+			return rpcerr.Refuse("container %s: it is running; stop it first, or destroy it with --force", record.Label(*c))
+		}
+		if n, _ := tx.Nodes().Get(c.Node); c.Spec.Storage != "" && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&
+			n.State == cluster.NodeOnline && s.held()[c.CTID].Node != c.Node {
+			return rpcerr.Refuse("container %s: node %s is just taking it over; try again in a moment", record.Label(*c), c.Node)
+		}
+		c.Want, c.BootID, c.Force = cluster.WantStopped, "", true
+		c.RunGen++
+		return c.Move(cluster.ContainerDestroying, "")
+	})
+}
+
+// held is what the nodes report now.
+func (s *Server) held() map[string]session.HeldCopy {
+	if t := s.term.Load(); t != nil {
+		return t.Registry.Held()
+	}
+	return nil
+}
+
+// ListContainers implements the Cluster service.
+func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersRequest) (*vzpb.ListContainersResponse, error) {
+	st, seen, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &vzpb.ListContainersResponse{}
+	add := func(c cluster.Container) error {
+		one, err := containerResponse(c, seen)
+		if err != nil {
+			return err
+		}
+		if n, ok := st.Nodes().Get(c.Node); ok {
+			one.NodeState = string(n.State)
+		}
+		if t := s.term.Load(); t != nil {
+			if l, ok := t.Meter.Container(c.CTID); ok {
+				if one.LoadJson, err = record.Encode(l); err != nil {
+					return err
+				}
+			}
+		}
+		out.Containers = append(out.Containers, one)
+		return nil
+	}
+	if r.Name != "" {
+		c, ok := st.FindContainer(r.Name)
+		if !ok {
+			return nil, rpcerr.UnknownContainer(r.Name)
+		}
+		return out, add(c)
+	}
+	if _, ok := st.Nodes().Get(r.Node); r.Node != "" && !ok {
+		return nil, rpcerr.UnknownNode(r.Node)
+	}
+	for c := range st.Containers().All() {
+		if r.Node != "" && c.Node != r.Node {
+			continue
+		}
+		if err := add(c); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+func containerResponse(c cluster.Container, seen session.Snapshot) (*vzpb.ContainerResponse, error) {
+	b, err := record.Encode(c)
+	if err != nil {
+		return nil, err
+	}
+	out := &vzpb.ContainerResponse{Json: b}
+	if u := seen.UsageOf(c); u != nil {
+		if out.UsageJson, err = record.Encode(u); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,277 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/reflect/protoregistry"
+
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// forwardConnect is how long a follower tries to reach the leader.
+const forwardConnect = 2 * time.Second
+
+// NotLeading is how a session ends on a master that does not lead.
+func (s *Server) NotLeading() error {
+	addr, _ := s.store.Leader()
+	if addr == s.cfg.Advertise {
+		addr = "" // so far only by raft's word; the term has not begun, or is ending
+	}
+	return status.Errorf(codes.FailedPrecondition, "leader: %s", addr)
+}
+
+// leaderFor tells where to forward a call of the Cluster service; nil means: serve it here.
+func (s *Server) leaderFor(ctx context.Context, method string) (*grpc.ClientConn, error) {
+	if !isCluster(method) && method != vzpb.Join_Enroll_FullMethodName || ownMethods[method] || s.term.Load() != nil {
+		return nil, nil
+	}
+	if md, ok := metadata.FromIncomingContext(ctx); ok && len(md.Get(peers.HopKey)) > 0 {
+		return nil, rpcerr.NoLeader("the leadership is moving")
+	}
+	addr, ok := s.store.Leader()
+	switch {
+	case !ok || addr == "":
+		return nil, rpcerr.NoLeader("the masters have no quorum or are electing one")
+	case addr == s.cfg.Advertise:
+		return nil, rpcerr.NoLeader("this master is just taking over")
+	}
+	conn, err := s.peers.Conns.Master(addr)
+	if err != nil {
+		return nil, rpcerr.NoLeader(err.Error())
+	}
+	return conn, nil
+}
+
+// electionPatience is how long a command that is to be run in a container waits for a leader.
+const electionPatience = 10 * time.Second
+
+// awaitLeader is leaderFor, but for exec it waits while nobody leads: its client never asks twice, since the command might have been run.
+func (s *Server) awaitLeader(ctx context.Context, method string) (*grpc.ClientConn, error) {
+	for end := time.Now().Add(electionPatience); ; {
+		conn, err := s.leaderFor(ctx, method)
+		if err == nil || method != vzpb.Cluster_Exec_FullMethodName || time.Now().After(end) {
+			return conn, err
+		}
+		select {
+		case <-ctx.Done():
+			return nil, err
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+// forwardUnary sends unary calls on a follower to the leader.
+func (s *Server) forwardUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	if wantsStale(ctx, info.FullMethod) {
+		return next(context.WithValue(ctx, staleContext{}, true), req)
+	}
+	conn, err := s.leaderFor(ctx, info.FullMethod)
+	if err != nil {
+		return nil, err
+	}
+	if conn == nil {
+		return next(ctx, req)
+	}
+	_, out, err := messages(info.FullMethod)
+	if err != nil {
+		return nil, status.Error(codes.Internal, err.Error())
+	}
+	if err := connected(ctx, conn); err != nil {
+		return nil, rpcerr.NoLeader("the leader can't be reached")
+	}
+	ctx, stop := s.whileLed(ctx)
+	defer stop()
+	var header, trailer metadata.MD
+	if err := conn.Invoke(s.peers.Outgoing(ctx), info.FullMethod, req, out, grpc.Header(&header), grpc.Trailer(&trailer)); err != nil {
+		if s.removed(err) {
+			return nil, errRemoved
+		}
+		key := ""
+		if r, ok := req.(keyed); ok {
+			key = r.GetOpKey()
+		}
+		if key == "" && errors.Is(context.Cause(ctx), errDeposed) {
+			return nil, rpcerr.NoLeader(errDeposed.Error())
+		}
+		return nil, lostMutation(key, len(header)+len(trailer) > 0, err)
+	}
+	return out, nil
+}
+
+var errDeposed = errors.New("another master leads by now")
+
+// whileLed ends a call that was forwarded when the leader is another one: one that was cut off would be waited for until the connection breaks.
+func (s *Server) whileLed(ctx context.Context) (context.Context, func()) {
+	const look = time.Second // most calls are answered long before
+	ctx, cancel := context.WithCancelCause(ctx)
+	was, _ := s.store.Leader()
+	var t *time.Timer
+	t = time.AfterFunc(time.Hour, func() {
+		if now, ok := s.store.Leader(); ok && now != was {
+			cancel(errDeposed)
+		} else if ctx.Err() == nil {
+			t.Reset(look)
+		}
+	})
+	t.Reset(look)
+	return ctx, func() {
+		cancel(nil)
+		t.Stop()
+	}
+}
+
+// connected waits until conn stands. What fails here was never sent.
+func connected(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithTimeout(ctx, forwardConnect)
+	defer cancel()
+	conn.Connect()
+	for {
+		s := conn.GetState()
+		switch s {
+		case connectivity.Ready:
+			return nil
+		case connectivity.TransientFailure, connectivity.Shutdown:
+			return errors.New("no connection")
+		case connectivity.Idle:
+			conn.Connect()
+		}
+		if !conn.WaitForStateChange(ctx, s) {
+			return ctx.Err()
+		}
+	}
+}
+
+// removed tells whether the leader has refused a forwarded call because this master is no member any more: it never came to look at the call, and the caller
+// is to ask another master.
+func (s *Server) removed(err error) bool {
+	why := identity.RevokedError{Peer: s.cfg.Identity.Self()}
+	return status.Code(err) == codes.PermissionDenied && status.Convert(err).Message() == why.Error()
+}
+
+var errRemoved = rpcerr.NoLeader("this master was removed from the cluster")
+
+// lostMutation gives the error of a forwarded call its meaning: a leader that is gone without an answer may have done what the operation
+// key says, or its successor may find it in the log.
+func lostMutation(key string, answered bool, err error) error {
+	if key == "" || answered {
+		return err
+	}
+	switch status.Code(err) {
+	case codes.Unavailable, codes.Canceled, codes.DeadlineExceeded:
+		return status.Errorf(codes.Unknown, "the outcome is not known: the leader was lost during the call (%s); ask again with the same operation key", status.Convert(err).Message())
+	}
+	return err
+}
+
+// forwardStream relays streaming calls on a follower to the leader, both ways.
+func (s *Server) forwardStream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+	conn, err := s.awaitLeader(ss.Context(), info.FullMethod)
+	if err != nil {
+		return err
+	}
+	if conn == nil {
+		return next(srv, ss)
+	}
+	ctx, cancel := context.WithCancel(s.peers.Outgoing(ss.Context()))
+	defer cancel()
+	desc := &grpc.StreamDesc{StreamName: info.FullMethod, ServerStreams: true, ClientStreams: true}
+	cs, err := conn.NewStream(ctx, desc, info.FullMethod)
+	if err != nil {
+		return err
+	}
+	in, out, err := messages(info.FullMethod)
+	if err != nil {
+		return status.Error(codes.Internal, err.Error())
+	}
+	var key atomic.Pointer[string] // of an upload
+	go pump(cs, ss, in, cancel, func(msg proto.Message) {
+		if up, ok := msg.(*vzpb.ImportTemplateRequest); ok && up.GetHeader() != nil {
+			k := up.GetHeader().OpKey
+			key.Store(&k)
+		}
+	})
+	for {
+		msg := out.ProtoReflect().New().Interface()
+		if err := cs.RecvMsg(msg); err != nil {
+			if errors.Is(err, io.EOF) {
+				return nil
+			}
+			if s.removed(err) {
+				return errRemoved
+			}
+			if k := key.Load(); k != nil {
+				return lostMutation(*k, len(cs.Trailer()) > 0, err)
+			}
+			return err
+		}
+		send := func() error { return ss.SendMsg(msg) }
+		if watchMethods[info.FullMethod] {
+			err = within(ss.Context(), send)
+		} else {
+			err = send()
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// pump sends what the client sends, and shows it to look before. It ends with the client's half of the stream, or with the call.
+func pump(cs grpc.ClientStream, ss grpc.ServerStream, kind proto.Message, cancel func(), look func(proto.Message)) {
+	for {
+		msg := kind.ProtoReflect().New().Interface()
+		if err := ss.RecvMsg(msg); err != nil {
+			if errors.Is(err, io.EOF) {
+				_ = cs.CloseSend() // its error shows at RecvMsg
+			} else {
+				cancel()
+			}
+			return
+		}
+		look(msg)
+		if cs.SendMsg(msg) != nil {
+			return // the reason shows at RecvMsg
+		}
+	}
+}
+
+// messages returns empty messages of the types that a method takes and answers.
+func messages(fullMethod string) (in, out proto.Message, err error) {
+	name := protoreflect.FullName(strings.ReplaceAll(strings.TrimPrefix(fullMethod, "/"), "/", "."))
+	d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", fullMethod, err)
+	}
+	method, ok := d.(protoreflect.MethodDescriptor)
+	if !ok {
+		return nil, nil, fmt.Errorf("%s is not a method", fullMethod)
+	}
+	empty := func(d protoreflect.MessageDescriptor) (proto.Message, error) {
+		t, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", fullMethod, err)
+		}
+		return t.New().Interface(), nil
+	}
+	if in, err = empty(method.Input()); err != nil {
+		return nil, nil, err
+	}
+	out, err = empty(method.Output())
+	return in, out, err
+}

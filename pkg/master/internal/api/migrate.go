@@ -1,0 +1,159 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// Migrate implements the Cluster service: it checks everything that can be checked beforehand and makes the record. The rest is the
+// migrations loop's.
+func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.MigrationResponse, error) {
+	mode := r.Mode
+	if mode == "" {
+		mode = cluster.ModeAuto
+	}
+	if !slices.Contains(cluster.Modes, mode) {
+		return nil, rpcerr.Invalid("mode", r.Mode, "not a mode of migration", "use one of "+strings.Join(cluster.Modes, ", "))
+	}
+	if !cluster.Live(mode) && r.MaxDowntimeNs > 0 {
+		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "how long a stop and a start take is not known", "leave it out, or move the container live")
+	}
+	if r.MaxDowntimeNs < 0 {
+		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "less than nothing", "give a time such as 200ms, or none")
+	}
+	var planned cluster.Migration
+	st, id, _, err := s.reserve(ctx, "Migrate", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
+		c, ok := tx.FindContainer(r.Name)
+		if !ok {
+			return "", rpcerr.UnknownContainer(r.Name)
+		}
+		m, err := t.Queue.Enqueue(tx, c, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: r.Throttle}, now)
+		if err != nil {
+			return "", err
+		}
+		if r.DryRun {
+			planned = m
+			planned.ID = ""
+			return "", record.ErrDryRun
+		}
+		return m.ID, nil
+	})
+	if r.DryRun && errors.Is(err, record.ErrDryRun) {
+		return migrationResponse(planned, session.Snapshot{})
+	}
+	if err != nil {
+		return nil, err
+	}
+	m, ok := st.Migrations().Get(id)
+	if !ok {
+		return nil, rpcerr.NotFound("migration %s: closed long ago and forgotten", id)
+	}
+	return migrationResponse(m, session.Snapshot{})
+}
+
+func migrationResponse(m cluster.Migration, seen session.Snapshot) (*vzpb.MigrationResponse, error) {
+	b, err := record.Encode(m)
+	if err != nil {
+		return nil, err
+	}
+	out := &vzpb.MigrationResponse{Json: b}
+	if m.Closed {
+		return out, nil
+	}
+	for _, end := range []struct{ node, role string }{{m.Source, session.RoleSource}, {m.Target, session.RoleTarget}} {
+		if sr, ok := session.SideOf(seen.Nodes[end.node], m.ID, end.role); ok && sr.Progress != nil {
+			out.Progress = sr.Progress
+			break
+		}
+	}
+	return out, nil
+}
+
+// ListMigrations implements the Cluster service.
+func (s *Server) ListMigrations(ctx context.Context, r *vzpb.ListMigrationsRequest) (*vzpb.ListMigrationsResponse, error) {
+	st, seen, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	ctid := r.Name
+	if c, ok := st.FindContainer(r.Name); ok {
+		ctid = c.CTID
+	} else if _, known := st.Gone().Get(r.Name); r.Name != "" && !known {
+		return nil, rpcerr.UnknownContainer(r.Name)
+	}
+	out := &vzpb.ListMigrationsResponse{}
+	for m := range st.Migrations().All() {
+		if (ctid != "" && m.CTID != ctid) || (m.Closed && !r.All) {
+			continue
+		}
+		one, err := migrationResponse(m, seen)
+		if err != nil {
+			return nil, err
+		}
+		out.Migrations = append(out.Migrations, one)
+	}
+	return out, nil
+}
+
+// progressPeriod is how often live progress is sent between two changes of the record.
+const progressPeriod = 250 * time.Millisecond
+
+// WatchMigration implements the Cluster service.
+func (s *Server) WatchMigration(r *vzpb.WatchMigrationRequest, stream grpc.ServerStreamingServer[vzpb.MigrationResponse]) error {
+	return s.watch(stream.Context(), progressPeriod, func(st *store.State, seen session.Snapshot, sent *string) (done bool, err error) {
+		m, ok := st.Migrations().Get(r.Id)
+		if !ok {
+			return true, rpcerr.NotFound("migration %q: unknown", r.Id)
+		}
+		out, err := migrationResponse(m, seen)
+		if err != nil {
+			return true, err
+		}
+		if now := string(out.Json) + out.Progress.String(); now != *sent {
+			*sent = now
+			err = within(stream.Context(), func() error { return stream.Send(out) })
+		}
+		return m.Closed, err
+	})
+}
+
+// WatchContainer implements the Cluster service. It ends with NOT_FOUND when the container is gone.
+func (s *Server) WatchContainer(r *vzpb.WatchContainerRequest, stream grpc.ServerStreamingServer[vzpb.ContainerResponse]) error {
+	ctid := ""
+	return s.watch(stream.Context(), 0, func(st *store.State, seen session.Snapshot, sent *string) (done bool, err error) {
+		if ctid == "" {
+			c, ok := st.FindContainer(r.Name)
+			if !ok {
+				return true, rpcerr.UnknownContainer(r.Name)
+			}
+			ctid = c.CTID // a name may be given to another container later
+		}
+		c, ok := st.Containers().Get(ctid)
+		if !ok {
+			return true, rpcerr.UnknownContainer(r.Name)
+		}
+		out, err := containerResponse(c, seen)
+		if err != nil {
+			return true, err
+		}
+		if string(out.Json) != *sent {
+			*sent = string(out.Json)
+			err = within(stream.Context(), func() error { return stream.Send(out) })
+		}
+		return false, err
+	})
+}

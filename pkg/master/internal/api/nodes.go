@@ -1,0 +1,94 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// ListNodes implements the Cluster service.
+func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb.ListNodesResponse, error) {
+	st, seen, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &vzpb.ListNodesResponse{}
+	for n := range st.Nodes().All() {
+		if r.Name != "" && n.Name != r.Name {
+			continue
+		}
+		one, err := s.nodeResponse(n, seen)
+		if err != nil {
+			return nil, err
+		}
+		out.Nodes = append(out.Nodes, one)
+	}
+	if r.Name != "" && len(out.Nodes) == 0 {
+		return nil, rpcerr.UnknownNode(r.Name)
+	}
+	return out, nil
+}
+
+func (s *Server) nodeResponse(n cluster.Node, seen session.Snapshot) (*vzpb.NodeResponse, error) {
+	b, err := record.Encode(n)
+	if err != nil {
+		return nil, err
+	}
+	out := &vzpb.NodeResponse{Json: b}
+	if l := seen.LiveOf(n.Name, time.Now(), s.cfg.Leases.Lease); l != nil {
+		if t := s.term.Load(); t != nil {
+			if known, ok := t.Meter.Host(n.Name); ok {
+				l.Load = &known
+			}
+		}
+		if out.LiveJson, err = record.Encode(l); err != nil {
+			return nil, err
+		}
+	}
+	if g, ok := s.peers.GossipOf(identity.Node, n.Name); ok {
+		if out.GossipJson, err = record.Encode(g); err != nil {
+			return nil, err
+		}
+	}
+	return out, nil
+}
+
+// CordonNode implements the Cluster service.
+func (s *Server) CordonNode(ctx context.Context, r *vzpb.CordonNodeRequest) (*vzpb.NodeResponse, error) {
+	if len(r.Reason) > 1024 {
+		return nil, rpcerr.Invalid("reason", r.Reason, "longer than 1024 bytes", "shorten it")
+	}
+	st, name, _, err := s.mutate(ctx, "CordonNode", r, func(tx *store.Tx, now time.Time) (string, error) {
+		n, ok := tx.Nodes().Get(r.Name)
+		if !ok {
+			return "", rpcerr.UnknownNode(r.Name)
+		}
+		if n.Cordoned != r.Cordon || (r.Cordon && n.CordonReason != record.ClipText(r.Reason)) {
+			n.Cordoned, n.CordonReason, n.Changed = r.Cordon, "", now
+			if r.Cordon {
+				n.CordonReason = record.ClipText(r.Reason)
+			}
+			tx.Nodes().Put(n)
+		}
+		return n.Name, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	n, ok := st.Nodes().Get(name)
+	if !ok {
+		return nil, rpcerr.UnknownNode(name)
+	}
+	var seen session.Snapshot
+	if t := s.term.Load(); t != nil {
+		seen = t.Registry.Of(n.Name)
+	}
+	return s.nodeResponse(n, seen)
+}

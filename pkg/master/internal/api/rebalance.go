@@ -1,0 +1,194 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/balance"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// Rebalance implements the Cluster service. An operator's plan is about everything that the scheduler weighs, and neither cooldown nor
+// budget bind it.
+func (s *Server) Rebalance(ctx context.Context, r *vzpb.RebalanceRequest) (*vzpb.PlanResponse, error) {
+	if r.MinGain < 0 {
+		return nil, rpcerr.Invalid("gain", strconv.FormatFloat(r.MinGain, 'g', -1, 64), "negative", "for example 0.01")
+	}
+	t := s.term.Load()
+	if t == nil {
+		return nil, rpcerr.NoLeader("it was lost just now")
+	}
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := record.RequireFormat(st, cluster.Format2, "plans"); err != nil && !r.DryRun {
+		return nil, err
+	}
+	now := time.Now().UTC()
+	v := t.Rebalance.View(st, rebalance.Settings(st), placement.P95, now)
+	prof := balance.Profile(v.Settings)
+	if r.MinGain > 0 {
+		prof.MinGain = r.MinGain
+	}
+	plan := rebalance.Record(scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof),
+		scheduler.Options{Seed: v.Seed, MaxMoves: int(r.MaxMoves), Stop: v.Stop, Cost: balance.Cost(v.History)}), now)
+	plan.Cause, plan.State = "asked for by an operator", cluster.PlanRunning
+	if r.DryRun {
+		return planResponse(plan)
+	}
+	st, id, _, err := s.mutate(ctx, "Rebalance", r, func(tx *store.Tx, now time.Time) (string, error) {
+		for p := range tx.Plans().All() {
+			if p.State == cluster.PlanRunning {
+				return "", rpcerr.Refuse("plan %s is being carried out; wait for its end or stop it ('rebalance stop')", p.ID)
+			}
+		}
+		if len(plan.Steps) == 0 {
+			return "0", nil
+		}
+		rebalance.Supersede(tx, "an operator made another plan", now)
+		plan.ID = strconv.FormatUint(tx.Next(rebalance.PlanCounter), 10)
+		tx.Plans().Put(plan)
+		return plan.ID, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if p, ok := st.Plans().Get(id); ok {
+		return planResponse(p)
+	}
+	plan.ID, plan.State, plan.Steps = "", cluster.PlanDone, nil
+	return planResponse(plan)
+}
+
+func planResponse(p cluster.Plan) (*vzpb.PlanResponse, error) {
+	b, err := record.Encode(p)
+	return &vzpb.PlanResponse{Json: b}, err
+}
+
+// SetRebalance implements the Cluster service.
+func (s *Server) SetRebalance(ctx context.Context, r *vzpb.SetRebalanceRequest) (*vzpb.RebalanceStatusResponse, error) {
+	var want cluster.Rebalance
+	if err := json.Unmarshal(r.SettingsJson, &want); err != nil {
+		return nil, rpcerr.Invalid("settings", "", "not settings: "+err.Error(), "send cluster.Rebalance as JSON")
+	}
+	_, _, _, err := s.mutate(ctx, "SetRebalance", r, func(tx *store.Tx, now time.Time) (string, error) {
+		if err := record.RequireFormat(tx.State(), cluster.Format2, "settings"); err != nil {
+			return "", err
+		}
+		set, ok := tx.Settings().Get(cluster.SettingRebalance)
+		if !ok {
+			set = cluster.Setting{Name: cluster.SettingRebalance, Rebalance: cluster.DefaultRebalance}
+		}
+		next, err := set.Rebalance.Take(want, r.Fields)
+		if err != nil {
+			return "", err
+		}
+		if next.Mode != cluster.RebalanceAuto {
+			// What the cluster has begun by itself ends with the permission.
+			for p := range tx.Plans().All() {
+				if p.State == cluster.PlanRunning && p.Auto {
+					rebalance.Finish(&p, cluster.PlanStopped, "automatic rebalancing was turned off", now)
+					tx.Plans().Put(p)
+				}
+			}
+		}
+		set.Rebalance, set.Changed = next, now
+		tx.Settings().Put(set)
+		return cluster.SettingRebalance, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.RebalanceStatus(ctx, &vzpb.RebalanceStatusRequest{})
+}
+
+// RebalanceStatus implements the Cluster service.
+func (s *Server) RebalanceStatus(ctx context.Context, r *vzpb.RebalanceStatusRequest) (*vzpb.RebalanceStatusResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := cluster.RebalanceStatus{Settings: rebalance.Settings(st), Plans: []cluster.Plan{}}
+	if t := s.term.Load(); t != nil {
+		out.Verdict, out.Looked = t.Rebalance.Assessment()
+	}
+	now := time.Now()
+	for m := range st.Migrations().All() {
+		if m.Plan != "" && now.Sub(m.Created) < time.Hour {
+			out.Moved++
+		}
+	}
+	for p := range st.Plans().All() {
+		if p.State.Open() || r.History {
+			out.Plans = append(out.Plans, p)
+		}
+	}
+	slices.SortFunc(out.Plans, func(a, b cluster.Plan) int { return b.Created.Compare(a.Created) })
+	b, err := record.Encode(out)
+	return &vzpb.RebalanceStatusResponse{Json: b}, err
+}
+
+// ControlPlan implements the Cluster service.
+func (s *Server) ControlPlan(ctx context.Context, r *vzpb.ControlPlanRequest) (*vzpb.PlanResponse, error) {
+	if r.Action != "approve" && r.Action != "stop" {
+		return nil, rpcerr.Invalid("action", r.Action, "not known", "use approve or stop")
+	}
+	st, id, _, err := s.mutate(ctx, "ControlPlan", r, func(tx *store.Tx, now time.Time) (string, error) {
+		p, err := openPlan(tx, r.Id, r.Action)
+		if err != nil {
+			return "", err
+		}
+		if r.Action == "stop" {
+			rebalance.Finish(&p, cluster.PlanStopped, "stopped by an operator", now)
+		} else if err := p.Move(cluster.PlanRunning, ""); err != nil {
+			return "", err
+		}
+		p.Changed = now
+		tx.Plans().Put(p)
+		return p.ID, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	p, ok := st.Plans().Get(id)
+	if !ok {
+		return nil, rpcerr.NotFound("plan %s: it was forgotten meanwhile", id)
+	}
+	return planResponse(p)
+}
+
+// openPlan finds the plan that an action is about: the one that is named, or the only one that it can be.
+func openPlan(tx *store.Tx, id, action string) (cluster.Plan, error) {
+	var found []cluster.Plan
+	for p := range tx.Plans().All() {
+		fits := p.State == cluster.PlanAdvised || (action == "stop" && p.State == cluster.PlanRunning)
+		switch {
+		case id == "" && fits:
+			found = append(found, p)
+		case id != "" && p.ID == id && !fits:
+			return p, rpcerr.Refuse("plan %s: it is %s, there is nothing to %s", id, p.State, action)
+		case id != "" && p.ID == id:
+			return p, nil
+		}
+	}
+	switch {
+	case id != "":
+		return cluster.Plan{}, rpcerr.NotFound("plan %q: unknown; 'rebalance history' shows the plans", id)
+	case len(found) == 0:
+		return cluster.Plan{}, rpcerr.Refuse("there is no plan to %s", action)
+	case len(found) > 1:
+		return cluster.Plan{}, rpcerr.Refuse("there are several plans to %s; name one", action)
+	}
+	return found[0], nil
+}

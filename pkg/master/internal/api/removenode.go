@@ -1,0 +1,121 @@
+package api
+
+import (
+	"context"
+	"iter"
+	"log/slog"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// RemoveNode implements the Cluster service. The node's certificates are worth nothing from then on; every master and node cuts it off as soon as it
+// hears of that.
+func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vzpb.RemoveNodeResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := &vzpb.RemoveNodeResponse{}
+	if _, done := st.Operations().Get(r.OpKey); !done && r.Force {
+		n, known := st.Nodes().Get(r.Name)
+		switch {
+		case !known:
+			return nil, rpcerr.UnknownNode(r.Name)
+		case n.State != cluster.NodeOffline:
+			return nil, rpcerr.Refuse("node %s is %s: --force is for a host that is lost. Move its containers, or stop its agent first", r.Name, n.State)
+		}
+		if err := moving(st.Migrations().Values(), r.Name); err != nil {
+			return nil, err
+		}
+		// Not in the one transaction that takes the node out: there may be more of them than it holds.
+		if out.Forgotten, err = s.forgetContainers(ctx, st, r.Name); err != nil {
+			return nil, err
+		}
+	}
+	_, name, _, err := s.mutate(ctx, "RemoveNode", r, func(tx *store.Tx, now time.Time) (string, error) {
+		if _, known := tx.Nodes().Get(r.Name); !known {
+			return "", rpcerr.UnknownNode(r.Name)
+		}
+		if err := moving(tx.Migrations().All(), r.Name); err != nil {
+			return "", err
+		}
+		var owned []string
+		for c := range tx.Containers().All() {
+			if c.Node == r.Name {
+				owned = append(owned, c.CTID)
+			}
+		}
+		if len(owned) > 0 {
+			return "", rpcerr.Refuse("node %s has %d containers (%s): migrate or destroy them first. If the host is lost for ever, --force forgets them: what is on its disk only, is lost",
+				r.Name, len(owned), some(owned))
+		}
+		tx.Nodes().Delete(r.Name)
+		pki.Revoke(tx, identity.Node, r.Name, now)
+		return r.Name, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	if t := s.term.Load(); t != nil {
+		t.Registry.Forget(name)
+	}
+	slog.Info("node removed", "node", name, "forgotten", out.Forgotten)
+	return out, nil
+}
+
+// moving refuses while the node is part of a migration, which ends by itself.
+func moving(migrations iter.Seq[cluster.Migration], node string) error {
+	for m := range migrations {
+		if !m.Closed && (m.Source == node || m.Target == node) {
+			return rpcerr.Refuse("node %s: migration %s of container %s is under way there; wait until it has ended", node, m.ID, m.CTID)
+		}
+	}
+	return nil
+}
+
+// some names the first few.
+func some(ids []string) string {
+	if len(ids) > 10 {
+		ids = append(slices.Clone(ids[:10]), "...")
+	}
+	return strings.Join(ids, ", ")
+}
+
+// forgetContainers takes the records of a lost node's containers away. Their last epochs stay known: a copy that turns up again is dead.
+func (s *Server) forgetContainers(ctx context.Context, st *store.State, node string) ([]string, error) {
+	var ids []string
+	for c := range st.Containers().All() {
+		if c.Node == node {
+			ids = append(ids, c.CTID)
+		}
+	}
+	for batch := range slices.Chunk(ids, gc.BatchSize) {
+		if _, err := s.store.Update(ctx, func(tx *store.Tx) error {
+			now := time.Now().UTC()
+			for _, id := range batch {
+				c, ok := tx.Containers().Get(id)
+				switch {
+				case !ok || c.Node != node:
+					continue
+				case c.Migration != "":
+					return rpcerr.Refuse("container %s: migration %s of it is under way; wait until it has ended", id, c.Migration)
+				}
+				tx.Containers().Delete(id)
+				tx.Gone().Put(cluster.Gone{CTID: id, Epoch: c.Epoch, When: now})
+			}
+			return nil
+		}); err != nil {
+			return nil, rpcerr.ToStatus(err)
+		}
+	}
+	return ids, nil
+}

@@ -1,0 +1,94 @@
+package api
+
+import (
+	"context"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// fresh returns a snapshot for a linearizable read, and what was reported; or what this master has, if the caller wants no more.
+func (s *Server) fresh(ctx context.Context) (*store.State, session.Snapshot, error) {
+	if ctx.Value(staleContext{}) != nil {
+		return s.stale(ctx)
+	}
+	t := s.term.Load()
+	if t == nil {
+		return nil, session.Snapshot{}, rpcerr.NoLeader("it was lost just now")
+	}
+	st, err := s.peers.Confirm(ctx)
+	if err != nil {
+		return nil, session.Snapshot{}, rpcerr.ToStatus(err)
+	}
+	seen, _ := t.Registry.Snapshot()
+	return st, seen, nil
+}
+
+// Status implements the Cluster service.
+func (s *Server) Status(ctx context.Context, _ *vzpb.StatusRequest) (*vzpb.StatusResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := cluster.Status{
+		Rev: uint64(st.Rev()), Version: cluster.Version, Templates: st.Templates().Len(),
+		Alarms:     s.peers.Alarms(),
+		Format:     record.Format(st),
+		Nodes:      map[string]int{},
+		Containers: map[string]int{},
+	}
+	if t := s.term.Load(); t != nil {
+		out.Term, out.LedSince = t.Number, t.Since
+	}
+	out.LeaderAddr, _ = s.store.Leader()
+	for m := range st.Masters().All() {
+		out.Masters = append(out.Masters, m)
+		if m.APIAddr == out.LeaderAddr {
+			out.Leader = m.ID
+		}
+	}
+	for n := range st.Nodes().All() {
+		out.Nodes[string(n.State)]++
+		if n.Cordoned {
+			out.Nodes["cordoned"]++
+		}
+	}
+	for c := range st.Containers().All() {
+		out.Containers[string(c.State)]++
+	}
+	for m := range st.Migrations().All() {
+		if !m.Closed {
+			out.Migrations++
+		}
+	}
+	if s.peers.Gossip != nil {
+		out.Gossip = map[string]int{}
+		for _, g := range s.peers.Gossip.Members() {
+			out.Gossip[string(g.State)]++
+		}
+	}
+	b, err := record.Encode(out)
+	return &vzpb.StatusResponse{Json: b}, err
+}
+
+// GetOperation implements the Cluster service.
+func (s *Server) GetOperation(ctx context.Context, r *vzpb.GetOperationRequest) (*vzpb.GetOperationResponse, error) {
+	if err := cluster.ValidateOpKey(r.OpKey); err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	op, ok := st.Operations().Get(r.OpKey)
+	if !ok {
+		return nil, rpcerr.NotFound("operation %q: no change with this key was stored in the last %v", r.OpKey, gc.KeepOperations)
+	}
+	b, err := record.Encode(op)
+	return &vzpb.GetOperationResponse{Json: b}, err
+}

@@ -1,0 +1,73 @@
+package api
+
+import (
+	"context"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/verify"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// Verify implements the Cluster service.
+func (s *Server) Verify(ctx context.Context, _ *vzpb.VerifyRequest) (*vzpb.VerifyResponse, error) {
+	st, seen, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	b, err := record.Encode(verify.Check(s.verifySnapshot(ctx, st, seen, time.Now())))
+	return &vzpb.VerifyResponse{Json: b}, err
+}
+
+// verifySnapshot puts together what the checks look at.
+func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen session.Snapshot, now time.Time) verify.Snapshot {
+	out := verify.Snapshot{Now: now, Since: seen.Since, Masters: s.peers.List(ctx, st), Gone: map[string]cluster.Gone{}}
+	meta, _ := st.Meta()
+	out.Cluster = meta.ClusterID
+	for n := range st.Nodes().All() {
+		one := verify.Node{Node: n, Live: seen.LiveOf(n.Name, now, s.cfg.Leases.Lease)}
+		if g, ok := s.peers.GossipOf(identity.Node, n.Name); ok {
+			one.Gossip = &g
+		}
+		out.Nodes = append(out.Nodes, one)
+	}
+	for c := range st.Containers().All() {
+		out.Containers = append(out.Containers, c)
+	}
+	for mig := range st.Migrations().All() {
+		if !mig.Closed {
+			out.Migrations = append(out.Migrations, mig)
+		}
+	}
+	for g := range st.Gone().All() {
+		out.Gone[g.CTID] = g
+	}
+	for r := range st.Revocations().All() {
+		if r.Kind != string(identity.User) {
+			out.Removed = append(out.Removed, verify.Removal{Kind: r.Kind, Name: r.Name, When: r.At})
+		}
+	}
+	for a := range st.Authorities().All() {
+		if info, err := identity.InfoOf(a); err == nil {
+			out.Authorities = append(out.Authorities, info)
+		}
+	}
+	if voters, err := s.peers.Voters(ctx); err == nil {
+		ha := ha.Status(st, seen, voters, now, s.cfg.Leases)
+		out.HA = &ha
+	}
+	if s.peers.Gossip == nil {
+		return out
+	}
+	out.Gossip = s.peers.Gossip.Members()
+	if ring, ok := st.Keyrings().Get(cluster.KeyringID); ok {
+		keys := confirmations(ring, st, seen, out.Masters, now.Add(-s.cfg.Leases.Silent()))
+		out.Keys = &keys
+	}
+	return out
+}

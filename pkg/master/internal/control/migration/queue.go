@@ -1,0 +1,127 @@
+package migration
+
+import (
+	"cmp"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/balance"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// Queue is how the API and other controllers start migrations.
+type Queue struct {
+	Timeouts migrate.Timeouts
+	Downtime time.Duration                          // the cluster's downtime goal
+	Usage    func(cluster.Container) *cluster.Usage // as last reported; nil if unknown
+}
+
+// Request describes one move.
+type Request struct {
+	Target      string            // empty: the scheduler chooses
+	Exclude     map[string]string // see [placement.Request]
+	Mode        string            // empty: auto, which is cold for a stopped container
+	BWLimit     uint64
+	MaxDowntime time.Duration
+	Throttle    bool
+	Plan        string // the rebalancing plan that asks for it
+}
+
+// Check returns the migration that r would create, with its target and estimate, or a [rpcerr.Refusal]. It writes nothing.
+func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now time.Time) (cluster.Migration, error) {
+	mode, err := effectiveMode(tx.Tx, c, cmp.Or(r.Mode, cluster.ModeAuto))
+	if err != nil {
+		return cluster.Migration{}, err
+	}
+	arrival := placement.Cold
+	if cluster.Live(mode) {
+		arrival = placement.Live
+	}
+	target, err := tx.Choose(placement.Request{Container: c, Arrival: arrival, Node: r.Target, Exclude: r.Exclude})
+	if err != nil {
+		return cluster.Migration{}, err
+	}
+	source, _ := tx.Nodes().Get(c.Node)
+	if mode != cluster.ModeCold && source.BootID != c.BootID {
+		return cluster.Migration{}, rpcerr.RefuseForNow("container %s: its node %s has just booted; wait until the container runs again", record.Label(c), c.Node)
+	}
+	m := cluster.Migration{
+		CTID: c.CTID, Source: c.Node, Target: target.Name, Epoch: c.Epoch, SourceBoot: source.BootID, TargetBoot: target.BootID,
+		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: q.Downtime, Throttle: r.Throttle, Plan: r.Plan,
+		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
+		Phase:    cluster.PhasePending, Reserved: c.Spec.Resources, Predicted: q.estimate(tx, c, target.Name, now),
+		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now,
+	}
+	return m, nil
+}
+
+// Enqueue checks a move, stores it, reserves capacity on its target and locks the container. A transaction holds about 50 moves.
+func (q *Queue) Enqueue(tx *placement.Txn, c cluster.Container, r Request, now time.Time) (cluster.Migration, error) {
+	m, err := q.Check(tx, c, r, now)
+	if err != nil {
+		return m, err
+	}
+	m.ID = strconv.FormatUint(tx.Next(store.MigrationCounter), 10)
+	c.Migration, c.Changed = m.ID, now
+	tx.PutMigration(m, c)
+	return m, nil
+}
+
+// effectiveMode checks that c can leave its node in the given mode.
+func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, error) {
+	if err := cmp.Or(record.Unlocked(tx, c), record.Usable(c)); err != nil {
+		return "", err
+	}
+	stopped := c.State == cluster.ContainerStopped && c.Want == cluster.WantStopped
+	running := c.State == cluster.ContainerRunning && c.Want == cluster.WantRunning
+	if stopped && mode == cluster.ModeAuto {
+		mode = cluster.ModeCold
+	}
+	if mode == cluster.ModePostCopy || !cluster.Live(mode) {
+		// An older leader would release the source too early, or not order the start.
+		if err := record.RequireFormat(tx.State(), cluster.Format3, "mode "+mode); err != nil {
+			return "", err
+		}
+	}
+	refuse := rpcerr.Refuse
+	if !stopped && !running && (c.Failed == 0 || c.Failed != c.RunGen) {
+		refuse = rpcerr.RefuseForNow // it is being created, started or stopped
+	}
+	switch name := record.Label(c); {
+	case c.Spec.HA && mode == cluster.ModePostCopy:
+		return "", rpcerr.Refuse("container %s: it has high availability, and during a post-copy it would depend on two nodes; choose another mode", name)
+	case mode == cluster.ModeCold && !stopped:
+		return "", refuse("container %s: it is %s; only a stopped one moves cold: stop it first, or choose another mode", name, c.State)
+	case mode != cluster.ModeCold && !running:
+		return "", refuse("container %s: it is %s; start it first, or move it cold: --mode cold", name, c.State)
+	}
+	return mode, nil
+}
+
+// assumedTasks is the number of processes and threads of a container whose node has not reported it yet.
+const assumedTasks = 8
+
+// estimate predicts the cost of a move from past migrations.
+func (q *Queue) estimate(tx *placement.Txn, c cluster.Container, to string, now time.Time) cluster.Prediction {
+	past := slices.Collect(tx.State().Migrations().Where(func(m *cluster.Migration) bool { return m.Phase.Decided() }))
+	h := balance.Remember(past, cluster.DefaultRebalance, now)
+	cost := balance.Cost(h)
+	if r := h.Rate(c.Node, to); r > 0 {
+		cost.Rate = r
+	}
+	moved := tx.Measured(c)
+	moved.Processes = assumedTasks
+	if u := q.Usage(c); u != nil {
+		moved.Processes = u.Pids
+	}
+	p := cost.Predict(moved)
+	p.Ways = cost.Ways(moved, p)
+	p.Margin, p.Guess = h.Margin(c.CTID)
+	return p
+}

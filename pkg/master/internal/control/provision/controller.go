@@ -1,0 +1,95 @@
+// Package provision creates containers. Concurrent calls share a transaction.
+package provision
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// Reserver is the reservation path: see [placement.Allocator].
+type Reserver interface {
+	Reserve(context.Context, func(*placement.Txn) error) (*store.State, error)
+}
+
+// Controller creates containers.
+type Controller struct {
+	ctx      context.Context
+	reserver Reserver
+	calls    chan *Call
+
+	// The copies that nodes report, cached for one report period. Used inside Reserve only.
+	reported func() map[string]session.HeldCopy
+	period   time.Duration
+	held     map[string]session.HeldCopy
+	heldAt   time.Time
+}
+
+// New returns the controller of the term that ends with ctx.
+func New(ctx context.Context, r Reserver, reported func() map[string]session.HeldCopy, period time.Duration) *Controller {
+	return &Controller{ctx: ctx, reserver: r, calls: make(chan *Call), reported: reported, period: period}
+}
+
+// make writes the containers of one call, all or none.
+func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object string, err error) {
+	defer func() {
+		if err != nil {
+			for _, ct := range c.Made {
+				tx.Release(ct.CTID)
+			}
+		}
+	}()
+	for _, r := range c.Requests {
+		ct, err := ctl.newContainer(tx, r, c.Voters, now)
+		if err != nil && len(c.Requests) > 1 {
+			return "", someFit(len(c.Made), len(c.Requests), err)
+		}
+		if err != nil {
+			return "", err
+		}
+		tx.Hold(ct)
+		c.Made = append(c.Made, ct)
+	}
+	if c.DryRun {
+		return "", record.ErrDryRun
+	}
+	for _, ct := range c.Made {
+		tx.Containers().Put(ct)
+		if _, known := tx.State().Gone().Get(ct.CTID); known {
+			tx.Gone().Delete(ct.CTID)
+		}
+	}
+	return c.Made[0].CTID, nil
+}
+
+// newContainer builds and places one record.
+func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, now time.Time) (cluster.Container, error) {
+	c := cluster.Container{Spec: r.Spec, Want: cluster.WantStopped, State: cluster.ContainerCreating, Epoch: 1, SpecGen: 1, Created: now, Changed: now}
+	if err := record.RequireFormat(tx.State(), cluster.Format2, "rules of placement"); err != nil && !r.Spec.Rules.IsZero() {
+		return c, err
+	}
+	if ctl.held == nil || time.Since(ctl.heldAt) >= ctl.period {
+		ctl.held, ctl.heldAt = ctl.reported(), time.Now()
+	}
+	if err := tx.Identify(&c, r.Name, ctl.held); err != nil {
+		return c, err
+	}
+	tmpl, ok := tx.State().Templates().Get(r.Spec.Template)
+	if !ok {
+		return c, rpcerr.NotFound("template %q: unknown; 'template list' shows the templates, 'template import' adds one", r.Spec.Template)
+	}
+	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
+	n, err := tx.Choose(placement.Request{Container: c, Node: r.On})
+	if err != nil {
+		return c, err
+	}
+	c.Node = n.Name
+	return c, placement.CheckHA(tx.Tx, c.Spec, c.Node, voters)
+}

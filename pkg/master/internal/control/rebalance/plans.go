@@ -1,0 +1,210 @@
+package rebalance
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+const (
+	// perNode is how many migrations of plans a node takes part in at a time, on either side.
+	perNode = 2
+	// maxInARow is how many migrations may fail one after the other before a plan is stopped.
+	maxInARow = 2
+	// fitRetry is how long to wait before a step is tried again that has no room yet.
+	fitRetry = 5 * time.Second
+)
+
+// Execute makes the moves of running plans: each is an ordinary migration, begun in the same transaction that notes it in the plan. So
+// a plan goes on where it stood when another master takes over, and stopping it means that nothing new is begun.
+func (ctl *Controller) Execute(ctx context.Context) error {
+	for {
+		changed := ctl.Changed()
+		now := time.Now()
+		var wake time.Time
+		for p := range ctl.State().Plans().All() {
+			if !p.State.Open() && !inFlight(p) || p.State == cluster.PlanAdvised {
+				continue
+			}
+			w, err := ctl.execute(ctx, p.ID, now)
+			if errors.Is(err, store.ErrNotLeader) || errors.Is(err, store.ErrStopped) || ctx.Err() != nil {
+				return fmt.Errorf("plan %s: %w", p.ID, err)
+			}
+			if err != nil {
+				slog.Warn("plan does not go on, will be tried again", "plan", p.ID, "err", err)
+				w = now.Add(reconcile.RetryPause)
+			}
+			wake = reconcile.Soonest(wake, w)
+		}
+		if err := reconcile.Await(ctx, changed, wake, now); err != nil {
+			return err
+		}
+	}
+}
+
+func inFlight(p cluster.Plan) bool {
+	return slices.ContainsFunc(p.Steps, func(s cluster.PlanStep) bool { return s.State == cluster.StepMoving })
+}
+
+// execute takes over what has become of a plan's migrations and begins the next ones.
+func (ctl *Controller) execute(ctx context.Context, id string, now time.Time) (wake time.Time, err error) {
+	var was, is cluster.Plan
+	err = ctl.Commit(ctx, reconcile.Step{What: "plan " + id, Reserve: func(tx *placement.Txn) (func(), error) {
+		wake = time.Time{}
+		p, ok := tx.Plans().Get(id)
+		if !ok {
+			return nil, nil
+		}
+		was = p
+		was.Steps = slices.Clone(p.Steps)
+		changed := settle(&p, tx.Migrations())
+		if p.State == cluster.PlanRunning {
+			begun, again := ctl.begin(tx, &p, now)
+			changed, wake = changed || begun, again
+			if f := failuresInARow(p); f != "" {
+				Finish(&p, cluster.PlanStopped, fmt.Sprintf("%d migrations in a row failed, the last one: %s", maxInARow, f), now)
+				changed = true
+			} else if !slices.ContainsFunc(p.Steps, func(s cluster.PlanStep) bool { return s.State == cluster.StepWaiting || s.State == cluster.StepMoving }) {
+				Finish(&p, cluster.PlanDone, "", now)
+				changed = true
+			}
+		}
+		is = p
+		if !changed {
+			return nil, nil
+		}
+		p.Changed = now
+		tx.Plans().Put(p)
+		return func() { logPlan(was, is) }, nil
+	}})
+	return wake, err
+}
+
+// settle takes over how the plan's migrations have ended.
+func settle(p *cluster.Plan, migrations record.Getter[cluster.Migration]) (changed bool) {
+	for i := range p.Steps {
+		s := &p.Steps[i]
+		if s.State != cluster.StepMoving {
+			continue
+		}
+		m, ok := migrations.Get(s.Migration)
+		switch {
+		case !ok:
+			s.State, s.Error, changed = cluster.StepFailed, "its migration is not known any more", true
+		case m.Phase == cluster.PhaseDone:
+			s.State, s.Error, s.Frozen, s.Bytes, changed = cluster.StepDone, m.Stats.Lost, m.Stats.Frozen, m.Stats.Moved(), true
+		case m.Phase == cluster.PhaseFailed:
+			s.State, s.Error, changed = cluster.StepFailed, cmp.Or(m.Reason, "it was aborted"), true
+		}
+	}
+	return changed
+}
+
+// Finish ends a plan. What has begun goes on to its own end; the rest is left.
+func Finish(p *cluster.Plan, to cluster.PlanState, why string, now time.Time) {
+	if err := p.Move(to, why); err != nil {
+		slog.Error("plan", "err", err)
+		return
+	}
+	p.Changed = now
+	for i := range p.Steps {
+		if p.Steps[i].State == cluster.StepWaiting {
+			p.Steps[i].State = cluster.StepSkipped
+		}
+	}
+}
+
+// failuresInARow tells why the last migration failed, if as many as a plan stands have failed one after the other.
+func failuresInARow(p cluster.Plan) string {
+	n, last := 0, ""
+	for _, s := range p.Steps {
+		switch s.State {
+		case cluster.StepFailed:
+			n, last = n+1, s.Error
+		case cluster.StepDone:
+			n = 0
+		}
+	}
+	if n < maxInARow {
+		return ""
+	}
+	return last
+}
+
+// begin starts the migrations that may start now, in the order of the plan.
+func (ctl *Controller) begin(tx *placement.Txn, p *cluster.Plan, now time.Time) (changed bool, wake time.Time) {
+	busy := map[string]int{}
+	moving := 0
+	for _, s := range p.Steps {
+		if s.State == cluster.StepMoving {
+			busy[s.From]++
+			busy[s.To]++
+			moving++
+		}
+	}
+	for i := range p.Steps {
+		s := &p.Steps[i]
+		if s.State != cluster.StepWaiting {
+			continue
+		}
+		if busy[s.From] >= perNode || busy[s.To] >= perNode {
+			return changed, wake // the order is part of the plan: what comes later may need the room that this one makes
+		}
+		id, err := ctl.beginStep(tx, p.ID, *s, now)
+		if err != nil {
+			if rpcerr.Retryable(err) && moving > 0 {
+				return changed, now.Add(fitRetry) // what is under way may make room
+			}
+			s.State, s.Error, changed = cluster.StepSkipped, rpcerr.Message(err), true
+			continue
+		}
+		s.State, s.Migration = cluster.StepMoving, id
+		return true, now // the next one sees this one's reservation, in a transaction of its own
+	}
+	return changed, wake
+}
+
+// beginStep checks that a step still holds, and opens its migration.
+func (ctl *Controller) beginStep(tx *placement.Txn, plan string, s cluster.PlanStep, now time.Time) (id string, err error) {
+	c, ok := tx.Containers().Get(s.CTID)
+	switch {
+	case !ok:
+		return "", errors.New("the container is gone")
+	case c.Node != s.From:
+		return "", fmt.Errorf("it is on %s now", c.Node)
+	}
+	r := migration.Request{Target: s.To, Plan: plan}
+	if _, err := ctl.Mover.Check(tx, c, r, now); err != nil {
+		return "", err
+	}
+	if tx.Worsens(c, s.To) {
+		return "", errors.New("the cluster has changed: it would do harm now")
+	}
+	m, err := ctl.Mover.Enqueue(tx, c, r, now)
+	return m.ID, err
+}
+
+func logPlan(was, is cluster.Plan) {
+	log := slog.With("plan", is.ID)
+	for i, s := range is.Steps {
+		if i < len(was.Steps) && was.Steps[i].State != s.State {
+			log.Info("plan step", "step", i+1, "ctid", s.CTID, "from", s.From, "to", s.To, "state", s.State, "migration", s.Migration, "error", s.Error,
+				"predicted", s.Predicted.Frozen, "frozen", s.Frozen)
+		}
+	}
+	if was.State != is.State {
+		log.Info("plan", "from", was.State, "to", is.State, "reason", is.Reason)
+	}
+}

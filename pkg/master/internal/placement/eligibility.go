@@ -1,0 +1,170 @@
+package placement
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
+)
+
+// Arrival is how a container gets to a node.
+type Arrival int
+
+const (
+	// Fresh: it is created there, or started there from shared storage. Its present node, if any, is a candidate too.
+	Fresh Arrival = iota
+	// Live: its processes migrate, so CPU, kernel and CRIU must match.
+	Live
+	// Cold: only its files migrate.
+	Cold
+)
+
+// Request asks for a node.
+type Request struct {
+	Container cluster.Container // Node is empty for a new one
+	Arrival   Arrival
+	Node      string            // the node to check; empty: the scheduler chooses
+	Exclude   map[string]string // nodes that the caller rules out, each with a reason of a few words
+}
+
+// Choose returns the best eligible node, or checks r.Node. It reserves nothing: see [Txn.PutContainer] and [Txn.PutMigration].
+// The error is a [rpcerr.Refusal], or NOT_FOUND for an unknown node.
+func (tx *Txn) Choose(r Request) (cluster.Node, error) {
+	tx.Nodes().Watch() // a node that is cordoned or lost meanwhile makes the transaction run again
+	if err := tx.precheck(r); err != nil {
+		return cluster.Node{}, err
+	}
+	q, restore := tx.query(r)
+	defer restore()
+	var err error
+	if r.Node == "" {
+		r.Node, err = tx.a.model.Place(q)
+	} else {
+		err = tx.a.model.Check(q, r.Node)
+	}
+	if err != nil {
+		return cluster.Node{}, refusal(err)
+	}
+	n, _ := tx.Nodes().Get(r.Node)
+	return n, nil
+}
+
+// precheck covers a migration's source, and explains a named target in more detail than the scheduler's filters do.
+func (tx *Txn) precheck(r Request) error {
+	target, known := tx.State().Nodes().Get(r.Node)
+	if r.Node != "" && !known {
+		return rpcerr.UnknownNode(r.Node)
+	}
+	if r.Arrival == Fresh {
+		return nil
+	}
+	c, name := r.Container, record.Label(r.Container)
+	source, _ := tx.State().Nodes().Get(c.Node)
+	storage := source.Info.StorageID(c.Spec.Storage)
+	const unreachable = "container %s: its disk is on the storage %s, which node %s does not reach; 'node show' lists what each reaches"
+	switch {
+	case r.Node == c.Node:
+		return rpcerr.Refuse("container %s: it is on node %s already", name, c.Node)
+	case source.State != cluster.NodeOnline:
+		return rpcerr.RefuseForNow("container %s: its node %s is %s", name, c.Node, source.State)
+	case c.Spec.Storage != "" && storage == "":
+		return rpcerr.Refuse(unreachable, name, c.Spec.Storage, c.Node)
+	case r.Node == "":
+		return nil
+	case target.Cordoned:
+		return rpcerr.RefuseForNow("node %s is cordoned (%s); choose another or uncordon it", r.Node, cmp.Or(target.CordonReason, "no reason given"))
+	case target.State != cluster.NodeOnline:
+		return rpcerr.RefuseForNow("node %s is %s; choose another", r.Node, target.State)
+	case target.Info.StorageID(c.Spec.Storage) != storage:
+		return rpcerr.Refuse(unreachable, name, c.Spec.Storage, r.Node)
+	}
+	if why := r.Arrival.incompatible(source, target); why != "" {
+		return rpcerr.Refuse("container %s can't run on from %s to %s: %s", name, c.Node, r.Node, why)
+	}
+	return nil
+}
+
+func (a Arrival) incompatible(source, target cluster.Node) string {
+	if a == Cold {
+		return cluster.IncompatibleFiles(source, target)
+	}
+	return cluster.Incompatible(source, target)
+}
+
+// query translates r for the scheduler. The model is changed for it until restore is called.
+func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
+	c, measured := r.Container, tx.a.container(r.Container)
+	source, _ := tx.State().Nodes().Get(c.Node)
+	q = scheduler.Request{Need: c.Spec.Resources, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude,
+		Storage: cluster.Storage{Name: c.Spec.Storage, ID: source.Info.StorageID(c.Spec.Storage)}}
+	if r.Arrival == Fresh {
+		if _, placed := tx.a.taken.by[c.CTID]; !placed {
+			return q, func() {}
+		}
+		tx.a.model.RemoveContainer(c.CTID)
+		return q, func() { tx.a.model.SetContainer(measured) }
+	}
+	q.ID, q.Cold, q.Refuse = c.CTID, r.Arrival == Cold, map[string]string{c.Node: "its present node"}
+	if q.Cold && r.Node == "" {
+		for n := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return Cold.incompatible(source, *n) != "" }) {
+			q.Refuse[n.Name] = "incompatible architecture or agent"
+		}
+	}
+	maps.Copy(q.Refuse, r.Exclude)
+	return q, func() {}
+}
+
+func refusal(err error) error {
+	var refused *scheduler.RefusedError
+	if errors.As(err, &refused) {
+		return &rpcerr.Refusal{Text: refused.Error(), Retryable: refused.Retryable()}
+	}
+	return err
+}
+
+// Explain scores every node as Choose does.
+func (tx *Txn) Explain(r Request) cluster.Placement {
+	q, restore := tx.query(r)
+	defer restore()
+	c, ex := r.Container, tx.a.model.Explain(q)
+	out := cluster.Placement{CTID: c.CTID, Name: c.Name, Node: c.Node, Text: ex.String(), Scores: []cluster.NodeScore{}, Refused: []cluster.Refusal{}}
+	for _, n := range ex.Top {
+		out.Scores = append(out.Scores, cluster.NodeScore{Node: n.Node, Score: n.Score, Heat: n.Heat, Uneven: n.Uneven})
+	}
+	for why, n := range ex.Refused {
+		out.Refused = append(out.Refused, cluster.Refusal{Why: why, Count: n})
+	}
+	slices.SortFunc(out.Refused, func(a, b cluster.Refusal) int { return cmp.Or(b.Count-a.Count, strings.Compare(a.Why, b.Why)) })
+	return out
+}
+
+// CheckResize reports whether c's node has room for need instead of what c has. Cordons and rules apply to new placements only.
+func (tx *Txn) CheckResize(c cluster.Container, need cluster.Resources) error {
+	a := tx.a
+	n, ok := a.at.Nodes().Get(c.Node)
+	if ok && n.Cordoned {
+		open := a.node(n)
+		open.Cordoned, open.Draining = false, false
+		a.model.SetNode(open)
+		defer a.model.SetNode(a.node(n))
+	}
+	a.model.RemoveContainer(c.CTID)
+	defer a.model.SetContainer(a.container(c))
+	return refusal(a.model.Check(scheduler.Request{Need: need, Rules: cluster.Rules{Pool: n.Labels[cluster.PoolLabel]}}, c.Node))
+}
+
+// Worsens reports whether moving c would break a rule or overcommit a node. Load is ignored: the planner has weighed it.
+func (tx *Txn) Worsens(c cluster.Container, to string) bool {
+	model, moved := tx.a.model, tx.a.container(c)
+	defer model.SetContainer(moved)
+	before := model.Objective().Debt
+	moved.Node = to
+	model.SetContainer(moved)
+	return model.Objective().Debt > before+1e-9
+}

@@ -1,0 +1,32 @@
+package placement
+
+import (
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// CheckHA refuses what could not be started elsewhere, or would be lost by an older master. node is where the container is, or goes.
+func CheckHA(tx *store.Tx, spec cluster.Spec, node string, voters int) error {
+	if spec.Storage == "" {
+		return nil
+	}
+	if have := tx.Meta().Format; have < cluster.Format2 {
+		return rpcerr.Refuse("storage %s: not all masters know shared storage yet (format %d of the records); upgrade them first", spec.Storage, have)
+	}
+	if !spec.HA {
+		return nil
+	}
+	if voters < cluster.MinVoters {
+		return rpcerr.Refuse("high availability needs %d voting masters, there are %d: with fewer the loss of one is the loss of all; "+
+			"add masters ('master list' shows them), or leave --ha out", cluster.MinVoters, voters)
+	}
+	n, _ := tx.Nodes().Get(node)
+	id := n.Info.StorageID(spec.Storage)
+	for other := range tx.Nodes().All() {
+		if id != "" && other.Name != node && other.Info.StorageID(spec.Storage) == id {
+			return nil
+		}
+	}
+	return rpcerr.Refuse("high availability: no node but %s reaches the storage %s; 'node show' lists what each reaches", node, spec.Storage)
+}

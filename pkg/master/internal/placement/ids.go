@@ -1,0 +1,141 @@
+package placement
+
+import (
+	"cmp"
+	"crypto/sha256"
+	"fmt"
+	"net/netip"
+	"strconv"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+)
+
+// Id ranges of containers on the hosts: each has a slot of its own in the whole cluster, so that it keeps its ids wherever it goes.
+const (
+	firstID  = 1000000
+	maxSlots = (1<<32 - 1 - firstID) / cluster.IDRange // also fits the two bytes of a MAC address
+)
+
+// slotOf is the inverse of idBase and of macAddr: every container has a slot, the privileged ones for their MAC address only.
+func slotOf(c cluster.Container) (int, bool) {
+	if c.IDBase >= firstID {
+		return int(c.IDBase-firstID) / cluster.IDRange, true
+	}
+	var a, b, d, e, hi, lo int
+	if n, err := fmt.Sscanf(c.Spec.Net.MAC, "%02x:%02x:%02x:%02x:%02x:%02x", &a, &b, &d, &e, &hi, &lo); n == 6 && err == nil {
+		return hi<<8 | lo, true
+	}
+	return 0, false
+}
+
+func idBase(slot int) uint32 { return uint32(firstID + slot*cluster.IDRange) }
+
+// macAddr is locally administered, and differs between clusters on one network with good probability.
+func macAddr(clusterID string, slot int) string {
+	h := sha256.Sum256([]byte(clusterID))
+	return fmt.Sprintf("02:76:7a:%02x:%02x:%02x", h[0], slot>>8&0xff, slot&0xff)
+}
+
+// addressesOf reads the addresses without their prefix lengths.
+func addressesOf(n cluster.Network) []netip.Addr {
+	var out []netip.Addr
+	for _, addr := range n.Addresses {
+		if p, err := netip.ParsePrefix(addr); err == nil {
+			out = append(out, p.Addr())
+		}
+	}
+	return out
+}
+
+// CheckAddresses refuses an address or MAC that another container has.
+func (tx *Txn) CheckAddresses(ctid string, n cluster.Network) error {
+	a := tx.a
+	if other := a.taken.macs[n.MAC]; n.MAC != "" && other != "" && other != ctid {
+		return rpcerr.Refuse("mac %s: container %s has it; leave it out and the cluster chooses one", n.MAC, a.label(other))
+	}
+	for _, addr := range n.Addresses {
+		p, err := netip.ParsePrefix(addr)
+		if err != nil {
+			continue // the spec was checked
+		}
+		if other := a.taken.addrs[p.Addr()]; other != "" && other != ctid {
+			return rpcerr.Refuse("ipadd %s: container %s has this address; choose another", addr, a.label(other))
+		}
+	}
+	return nil
+}
+
+func (a *Allocator) label(ctid string) string {
+	return record.Label(cluster.Container{CTID: ctid, Name: a.taken.by[ctid].name})
+}
+
+// owner finds a container by its CTID or name.
+func (a *Allocator) owner(name string) (ctid string, ok bool) {
+	if _, ok := a.taken.by[name]; ok {
+		return name, true
+	}
+	ctid, ok = a.taken.names[name]
+	return ctid, ok
+}
+
+// Identify gives a new container its CTID, epoch, ID range and MAC address. name is a name or a CTID. held are the copies that nodes
+// report: their CTIDs are not reused.
+func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]session.HeldCopy) (err error) {
+	a, st := tx.a, tx.State()
+	if ctid, ok := a.owner(name); ok {
+		other, _ := st.Containers().Get(ctid)
+		return status.Errorf(codes.AlreadyExists, "container %s exists already (on %s); choose another name or CTID", a.label(ctid), cmp.Or(other.Node, "no node yet"))
+	}
+	c.CTID = name
+	if !cluster.AllDigits(name) {
+		c.Name = name
+		if c.CTID, err = a.freeCTID(held); err != nil {
+			return err
+		}
+	}
+	if gone, ok := st.Gone().Get(c.CTID); ok {
+		c.Epoch = gone.Epoch + 1 // an old copy that turns up must not be taken for this container
+	}
+	if at, ok := held[c.CTID]; ok && at.Epoch >= c.Epoch {
+		return rpcerr.Refuse("container %s: node %s holds a copy of it that the records don't know; choose another CTID", c.CTID, at.Node)
+	}
+	slot, err := a.freeSlot()
+	if err != nil {
+		return err
+	}
+	if !c.Spec.Privileged {
+		c.IDBase = idBase(slot)
+	}
+	if c.Spec.Net.MAC == "" {
+		meta, _ := st.Meta()
+		c.Spec.Net.MAC = macAddr(meta.ClusterID, slot)
+	}
+	return tx.CheckAddresses(c.CTID, c.Spec.Net)
+}
+
+// freeCTID returns the lowest number that no container has or had.
+func (a *Allocator) freeCTID(held map[string]session.HeldCopy) (string, error) {
+	n, ok := a.taken.ctids.lowest(cluster.MaxCTID+1, func(n int) bool {
+		_, there := held[strconv.Itoa(n)]
+		return !there
+	})
+	if !ok {
+		return "", rpcerr.Refuse("no CTID is free")
+	}
+	return strconv.Itoa(n), nil
+}
+
+// freeSlot returns the lowest slot that no container uses.
+func (a *Allocator) freeSlot() (int, error) {
+	n, ok := a.taken.slots.lowest(maxSlots, func(int) bool { return true })
+	if !ok {
+		return 0, rpcerr.Refuse("all %d id ranges are in use; destroy a container", maxSlots)
+	}
+	return n, nil
+}

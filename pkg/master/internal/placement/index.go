@@ -1,0 +1,130 @@
+package placement
+
+import (
+	"net/netip"
+	"strconv"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
+)
+
+// taken is what no two containers may have.
+type taken struct {
+	ctids numbers
+	slots numbers
+	names map[string]string // -> CTID
+	addrs map[netip.Addr]string
+	macs  map[string]string
+	by    map[string]claim // CTID -> what it has
+}
+
+// claim is what one container has of all that.
+type claim struct {
+	name  string
+	slot  int // -1: none
+	mac   string
+	addrs []netip.Addr
+}
+
+// numbers hands out the lowest free one.
+type numbers struct {
+	used map[int]bool
+	next int // no free one is below
+}
+
+func (n *numbers) take(i int) { n.used[i] = true }
+
+func (n *numbers) free(i int) {
+	delete(n.used, i)
+	n.next = min(n.next, i)
+}
+
+// lowest returns the lowest free number that is also free by the caller's word, and takes nothing. ok: there is one below limit.
+func (n *numbers) lowest(limit int, also func(int) bool) (int, bool) {
+	for n.used[n.next] {
+		n.next++
+	}
+	for i := n.next; i < limit; i++ {
+		if !n.used[i] && also(i) {
+			return i, true
+		}
+	}
+	return 0, false
+}
+
+// drop removes an entry if it is still this container's: old records may share what new ones may not.
+func drop[K comparable](m map[K]string, key K, ctid string) {
+	if m[key] == ctid {
+		delete(m, key)
+	}
+}
+
+func ctidNumber(ctid string) int {
+	n, _ := strconv.Atoi(ctid) // a CTID in the records is a number
+	return n
+}
+
+// node is a record as the model takes it, with what was measured last.
+func (a *Allocator) node(n cluster.Node) scheduler.Node {
+	out := scheduler.NodeOf(n)
+	if f, ok := a.figures.Hosts[n.Name]; ok {
+		out.Load = scheduler.LoadOf(f.P95, f.P95.Pressure)
+	}
+	return out
+}
+
+// container is a record as the model takes it, with what was measured last.
+func (a *Allocator) container(c cluster.Container) scheduler.Container {
+	out := scheduler.ContainerOf(c)
+	if f, ok := a.figures.Containers[c.CTID]; ok {
+		out.Load = scheduler.LoadOf(f.P95, 0)
+	}
+	return out
+}
+
+// enter adds a container, or replaces what is known of it.
+func (a *Allocator) enter(c cluster.Container) {
+	a.release(c.CTID)
+	a.model.SetContainer(a.container(c))
+
+	cl := claim{name: c.Name, slot: -1, mac: c.Spec.Net.MAC, addrs: addressesOf(c.Spec.Net)}
+	if s, ok := slotOf(c); ok {
+		cl.slot = s
+		a.taken.slots.take(s)
+	}
+	if cl.name != "" {
+		a.taken.names[cl.name] = c.CTID
+	}
+	if cl.mac != "" {
+		a.taken.macs[cl.mac] = c.CTID
+	}
+	for _, addr := range cl.addrs {
+		a.taken.addrs[addr] = c.CTID
+	}
+	a.taken.ctids.take(ctidNumber(c.CTID))
+	a.taken.by[c.CTID] = cl
+}
+
+// remove removes a container.
+func (a *Allocator) remove(ctid string) {
+	a.release(ctid)
+	a.model.RemoveContainer(ctid)
+	a.taken.ctids.free(ctidNumber(ctid))
+}
+
+// release gives back what a container has, but for its number.
+func (a *Allocator) release(ctid string) {
+	cl, ok := a.taken.by[ctid]
+	if !ok {
+		return
+	}
+	delete(a.taken.by, ctid)
+	if cl.slot >= 0 {
+		a.taken.slots.free(cl.slot)
+	}
+	drop(a.taken.names, cl.name, ctid)
+	drop(a.taken.macs, cl.mac, ctid)
+	for _, addr := range cl.addrs {
+		drop(a.taken.addrs, addr, ctid)
+	}
+}

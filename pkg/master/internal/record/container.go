@@ -1,0 +1,61 @@
+// Package record has the checks and helpers on stored records that controllers and the API share.
+package record
+
+import (
+	"cmp"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// Label names a container for people.
+func Label(c cluster.Container) string {
+	if c.Name == "" {
+		return c.CTID
+	}
+	return c.CTID + " (" + c.Name + ")"
+}
+
+// SameContainer tells whether nothing that is stored has changed.
+func SameContainer(a, b cluster.Container) bool {
+	return a.State == b.State && a.Want == b.Want && a.RunGen == b.RunGen && a.Epoch == b.Epoch && a.Reason == b.Reason &&
+		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending
+}
+
+// Getter reads records: from a snapshot or inside a transaction.
+type Getter[T any] interface{ Get(id string) (T, bool) }
+
+// OpenMigration returns the container's open migration, nil if it has none.
+func OpenMigration(migrations Getter[cluster.Migration], c cluster.Container) *cluster.Migration {
+	if c.Migration == "" {
+		return nil
+	}
+	m, ok := migrations.Get(c.Migration)
+	if !ok || m.Closed {
+		return nil
+	}
+	return &m
+}
+
+// Unlocked refuses an order while a migration is open: one operation at a time for each container, the lock is the record.
+func Unlocked(tx *store.Tx, c cluster.Container) error {
+	if c.Adopt {
+		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found", Label(c), cmp.Or(c.Reason, "the nodes are being asked"))
+	}
+	if m := OpenMigration(tx.Migrations(), c); m != nil {
+		return rpcerr.RefuseForNow("container %s: migration %s to %s is open (phase %s); wait for its end ('migrations %s' shows it)", Label(c), m.ID, m.Target, m.Phase, m.ID)
+	}
+	return nil
+}
+
+// Usable refuses orders on what is being destroyed or never was complete.
+func Usable(c cluster.Container) error {
+	switch c.State {
+	case cluster.ContainerDestroying:
+		return rpcerr.Refuse("container %s: it is being destroyed", Label(c))
+	case cluster.ContainerFailed:
+		return rpcerr.Refuse("container %s: it could not be created (%s); destroy it", Label(c), c.Reason)
+	}
+	return nil
+}

@@ -1,0 +1,20 @@
+package record
+
+import (
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// Format is the format of the records.
+func Format(st *store.State) int {
+	meta, _ := st.Meta()
+	return meta.Format
+}
+
+// RequireFormat refuses to write a feature that an older master, which still takes part, would drop.
+func RequireFormat(st *store.State, format int, feature string) error {
+	if have := st.FormatInForce(); have < format {
+		return rpcerr.Refuse("%s: not all masters support this yet (store format %d is in force, %d is needed); upgrade all masters first", feature, have, format)
+	}
+	return nil
+}

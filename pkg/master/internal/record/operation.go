@@ -1,0 +1,40 @@
+package record
+
+import (
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// ErrDryRun ends the transaction of a dry run: everything was checked, nothing is written.
+var ErrDryRun = errors.New("dry run")
+
+// Once runs fn unless the operation with this key was done before, and puts its record beside what fn writes.
+func Once(tx *store.Tx, method, key, hash, audit string, now time.Time, fn func() (string, error)) (object string, replayed bool, err error) {
+	if op, known := tx.Operations().Get(key); known {
+		if op.Method != method || op.Hash != hash {
+			return "", true, status.Errorf(codes.AlreadyExists, "operation key %q was used for another request (%s of %s); use a fresh key", key, op.Method, op.Object)
+		}
+		return op.Object, true, nil
+	}
+	if object, err = fn(); err != nil {
+		return object, false, err
+	}
+	tx.Operations().Put(cluster.Operation{Key: key, Method: method, Hash: hash, Object: object, RunGen: runGen(tx, method, object), Created: now, Audit: audit})
+	return object, false, nil
+}
+
+// runGen is the run order that a container's start or stop has made or found: whoever asks for the outcome later waits for this one.
+func runGen(tx *store.Tx, method, object string) uint64 {
+	switch method {
+	case "StartContainer", "StopContainer", "DestroyContainer":
+		c, _ := tx.Containers().Get(object)
+		return c.RunGen
+	}
+	return 0
+}

@@ -1,0 +1,67 @@
+// Package rpcerr defines the errors of the master and their gRPC codes.
+package rpcerr
+
+import (
+	"context"
+	"errors"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// NotFound makes the error about an object that does not exist.
+func NotFound(format string, args ...any) error {
+	return status.Errorf(codes.NotFound, format, args...)
+}
+
+// Invalid makes the error about a request that could never be carried out.
+func Invalid(what, got, why, do string) error {
+	return ToStatus(&cluster.InvalidError{What: what, Got: got, Why: why, Do: do})
+}
+
+// ToStatus gives every error the code that proto/cluster.proto documents.
+func ToStatus(err error) error {
+	if err == nil {
+		return nil
+	}
+	var inv *cluster.InvalidError
+	switch _, isStatus := status.FromError(err); {
+	case errors.As(err, &inv):
+		return status.Error(codes.InvalidArgument, inv.Error())
+	case isStatus:
+		return err
+	case errors.Is(err, store.ErrUnknown):
+		return status.Error(codes.Unknown, "the outcome is not known: the masters lost their leader or quorum while it was being stored; ask again with the same operation key")
+	case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrStopped):
+		return NoLeader("it was lost during the call")
+	case errors.Is(err, store.ErrConflict):
+		return status.Error(codes.Aborted, "too many changes of the same objects at the same time; nothing was changed, try again")
+	case errors.Is(err, store.ErrTooLarge):
+		return status.Error(codes.InvalidArgument, "the request is larger than the store takes; nothing was changed")
+	case errors.Is(err, context.DeadlineExceeded):
+		return status.Error(codes.DeadlineExceeded, "the masters did not agree in time: no quorum?; ask for the outcome with the operation key")
+	case errors.Is(err, context.Canceled):
+		return status.Error(codes.Canceled, "cancelled")
+	}
+	return status.Error(codes.Internal, err.Error())
+}
+
+func Denied(format string, args ...any) error {
+	return status.Errorf(codes.PermissionDenied, format, args...)
+}
+
+// NoLeader is the answer while nobody leads.
+func NoLeader(why string) error {
+	return status.Errorf(codes.Unavailable, "no leader: %s; nothing was changed, try again in some seconds", why)
+}
+
+func UnknownNode(name string) error {
+	return NotFound("node %q: unknown; 'node list' shows the nodes", name)
+}
+
+func UnknownContainer(name string) error {
+	return NotFound("container %q: unknown; 'list -a' shows the containers", name)
+}

@@ -1,0 +1,44 @@
+package rpcerr
+
+import (
+	"errors"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+// Refusal says that a request's preconditions are not met. Nothing was changed.
+type Refusal struct {
+	Text string
+	// Retryable: the cause may pass, such as a full or offline node. Otherwise the request or the configuration has to change.
+	Retryable bool
+}
+
+func (r *Refusal) Error() string { return r.Text }
+
+// GRPCStatus makes a Refusal a FAILED_PRECONDITION.
+func (r *Refusal) GRPCStatus() *status.Status { return status.New(codes.FailedPrecondition, r.Text) }
+
+// Refuse returns a permanent [Refusal].
+func Refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprintf(format, args...)} }
+
+// RefuseForNow returns a retryable [Refusal].
+func RefuseForNow(format string, args ...any) error {
+	return &Refusal{Text: fmt.Sprintf(format, args...), Retryable: true}
+}
+
+// Refused reports whether err is a [Refusal].
+func Refused(err error) bool {
+	var r *Refusal
+	return errors.As(err, &r)
+}
+
+// Retryable reports whether err is a retryable [Refusal].
+func Retryable(err error) bool {
+	var r *Refusal
+	return errors.As(err, &r) && r.Retryable
+}
+
+// Message is the text of err without a gRPC prefix, for storing in a record.
+func Message(err error) string { return status.Convert(ToStatus(err)).Message() }

@@ -1,0 +1,44 @@
+package session
+
+import (
+	"context"
+
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// follow wakes who is concerned after each change of the records.
+func (h *Hub) follow(ctx context.Context) error {
+	for old := (&store.State{}); ; {
+		st, err := h.store.Wait(ctx, old.Rev())
+		if err != nil {
+			return err
+		}
+		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 {
+			h.Registry.pokeAll()
+		} else {
+			h.Registry.poke(concerned(old, st))
+		}
+		old = st
+		h.Registry.bump()
+	}
+}
+
+// concerned lists the nodes whose containers or migrations are not the same in two states.
+func concerned(old, st *store.State) map[string]bool {
+	nodes := map[string]bool{}
+	containers, gone := st.Containers().Since(old.Containers())
+	for _, c := range containers {
+		nodes[c.Node] = true
+		gone = append(gone, c.CTID)
+	}
+	for _, ctid := range gone {
+		if c, ok := old.Containers().Get(ctid); ok {
+			nodes[c.Node] = true
+		}
+	}
+	migrations, _ := st.Migrations().Since(old.Migrations())
+	for _, m := range migrations {
+		nodes[m.Source], nodes[m.Target] = true, true
+	}
+	return nodes
+}

@@ -1,0 +1,26 @@
+package session
+
+import "github.com/vzcluster/vzcluster/pkg/cluster"
+
+// HeldCopy is the newest copy of a container that some node reports.
+type HeldCopy struct {
+	Node  string
+	Epoch cluster.Epoch
+}
+
+// Held lists the newest copy of each container that a node reports: after a restore they may hold some that the records have never known.
+func (l *Registry) Held() map[string]HeldCopy {
+	out := map[string]HeldCopy{}
+	seen, _ := l.Snapshot()
+	for node, r := range seen.Nodes {
+		if r == nil {
+			continue
+		}
+		for _, c := range r.Copies {
+			if have, ok := out[c.CTID]; !ok || c.Epoch > have.Epoch {
+				out[c.CTID] = HeldCopy{node, c.Epoch}
+			}
+		}
+	}
+	return out
+}
