@@ -23,7 +23,9 @@ func ClosePort(c Config) error {
 	if err != nil {
 		return fmt.Errorf("close port %s: %w", c.Host, err)
 	}
-	if err := setPortState(host.Attrs().Index, portClosed); err != nil {
+	attrs := portIsolation(true)
+	attrs[nl.IFLA_BRPORT_STATE], attrs[unix.IFLA_BRPORT_FLUSH] = portClosed, 1 // a learned address would pass the isolation
+	if err := setPort(host.Attrs().Index, attrs); err != nil {
 		return fmt.Errorf("close port %s: %w", c.Host, err)
 	}
 	return nil
@@ -40,7 +42,7 @@ func OpenPort(c Config) error {
 }
 
 func openPort(c Config, index int) error {
-	if err := openWhenUp(index); err != nil {
+	if err := errors.Join(setPort(index, portIsolation(false)), openWhenUp(index)); err != nil {
 		return fmt.Errorf("open port %s: %w", c.Host, err)
 	}
 	if err := steer(c.MAC, index, netlink.NUD_REACHABLE, 0); err != nil {
@@ -65,18 +67,6 @@ func Plug(c Config) error {
 		}
 	}
 	return openPort(c, host.Attrs().Index)
-}
-
-// CheckBridge tells why containers on a bridge cannot be fenced, nil if they can.
-func CheckBridge(name string) error {
-	l, err := netlink.LinkByName(name)
-	if err != nil {
-		return fmt.Errorf("bridge %s: %w", name, err)
-	}
-	if l.Type() != "bridge" {
-		return fmt.Errorf("%s is a %s, not a bridge", name, l.Type())
-	}
-	return nil
 }
 
 // setPortState is one message, without any change of carrier and without waiting for anything.

@@ -87,7 +87,10 @@ func (h *Holder) plug(br netlink.Link) error {
 	if err != nil {
 		return err
 	}
-	h.index, h.own = tap.Attrs().Index, tap.Attrs().HardwareAddr
+	h.index, h.own = tap.Attrs().Index, portMAC()
+	if err := netlink.LinkSetHardwareAddr(tap, h.own); err != nil {
+		return err
+	}
 	if err := netlink.LinkSetTxQLen(tap, 10000); err != nil { // frames: until the reader gets to run
 		return err
 	}

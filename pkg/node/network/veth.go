@@ -82,7 +82,7 @@ func create(c Config, ns netns.NsHandle) error {
 		return fmt.Errorf("bridge %s: %w", c.Bridge, err)
 	}
 	attrs := netlink.NewLinkAttrs()
-	attrs.Name, attrs.MTU = c.Host, br.Attrs().MTU
+	attrs.Name, attrs.MTU, attrs.HardwareAddr = c.Host, br.Attrs().MTU, portMAC()
 	if !c.Unplugged {
 		attrs.MasterIndex = br.Attrs().Index
 	}
