@@ -23,7 +23,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints proto check test test-unit model mutants fuzz soak demo bench-migrate bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints proto check test test-unit test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -62,6 +62,15 @@ test: deps build build-failpoints test-unit ## every test, with real containers 
 test-unit: TEST_TIMEOUT = 15m
 test-unit: ## the tests without real hosts
 	@unit=$$($(PACKAGES) | grep -vE '$(REAL)') && set -x; $(GOTEST) $$unit
+
+VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 60m $(GOTEST_ARGS)
+test-vm: deps build build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
+	@scripts/vm-images.sh debian-12 debian-13
+	$(VMTEST) -vm
+
+test-vm-short: deps build build-failpoints ## the cgroup v2 checks of test-vm that CI runs (root)
+	@scripts/vm-images.sh debian-13
+	$(VMTEST) -short -vm
 
 model: ## search the models of migrations and fail-over, and print what was searched
 	$(GOTEST) -count=1 -v -run 'Promise|Rule' ./model/... | grep -E '(states|holds|FAIL)'

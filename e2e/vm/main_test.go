@@ -1,0 +1,186 @@
+package vm
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+var (
+	enabled  = flag.Bool("vm", false, "run the tests; they need root and scripts/vm-images.sh")
+	stateDir = flag.String("dir", "/var/tmp/vzvm", "directory for disks and logs")
+	hold     = flag.Bool("hold", false, "keep each lab up after its checks, until its file 'hold' is removed")
+	oldAgent = flag.String("old-agent", "", "vznode of an earlier release, whose containers the agent must adopt")
+
+	repo, _  = filepath.Abs("../..")
+	binDir   = cmp.Or(os.Getenv("VZ_BIN"), repo+"/bin")
+	cacheDir = cmp.Or(os.Getenv("VZ_CACHE"), "/var/cache/vzcluster")
+)
+
+const (
+	// netnsEnv has the path under which the lab's network namespace is reached from outside.
+	netnsEnv = "VZVM_NETNS"
+	// stepLimit only ends a step that hangs.
+	stepLimit = 8 * time.Minute
+)
+
+// TestMain reruns the tests as pid 1 of new namespaces. The lab has no route out, and however the tests end, no VM, device or mount remains.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if !*enabled || os.Getenv(netnsEnv) != "" {
+		os.Exit(m.Run())
+	}
+	runtime.LockOSThread() // Pdeathsig follows the thread
+	const script = `read -r pid _ </proc/self/stat && mount --make-rprivate / && mount -t proc proc /proc && ` + netnsEnv + `=/proc/$pid/ns/net exec "$@"`
+	cmd := exec.Command("sh", append([]string{"-c", script, "sh"}, os.Args...)...)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Run(); err != nil {
+		fmt.Fprintln(os.Stderr, "VM lab:", err)
+		os.Exit(1)
+	}
+}
+
+// check runs a subtest and prints a line for it. Checks build on each other, so the first failure ends the test.
+func check(t *testing.T, name string, f func(t *testing.T)) {
+	t.Helper()
+	passed := t.Run(name, func(t *testing.T) {
+		defer func(start time.Time) {
+			result := "ok"
+			if t.Failed() {
+				result = "FAIL"
+			}
+			fmt.Printf("%-4s %4.0fs  %s\n", result, time.Since(start).Seconds(), name)
+		}(time.Now())
+		f(t)
+	})
+	if !passed {
+		t.FailNow()
+	}
+}
+
+// try runs a program outside the VMs and returns its trimmed stdout. An error includes all output.
+func try(argv ...string) (string, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), stepLimit)
+	defer cancel()
+	var stderr bytes.Buffer
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Stderr, cmd.WaitDelay = &stderr, 10*time.Second
+	out, err := cmd.Output()
+	if err != nil {
+		err = &commandError{argv, err, string(out) + stderr.String()}
+	}
+	return strings.TrimSpace(string(out)), err
+}
+
+type commandError struct {
+	argv   []string
+	err    error
+	output string
+}
+
+func (e *commandError) Error() string { return fmt.Sprintf("%q: %v\n%s", e.argv, e.err, e.output) }
+
+func run(t *testing.T, argv ...string) string {
+	t.Helper()
+	out, err := try(argv...)
+	must(t, err)
+	return out
+}
+
+// refused runs a program that must fail and print text.
+func refused(t *testing.T, text string, argv ...string) {
+	t.Helper()
+	_, err := try(argv...)
+	if e, ok := err.(*commandError); !ok || !strings.Contains(e.output, text) {
+		t.Fatalf("%q: want a failure with %q, got %v", argv, text, err)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func equal[T comparable](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if got != want {
+		t.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+func eventually(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.Now().Add(stepLimit); !ok(); time.Sleep(500 * time.Millisecond) {
+		if time.Now().After(deadline) {
+			t.Fatalf("timed out waiting until %s", what)
+		}
+	}
+}
+
+func write(t *testing.T, path, content string, mode os.FileMode) {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	must(t, os.WriteFile(path, []byte(content), mode))
+}
+
+// process is a program that runs in the background.
+type process struct {
+	*exec.Cmd
+	log  string
+	done chan struct{}
+}
+
+// spawn starts a program, appends its output to log, and kills it when t ends.
+func spawn(t *testing.T, log string, argv ...string) *process {
+	t.Helper()
+	out, err := os.OpenFile(log, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
+	must(t, err)
+	defer out.Close()
+	p := &process{exec.Command(argv[0], argv[1:]...), log, make(chan struct{})}
+	p.Stdout, p.Stderr = out, out
+	must(t, p.Start())
+	go func() {
+		_ = p.Wait() // see ProcessState
+		close(p.done)
+	}()
+	t.Cleanup(func() { p.stop(syscall.SIGKILL) })
+	return p
+}
+
+func (p *process) stop(sig syscall.Signal) {
+	_ = p.Process.Signal(sig) // it may have exited
+	<-p.done
+}
+
+func (p *process) exited() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+func (p *process) output() string {
+	b, _ := os.ReadFile(p.log)
+	return string(b)
+}
+
+func skipIfShort(t *testing.T) {
+	if testing.Short() {
+		t.Skip("not in the short suite")
+	}
+}

@@ -1,0 +1,73 @@
+package vm
+
+import (
+	"fmt"
+	"os"
+	"testing"
+)
+
+// createSystemd seeds a stock Debian container with Redis, which accepts the lab's ssh key.
+func (l *lab) createSystemd(release string) *guest {
+	g := l.create(l.t, "110", release+"-systemd", "--ram=256M")
+	key, err := os.ReadFile(l.path("key.pub"))
+	must(l.t, err)
+	g.put("/root/.ssh/authorized_keys", string(key))
+	return g
+}
+
+func (g *guest) systemRunning(t *testing.T) {
+	t.Helper()
+	g.sh(t, "until [ -S /run/dbus/system_bus_socket ]; do sleep 1; done; systemctl is-system-running --wait || { systemctl --failed; false; }")
+}
+
+// systemdWorks uses what depends on the guest's cgroups, sockets and timers.
+func (g *guest) systemdWorks(t *testing.T) {
+	t.Helper()
+	unit := fmt.Sprint("tick-", g.record(t).Epoch)
+	g.sh(t, "systemctl restart cron; systemd-run --unit "+unit+" --on-active=1 --timer-property=AccuracySec=1ms echo fired-"+unit+
+		"; until journalctl -o cat -t echo | grep -qx fired-"+unit+"; do sleep 1; done")
+	equal(t, "a new ssh login", run(t, append(g.lab.sshCommand(), "root@"+g.ip, "hostname")...), "ct"+g.ctid)
+	g.systemRunning(t)
+}
+
+// TestSystemdGuest moves a Debian 13 guest between Debian 13 hosts.
+func TestSystemdGuest(t *testing.T) {
+	skipIfShort(t)
+	l, n1, _ := newCluster(t, debian13)
+	defer l.finish()
+	var g *guest
+	l.seed(func() { g = l.createSystemd(debian13) }, debian13+"-systemd")
+	l.boot(debian13)
+	check(t, "a stock systemd guest boots to running", func(t *testing.T) {
+		g.do(t, "start")
+		g.systemRunning(t)
+	})
+	const bootID = "cat /proc/sys/kernel/random/boot_id"
+	c, boot := g.connect(t), g.sh(t, bootID)
+	for _, where := range []string{"to another host", "back"} {
+		check(t, "the systemd guest moves "+where+" with its connection, and works", func(t *testing.T) {
+			g.move(t)
+			c.alive(t)
+			g.systemdWorks(t)
+			equal(t, "boot_id", g.sh(t, bootID), boot)
+		})
+	}
+	check(t, "the limits of the guest and of its services bite after the move", func(t *testing.T) {
+		g.sh(t, "! systemd-run --wait --collect -p MemoryMax=16M dd if=/dev/zero of=/dev/null bs=32M count=1")
+		equal(t, "OOM kills", g.cgroupCount(t, "memory.events", "oom_kill"), 1)
+		g.sh(t, "! systemd-run --wait --collect dd if=/dev/zero of=/dev/null bs=300M count=1")
+		equal(t, "OOM kills", g.cgroupCount(t, "memory.events", "oom_kill"), 2)
+		c.alive(t)
+	})
+	check(t, "an abort under freeze thaws the systemd guest", func(t *testing.T) {
+		abortUnderFreeze(t, g)
+		c.alive(t)
+		g.systemRunning(t)
+	})
+	check(t, "a host reboot shuts the systemd guest down cleanly and starts it again", func(t *testing.T) {
+		n1.reboot(t, debian13)
+		g.connect(t)
+		g.systemRunning(t)
+		g.sh(t, "grep 'ready to exit' /var/log/redis/redis-server.log")
+	})
+}
