@@ -40,6 +40,9 @@ func (r *Runtime) launchRequest(c cluster.Container, systemd *guest.Systemd) lau
 	}
 	if systemd != nil {
 		req.Env = append(req.Env, systemd.Env()...)
+		if systemd.RemembersPidfds() && !c.Spec.FullSandbox {
+			withoutPidfds(cfg.Seccomp)
+		}
 		cfg.MaskPaths = nil // see setUpGuest
 		cfg.Mounts = append(cfg.Mounts, &configs.Mount{Device: "tmpfs", Source: "tmpfs", Destination: "/run", Flags: unix.MS_NOSUID | unix.MS_NODEV, Data: "mode=755"})
 	}

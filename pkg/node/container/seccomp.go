@@ -59,3 +59,14 @@ func seccompArchs() []string {
 	}
 	return []string{runtime.GOARCH}
 }
+
+// withoutPidfds makes the kernel look like one that cannot give a pidfd for an existing process.
+func withoutPidfds(f *configs.Seccomp) {
+	option := func(name uint64) []*configs.Arg {
+		return []*configs.Arg{{Index: 1, Op: configs.EqualTo, Value: unix.SOL_SOCKET}, {Index: 2, Op: configs.EqualTo, Value: name}}
+	}
+	f.Syscalls = append(f.Syscalls,
+		&configs.Syscall{Name: "pidfd_open", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOSYS))},
+		&configs.Syscall{Name: "setsockopt", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOPROTOOPT)), Args: option(unix.SO_PASSPIDFD)},
+		&configs.Syscall{Name: "getsockopt", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOPROTOOPT)), Args: option(unix.SO_PEERPIDFD)})
+}

@@ -51,6 +51,10 @@ func FindSystemd(root, init string) *Systemd {
 	return s
 }
 
+// RemembersPidfds tells whether systemd identifies processes by the inode numbers of their pidfds, which a restore cannot keep. After
+// a migration it would ignore its services' notifications, and its watchdog would kill them.
+func (s *Systemd) RemembersPidfds() bool { return s.Version >= 257 }
+
 // overrides are the service settings that CRIU cannot restore, with the version of systemd that introduced each. docs/guests.md lists them.
 var overrides = []struct {
 	since   int
