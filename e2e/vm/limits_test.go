@@ -1,6 +1,9 @@
 package vm
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func limitsBite(t *testing.T, g *guest) {
 	equal(t, "limits", g.cgroupFile(t, "{cpu.max,memory.max,pids.max}"), "25000 100000\n100663296\n40")
@@ -28,10 +31,19 @@ func accounting(t *testing.T, g *guest) {
 func shrinkMemory(t *testing.T, g *guest) {
 	kills := g.cgroupCount(t, "memory.events", "oom_kill")
 	g.sh(t, "dd if=/dev/zero of=/dev/shm/pinned bs=1M count=24; dd if=/dev/zero of=/cached bs=1M count=32 conv=fsync")
-	g.do(t, "set", "--ram=48M")
+	resize := func(bytes string) {
+		g.do(t, "set", "--swap=0", "--ram", bytes)
+		eventually(t, "the limit is applied", func() bool { return g.cgroupFile(t, "memory.max") == bytes })
+	}
+	resize("50331648")
+	eventually(t, "the usage is reported", func() bool { return g.record(t).Usage.AnonBytes > 20<<20 })
 	refused(t, "cannot be reclaimed", g.lab.ctl, "set", g.ctid, "--ram=20M")
+	equal(t, "recorded limit", g.record(t).Spec.Resources.MemoryBytes, 48<<20)
+
+	g.do(t, "set", "--ram=20M", "--swap=64M") // only the node knows that it has no swap
+	eventually(t, "the node refuses", func() bool { return strings.Contains(g.record(t).Reason, "cannot be reclaimed") })
 	equal(t, "memory.max", g.cgroupFile(t, "memory.max"), "50331648")
 	equal(t, "OOM kills", g.cgroupCount(t, "memory.events", "oom_kill"), kills)
-	g.do(t, "set", "--ram=96M")
+	resize("100663296")
 	g.sh(t, "rm /dev/shm/pinned /cached")
 }

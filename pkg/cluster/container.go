@@ -136,4 +136,5 @@ type Usage struct {
 	NetTxBytes  uint64 `json:"net_tx_bytes"`
 	ReadBytes   uint64 `json:"read_bytes"` // from disks, since start
 	WriteBytes  uint64 `json:"write_bytes"`
+	AnonBytes   uint64 `json:"anon_bytes,omitempty"` // the part of MemoryBytes that only swap can free
 }

@@ -148,7 +148,7 @@ func differ(a, b map[string][]seenCopy) bool {
 
 func usagePB(u cluster.Usage) *vzpb.Usage {
 	return &vzpb.Usage{CpuNs: u.CPUNanos, MemoryBytes: u.MemoryBytes, DiskBytes: u.DiskBytes, Pids: u.Pids, NetRxBytes: u.NetRxBytes, NetTxBytes: u.NetTxBytes,
-		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes}
+		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes}
 }
 
 // measureHost looks at the host as a whole, if the runtime can and the host is this node's alone.

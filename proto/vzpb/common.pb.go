@@ -95,6 +95,7 @@ type Usage struct {
 	NetTxBytes     uint64                 `protobuf:"varint,6,opt,name=net_tx_bytes,json=netTxBytes,proto3" json:"net_tx_bytes,omitempty"`
 	DiskReadBytes  uint64                 `protobuf:"varint,60,opt,name=disk_read_bytes,json=diskReadBytes,proto3" json:"disk_read_bytes,omitempty"` // since start
 	DiskWriteBytes uint64                 `protobuf:"varint,61,opt,name=disk_write_bytes,json=diskWriteBytes,proto3" json:"disk_write_bytes,omitempty"`
+	AnonBytes      uint64                 `protobuf:"varint,62,opt,name=anon_bytes,json=anonBytes,proto3" json:"anon_bytes,omitempty"` // the part of memory_bytes that only swap can free
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -181,6 +182,13 @@ func (x *Usage) GetDiskReadBytes() uint64 {
 func (x *Usage) GetDiskWriteBytes() uint64 {
 	if x != nil {
 		return x.DiskWriteBytes
+	}
+	return 0
+}
+
+func (x *Usage) GetAnonBytes() uint64 {
+	if x != nil {
+		return x.AnonBytes
 	}
 	return 0
 }
@@ -340,7 +348,7 @@ const file_common_proto_rawDesc = "" +
 	"\tcpu_milli\x18\x01 \x01(\x04R\bcpuMilli\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\x8a\x02\n" +
+	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\xa9\x02\n" +
 	"\x05Usage\x12\x15\n" +
 	"\x06cpu_ns\x18\x01 \x01(\x04R\x05cpuNs\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
@@ -352,7 +360,9 @@ const file_common_proto_rawDesc = "" +
 	"\fnet_tx_bytes\x18\x06 \x01(\x04R\n" +
 	"netTxBytes\x12&\n" +
 	"\x0fdisk_read_bytes\x18< \x01(\x04R\rdiskReadBytes\x12(\n" +
-	"\x10disk_write_bytes\x18= \x01(\x04R\x0ediskWriteBytes\"f\n" +
+	"\x10disk_write_bytes\x18= \x01(\x04R\x0ediskWriteBytes\x12\x1d\n" +
+	"\n" +
+	"anon_bytes\x18> \x01(\x04R\tanonBytes\"f\n" +
 	"\tStageTime\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\tR\x05stage\x12\"\n" +
 	"\rstart_unix_ns\x18\x02 \x01(\x03R\vstartUnixNs\x12\x1f\n" +

@@ -45,12 +45,13 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") {
 			continue
 		}
-		c, ok := r.liveCopy(ctid)
+		c, ok := r.pollCopy(ctid)
 		if !ok {
 			continue // removed meanwhile
 		}
 		cs = append(cs, c)
 	}
+	r.steady.prune(len(cs))
 	return cs, nil
 }
 

@@ -33,6 +33,7 @@ type Runtime struct {
 
 	starting sync.Map // CTIDs whose init is watched by survivesStart
 	disk     diskMeter
+	steady   steadyCache
 	keeperMu sync.Mutex // one keeper is started at a time
 }
 

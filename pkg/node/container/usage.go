@@ -7,62 +7,97 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"strings"
+	"runtime"
 	"sync"
 	"time"
 
-	"github.com/opencontainers/runc/libcontainer"
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
-// Usage implements [node.Runtime]. Disk space is counted by walking the root beside this, seldom enough to cost little: the figure may be a minute old,
+// Usage implements [node.Runtime]. Disk space is counted by walking the root beside this, seldom enough to cost little: the figure is the older the more files the host has,
 // and is 0 until it was counted once. A stopped container uses disk space only.
 func (r *Runtime) Usage(_ context.Context, ctid string) (cluster.Usage, error) {
-	root := r.rootDir(ctid)
-	if to, err := os.Readlink(root); err == nil { // on shared storage
-		root = to
+	var m *usageMeter
+	var u cluster.Usage
+	var err error
+	if e := r.steady.get(ctid); e != nil {
+		m = e.meter
+		u, err = m.sample()
 	}
-	u := cluster.Usage{DiskBytes: r.disk.usage(ctid, root)}
-	lc, st, _, err := r.running(ctid)
-	if err != nil {
-		return u, fmt.Errorf("usage of %s: %w", ctid, err)
-	}
-	if st == libcontainer.Stopped {
-		return u, nil
-	}
-	s, err := lc.Stats()
-	if err != nil {
-		return u, fmt.Errorf("usage of %s: %w", ctid, err)
-	}
-	if cg := s.CgroupStats; cg != nil {
-		u.CPUNanos = cg.CpuStats.CpuUsage.TotalUsage
-		u.MemoryBytes = cg.MemoryStats.Usage.Usage
-		u.Pids = cg.PidsStats.Current
-		for _, e := range cg.BlkioStats.IoServiceBytesRecursive {
-			switch strings.ToLower(e.Op) { // Read under v1, read under v2
-			case "read":
-				u.ReadBytes += e.Value
-			case "write":
-				u.WriteBytes += e.Value
-			}
+	if m == nil || err != nil { // not cached, or stopped since
+		if m, err = r.newUsageMeter(ctid); err == nil {
+			u, err = m.sample()
 		}
 	}
+	u.DiskBytes = r.disk.usage(ctid, m.root)
+	if err != nil {
+		return u, fmt.Errorf("usage of %s: %w", ctid, err)
+	}
+	return u, nil
+}
+
+// While a container uses next to no CPU time, its other counters hardly change, and are read only now and then.
+const (
+	idleCPU      = 2 * time.Millisecond
+	idleInterval = 10 * time.Second
+)
+
+// usageMeter samples one run of a container.
+type usageMeter struct {
+	root, device string
+	cgroup       cgstat.Dirs // nil: it is stopped
+
+	mu   sync.Mutex
+	last cluster.Usage // the last full sample
+	at   time.Time
+}
+
+// newUsageMeter returns a meter for a stopped container along with an error.
+func (r *Runtime) newUsageMeter(ctid string) (m *usageMeter, err error) {
+	m = &usageMeter{root: r.rootDir(ctid), device: network.HostName(ctid)}
+	if to, err := os.Readlink(m.root); err == nil { // on shared storage
+		m.root = to
+	}
+	m.cgroup, err = r.cgroupDirs(ctid)
+	return m, err
+}
+
+func (m *usageMeter) sample() (u cluster.Usage, err error) {
+	if m.cgroup == nil {
+		return u, nil
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	cpu, err := m.cgroup.CPU()
+	if err != nil {
+		return u, err
+	}
+	u = m.last
+	u.CPUNanos = cpu
+	if cpu-m.last.CPUNanos < uint64(idleCPU) && time.Since(m.at) < idleInterval {
+		return u, nil
+	}
+	u.MemoryBytes, u.AnonBytes = m.cgroup.Memory()
+	u.ReadBytes, u.WriteBytes = m.cgroup.IO()
+	u.Pids = m.cgroup.Pids()
 	// What the host's end sends, the container receives.
-	if l, err := netlink.LinkByName(network.HostName(ctid)); err == nil {
+	if l, err := netlink.LinkByName(m.device); err == nil {
 		if s := l.Attrs().Statistics; s != nil {
 			u.NetRxBytes, u.NetTxBytes = s.TxBytes, s.RxBytes
 		}
 	}
+	m.last, m.at = u, time.Now()
 	return u, nil
 }
 
 const (
 	diskInterval = 30 * time.Second // between two walks of one root
-	diskShare    = 50               // a walk takes at most one part in so many of the time
+	diskShare    = 400              // all walks together take at most one part in so many of a CPU
 	diskSpare    = 3 * time.Second  // before the first walk after a move
 )
 
@@ -74,7 +109,8 @@ type diskMeter struct {
 
 type diskFigure struct {
 	bytes uint64
-	next  time.Time // when it is looked at again
+	next  time.Time     // when it is looked at again
+	cost  time.Duration // CPU time of the last walk
 }
 
 const never = 1000 * time.Hour
@@ -87,20 +123,33 @@ func (d *diskMeter) usage(ctid, root string) uint64 {
 	if start.Before(f.next) {
 		return f.bytes
 	}
-	d.put(ctid, diskFigure{f.bytes, start.Add(never)}) // nobody else walks it meanwhile
+	d.put(ctid, diskFigure{f.bytes, start.Add(never), f.cost}) // nobody else walks it meanwhile
 	go func() {
+		runtime.LockOSThread()
+		defer runtime.UnlockOSThread()
+		before := threadCPU()
 		n, err := occupied(root)
-		took := time.Since(start)
+		took := threadCPU() - before
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if err != nil { // the last figure stays
 			n = f.bytes
 		}
 		if _, ok := d.m[ctid]; ok { // else it was forgotten
-			d.put(ctid, diskFigure{n, start.Add(max(diskInterval, diskShare*took))})
+			all := took - f.cost
+			for _, other := range d.m {
+				all += other.cost
+			}
+			d.put(ctid, diskFigure{n, start.Add(max(diskInterval, diskShare*all)), took})
 		}
 	}()
 	return f.bytes
+}
+
+func threadCPU() time.Duration {
+	var t unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &t) // cannot fail
+	return time.Duration(t.Nano())
 }
 
 // spare has nobody walk a root for a while: the container has just come, and has better use for the processors.

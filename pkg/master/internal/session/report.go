@@ -220,7 +220,7 @@ func (r *Report) Seen(n cluster.Node, m cluster.Migration, role string) migrate.
 func usage(u *vzpb.Usage) cluster.Usage {
 	return cluster.Usage{CPUNanos: u.GetCpuNs(), MemoryBytes: u.GetMemoryBytes(), DiskBytes: u.GetDiskBytes(), Pids: u.GetPids(),
 		NetRxBytes: u.GetNetRxBytes(), NetTxBytes: u.GetNetTxBytes(),
-		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes()}
+		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes(), AnonBytes: u.GetAnonBytes()}
 }
 
 // samples are the running containers' figures for the meter.

@@ -1,0 +1,118 @@
+package container
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/opencontainers/runc/libcontainer"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
+)
+
+// steadyCache remembers running containers, so that the agent's poll does not parse their record and state every second. An entry is validated against the
+// disk and the kernel at each poll; nobody has to invalidate it.
+type steadyCache struct {
+	mu      sync.Mutex
+	entries map[string]*steadyEntry
+}
+
+type steadyEntry struct {
+	files  [2]fileStamp
+	copy   node.Copy // without what the guard knows
+	record Record
+	meter  *usageMeter
+}
+
+// fileStamp identifies one version of a file.
+type fileStamp struct {
+	path  string
+	ino   uint64
+	ctime unix.Timespec
+}
+
+func stampOf(path string) fileStamp {
+	var st unix.Stat_t
+	_ = unix.Stat(path, &st) // a missing file has inode 0
+	return fileStamp{path, st.Ino, st.Ctim}
+}
+
+// settled tells whether the next version will have another stamp, even on a file system that reuses inodes and counts whole seconds.
+func (s fileStamp) settled() bool {
+	return s.ino != 0 && time.Since(time.Unix(s.ctime.Unix())).Abs() > 2*time.Second
+}
+
+func (s fileStamp) current() bool { return stampOf(s.path) == s }
+
+func (c *steadyCache) get(ctid string) *steadyEntry {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.entries[ctid]
+}
+
+// set stores an entry; nil removes it.
+func (c *steadyCache) set(ctid string, e *steadyEntry) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case e == nil:
+		delete(c.entries, ctid)
+	case c.entries == nil:
+		c.entries = map[string]*steadyEntry{ctid: e}
+	default:
+		c.entries[ctid] = e
+	}
+}
+
+// prune drops the entries of containers that have left this host.
+func (c *steadyCache) prune(copies int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.entries) > copies {
+		maps.DeleteFunc(c.entries, func(_ string, e *steadyEntry) bool { return !e.files[0].current() })
+	}
+}
+
+// pollCopy is liveCopy behind the cache.
+func (r *Runtime) pollCopy(ctid string) (node.Copy, bool) {
+	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid) && e.meter.cgroup.Thawed() && e.files[0].current() && e.files[1].current() {
+		c := e.copy
+		r.addGuard(&c, e.record)
+		return c, true
+	}
+	r.steady.set(ctid, nil)
+	files := [2]fileStamp{stampOf(r.confPath(ctid)), stampOf(r.stateRoot() + "/" + ctid + "/state.json")} // before they are read
+	c, ok := r.liveCopy(ctid)
+	if c.State != cluster.CopyRunning || !files[0].settled() || !files[1].settled() {
+		return c, ok
+	}
+	rec, held, _ := r.held(ctid) // after an error nothing is cached
+	if meter, _ := r.newUsageMeter(ctid); held && meter.cgroup != nil {
+		r.steady.set(ctid, &steadyEntry{files, c, rec, meter})
+	}
+	return c, ok
+}
+
+// cgroupDirs is nil for a stopped container.
+func (r *Runtime) cgroupDirs(ctid string) (cgstat.Dirs, error) {
+	lc, st, _, err := r.running(ctid)
+	if err != nil || st == libcontainer.Stopped {
+		return nil, err
+	}
+	s, err := lc.State()
+	if err != nil {
+		return nil, err
+	}
+	return s.CgroupPaths, nil
+}
+
+// alive tells whether a container's init is watched and has not ended.
+func (w *watcher) alive(ctid string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	fd, ok := w.fds[ctid]
+	return ok && !hasEnded(fd)
+}
