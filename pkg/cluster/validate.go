@@ -126,56 +126,57 @@ func (s Spec) WithDefaults() Spec {
 
 // Validate checks everything in the spec that can be checked without knowing the cluster. The error is an [InvalidError].
 func (s Spec) Validate() error {
-	if s.Template == "" {
-		return &InvalidError{"template", "", "none given", "name one (--ostemplate NAME; 'template list' shows them)"}
-	}
-	if err := ValidateTemplateName(s.Template); err != nil {
-		return err
-	}
-	if s.Hostname != "" && (len(s.Hostname) > 64 || !hostnameRE.MatchString(s.Hostname)) {
-		return &InvalidError{"hostname", s.Hostname, "not a host name", "use labels of a-z, A-Z, 0-9 and '-', joined by dots, at most 64 characters"}
-	}
-	if err := s.validateSizes(); err != nil {
-		return err
-	}
-	if err := s.Net.validate(); err != nil {
-		return err
-	}
-	if err := s.Rules.validate(); err != nil {
-		return err
-	}
-	if err := s.validateHA(); err != nil {
-		return err
-	}
-	return validateInit(s.Init)
-}
-
-// validateSizes checks every amount.
-func (s Spec) validateSizes() error {
-	for _, f := range []struct {
-		what     string
-		v        uint64
-		min, max uint64
-		zero     bool // 0 is a value of its own
-		unit, do string
-	}{
-		{"ram", s.Resources.MemoryBytes, MinMemory, MaxBytes, false, "bytes", "for example --ram 512M"},
-		{"diskspace", s.Resources.DiskBytes, MinDisk, MaxBytes, false, "bytes", "for example --diskspace 10G"},
-		{"cpus", s.Resources.CPUMilli, 1, MaxCPUMilli, false, "thousandths of a CPU", "for example --cpus 1"},
-		{"swap", s.SwapBytes, 0, MaxBytes, true, "bytes", "for example --swap 512M"},
-		{"cpuunits", s.CPUUnits, 1, MaxCPUUnits, true, "units", "for example --cpuunits 1000"},
-		{"cpulimit", s.CPULimit, 1, MaxCPUMilli / 10, true, "per cent of one CPU", "for example --cpulimit 150"},
-		{"numproc", s.NumProc, MinNumProc, MaxNumProc, true, "processes", "for example --numproc 1000"},
-	} {
-		if f.zero && f.v == 0 {
+	for _, p := range params {
+		if p.check == nil {
 			continue
 		}
-		if f.v < f.min || f.v > f.max {
-			return &InvalidError{f.what, strconv.FormatUint(f.v, 10), fmt.Sprintf("out of range: %d to %d %s", f.min, f.max, f.unit), f.do}
+		if err := p.check(p, &s); err != nil {
+			return err
 		}
 	}
 	return nil
 }
+
+// check validates one parameter of a spec.
+type check func(Param, *Spec) error
+
+// optional also accepts the zero value.
+func optional(c check) check {
+	return func(p Param, s *Spec) error {
+		if !p.IsSet(s) {
+			return nil
+		}
+		return c(p, s)
+	}
+}
+
+func between(low, high uint64, unit, example string) check {
+	return func(p Param, s *Spec) error {
+		if v := p.value(s).Uint(); v < low || v > high {
+			return &InvalidError{p.Flag, strconv.FormatUint(v, 10), fmt.Sprintf("out of range: %d to %d %s", low, high, unit), "for example --" + p.Flag + " " + example}
+		}
+		return nil
+	}
+}
+
+func checkTemplate(_ Param, s *Spec) error {
+	if s.Template == "" {
+		return &InvalidError{"template", "", "none given", "name one (--ostemplate NAME; 'template list' shows them)"}
+	}
+	return ValidateTemplateName(s.Template)
+}
+
+func checkHostname(_ Param, s *Spec) error {
+	if s.Hostname != "" && (len(s.Hostname) > 64 || !hostnameRE.MatchString(s.Hostname)) {
+		return &InvalidError{"hostname", s.Hostname, "not a host name", "use labels of a-z, A-Z, 0-9 and '-', joined by dots, at most 64 characters"}
+	}
+	return nil
+}
+
+func checkNetwork(_ Param, s *Spec) error { return s.Net.validate() }
+func checkRules(_ Param, s *Spec) error   { return s.Rules.validate() }
+func checkHA(_ Param, s *Spec) error      { return s.validateHA() }
+func checkInit(_ Param, s *Spec) error    { return validateInit(s.Init) }
 
 // validate checks the network part of a spec.
 func (n Network) validate() error {

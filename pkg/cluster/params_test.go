@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -12,16 +13,13 @@ import (
 func full() Spec {
 	return Spec{
 		Template: "debian", Hostname: "a", Resources: Resources{1500, 1 << 30, 2 << 30}, SwapBytes: 3, CPUUnits: 4, CPULimit: 5,
-		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7,
+		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7, FullSandbox: true,
 		Net:   Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"}},
 		Rules: Rules{Pool: "p", Constraints: []string{"disk=ssd"}, Affinity: []string{"a"}, AntiAffinity: []string{"b"}, Spread: []string{"b"}},
 	}
 }
 
 func TestTakeAll(t *testing.T) {
-	if len(FieldNames()) != len(take) {
-		t.Fatalf("FieldNames has %d, the table %d", len(FieldNames()), len(take))
-	}
 	got, err := Spec{}.Take(full(), FieldNames())
 	if err != nil {
 		t.Fatal(err)
@@ -78,4 +76,23 @@ func TestTakeRefuses(t *testing.T) {
 			t.Errorf("Take(%v) changed the spec", f)
 		}
 	}
+}
+
+// A field without a row would be stored without validation or format gate.
+func TestEveryFieldIsAParameter(t *testing.T) {
+	var spec Spec
+	var walk func(prefix string, v reflect.Value)
+	walk = func(prefix string, v reflect.Value) {
+		for i := range v.NumField() {
+			name, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("json"), ",")
+			switch field := v.Field(i); {
+			case slices.ContainsFunc(params, func(p Param) bool { return p.Field == prefix+name && p.at(&spec) == field.Addr().Interface() }):
+			case field.Kind() == reflect.Struct:
+				walk(prefix+name+".", field)
+			default:
+				t.Errorf("%s%s has no row in params", prefix, name)
+			}
+		}
+	}
+	walk("", reflect.ValueOf(&spec).Elem())
 }

@@ -1,0 +1,55 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// ListEdit changes a list parameter relative to its current value, so that concurrent edits do not overwrite each other.
+type ListEdit struct {
+	Field  string
+	Add    []string // values that are present already are skipped
+	Remove []string // applied before Add; an address matches with any prefix length
+	Clear  bool     // remove all
+}
+
+// ErrNotInList says that a value to be removed is not there.
+var ErrNotInList = errors.New("not in the list")
+
+// maxEdit bounds the values in one edit.
+const maxEdit = 1024
+
+// Edit returns s with e applied. The error is an [InvalidError], or wraps [ErrNotInList].
+func (s Spec) Edit(e ListEdit) (Spec, error) {
+	p, err := changeable(e.Field)
+	if err != nil {
+		return s, err
+	}
+	field, ok := p.at(&s).(*[]string)
+	if !ok || e.Field == FieldInit {
+		return s, &InvalidError{"parameter", e.Field, "not a set of values", "replace it as a whole"}
+	}
+	if len(e.Add)+len(e.Remove) > maxEdit {
+		return s, &InvalidError{"parameter", e.Field, fmt.Sprintf("more than %d values in one edit", maxEdit), "give fewer"}
+	}
+	list := slices.Clone(*field)
+	for _, gone := range e.Remove {
+		n := len(list)
+		list = slices.DeleteFunc(list, func(v string) bool { return v == gone || e.Field == FieldAddresses && strings.HasPrefix(v, gone+"/") })
+		if len(list) == n {
+			return s, fmt.Errorf("cannot remove %s from %s: %w", clip(gone), e.Field, ErrNotInList)
+		}
+	}
+	if e.Clear {
+		list = list[:0]
+	}
+	for _, v := range e.Add {
+		if !slices.Contains(list, v) {
+			list = append(list, v)
+		}
+	}
+	*field = list
+	return s, nil
+}
