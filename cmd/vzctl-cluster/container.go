@@ -15,6 +15,7 @@ import (
 type containerDoc struct {
 	cluster.Container
 	NodeState cluster.NodeState `json:"node_state,omitempty"` // in lists: of its node
+	Frozen    bool              `json:"frozen,omitempty"`     // in lists: by a migration
 	Usage     *cluster.Usage    `json:"usage,omitempty"`
 	Load      *cluster.Load     `json:"load,omitempty"` // 95th percentile over some minutes
 	Op        string            `json:"op,omitempty"`
@@ -24,6 +25,9 @@ type containerDoc struct {
 
 // status is the container's state for people: of a node that is silent nobody knows what runs there.
 func (d containerDoc) status() string {
+	if d.Frozen {
+		return "frozen"
+	}
 	if d.State == cluster.ContainerRunning && d.NodeState != "" && d.NodeState != cluster.NodeOnline {
 		return "unknown"
 	}
@@ -36,7 +40,7 @@ func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
 	if err := decode(r.GetJson(), &d.Container); err != nil {
 		return d, err
 	}
-	d.NodeState = cluster.NodeState(r.GetNodeState())
+	d.NodeState, d.Frozen = cluster.NodeState(r.GetNodeState()), r.GetFrozen()
 	if u := r.GetUsageJson(); len(u) > 0 {
 		d.Usage = &cluster.Usage{}
 		if err := decode(u, d.Usage); err != nil {
@@ -54,11 +58,7 @@ func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
 
 // containers asks for containers: one by name, or those of a node, or all.
 func (a *app) containers(ctx context.Context, name, node string) ([]containerDoc, error) {
-	var resp *vzpb.ListContainersResponse
-	err := a.read(ctx, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
-		resp, err = stub.ListContainers(ctx, &vzpb.ListContainersRequest{Name: name, Node: node}, opts...)
-		return err
-	})
+	resp, err := queryAll(ctx, a, vzpb.ClusterClient.ListContainers, &vzpb.ListContainersRequest{Name: name, Node: node, Page: &vzpb.Page{}})
 	if err != nil {
 		return nil, err
 	}

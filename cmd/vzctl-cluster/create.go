@@ -24,7 +24,8 @@ func (a *app) createCommand() *cobra.Command {
 		Short: "make a container; the cluster chooses the node unless --on",
 		Long: fmt.Sprintf(`make a container, stopped unless --start. A number is taken as its CTID (from %d); with a name the cluster picks a free CTID.
 Without --on the cluster places it where that keeps the nodes most evenly loaded. What is not given is --cpus 1 --ram 512M --diskspace 2G
---onboot yes. With --dry-run it tells which nodes could take it and why others can't. --count N makes NAME-1 to NAME-N, all of them or none.`, cluster.MinCTID),
+--onboot yes. With --dry-run it tells which nodes could take it and why others can't. --count N makes NAME-1 to NAME-N, and is refused unless all
+of them fit. The cluster finishes the batch even if this command ends: see 'job list'.`, cluster.MinCTID),
 		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
 		Args:    operands("CTID|NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -43,7 +44,7 @@ Without --on the cluster places it where that keeps the nodes most evenly loaded
 	s.registerCreate(f)
 	f.StringVar(&on, "on", "", "the `NODE` to make it on")
 	f.BoolVar(&start, "start", false, "start it, too")
-	f.Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, called NAME-1, NAME-2 and so on")
+	f.Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, at most 10,000, called NAME-1, NAME-2 and so on")
 	o.registerWait(f, orderWait)
 	a.completeNodeFlag(cmd, "on")
 	return cmd

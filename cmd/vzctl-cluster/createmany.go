@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,17 +19,19 @@ import (
 // parseCount reads how many containers to make.
 func parseCount(v string) (uint64, error) {
 	n, err := strconv.ParseUint(v, 10, 16)
-	if err != nil || n == 0 || n > 100 {
-		return 0, errors.New("not a number from 1 to 100")
+	if err != nil || n == 0 || n > cluster.MaxBatch {
+		return 0, fmt.Errorf("not a number from 1 to %d", cluster.MaxBatch)
 	}
 	return n, nil
 }
 
 // manyDoc is what create --count made.
 type manyDoc struct {
-	Containers []containerDoc `json:"containers"`
-	Op         string         `json:"op"`
-	DryRun     bool           `json:"dry_run,omitempty"`
+	Containers []containerDoc    `json:"containers"`
+	Op         string            `json:"op"`
+	DryRun     bool              `json:"dry_run,omitempty"`
+	Job        string            `json:"job,omitempty"`
+	Nodes      map[string]uint32 `json:"nodes,omitempty"` // replaces Containers in the dry run of a large batch
 }
 
 // createMany makes containers with one call, and waits for each of them.
@@ -38,6 +39,13 @@ func (a *app) createMany(ctx context.Context, o *order, s *specFlags, name, on s
 	body, err := json.Marshal(s.spec)
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
+	}
+	batch, err := a.useBatch(ctx, o, start, count)
+	if err != nil {
+		return err
+	}
+	if batch {
+		return a.createBatch(ctx, o, &vzpb.CreateBatchRequest{OpKey: o.key(), Name: name, On: on, SpecJson: body, Count: uint32(count), Start: start, DryRun: o.dryRun})
 	}
 	req := &vzpb.CreateContainerRequest{OpKey: o.key(), Name: name, On: on, SpecJson: body, DryRun: o.dryRun, Count: uint32(count)}
 	var resp *vzpb.ListContainersResponse
@@ -83,10 +91,14 @@ func (a *app) createMany(ctx context.Context, o *order, s *specFlags, name, on s
 
 // perNode counts containers by node: "n1 4, n2 3".
 func perNode(docs []containerDoc) string {
-	n := map[string]int{}
+	n := map[string]uint32{}
 	for _, d := range docs {
 		n[d.Node]++
 	}
+	return nodeCounts(n)
+}
+
+func nodeCounts(n map[string]uint32) string {
 	var parts []string
 	for _, node := range slices.Sorted(maps.Keys(n)) {
 		parts = append(parts, fmt.Sprintf("%s %d", node, n[node]))

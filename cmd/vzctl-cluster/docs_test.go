@@ -52,6 +52,8 @@ func reference() string {
 	fields(&b, nodeColumns())
 	b.WriteString("## Fields of `migrations` and `history`\n\n")
 	fields(&b, migrationColumns())
+	b.WriteString("## Fields of `job list`\n\n")
+	fields(&b, jobColumns())
 	b.WriteString("## Fields of `token list`\n\n")
 	fields(&b, tokenColumns())
 	b.WriteString("## Fields of `template list`\n\n")

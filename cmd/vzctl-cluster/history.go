@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -74,11 +73,7 @@ func (a *app) migrationList(use, short string, args cobra.PositionalArgs, get fu
 
 // migrations asks for the migrations of a container, or of all; without all only for those under way.
 func (a *app) migrations(ctx context.Context, name string, all bool) ([]migrationDoc, error) {
-	var resp *vzpb.ListMigrationsResponse
-	err := a.read(ctx, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
-		resp, err = stub.ListMigrations(ctx, &vzpb.ListMigrationsRequest{Name: name, All: all}, opts...)
-		return err
-	})
+	resp, err := queryAll(ctx, a, vzpb.ClusterClient.ListMigrations, &vzpb.ListMigrationsRequest{Name: name, All: all, Page: &vzpb.Page{}})
 	if err != nil {
 		return nil, err
 	}

@@ -17,19 +17,20 @@ type jobDoc struct {
 	cluster.Operation
 	Container *containerDoc `json:"container,omitempty"`
 	Migration *migrationDoc `json:"migration,omitempty"`
+	Job       *cluster.Job  `json:"job,omitempty"`
 }
 
 func (a *app) jobCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "job", Short: "find out about an operation by its key", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "job", Short: "list, follow and cancel jobs and operations", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(
 		&cobra.Command{
-			Use:   "show KEY",
+			Use:   "show KEY|JOB",
 			Short: "what became of an operation",
-			Long:  "what became of the operation with this key. NOT_FOUND (exit code 3): the cluster has not done it so far.",
+			Long:  "what became of the operation with this key, or of a job from 'job list'. NOT_FOUND (exit code 3): the cluster has not done it so far.",
 			Args:  operands("KEY"),
 			RunE:  runE(func(cmd *cobra.Command, args []string) error { return a.jobShow(cmd.Context(), args[0]) }),
 		},
-		a.jobWaitCommand(),
+		a.jobWaitCommand(), a.jobListCommand(), a.jobCancelCommand(), a.jobLimitsCommand(),
 	)
 	return cmd
 }
@@ -52,6 +53,13 @@ func (a *app) operation(ctx context.Context, key string) (cluster.Operation, err
 }
 
 func (a *app) jobShow(ctx context.Context, key string) error {
+	if isJobID(key) {
+		job, err := a.job(ctx, key)
+		if err != nil {
+			return err
+		}
+		return a.result(job, "%s", jobLine(job))
+	}
 	op, err := a.operation(ctx, key)
 	if err != nil {
 		return err
@@ -59,6 +67,12 @@ func (a *app) jobShow(ctx context.Context, key string) error {
 	doc := jobDoc{Operation: op}
 	state := ""
 	switch kind(op) {
+	case "CreateBatch":
+		job, err := a.job(ctx, key)
+		if err != nil {
+			return err
+		}
+		doc.Job, state = &job, jobLine(job)
 	case "Migrate":
 		m, err := a.migrationByID(ctx, op.Object)
 		if err != nil && cli.AsError(err).Code != cli.NotFound {

@@ -1,7 +1,11 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -12,7 +16,7 @@ import (
 func (a *app) jobWaitCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
-		Use:   "wait KEY",
+		Use:   "wait KEY|JOB",
 		Short: "wait for an operation's result, as the command that began it would have",
 		Args:  operands("KEY"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -26,11 +30,16 @@ func (a *app) jobWaitCommand() *cobra.Command {
 }
 
 func (a *app) jobWait(ctx context.Context, o *order) error {
+	if isJobID(o.op) {
+		return a.jobResult(ctx, o)
+	}
 	op, err := a.operation(ctx, o.op)
 	if err != nil {
 		return err
 	}
 	switch kind(op) {
+	case "CreateBatch":
+		return a.jobResult(ctx, o)
 	case "Migrate":
 		d, err := a.follow(ctx, o, op.Object)
 		if err != nil {
@@ -86,4 +95,59 @@ func (a *app) jobAwaitGone(ctx context.Context, o *order, op cluster.Operation) 
 	}
 	d.CTID = op.Object
 	return a.done(o, d, "destroy", "is gone")
+}
+
+// jobPoll is how often a job is polled.
+const jobPoll = 250 * time.Millisecond
+
+// awaitJob waits until a job has ended.
+func (a *app) awaitJob(ctx context.Context, o *order, ref string) (cluster.Job, error) {
+	wctx, cancel := o.limit(ctx)
+	defer cancel()
+	for said, heard := "", time.Now(); ; {
+		job, err := a.job(wctx, ref)
+		switch {
+		case err == nil && !job.State.Open():
+			return job, nil
+		case wctx.Err() != nil:
+			return job, o.lost(ctx, wctx.Err(), "job "+ref)
+		case err == nil:
+			if job.Reason != "" && job.Reason != said {
+				fmt.Fprintln(a.err, cli.Line(jobLine(job)))
+			}
+			said, heard = job.Reason, time.Now()
+		case cli.AsError(err).Code != cli.Unreachable:
+			return job, err
+		case time.Since(heard) > a.window(mutateTimeout):
+			return job, o.lost(ctx, cli.ErrWatchLost, "job "+ref)
+		}
+		select {
+		case <-time.After(jobPoll):
+		case <-wctx.Done():
+		}
+	}
+}
+
+// jobResult waits for the job that o names and prints how it ended.
+func (a *app) jobResult(ctx context.Context, o *order) error {
+	if id, ok := strings.CutPrefix(o.op, "migration/"); ok {
+		d, err := a.follow(ctx, o, id)
+		if err != nil {
+			return err
+		}
+		return a.migrated(d)
+	}
+	job, err := a.awaitJob(ctx, o, o.op)
+	if err := cmp.Or(err, unfinished(o, job)); err != nil {
+		return err
+	}
+	return a.result(job, "%s", jobLine(job))
+}
+
+// unfinished is the error of a job that ended without doing all of its work, or nil.
+func unfinished(o *order, job cluster.Job) error {
+	if job.State == cluster.JobDone {
+		return nil
+	}
+	return &cli.Error{Code: cli.Partial, Op: o.key(), Message: jobLine(job), Details: job}
 }

@@ -23,26 +23,34 @@ type migrateFlags struct {
 	bwlimit uint64 // bytes per second
 	frozen  time.Duration
 	slower  bool
+	cancel  bool
 }
 
 func (a *app) migrateCommand() *cobra.Command {
 	var o order
 	m := migrateFlags{mode: cluster.ModeAuto}
 	cmd := &cobra.Command{
-		Use:   "migrate CTID[,CTID...] --to NODE",
+		Use:   "migrate CTID[,CTID...] [--to NODE]",
 		Short: "move containers to another node, running ones live",
 		Long: `move containers to another node, running ones live: processes, memory and open connections go along.
 Until the container is committed to the new node any trouble ends with it running on where it was (exit code 4).
 If its memory is lost after that, since a node dies, it is started anew from its disk, and the text says so (exit code 8).
 One that can't move live, since it is served from a device or runs containers itself, say, can be moved with --mode restart.
 On a terminal a bar shows how far it is; else one line on stderr for each phase. At the end: what took how long, and how long
-the container was frozen. Ctrl-C detaches, the migration goes on. Several containers are moved one after the other.`,
+the container was frozen. Ctrl-C detaches, the migration goes on. Several containers are moved one after the other.
+A migration waits in phase pending, with the container running, until both nodes have a free slot: see 'job limits'.`,
 		Example: "  vzctl-cluster migrate web1 --to n2\n  vzctl-cluster migrate 101,102 --to n2 --bwlimit 50M\n  vzctl-cluster migrate db1 --to n3 --max-downtime 200ms",
 		Args:    operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			names := strings.Split(args[0], ",")
 			if slices.Contains(names, "") {
 				return hinted(cmd, "an empty CTID in the list")
+			}
+			if m.cancel {
+				return a.cancelMigration(cmd, &o, names)
+			}
+			if m.to == "" && cmd.Flags().Changed("to") {
+				return hinted(cmd, "--to is empty")
 			}
 			if len(names) > 1 {
 				return a.migrateAll(cmd.Context(), &o, m, names)
@@ -56,7 +64,7 @@ the container was frozen. Ctrl-C detaches, the migration goes on. Several contai
 		ValidArgsFunction: a.completeContainer,
 	}
 	f := cmd.Flags()
-	f.StringVar(&m.to, "to", "", "the `NODE` to move to")
+	f.StringVar(&m.to, "to", "", "the `NODE` to move to (default: the scheduler chooses)")
 	f.Var(&param{typ: strings.Join(cluster.Modes, "|"), set: m.setMode}, "mode", "precopy: memory is copied while the container runs; stopcopy: while it is frozen; "+
 		"postcopy: what it writes to meanwhile comes when it runs there already, and is lost with the old node if that dies then; "+
 		"restart: it is stopped, and started at the target; cold: it is stopped already; auto: precopy if both hosts can, cold if it is stopped (default auto)")
@@ -66,7 +74,7 @@ the container was frozen. Ctrl-C detaches, the migration goes on. Several contai
 		"leave the container where it is (exit code 4) if it is expected to stand still for longer, as 200ms; without: it takes what it takes, and the masters' --migration-downtime is aimed at")
 	f.BoolVar(&m.slower, "throttle", false, "give the container less CPU time while it is copied, if it writes faster than that goes over and would stand still for too long")
 	o.registerWait(f, 0)
-	_ = cmd.MarkFlagRequired("to") // fails only for a flag that does not exist
+	f.BoolVar(&m.cancel, "cancel", false, "abort the container's migration and leave it on its node; exit code 4 after the commit")
 	a.completeNodeFlag(cmd, "to")
 	return cmd
 }

@@ -74,7 +74,7 @@ func (a *app) follow(ctx context.Context, o *order, id string) (migrationDoc, er
 
 // outcome says how a closed migration ended: nil if the container was moved as it was to be.
 func outcome(d migrationDoc) error {
-	e := cli.Errorf(cli.Conflict, "migration %s of %s to %s was aborted; the container runs on at %s: %s", d.ID, d.CTID, d.Target, d.Source, why(d.Reason))
+	e := cli.Errorf(cli.Conflict, "migration %s of %s to %s was aborted; %s: %s", d.ID, d.CTID, d.Target, afterAbort(d.Migration), why(d.Reason))
 	e.Retryable = true
 	switch {
 	case d.Lost():
@@ -84,6 +84,23 @@ func outcome(d migrationDoc) error {
 	}
 	e.Op, e.Details = d.Op, d
 	return e
+}
+
+// afterAbort says what has become of the container of an aborted migration.
+func afterAbort(m cluster.Migration) string {
+	switch {
+	case m.Stats.Lost != "":
+		return m.Stats.Lost
+	case m.Mode == cluster.ModeCold:
+		return "the container stays on " + m.Source
+	case m.From.Step == cluster.SourceCopied || m.From.Step == cluster.SourceShipped:
+		return "the container may be frozen or down until " + m.Source + " reaches the masters again"
+	case m.Stats.Frozen > 0 && !cluster.Live(m.Mode):
+		return "the container was stopped and is started again on " + m.Source
+	case m.Stats.Frozen > 0:
+		return "after " + millis(m.Stats.Frozen) + " of downtime the container runs on at " + m.Source
+	}
+	return "the container runs on at " + m.Source
 }
 
 func why(reason string) string {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -76,11 +75,7 @@ func leaseText(d nodeDoc) string {
 
 // nodes asks for one node by name, or for all.
 func (a *app) nodes(ctx context.Context, name string) ([]nodeDoc, error) {
-	var resp *vzpb.ListNodesResponse
-	err := a.read(ctx, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
-		resp, err = stub.ListNodes(ctx, &vzpb.ListNodesRequest{Name: name}, opts...)
-		return err
-	})
+	resp, err := queryAll(ctx, a, vzpb.ClusterClient.ListNodes, &vzpb.ListNodesRequest{Name: name, Page: &vzpb.Page{}})
 	if err != nil {
 		return nil, err
 	}

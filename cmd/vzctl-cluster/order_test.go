@@ -234,7 +234,8 @@ func TestAddresses(t *testing.T) {
 		{[]string{"10.0.0.9/24"}, []string{"all"}, []string{"10.0.0.9/24"}},
 	} {
 		s := specFlags{add: c.add, del: c.del}
-		got, err := s.addresses(cur)
+		spec, err := cluster.Spec{Net: cluster.Network{Addresses: cur}}.Edit(s.addressEdit())
+		got := spec.Net.Addresses
 		if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("+%v -%v: %v, %v", c.add, c.del, got, err)
 		}

@@ -52,7 +52,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.startCommand(), a.stopCommand(), a.restartCommand(), a.destroyCommand(),
 		a.execCommand(), a.enterCommand(), a.consoleCommand(),
 		a.migrateCommand(), a.migrationsCommand(), a.historyCommand(),
-		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.haCommand(), a.storeCommand(),
+		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
 		a.contextCommand(), a.userCommand(), a.auditCommand(), a.tokenCommand(), a.caCommand(), a.gossipCommand(),
 	)
 	return root

@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -20,7 +22,7 @@ func (a *app) setCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "set CTID parameters",
 		Short:             "change a container's parameters; they are kept",
-		Long:              "change a container's parameters. They are kept (vzctl's --save is not needed), and the node applies limits at once;\naddresses, host name and init count from the next start.",
+		Long:              "change a container's parameters. They are kept (vzctl's --save is not needed) and apply at once, except these, which apply from the next start:\n" + atNextStart(cluster.FieldNames()),
 		Example:           "  vzctl-cluster set web1 --ram 2G --cpuunits 2000",
 		Args:              operands("CTID"),
 		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.set(cmd, &o, &s, args[0]) }),
@@ -46,9 +48,15 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err != nil {
 		return err
 	}
-	if s.spec.Net.Addresses, err = s.addresses(d.Spec.Net.Addresses); err != nil {
-		return cli.Errorf(cli.Conflict, "container %s has %v", cli.Title(&d.Container), err)
+	edit := s.addressEdit()
+	edited, err := d.Spec.Edit(edit)
+	if errors.Is(err, cluster.ErrNotInList) {
+		return cli.Errorf(cli.Conflict, "container %s: %v", cli.Title(&d.Container), err)
 	}
+	if err != nil {
+		return usage(err)
+	}
+	s.spec.Net.Addresses = edited.Net.Addresses // for masters that do not know edits
 	next, err := d.Spec.Take(s.spec, fields)
 	if err == nil {
 		err = next.Validate()
@@ -61,11 +69,28 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		return fmt.Errorf("encode parameters: %w", err)
 	}
 	req := &vzpb.SetContainerRequest{OpKey: o.key(), Name: d.CTID, SpecJson: body, Fields: fields}
+	if slices.Contains(fields, edit.Field) {
+		req.Edits = []*vzpb.ListEdit{{Field: edit.Field, Add: edit.Add, Remove: edit.Remove, Clear: edit.Clear}}
+	}
 	d, err = a.change(ctx, o, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.ContainerResponse, error) {
 		return stub.SetContainer(ctx, req, opts...)
 	})
 	if err != nil {
 		return err
 	}
+	if later := atNextStart(fields); later != "" && d.State == cluster.ContainerRunning {
+		return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), later)
+	}
 	return a.result(d, "container %s was changed", cli.Title(&d.Container))
+}
+
+// atNextStart lists the flags of those fields that do not reach a running container.
+func atNextStart(fields []string) string {
+	var flags []string
+	for _, p := range cluster.Params() {
+		if p.Effect == cluster.EffectNextStart && slices.Contains(fields, p.Field) {
+			flags = append(flags, "--"+p.Flag)
+		}
+	}
+	return strings.Join(flags, ", ")
 }

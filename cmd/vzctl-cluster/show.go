@@ -46,7 +46,7 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"ram", cli.FormatSize(s.Resources.MemoryBytes)}, {"swap", cli.FormatSize(s.SwapBytes)}, {"diskspace", cli.FormatSize(s.Resources.DiskBytes)},
 		{"numproc", nonzero(s.NumProc, "")}, {"ip", strings.Join(s.Net.Addresses, " ")}, {"gateway", s.Net.Gateway},
 		{"nameserver", strings.Join(s.Net.Nameserver, " ")}, {"bridge", s.Net.Bridge}, {"mac", s.Net.MAC},
-		{"onboot", yesNo(s.OnBoot)}, {"postcopy", allowed(s.PostCopy)}, {"privileged", yesNo(s.Privileged)}, {"init", strings.Join(s.Init, " ")},
+		{"onboot", yesNo(s.OnBoot)}, {"postcopy", allowed(s.PostCopy)}, {"sandbox", sandbox(s.FullSandbox)}, {"privileged", yesNo(s.Privileged)}, {"init", strings.Join(s.Init, " ")},
 		{"pool", s.Rules.Pool}, {"constraint", strings.Join(s.Rules.Constraints, " ")}, {"affinity", strings.Join(s.Rules.Affinity, " ")},
 		{"anti-affinity", strings.Join(s.Rules.AntiAffinity, " ")}, {"spread", strings.Join(s.Rules.Spread, " ")},
 		{"storage", s.Storage}, {"ha", haText(d.Container)},
@@ -92,4 +92,11 @@ func allowed(yes bool) string {
 		return "allowed"
 	}
 	return ""
+}
+
+func sandbox(full bool) string {
+	if full {
+		return "full"
+	}
+	return "migratable"
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"slices"
 	"strings"
@@ -43,6 +42,12 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 		}
 		return nil
 	}, "allow: a live migration may leave part of its memory behind for some seconds if it would stand still for too long; if the old node dies then, it starts anew from its disk")
+	s.param(f, "sandbox", "migratable|full", cluster.FieldFullSandbox, func(v string) error {
+		if s.spec.FullSandbox = v == "full"; v != "full" && v != "migratable" {
+			return errors.New("not migratable or full")
+		}
+		return nil
+	}, "full: the guest may use sandboxing that cannot be checkpointed, so it moves only with --mode restart (default migratable)")
 	s.param(f, "ha", "yes|no", cluster.FieldHA, func(v string) (err error) { s.spec.HA, err = cli.ParseYesNo(v); return err },
 		"start it on another node when its own has died; needs shared storage and three masters")
 	s.param(f, "ha-priority", "N", cluster.FieldHAPriority, func(v string) error {
@@ -184,20 +189,8 @@ func (s *specFlags) gateway(v string) error {
 	return nil
 }
 
-// addresses returns cur without what is to be taken away and with what is to be added.
-func (s *specFlags) addresses(cur []string) ([]string, error) {
-	out := slices.Clone(cur)
-	for _, d := range s.del {
-		n := len(out)
-		out = slices.DeleteFunc(out, func(a string) bool { return d == "all" || strings.HasPrefix(a, d+"/") })
-		if d != "all" && len(out) == n {
-			return nil, fmt.Errorf("no address %s to take away", d)
-		}
-	}
-	for _, a := range s.add {
-		if !slices.Contains(out, a) {
-			out = append(out, a)
-		}
-	}
-	return out, nil
+// addressEdit is what --ipadd and --ipdel ask for.
+func (s *specFlags) addressEdit() cluster.ListEdit {
+	return cluster.ListEdit{Field: cluster.FieldAddresses, Add: s.add, Clear: slices.Contains(s.del, "all"),
+		Remove: slices.DeleteFunc(slices.Clone(s.del), func(d string) bool { return d == "all" })}
 }

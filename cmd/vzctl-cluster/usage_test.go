@@ -49,7 +49,7 @@ func TestUsage(t *testing.T) {
 		{[]string{"stop", "101", "--stop-timeout", "x"}, "duration"},
 		{[]string{"exec", "101"}, "--"}, {[]string{"exec", "101", "ls"}, "put --"}, {[]string{"exec", "101", "--"}, "COMMAND missing"}, {[]string{"exec", "--", "ls"}, "CTID missing"},
 		{[]string{"exec"}, "CTID missing"}, {[]string{"exec", "101", "x", "--", "ls"}, "put --"}, {[]string{"exec", "-t", "-j", "101", "--", "ls"}, "together"},
-		{[]string{"enter", "-j", "101"}, "JSON"}, {[]string{"migrate", "101"}, "to"}, {[]string{"migrate", "101,,102", "--to", "n2"}, "empty CTID"},
+		{[]string{"enter", "-j", "101"}, "JSON"}, {[]string{"migrate", "101", "--cancel", "--dry-run"}, "--dry-run"}, {[]string{"migrate", "101,,102", "--to", "n2"}, "empty CTID"},
 		{[]string{"migrate", "101", "--to", "n2", "--mode", "teleport"}, "stopcopy"}, {[]string{"migrate", "101", "--to", "n2", "--bwlimit", "fast"}, "not a size"},
 		{[]string{"history", "1", "2"}, "unexpected"}, {[]string{"migrations", "1", "2"}, "unexpected"}, {[]string{"job", "show"}, "KEY missing"},
 		{[]string{"job", "show", "a b"}, "operation key"}, {[]string{"template", "import", "../x", "f"}, "template"},
@@ -75,7 +75,7 @@ func TestUsage(t *testing.T) {
 func TestUsageJSON(t *testing.T) {
 	for _, args := range [][]string{
 		{"-j", "bogus"}, {"bogus", "-j"}, {"list", "--bogus", "-j"}, {"list", "-aj", "--bogus"}, {"--json", "create", "web", "--ram", "1e309"}, {"node", "-j"},
-		{"migrate", "101", "-j"},
+		{"migrate", "-j"},
 	} {
 		r := newFake(t).run(t, args...)
 		r.fails(t, 2, "USAGE")

@@ -45,7 +45,7 @@ func (a *app) verify(ctx context.Context, again time.Duration) error {
 			return why
 		}
 		findings = slices.Insert(findings, 0, cluster.Finding{Code: "no-leader", Severity: cluster.Problem, Object: "cluster",
-			Text: "no master leads: " + why.Message, Do: "see 'vzctl-cluster --stale master list'; containers run on"})
+			Text: "no master leads: " + why.Message, Do: "see 'vzctl-cluster --stale master list'; containers keep running unless they are in a switchover or have high availability"})
 	}
 	if err != nil {
 		return err

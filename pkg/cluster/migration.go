@@ -140,6 +140,9 @@ type Migration struct {
 	// Plan is the rebalancing plan that it belongs to, empty if an operator asked for it. Predicted is what it was expected to cost.
 	Plan      string     `json:"plan,omitempty"`
 	Predicted Prediction `json:"predicted,omitzero"`
+	// Priority and Job, the ID of the job that ordered it, are stored from Format4 on.
+	Priority Priority `json:"priority,omitempty"`
+	Job      string   `json:"job,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

@@ -95,4 +95,5 @@ type Operation struct {
 	RunGen  uint64    `json:"run_gen,omitempty"` // of a container's start or stop: the order that it made, or that stood already
 	Created time.Time `json:"created"`
 	Audit   string    `json:"audit,omitempty"` // mark of its record in the audit log, see pkg/audit
+	By      string    `json:"by,omitempty"`    // the caller; from Format4 on
 }

@@ -76,9 +76,10 @@ func (r Rebalance) Validate() error {
 
 // Setting is the record of what operators have set for the whole cluster.
 type Setting struct {
-	Name      string    `json:"name"` // [SettingRebalance]
-	Rebalance Rebalance `json:"rebalance"`
-	Changed   time.Time `json:"changed"`
+	Name      string          `json:"name"` // [SettingRebalance] or [SettingMigration]
+	Rebalance Rebalance       `json:"rebalance,omitzero"`
+	Migration MigrationLimits `json:"migration,omitzero"`
+	Changed   time.Time       `json:"changed"`
 }
 
 // SettingRebalance is the name of the setting that has [Rebalance].

@@ -8,6 +8,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/api"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/events"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -40,14 +41,15 @@ type Log interface {
 
 // Master is one master.
 type Master struct {
-	cfg   Config
-	log   Log
-	store *store.Store
-	lis   net.Listener
-	dial  Dialer
-	peers *peers.Manager
-	pki   *pki.Manager
-	api   *api.Server
+	cfg    Config
+	log    Log
+	store  *store.Store
+	lis    net.Listener
+	dial   Dialer
+	peers  *peers.Manager
+	pki    *pki.Manager
+	api    *api.Server
+	events *events.Buffer
 }
 
 // Option changes how a master is made.
@@ -64,7 +66,7 @@ func New(cfg Config, log Log, members Members, lis net.Listener, opts ...Option)
 	if err != nil {
 		return nil, err
 	}
-	m := &Master{cfg: cfg, log: log, store: store.New(log), lis: lis, dial: rpc.Dial}
+	m := &Master{cfg: cfg, log: log, store: store.New(log), lis: lis, dial: rpc.Dial, events: events.NewBuffer()}
 	for _, o := range opts {
 		o(m)
 	}
@@ -75,7 +77,7 @@ func New(cfg Config, log Log, members Members, lis net.Listener, opts ...Option)
 		return nil, err
 	}
 	m.api, err = api.New(api.Config{ID: cfg.ID, Advertise: cfg.Advertise, Identity: cfg.Identity, Seal: cfg.Seal, Audit: cfg.Audit,
-		Leases: cfg.Leases, CPUOvercommit: cfg.CPUOvercommit}, log, m.store, m.peers, m.pki)
+		Leases: cfg.Leases, CPUOvercommit: cfg.CPUOvercommit, Events: m.events}, log, m.store, m.peers, m.pki)
 	if err != nil {
 		return nil, err
 	}
@@ -108,6 +110,10 @@ func (m *Master) Run(ctx context.Context) error {
 	over.Go(func() error { return rpc.Serve(ctx, srv, m.lis) })
 	over.Go(func() error { return m.peers.Run(ctx) })
 	over.Go(func() error { return m.pki.Run(ctx) })
+	over.Go(func() error {
+		m.events.Follow(ctx, m.store)
+		return nil
+	})
 	err = over.Wait()
 	stopBase()
 	if underErr := under.Wait(); underErr != nil {

@@ -55,6 +55,8 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	for name, f := range m.reconcilers(t) {
 		g.Go(func() error { return runner.Run(ctx, name, f) })
 	}
+	migrations := &migration.Controller{Context: ctx, Term: number, Timeouts: m.cfg.Timeouts, Closed: m.cfg.Closed}
+	g.Go(func() error { return runner.RunUrgent(ctx, "migrations", migrations.Reconcile) })
 	g.Go(func() error { return runner.RunPeriodic(ctx, "garbage", gc.Reconcile) })
 	g.Go(func() error {
 		select {
@@ -75,7 +77,7 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 		GossipSetup: m.peers.GossipSetup, NotLeading: m.api.NotLeading}, m.store)
 	runner := &reconcile.Runner{Store: m.store, Registry: t.Registry, Allocator: t.Allocator, Resign: resign}
 	t.Provision = provision.New(ctx, t.Allocator, t.Registry.Held, cfg.Leases.Period)
-	t.Queue = &migration.Queue{Timeouts: cfg.Timeouts, Downtime: cfg.Downtime,
+	t.Queue = &migration.Queue{Term: number, Timeouts: cfg.Timeouts, Downtime: cfg.Downtime,
 		Usage: func(c cluster.Container) *cluster.Usage { return t.Registry.Of(c.Node).UsageOf(c) }}
 	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
 		Meter: &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, CPUOvercommit: cfg.CPUOvercommit}
@@ -86,13 +88,12 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 	cfg := m.cfg
 	observed := &lifecycle.Controller{Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts}
-	migrations := &migration.Controller{Context: t.Context, Term: t.Number, Timeouts: cfg.Timeouts, Closed: cfg.Closed}
 	failover := &ha.Controller{Context: t.Context, Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts, Voters: m.peers.Voters}
 	all := map[string]reconcile.Func{
 		"liveness":   observed.Nodes,
 		"containers": observed.Containers,
 		"adoption":   observed.Adoptions,
-		"migrations": migrations.Reconcile,
+		"batches":    t.Provision.Batches,
 		"fail-over":  failover.Failovers,
 		"retry":      failover.Retries,
 	}

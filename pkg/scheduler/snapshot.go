@@ -130,6 +130,8 @@ func ContainerOf(c cluster.Container) Container {
 		out.Fixed = "is being looked for"
 	case c.State != cluster.ContainerRunning || c.Want != cluster.WantRunning:
 		out.Fixed = "is not running"
+	case c.Spec.FullSandbox:
+		out.Fixed = "cannot migrate live"
 	}
 	return out
 }

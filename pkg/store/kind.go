@@ -28,6 +28,7 @@ import (
 //	gone/CTID          cluster.Gone        what is remembered of a destroyed container
 //	plan/ID            cluster.Plan        of rebalancing
 //	setting/NAME       cluster.Setting
+//	batch/ID           cluster.Batch
 //	meta/cluster       Meta                with the number of the format of all this
 //	guard/KIND         {}                  its revision is that of the last write to any record of the kind
 //
@@ -83,6 +84,7 @@ var (
 	keyringKind    = kind[cluster.Keyring]{"keyring", func(k *cluster.Keyring) string { return k.ID }, cloneKeyring}
 	counterKind    = kind[Counter]{"counter", func(c *Counter) string { return c.Name }, same[Counter]}
 	planKind       = kind[cluster.Plan]{"plan", func(p *cluster.Plan) string { return p.ID }, clonePlan}
+	batchKind      = kind[cluster.Batch]{"batch", func(b *cluster.Batch) string { return b.ID }, cloneBatch}
 	settingKind    = kind[cluster.Setting]{"setting", func(s *cluster.Setting) string { return s.Name }, same[cluster.Setting]}
 )
 
@@ -169,4 +171,9 @@ func cloneMigration(m cluster.Migration) cluster.Migration {
 func clonePlan(p cluster.Plan) cluster.Plan {
 	p.Steps, p.Warnings = slices.Clone(p.Steps), slices.Clone(p.Warnings)
 	return p
+}
+
+func cloneBatch(b cluster.Batch) cluster.Batch {
+	b.Spec, b.Pending = cloneContainer(cluster.Container{Spec: b.Spec}).Spec, slices.Clone(b.Pending)
+	return b
 }

@@ -29,6 +29,7 @@ type State struct {
 	guards      map[string]Rev // by guard key; shared between snapshots until one changes
 	plans       Table[cluster.Plan]
 	settings    Table[cluster.Setting]
+	batches     Table[cluster.Batch]
 
 	// What concerns a node, by its name.
 	containersAt placeIndex
@@ -52,6 +53,7 @@ func newState() *State {
 		gone:        Table[cluster.Gone]{kind: &goneKind},
 		plans:       Table[cluster.Plan]{kind: &planKind},
 		settings:    Table[cluster.Setting]{kind: &settingKind},
+		batches:     Table[cluster.Batch]{kind: &batchKind},
 	}
 }
 
@@ -106,6 +108,9 @@ func (s *State) Plans() Table[cluster.Plan] { return s.plans }
 // Settings are keyed by name.
 func (s *State) Settings() Table[cluster.Setting] { return s.settings }
 
+// Batches are keyed by id.
+func (s *State) Batches() Table[cluster.Batch] { return s.batches }
+
 // ContainerByName returns the container with a name, and whether there is one.
 func (s *State) ContainerByName(name string) (cluster.Container, bool) {
 	if ctid, ok := s.names.find(name); ok {
@@ -155,6 +160,7 @@ func (s *State) apply(b Batch) (*State, error) {
 	step(goneKind.name, func(c *change) error { return applyTable(&next.gone, c, b.Reset) })
 	step(planKind.name, func(c *change) error { return applyTable(&next.plans, c, b.Reset) })
 	step(settingKind.name, func(c *change) error { return applyTable(&next.settings, c, b.Reset) })
+	step(batchKind.name, func(c *change) error { return applyTable(&next.batches, c, b.Reset) })
 	if err != nil {
 		return nil, err
 	}

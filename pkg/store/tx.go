@@ -43,6 +43,7 @@ type Tx struct {
 	gone        TxTable[cluster.Gone]
 	plans       TxTable[cluster.Plan]
 	settings    TxTable[cluster.Setting]
+	batches     TxTable[cluster.Batch]
 }
 
 func newTx(s *State) *Tx {
@@ -62,6 +63,7 @@ func newTx(s *State) *Tx {
 	tx.gone = TxTable[cluster.Gone]{tx: tx, base: s.gone}
 	tx.plans = TxTable[cluster.Plan]{tx: tx, base: s.plans}
 	tx.settings = TxTable[cluster.Setting]{tx: tx, base: s.settings}
+	tx.batches = TxTable[cluster.Batch]{tx: tx, base: s.batches}
 	return tx
 }
 
@@ -109,6 +111,9 @@ func (tx *Tx) Plans() *TxTable[cluster.Plan] { return &tx.plans }
 
 // Settings are keyed by name.
 func (tx *Tx) Settings() *TxTable[cluster.Setting] { return &tx.settings }
+
+// Batches are keyed by id.
+func (tx *Tx) Batches() *TxTable[cluster.Batch] { return &tx.batches }
 
 // Meta returns the record of the cluster; the zero value if it was never written.
 func (tx *Tx) Meta() Meta {
@@ -169,7 +174,7 @@ func (tx *Tx) FindContainer(ref string) (cluster.Container, bool) {
 func (tx *Tx) txn() (t Txn, changed bool, err error) {
 	t = Txn{If: maps.Clone(tx.reads), Put: make(map[string][]byte)}
 	tables := []interface{ collect(t *Txn) error }{&tx.containers, &tx.nodes, &tx.migrations, &tx.templates, &tx.operations, &tx.masters, &tx.counters, &tx.gone,
-		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings}
+		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches}
 	for _, table := range tables {
 		tx.err = errors.Join(tx.err, table.collect(&t))
 	}

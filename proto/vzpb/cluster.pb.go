@@ -30,6 +30,663 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Page selects part of a list. Without it the whole list is sent. Each page is read from the current state.
+type Page struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Size          uint32                 `protobuf:"varint,1,opt,name=size,proto3" json:"size,omitempty"`  // 0, or more than 1000: 1000
+	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"` // next_page_token of the page before; that is empty on the last page
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Page) Reset() {
+	*x = Page{}
+	mi := &file_cluster_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Page) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Page) ProtoMessage() {}
+
+func (x *Page) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Page.ProtoReflect.Descriptor instead.
+func (*Page) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *Page) GetSize() uint32 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *Page) GetToken() string {
+	if x != nil {
+		return x.Token
+	}
+	return ""
+}
+
+type ListJobsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`    // only this job, by id or operation key; NOT_FOUND if there is none
+	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"` // finished ones too
+	Page          *Page                  `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListJobsRequest) Reset() {
+	*x = ListJobsRequest{}
+	mi := &file_cluster_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListJobsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListJobsRequest) ProtoMessage() {}
+
+func (x *ListJobsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListJobsRequest.ProtoReflect.Descriptor instead.
+func (*ListJobsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ListJobsRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *ListJobsRequest) GetAll() bool {
+	if x != nil {
+		return x.All
+	}
+	return false
+}
+
+func (x *ListJobsRequest) GetPage() *Page {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
+type ListJobsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Jobs          []*JobResponse         `protobuf:"bytes,1,rep,name=jobs,proto3" json:"jobs,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListJobsResponse) Reset() {
+	*x = ListJobsResponse{}
+	mi := &file_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListJobsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListJobsResponse) ProtoMessage() {}
+
+func (x *ListJobsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListJobsResponse.ProtoReflect.Descriptor instead.
+func (*ListJobsResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListJobsResponse) GetJobs() []*JobResponse {
+	if x != nil {
+		return x.Jobs
+	}
+	return nil
+}
+
+func (x *ListJobsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
+}
+
+type JobResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *JobResponse) Reset() {
+	*x = JobResponse{}
+	mi := &file_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *JobResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*JobResponse) ProtoMessage() {}
+
+func (x *JobResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use JobResponse.ProtoReflect.Descriptor instead.
+func (*JobResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *JobResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type CancelJobRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Id            string                 `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CancelJobRequest) Reset() {
+	*x = CancelJobRequest{}
+	mi := &file_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CancelJobRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CancelJobRequest) ProtoMessage() {}
+
+func (x *CancelJobRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CancelJobRequest.ProtoReflect.Descriptor instead.
+func (*CancelJobRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *CancelJobRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *CancelJobRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type CreateBatchRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the containers are NAME-1 to NAME-count
+	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`
+	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"` // cluster.Spec
+	Count         uint32                 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"`                      // 1 to 10,000
+	Start         bool                   `protobuf:"varint,6,opt,name=start,proto3" json:"start,omitempty"`
+	DryRun        bool                   `protobuf:"varint,7,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateBatchRequest) Reset() {
+	*x = CreateBatchRequest{}
+	mi := &file_cluster_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateBatchRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateBatchRequest) ProtoMessage() {}
+
+func (x *CreateBatchRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateBatchRequest.ProtoReflect.Descriptor instead.
+func (*CreateBatchRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *CreateBatchRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *CreateBatchRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CreateBatchRequest) GetOn() string {
+	if x != nil {
+		return x.On
+	}
+	return ""
+}
+
+func (x *CreateBatchRequest) GetSpecJson() []byte {
+	if x != nil {
+		return x.SpecJson
+	}
+	return nil
+}
+
+func (x *CreateBatchRequest) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *CreateBatchRequest) GetStart() bool {
+	if x != nil {
+		return x.Start
+	}
+	return false
+}
+
+func (x *CreateBatchRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+type CreateBatchResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	Nodes         map[string]uint32      `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // of a dry run: containers per node
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CreateBatchResponse) Reset() {
+	*x = CreateBatchResponse{}
+	mi := &file_cluster_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CreateBatchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CreateBatchResponse) ProtoMessage() {}
+
+func (x *CreateBatchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CreateBatchResponse.ProtoReflect.Descriptor instead.
+func (*CreateBatchResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *CreateBatchResponse) GetJob() string {
+	if x != nil {
+		return x.Job
+	}
+	return ""
+}
+
+func (x *CreateBatchResponse) GetNodes() map[string]uint32 {
+	if x != nil {
+		return x.Nodes
+	}
+	return nil
+}
+
+type GetMigrationLimitsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetMigrationLimitsRequest) Reset() {
+	*x = GetMigrationLimitsRequest{}
+	mi := &file_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetMigrationLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetMigrationLimitsRequest) ProtoMessage() {}
+
+func (x *GetMigrationLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetMigrationLimitsRequest.ProtoReflect.Descriptor instead.
+func (*GetMigrationLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+type SetMigrationLimitsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Inbound       uint32                 `protobuf:"varint,2,opt,name=inbound,proto3" json:"inbound,omitempty"`
+	Outbound      uint32                 `protobuf:"varint,3,opt,name=outbound,proto3" json:"outbound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetMigrationLimitsRequest) Reset() {
+	*x = SetMigrationLimitsRequest{}
+	mi := &file_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetMigrationLimitsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetMigrationLimitsRequest) ProtoMessage() {}
+
+func (x *SetMigrationLimitsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetMigrationLimitsRequest.ProtoReflect.Descriptor instead.
+func (*SetMigrationLimitsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *SetMigrationLimitsRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *SetMigrationLimitsRequest) GetInbound() uint32 {
+	if x != nil {
+		return x.Inbound
+	}
+	return 0
+}
+
+func (x *SetMigrationLimitsRequest) GetOutbound() uint32 {
+	if x != nil {
+		return x.Outbound
+	}
+	return 0
+}
+
+type MigrationLimits struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Inbound       uint32                 `protobuf:"varint,1,opt,name=inbound,proto3" json:"inbound,omitempty"`
+	Outbound      uint32                 `protobuf:"varint,2,opt,name=outbound,proto3" json:"outbound,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MigrationLimits) Reset() {
+	*x = MigrationLimits{}
+	mi := &file_cluster_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MigrationLimits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MigrationLimits) ProtoMessage() {}
+
+func (x *MigrationLimits) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MigrationLimits.ProtoReflect.Descriptor instead.
+func (*MigrationLimits) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *MigrationLimits) GetInbound() uint32 {
+	if x != nil {
+		return x.Inbound
+	}
+	return 0
+}
+
+func (x *MigrationLimits) GetOutbound() uint32 {
+	if x != nil {
+		return x.Outbound
+	}
+	return 0
+}
+
+type WatchEventsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchEventsRequest) Reset() {
+	*x = WatchEventsRequest{}
+	mi := &file_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchEventsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchEventsRequest) ProtoMessage() {}
+
+func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
+func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *WatchEventsRequest) GetAfter() uint64 {
+	if x != nil {
+		return x.After
+	}
+	return 0
+}
+
+type WatchEventsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`        // []cluster.Event
+	Current       bool                   `protobuf:"varint,2,opt,name=current,proto3" json:"current,omitempty"` // nothing newer is buffered
+	Gap           bool                   `protobuf:"varint,3,opt,name=gap,proto3" json:"gap,omitempty"`         // events between the requested index and these are no longer buffered
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *WatchEventsResponse) Reset() {
+	*x = WatchEventsResponse{}
+	mi := &file_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *WatchEventsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*WatchEventsResponse) ProtoMessage() {}
+
+func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use WatchEventsResponse.ProtoReflect.Descriptor instead.
+func (*WatchEventsResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *WatchEventsResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *WatchEventsResponse) GetCurrent() bool {
+	if x != nil {
+		return x.Current
+	}
+	return false
+}
+
+func (x *WatchEventsResponse) GetGap() bool {
+	if x != nil {
+		return x.Gap
+	}
+	return false
+}
+
 type StatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -38,7 +695,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_proto_msgTypes[0]
+	mi := &file_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -50,7 +707,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[0]
+	mi := &file_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -63,7 +720,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{0}
+	return file_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 type StatusResponse struct {
@@ -75,7 +732,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_cluster_proto_msgTypes[1]
+	mi := &file_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -87,7 +744,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[1]
+	mi := &file_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -100,7 +757,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{1}
+	return file_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StatusResponse) GetJson() []byte {
@@ -113,13 +770,14 @@ func (x *StatusResponse) GetJson() []byte {
 type ListNodesRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Page          *Page                  `protobuf:"bytes,2,opt,name=page,proto3" json:"page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_cluster_proto_msgTypes[2]
+	mi := &file_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -131,7 +789,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[2]
+	mi := &file_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -144,7 +802,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{2}
+	return file_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ListNodesRequest) GetName() string {
@@ -154,16 +812,24 @@ func (x *ListNodesRequest) GetName() string {
 	return ""
 }
 
+func (x *ListNodesRequest) GetPage() *Page {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
 type ListNodesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Nodes         []*NodeResponse        `protobuf:"bytes,1,rep,name=nodes,proto3" json:"nodes,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_cluster_proto_msgTypes[3]
+	mi := &file_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -175,7 +841,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[3]
+	mi := &file_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -188,7 +854,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{3}
+	return file_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeResponse {
@@ -196,6 +862,13 @@ func (x *ListNodesResponse) GetNodes() []*NodeResponse {
 		return x.Nodes
 	}
 	return nil
+}
+
+func (x *ListNodesResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type NodeResponse struct {
@@ -209,7 +882,7 @@ type NodeResponse struct {
 
 func (x *NodeResponse) Reset() {
 	*x = NodeResponse{}
-	mi := &file_cluster_proto_msgTypes[4]
+	mi := &file_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -221,7 +894,7 @@ func (x *NodeResponse) String() string {
 func (*NodeResponse) ProtoMessage() {}
 
 func (x *NodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[4]
+	mi := &file_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -234,7 +907,7 @@ func (x *NodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResponse.ProtoReflect.Descriptor instead.
 func (*NodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{4}
+	return file_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeResponse) GetJson() []byte {
@@ -270,7 +943,7 @@ type CordonNodeRequest struct {
 
 func (x *CordonNodeRequest) Reset() {
 	*x = CordonNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[5]
+	mi := &file_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -282,7 +955,7 @@ func (x *CordonNodeRequest) String() string {
 func (*CordonNodeRequest) ProtoMessage() {}
 
 func (x *CordonNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[5]
+	mi := &file_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -295,7 +968,7 @@ func (x *CordonNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonNodeRequest.ProtoReflect.Descriptor instead.
 func (*CordonNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{5}
+	return file_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *CordonNodeRequest) GetOpKey() string {
@@ -334,7 +1007,7 @@ type ListTemplatesRequest struct {
 
 func (x *ListTemplatesRequest) Reset() {
 	*x = ListTemplatesRequest{}
-	mi := &file_cluster_proto_msgTypes[6]
+	mi := &file_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -346,7 +1019,7 @@ func (x *ListTemplatesRequest) String() string {
 func (*ListTemplatesRequest) ProtoMessage() {}
 
 func (x *ListTemplatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[6]
+	mi := &file_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -359,7 +1032,7 @@ func (x *ListTemplatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTemplatesRequest.ProtoReflect.Descriptor instead.
 func (*ListTemplatesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{6}
+	return file_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type ListTemplatesResponse struct {
@@ -371,7 +1044,7 @@ type ListTemplatesResponse struct {
 
 func (x *ListTemplatesResponse) Reset() {
 	*x = ListTemplatesResponse{}
-	mi := &file_cluster_proto_msgTypes[7]
+	mi := &file_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -383,7 +1056,7 @@ func (x *ListTemplatesResponse) String() string {
 func (*ListTemplatesResponse) ProtoMessage() {}
 
 func (x *ListTemplatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[7]
+	mi := &file_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -396,7 +1069,7 @@ func (x *ListTemplatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTemplatesResponse.ProtoReflect.Descriptor instead.
 func (*ListTemplatesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{7}
+	return file_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ListTemplatesResponse) GetTemplates() []*TemplateResponse {
@@ -415,7 +1088,7 @@ type TemplateResponse struct {
 
 func (x *TemplateResponse) Reset() {
 	*x = TemplateResponse{}
-	mi := &file_cluster_proto_msgTypes[8]
+	mi := &file_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -427,7 +1100,7 @@ func (x *TemplateResponse) String() string {
 func (*TemplateResponse) ProtoMessage() {}
 
 func (x *TemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[8]
+	mi := &file_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -440,7 +1113,7 @@ func (x *TemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateResponse.ProtoReflect.Descriptor instead.
 func (*TemplateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{8}
+	return file_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TemplateResponse) GetJson() []byte {
@@ -463,7 +1136,7 @@ type ImportTemplateRequest struct {
 
 func (x *ImportTemplateRequest) Reset() {
 	*x = ImportTemplateRequest{}
-	mi := &file_cluster_proto_msgTypes[9]
+	mi := &file_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -475,7 +1148,7 @@ func (x *ImportTemplateRequest) String() string {
 func (*ImportTemplateRequest) ProtoMessage() {}
 
 func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[9]
+	mi := &file_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -488,7 +1161,7 @@ func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{9}
+	return file_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ImportTemplateRequest) GetPart() isImportTemplateRequest_Part {
@@ -546,7 +1219,7 @@ type CreateContainerRequest struct {
 
 func (x *CreateContainerRequest) Reset() {
 	*x = CreateContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[10]
+	mi := &file_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +1231,7 @@ func (x *CreateContainerRequest) String() string {
 func (*CreateContainerRequest) ProtoMessage() {}
 
 func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[10]
+	mi := &file_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +1244,7 @@ func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateContainerRequest.ProtoReflect.Descriptor instead.
 func (*CreateContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *CreateContainerRequest) GetOpKey() string {
@@ -621,6 +1294,7 @@ type ContainerResponse struct {
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                            // cluster.Container
 	UsageJson     []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"` // cluster.Usage from the last report; empty if none
 	NodeState     string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"` // cluster.NodeState of its node: unless online, the record says what was last known. Only in lists
+	Frozen        bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                       // a migration has frozen it; presumed during a switchover if its node cannot be asked. Only in lists
 	LoadJson      []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`   // cluster.Load over the last minutes; empty if it is not known yet
 	WhyJson       []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`      // cluster.Placement: only of a dry run of CreateContainer
 	unknownFields protoimpl.UnknownFields
@@ -629,7 +1303,7 @@ type ContainerResponse struct {
 
 func (x *ContainerResponse) Reset() {
 	*x = ContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[11]
+	mi := &file_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -641,7 +1315,7 @@ func (x *ContainerResponse) String() string {
 func (*ContainerResponse) ProtoMessage() {}
 
 func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[11]
+	mi := &file_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -654,7 +1328,7 @@ func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerResponse.ProtoReflect.Descriptor instead.
 func (*ContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ContainerResponse) GetJson() []byte {
@@ -678,6 +1352,13 @@ func (x *ContainerResponse) GetNodeState() string {
 	return ""
 }
 
+func (x *ContainerResponse) GetFrozen() bool {
+	if x != nil {
+		return x.Frozen
+	}
+	return false
+}
+
 func (x *ContainerResponse) GetLoadJson() []byte {
 	if x != nil {
 		return x.LoadJson
@@ -696,13 +1377,14 @@ type ListContainersRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	Page          *Page                  `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListContainersRequest) Reset() {
 	*x = ListContainersRequest{}
-	mi := &file_cluster_proto_msgTypes[12]
+	mi := &file_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -714,7 +1396,7 @@ func (x *ListContainersRequest) String() string {
 func (*ListContainersRequest) ProtoMessage() {}
 
 func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[12]
+	mi := &file_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -727,7 +1409,7 @@ func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersRequest.ProtoReflect.Descriptor instead.
 func (*ListContainersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ListContainersRequest) GetName() string {
@@ -744,16 +1426,24 @@ func (x *ListContainersRequest) GetNode() string {
 	return ""
 }
 
+func (x *ListContainersRequest) GetPage() *Page {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
 type ListContainersResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Containers    []*ContainerResponse   `protobuf:"bytes,1,rep,name=containers,proto3" json:"containers,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListContainersResponse) Reset() {
 	*x = ListContainersResponse{}
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -765,7 +1455,7 @@ func (x *ListContainersResponse) String() string {
 func (*ListContainersResponse) ProtoMessage() {}
 
 func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -778,7 +1468,7 @@ func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersResponse.ProtoReflect.Descriptor instead.
 func (*ListContainersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListContainersResponse) GetContainers() []*ContainerResponse {
@@ -786,6 +1476,13 @@ func (x *ListContainersResponse) GetContainers() []*ContainerResponse {
 		return x.Containers
 	}
 	return nil
+}
+
+func (x *ListContainersResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type WatchContainerRequest struct {
@@ -797,7 +1494,7 @@ type WatchContainerRequest struct {
 
 func (x *WatchContainerRequest) Reset() {
 	*x = WatchContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -809,7 +1506,7 @@ func (x *WatchContainerRequest) String() string {
 func (*WatchContainerRequest) ProtoMessage() {}
 
 func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -822,7 +1519,7 @@ func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchContainerRequest.ProtoReflect.Descriptor instead.
 func (*WatchContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *WatchContainerRequest) GetName() string {
@@ -837,14 +1534,15 @@ type SetContainerRequest struct {
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	SpecJson      []byte                 `protobuf:"bytes,3,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`
-	Fields        []string               `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"`
+	Fields        []string               `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"` // those of the spec to take
+	Edits         []*ListEdit            `protobuf:"bytes,5,rep,name=edits,proto3" json:"edits,omitempty"`   // applied to the stored lists. An edit overrides the same name in `fields`, which older masters use
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetContainerRequest) Reset() {
 	*x = SetContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -856,7 +1554,7 @@ func (x *SetContainerRequest) String() string {
 func (*SetContainerRequest) ProtoMessage() {}
 
 func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -869,7 +1567,7 @@ func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetContainerRequest.ProtoReflect.Descriptor instead.
 func (*SetContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *SetContainerRequest) GetOpKey() string {
@@ -900,6 +1598,81 @@ func (x *SetContainerRequest) GetFields() []string {
 	return nil
 }
 
+func (x *SetContainerRequest) GetEdits() []*ListEdit {
+	if x != nil {
+		return x.Edits
+	}
+	return nil
+}
+
+type ListEdit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Field         string                 `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
+	Add           []string               `protobuf:"bytes,2,rep,name=add,proto3" json:"add,omitempty"`
+	Remove        []string               `protobuf:"bytes,3,rep,name=remove,proto3" json:"remove,omitempty"` // applied before `add`; each must be present
+	Clear         bool                   `protobuf:"varint,4,opt,name=clear,proto3" json:"clear,omitempty"`  // remove all
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListEdit) Reset() {
+	*x = ListEdit{}
+	mi := &file_cluster_proto_msgTypes[28]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListEdit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListEdit) ProtoMessage() {}
+
+func (x *ListEdit) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[28]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListEdit.ProtoReflect.Descriptor instead.
+func (*ListEdit) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{28}
+}
+
+func (x *ListEdit) GetField() string {
+	if x != nil {
+		return x.Field
+	}
+	return ""
+}
+
+func (x *ListEdit) GetAdd() []string {
+	if x != nil {
+		return x.Add
+	}
+	return nil
+}
+
+func (x *ListEdit) GetRemove() []string {
+	if x != nil {
+		return x.Remove
+	}
+	return nil
+}
+
+func (x *ListEdit) GetClear() bool {
+	if x != nil {
+		return x.Clear
+	}
+	return false
+}
+
 type ContainerOpRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
@@ -913,7 +1686,7 @@ type ContainerOpRequest struct {
 
 func (x *ContainerOpRequest) Reset() {
 	*x = ContainerOpRequest{}
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -925,7 +1698,7 @@ func (x *ContainerOpRequest) String() string {
 func (*ContainerOpRequest) ProtoMessage() {}
 
 func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -938,7 +1711,7 @@ func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerOpRequest.ProtoReflect.Descriptor instead.
 func (*ContainerOpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ContainerOpRequest) GetOpKey() string {
@@ -992,7 +1765,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1004,7 +1777,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1017,7 +1790,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExecRequest) GetPart() isExecRequest_Part {
@@ -1120,7 +1893,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1132,7 +1905,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1145,7 +1918,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ExecResponse) GetPart() isExecResponse_Part {
@@ -1214,7 +1987,7 @@ type ConsoleLogRequest struct {
 
 func (x *ConsoleLogRequest) Reset() {
 	*x = ConsoleLogRequest{}
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1999,7 @@ func (x *ConsoleLogRequest) String() string {
 func (*ConsoleLogRequest) ProtoMessage() {}
 
 func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +2012,7 @@ func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogRequest.ProtoReflect.Descriptor instead.
 func (*ConsoleLogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ConsoleLogRequest) GetName() string {
@@ -1265,7 +2038,7 @@ type ConsoleLogResponse struct {
 
 func (x *ConsoleLogResponse) Reset() {
 	*x = ConsoleLogResponse{}
-	mi := &file_cluster_proto_msgTypes[20]
+	mi := &file_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +2050,7 @@ func (x *ConsoleLogResponse) String() string {
 func (*ConsoleLogResponse) ProtoMessage() {}
 
 func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[20]
+	mi := &file_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +2063,7 @@ func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogResponse.ProtoReflect.Descriptor instead.
 func (*ConsoleLogResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ConsoleLogResponse) GetData() []byte {
@@ -1304,7 +2077,7 @@ type MigrateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`     // node
+	To            string                 `protobuf:"bytes,3,opt,name=to,proto3" json:"to,omitempty"`     // node; empty: the scheduler chooses
 	Mode          string                 `protobuf:"bytes,4,opt,name=mode,proto3" json:"mode,omitempty"` // auto (default), precopy, stopcopy, postcopy, restart or cold
 	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	Bwlimit       uint64                 `protobuf:"varint,6,opt,name=bwlimit,proto3" json:"bwlimit,omitempty"`                                    // bytes per second; 0: no limit
@@ -1316,7 +2089,7 @@ type MigrateRequest struct {
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1328,7 +2101,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1341,7 +2114,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MigrateRequest) GetOpKey() string {
@@ -1410,7 +2183,7 @@ type MigrationResponse struct {
 
 func (x *MigrationResponse) Reset() {
 	*x = MigrationResponse{}
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1422,7 +2195,7 @@ func (x *MigrationResponse) String() string {
 func (*MigrationResponse) ProtoMessage() {}
 
 func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1435,7 +2208,7 @@ func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationResponse.ProtoReflect.Descriptor instead.
 func (*MigrationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *MigrationResponse) GetJson() []byte {
@@ -1456,13 +2229,14 @@ type ListMigrationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
+	Page          *Page                  `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1474,7 +2248,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1487,7 +2261,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListMigrationsRequest) GetName() string {
@@ -1504,16 +2278,24 @@ func (x *ListMigrationsRequest) GetAll() bool {
 	return false
 }
 
+func (x *ListMigrationsRequest) GetPage() *Page {
+	if x != nil {
+		return x.Page
+	}
+	return nil
+}
+
 type ListMigrationsResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Migrations    []*MigrationResponse   `protobuf:"bytes,1,rep,name=migrations,proto3" json:"migrations,omitempty"`
+	NextPageToken string                 `protobuf:"bytes,2,opt,name=next_page_token,json=nextPageToken,proto3" json:"next_page_token,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1525,7 +2307,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1538,7 +2320,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
@@ -1546,6 +2328,13 @@ func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
 		return x.Migrations
 	}
 	return nil
+}
+
+func (x *ListMigrationsResponse) GetNextPageToken() string {
+	if x != nil {
+		return x.NextPageToken
+	}
+	return ""
 }
 
 type WatchMigrationRequest struct {
@@ -1557,7 +2346,7 @@ type WatchMigrationRequest struct {
 
 func (x *WatchMigrationRequest) Reset() {
 	*x = WatchMigrationRequest{}
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1569,7 +2358,7 @@ func (x *WatchMigrationRequest) String() string {
 func (*WatchMigrationRequest) ProtoMessage() {}
 
 func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1582,7 +2371,7 @@ func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMigrationRequest.ProtoReflect.Descriptor instead.
 func (*WatchMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WatchMigrationRequest) GetId() string {
@@ -1601,7 +2390,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1613,7 +2402,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1626,7 +2415,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *GetOperationRequest) GetOpKey() string {
@@ -1645,7 +2434,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1657,7 +2446,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1670,7 +2459,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *GetOperationResponse) GetJson() []byte {
@@ -1692,7 +2481,7 @@ type AddMasterRequest struct {
 
 func (x *AddMasterRequest) Reset() {
 	*x = AddMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1704,7 +2493,7 @@ func (x *AddMasterRequest) String() string {
 func (*AddMasterRequest) ProtoMessage() {}
 
 func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1717,7 +2506,7 @@ func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterRequest.ProtoReflect.Descriptor instead.
 func (*AddMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AddMasterRequest) GetId() string {
@@ -1756,7 +2545,7 @@ type AddMasterResponse struct {
 
 func (x *AddMasterResponse) Reset() {
 	*x = AddMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1768,7 +2557,7 @@ func (x *AddMasterResponse) String() string {
 func (*AddMasterResponse) ProtoMessage() {}
 
 func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1781,7 +2570,7 @@ func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterResponse.ProtoReflect.Descriptor instead.
 func (*AddMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 type ListMastersRequest struct {
@@ -1792,7 +2581,7 @@ type ListMastersRequest struct {
 
 func (x *ListMastersRequest) Reset() {
 	*x = ListMastersRequest{}
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1804,7 +2593,7 @@ func (x *ListMastersRequest) String() string {
 func (*ListMastersRequest) ProtoMessage() {}
 
 func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1817,7 +2606,7 @@ func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersRequest.ProtoReflect.Descriptor instead.
 func (*ListMastersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 type ListMastersResponse struct {
@@ -1829,7 +2618,7 @@ type ListMastersResponse struct {
 
 func (x *ListMastersResponse) Reset() {
 	*x = ListMastersResponse{}
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1841,7 +2630,7 @@ func (x *ListMastersResponse) String() string {
 func (*ListMastersResponse) ProtoMessage() {}
 
 func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1854,7 +2643,7 @@ func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersResponse.ProtoReflect.Descriptor instead.
 func (*ListMastersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListMastersResponse) GetJson() []byte {
@@ -1876,7 +2665,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +2677,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +2690,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RemoveMasterRequest) GetOpKey() string {
@@ -1942,7 +2731,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1954,7 +2743,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1967,7 +2756,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *StepDownRequest) GetOpKey() string {
@@ -1993,7 +2782,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2005,7 +2794,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2018,7 +2807,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *StepDownResponse) GetWas() string {
@@ -2036,7 +2825,7 @@ type MasterStateRequest struct {
 
 func (x *MasterStateRequest) Reset() {
 	*x = MasterStateRequest{}
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2837,7 @@ func (x *MasterStateRequest) String() string {
 func (*MasterStateRequest) ProtoMessage() {}
 
 func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2850,7 @@ func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateRequest.ProtoReflect.Descriptor instead.
 func (*MasterStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 type MasterStateResponse struct {
@@ -2073,7 +2862,7 @@ type MasterStateResponse struct {
 
 func (x *MasterStateResponse) Reset() {
 	*x = MasterStateResponse{}
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2085,7 +2874,7 @@ func (x *MasterStateResponse) String() string {
 func (*MasterStateResponse) ProtoMessage() {}
 
 func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2098,7 +2887,7 @@ func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateResponse.ProtoReflect.Descriptor instead.
 func (*MasterStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *MasterStateResponse) GetJson() []byte {
@@ -2117,7 +2906,7 @@ type AdmitMasterRequest struct {
 
 func (x *AdmitMasterRequest) Reset() {
 	*x = AdmitMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2129,7 +2918,7 @@ func (x *AdmitMasterRequest) String() string {
 func (*AdmitMasterRequest) ProtoMessage() {}
 
 func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2142,7 +2931,7 @@ func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AdmitMasterRequest) GetPresenceJson() []byte {
@@ -2162,7 +2951,7 @@ type AdmitMasterResponse struct {
 
 func (x *AdmitMasterResponse) Reset() {
 	*x = AdmitMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2174,7 +2963,7 @@ func (x *AdmitMasterResponse) String() string {
 func (*AdmitMasterResponse) ProtoMessage() {}
 
 func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2187,7 +2976,7 @@ func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AdmitMasterResponse) GetRefusal() string {
@@ -2212,7 +3001,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2224,7 +3013,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2237,7 +3026,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 type SaveSnapshotResponse struct {
@@ -2249,7 +3038,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2261,7 +3050,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2274,7 +3063,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -2298,7 +3087,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2310,7 +3099,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2323,7 +3112,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *CreateTokenRequest) GetOpKey() string {
@@ -2378,7 +3167,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +3179,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +3192,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *CreateTokenResponse) GetJson() []byte {
@@ -2428,7 +3217,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2440,7 +3229,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2453,7 +3242,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 type ListTokensResponse struct {
@@ -2465,7 +3254,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +3266,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +3279,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ListTokensResponse) GetJson() []byte {
@@ -2510,7 +3299,7 @@ type DeleteTokenRequest struct {
 
 func (x *DeleteTokenRequest) Reset() {
 	*x = DeleteTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2522,7 +3311,7 @@ func (x *DeleteTokenRequest) String() string {
 func (*DeleteTokenRequest) ProtoMessage() {}
 
 func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2535,7 +3324,7 @@ func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *DeleteTokenRequest) GetOpKey() string {
@@ -2560,7 +3349,7 @@ type DeleteTokenResponse struct {
 
 func (x *DeleteTokenResponse) Reset() {
 	*x = DeleteTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +3361,7 @@ func (x *DeleteTokenResponse) String() string {
 func (*DeleteTokenResponse) ProtoMessage() {}
 
 func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +3374,7 @@ func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 type RemoveNodeRequest struct {
@@ -2599,7 +3388,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2611,7 +3400,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2624,7 +3413,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *RemoveNodeRequest) GetOpKey() string {
@@ -2657,7 +3446,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2669,7 +3458,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2682,7 +3471,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *RemoveNodeResponse) GetForgotten() []string {
@@ -2700,7 +3489,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2712,7 +3501,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2725,7 +3514,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 type ListAuthoritiesResponse struct {
@@ -2737,7 +3526,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2749,7 +3538,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2762,7 +3551,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ListAuthoritiesResponse) GetJson() []byte {
@@ -2781,7 +3570,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2793,7 +3582,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2806,7 +3595,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RotateAuthorityRequest) GetOpKey() string {
@@ -2827,7 +3616,7 @@ type DropAuthorityRequest struct {
 
 func (x *DropAuthorityRequest) Reset() {
 	*x = DropAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +3628,7 @@ func (x *DropAuthorityRequest) String() string {
 func (*DropAuthorityRequest) ProtoMessage() {}
 
 func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +3641,7 @@ func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*DropAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DropAuthorityRequest) GetOpKey() string {
@@ -2884,7 +3673,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +3685,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +3698,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 type GossipKeysResponse struct {
@@ -2921,7 +3710,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2933,7 +3722,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2946,7 +3735,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *GossipKeysResponse) GetJson() []byte {
@@ -2967,7 +3756,7 @@ type ChangeGossipKeyRequest struct {
 
 func (x *ChangeGossipKeyRequest) Reset() {
 	*x = ChangeGossipKeyRequest{}
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2979,7 +3768,7 @@ func (x *ChangeGossipKeyRequest) String() string {
 func (*ChangeGossipKeyRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2992,7 +3781,7 @@ func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *ChangeGossipKeyRequest) GetOpKey() string {
@@ -3024,7 +3813,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3825,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3838,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 type VerifyResponse struct {
@@ -3061,7 +3850,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3073,7 +3862,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3086,7 +3875,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *VerifyResponse) GetJson() []byte {
@@ -3107,7 +3896,7 @@ type SetHARequest struct {
 
 func (x *SetHARequest) Reset() {
 	*x = SetHARequest{}
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3119,7 +3908,7 @@ func (x *SetHARequest) String() string {
 func (*SetHARequest) ProtoMessage() {}
 
 func (x *SetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3132,7 +3921,7 @@ func (x *SetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHARequest.ProtoReflect.Descriptor instead.
 func (*SetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *SetHARequest) GetOpKey() string {
@@ -3164,7 +3953,7 @@ type GetHARequest struct {
 
 func (x *GetHARequest) Reset() {
 	*x = GetHARequest{}
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3965,7 @@ func (x *GetHARequest) String() string {
 func (*GetHARequest) ProtoMessage() {}
 
 func (x *GetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3978,7 @@ func (x *GetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHARequest.ProtoReflect.Descriptor instead.
 func (*GetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 type HAStatusResponse struct {
@@ -3201,7 +3990,7 @@ type HAStatusResponse struct {
 
 func (x *HAStatusResponse) Reset() {
 	*x = HAStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3213,7 +4002,7 @@ func (x *HAStatusResponse) String() string {
 func (*HAStatusResponse) ProtoMessage() {}
 
 func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3226,7 +4015,7 @@ func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAStatusResponse.ProtoReflect.Descriptor instead.
 func (*HAStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *HAStatusResponse) GetJson() []byte {
@@ -3248,7 +4037,7 @@ type LabelNodeRequest struct {
 
 func (x *LabelNodeRequest) Reset() {
 	*x = LabelNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3260,7 +4049,7 @@ func (x *LabelNodeRequest) String() string {
 func (*LabelNodeRequest) ProtoMessage() {}
 
 func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3273,7 +4062,7 @@ func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelNodeRequest.ProtoReflect.Descriptor instead.
 func (*LabelNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *LabelNodeRequest) GetOpKey() string {
@@ -3313,7 +4102,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3325,7 +4114,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3338,7 +4127,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ExplainPlacementRequest) GetName() string {
@@ -3357,7 +4146,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3369,7 +4158,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3382,7 +4171,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ExplainPlacementResponse) GetJson() []byte {
@@ -3404,7 +4193,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3416,7 +4205,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3429,7 +4218,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *RebalanceRequest) GetOpKey() string {
@@ -3469,7 +4258,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3481,7 +4270,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3494,7 +4283,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *PlanResponse) GetJson() []byte {
@@ -3515,7 +4304,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3527,7 +4316,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3540,7 +4329,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -3573,7 +4362,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3585,7 +4374,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3598,7 +4387,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -3617,7 +4406,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3629,7 +4418,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3642,7 +4431,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -3663,7 +4452,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +4464,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +4477,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -3720,7 +4509,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3732,7 +4521,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3745,7 +4534,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 type DumpResponse struct {
@@ -3757,7 +4546,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3769,7 +4558,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3782,7 +4571,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -3803,7 +4592,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3815,7 +4604,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3828,7 +4617,7 @@ func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest_Header.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest_Header) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{9, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{21, 0}
 }
 
 func (x *ImportTemplateRequest_Header) GetOpKey() string {
@@ -3866,7 +4655,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3878,7 +4667,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3891,7 +4680,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{17, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{30, 0}
 }
 
 func (x *ExecRequest_Start) GetName() string {
@@ -3946,7 +4735,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3958,7 +4747,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3971,7 +4760,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{17, 1}
+	return file_cluster_proto_rawDescGZIP(), []int{30, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() uint32 {
@@ -3993,14 +4782,60 @@ var File_cluster_proto protoreflect.FileDescriptor
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\x1a\n" +
-	"user.proto\"\x0f\n" +
+	"user.proto\"0\n" +
+	"\x04Page\x12\x12\n" +
+	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\"T\n" +
+	"\x0fListJobsRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x10\n" +
+	"\x03all\x18\x02 \x01(\bR\x03all\x12\x1f\n" +
+	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\"b\n" +
+	"\x10ListJobsResponse\x12&\n" +
+	"\x04jobs\x18\x01 \x03(\v2\x12.vz.v1.JobResponseR\x04jobs\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"!\n" +
+	"\vJobResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"9\n" +
+	"\x10CancelJobRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\tR\x02id\"\xb1\x01\n" +
+	"\x12CreateBatchRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02on\x18\x03 \x01(\tR\x02on\x12\x1b\n" +
+	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\x12\x14\n" +
+	"\x05start\x18\x06 \x01(\bR\x05start\x12\x17\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\"\x9e\x01\n" +
+	"\x13CreateBatchResponse\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\tR\x03job\x12;\n" +
+	"\x05nodes\x18\x02 \x03(\v2%.vz.v1.CreateBatchResponse.NodesEntryR\x05nodes\x1a8\n" +
+	"\n" +
+	"NodesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\x1b\n" +
+	"\x19GetMigrationLimitsRequest\"h\n" +
+	"\x19SetMigrationLimitsRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x18\n" +
+	"\ainbound\x18\x02 \x01(\rR\ainbound\x12\x1a\n" +
+	"\boutbound\x18\x03 \x01(\rR\boutbound\"G\n" +
+	"\x0fMigrationLimits\x12\x18\n" +
+	"\ainbound\x18\x01 \x01(\rR\ainbound\x12\x1a\n" +
+	"\boutbound\x18\x02 \x01(\rR\boutbound\"*\n" +
+	"\x12WatchEventsRequest\x12\x14\n" +
+	"\x05after\x18\x01 \x01(\x04R\x05after\"U\n" +
+	"\x13WatchEventsResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x18\n" +
+	"\acurrent\x18\x02 \x01(\bR\acurrent\x12\x10\n" +
+	"\x03gap\x18\x03 \x01(\bR\x03gap\"\x0f\n" +
 	"\rStatusRequest\"$\n" +
 	"\x0eStatusResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"&\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"G\n" +
 	"\x10ListNodesRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\">\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\x04page\x18\x02 \x01(\v2\v.vz.v1.PageR\x04page\"f\n" +
 	"\x11ListNodesResponse\x12)\n" +
-	"\x05nodes\x18\x01 \x03(\v2\x13.vz.v1.NodeResponseR\x05nodes\"`\n" +
+	"\x05nodes\x18\x01 \x03(\v2\x13.vz.v1.NodeResponseR\x05nodes\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"`\n" +
 	"\fNodeResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1b\n" +
 	"\tlive_json\x18\x02 \x01(\fR\bliveJson\x12\x1f\n" +
@@ -4030,29 +4865,38 @@ const file_cluster_proto_rawDesc = "" +
 	"\x02on\x18\x03 \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x14\n" +
-	"\x05count\x18< \x01(\rR\x05count\"\x9d\x01\n" +
+	"\x05count\x18< \x01(\rR\x05count\"\xb5\x01\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
 	"usage_json\x18\x02 \x01(\fR\tusageJson\x12\x1d\n" +
 	"\n" +
-	"node_state\x18\x03 \x01(\tR\tnodeState\x12\x1b\n" +
+	"node_state\x18\x03 \x01(\tR\tnodeState\x12\x16\n" +
+	"\x06frozen\x18\x04 \x01(\bR\x06frozen\x12\x1b\n" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
-	"\bwhy_json\x18= \x01(\fR\awhyJson\"?\n" +
+	"\bwhy_json\x18= \x01(\fR\awhyJson\"`\n" +
 	"\x15ListContainersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\"R\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1f\n" +
+	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\"z\n" +
 	"\x16ListContainersResponse\x128\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x18.vz.v1.ContainerResponseR\n" +
-	"containers\"+\n" +
+	"containers\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"+\n" +
 	"\x15WatchContainerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"u\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\x9c\x01\n" +
 	"\x13SetContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
 	"\tspec_json\x18\x03 \x01(\fR\bspecJson\x12\x16\n" +
-	"\x06fields\x18\x04 \x03(\tR\x06fields\"\x8d\x01\n" +
+	"\x06fields\x18\x04 \x03(\tR\x06fields\x12%\n" +
+	"\x05edits\x18\x05 \x03(\v2\x0f.vz.v1.ListEditR\x05edits\"`\n" +
+	"\bListEdit\x12\x14\n" +
+	"\x05field\x18\x01 \x01(\tR\x05field\x12\x10\n" +
+	"\x03add\x18\x02 \x03(\tR\x03add\x12\x16\n" +
+	"\x06remove\x18\x03 \x03(\tR\x06remove\x12\x14\n" +
+	"\x05clear\x18\x04 \x01(\bR\x05clear\"\x8d\x01\n" +
 	"\x12ContainerOpRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
@@ -4098,14 +4942,16 @@ const file_cluster_proto_rawDesc = "" +
 	"\bthrottle\x18\b \x01(\bR\bthrottle\"T\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
-	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"=\n" +
+	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"^\n" +
 	"\x15ListMigrationsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
-	"\x03all\x18\x02 \x01(\bR\x03all\"R\n" +
+	"\x03all\x18\x02 \x01(\bR\x03all\x12\x1f\n" +
+	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\"z\n" +
 	"\x16ListMigrationsResponse\x128\n" +
 	"\n" +
 	"migrations\x18\x01 \x03(\v2\x18.vz.v1.MigrationResponseR\n" +
-	"migrations\"'\n" +
+	"migrations\x12&\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"'\n" +
 	"\x15WatchMigrationRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\",\n" +
 	"\x13GetOperationRequest\x12\x15\n" +
@@ -4225,7 +5071,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x86#\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x9f'\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -4247,7 +5093,13 @@ const file_cluster_proto_rawDesc = "" +
 	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12]\n" +
 	"\aMigrate\x12\x15.vz.v1.MigrateRequest\x1a\x18.vz.v1.MigrationResponse\"!\xea\xe0\x18\x1d\b\x020\x02:\x04nameB\x02toB\x04modeB\adry_run\x12W\n" +
 	"\x0eListMigrations\x12\x1c.vz.v1.ListMigrationsRequest\x1a\x1d.vz.v1.ListMigrationsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12T\n" +
-	"\x0eWatchMigration\x12\x1c.vz.v1.WatchMigrationRequest\x1a\x18.vz.v1.MigrationResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12Q\n" +
+	"\x0eWatchMigration\x12\x1c.vz.v1.WatchMigrationRequest\x1a\x18.vz.v1.MigrationResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12E\n" +
+	"\bListJobs\x12\x16.vz.v1.ListJobsRequest\x1a\x17.vz.v1.ListJobsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12F\n" +
+	"\tCancelJob\x12\x17.vz.v1.CancelJobRequest\x1a\x12.vz.v1.JobResponse\"\f\xea\xe0\x18\b\b\x020\x02:\x02id\x12o\n" +
+	"\vCreateBatch\x12\x19.vz.v1.CreateBatchRequest\x1a\x1a.vz.v1.CreateBatchResponse\")\xea\xe0\x18%\b\x020\x02:\x04nameB\x02onB\x05countB\x05startB\adry_run\x12X\n" +
+	"\x12GetMigrationLimits\x12 .vz.v1.GetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\b\xea\xe0\x18\x04\b\x010\x01\x12k\n" +
+	"\x12SetMigrationLimits\x12 .vz.v1.SetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\x1b\xea\xe0\x18\x17\b\x030\x02B\ainboundB\boutbound\x12P\n" +
+	"\vWatchEvents\x12\x19.vz.v1.WatchEventsRequest\x1a\x1a.vz.v1.WatchEventsResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12Q\n" +
 	"\fGetOperation\x12\x1a.vz.v1.GetOperationRequest\x1a\x1b.vz.v1.GetOperationResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12g\n" +
 	"\tAddMaster\x12\x17.vz.v1.AddMasterRequest\x1a\x18.vz.v1.AddMasterResponse\"'\xea\xe0\x18#\b\x03\x10\x01*\x02id0\x02:\x02idB\bapi_addrB\traft_addr\x12P\n" +
 	"\vListMasters\x12\x19.vz.v1.ListMastersRequest\x1a\x1a.vz.v1.ListMastersResponse\"\n" +
@@ -4305,216 +5157,249 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 76)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
 var file_cluster_proto_goTypes = []any{
-	(*StatusRequest)(nil),                // 0: vz.v1.StatusRequest
-	(*StatusResponse)(nil),               // 1: vz.v1.StatusResponse
-	(*ListNodesRequest)(nil),             // 2: vz.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),            // 3: vz.v1.ListNodesResponse
-	(*NodeResponse)(nil),                 // 4: vz.v1.NodeResponse
-	(*CordonNodeRequest)(nil),            // 5: vz.v1.CordonNodeRequest
-	(*ListTemplatesRequest)(nil),         // 6: vz.v1.ListTemplatesRequest
-	(*ListTemplatesResponse)(nil),        // 7: vz.v1.ListTemplatesResponse
-	(*TemplateResponse)(nil),             // 8: vz.v1.TemplateResponse
-	(*ImportTemplateRequest)(nil),        // 9: vz.v1.ImportTemplateRequest
-	(*CreateContainerRequest)(nil),       // 10: vz.v1.CreateContainerRequest
-	(*ContainerResponse)(nil),            // 11: vz.v1.ContainerResponse
-	(*ListContainersRequest)(nil),        // 12: vz.v1.ListContainersRequest
-	(*ListContainersResponse)(nil),       // 13: vz.v1.ListContainersResponse
-	(*WatchContainerRequest)(nil),        // 14: vz.v1.WatchContainerRequest
-	(*SetContainerRequest)(nil),          // 15: vz.v1.SetContainerRequest
-	(*ContainerOpRequest)(nil),           // 16: vz.v1.ContainerOpRequest
-	(*ExecRequest)(nil),                  // 17: vz.v1.ExecRequest
-	(*ExecResponse)(nil),                 // 18: vz.v1.ExecResponse
-	(*ConsoleLogRequest)(nil),            // 19: vz.v1.ConsoleLogRequest
-	(*ConsoleLogResponse)(nil),           // 20: vz.v1.ConsoleLogResponse
-	(*MigrateRequest)(nil),               // 21: vz.v1.MigrateRequest
-	(*MigrationResponse)(nil),            // 22: vz.v1.MigrationResponse
-	(*ListMigrationsRequest)(nil),        // 23: vz.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),       // 24: vz.v1.ListMigrationsResponse
-	(*WatchMigrationRequest)(nil),        // 25: vz.v1.WatchMigrationRequest
-	(*GetOperationRequest)(nil),          // 26: vz.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),         // 27: vz.v1.GetOperationResponse
-	(*AddMasterRequest)(nil),             // 28: vz.v1.AddMasterRequest
-	(*AddMasterResponse)(nil),            // 29: vz.v1.AddMasterResponse
-	(*ListMastersRequest)(nil),           // 30: vz.v1.ListMastersRequest
-	(*ListMastersResponse)(nil),          // 31: vz.v1.ListMastersResponse
-	(*RemoveMasterRequest)(nil),          // 32: vz.v1.RemoveMasterRequest
-	(*StepDownRequest)(nil),              // 33: vz.v1.StepDownRequest
-	(*StepDownResponse)(nil),             // 34: vz.v1.StepDownResponse
-	(*MasterStateRequest)(nil),           // 35: vz.v1.MasterStateRequest
-	(*MasterStateResponse)(nil),          // 36: vz.v1.MasterStateResponse
-	(*AdmitMasterRequest)(nil),           // 37: vz.v1.AdmitMasterRequest
-	(*AdmitMasterResponse)(nil),          // 38: vz.v1.AdmitMasterResponse
-	(*SaveSnapshotRequest)(nil),          // 39: vz.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 40: vz.v1.SaveSnapshotResponse
-	(*CreateTokenRequest)(nil),           // 41: vz.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),          // 42: vz.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),            // 43: vz.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),           // 44: vz.v1.ListTokensResponse
-	(*DeleteTokenRequest)(nil),           // 45: vz.v1.DeleteTokenRequest
-	(*DeleteTokenResponse)(nil),          // 46: vz.v1.DeleteTokenResponse
-	(*RemoveNodeRequest)(nil),            // 47: vz.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 48: vz.v1.RemoveNodeResponse
-	(*ListAuthoritiesRequest)(nil),       // 49: vz.v1.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),      // 50: vz.v1.ListAuthoritiesResponse
-	(*RotateAuthorityRequest)(nil),       // 51: vz.v1.RotateAuthorityRequest
-	(*DropAuthorityRequest)(nil),         // 52: vz.v1.DropAuthorityRequest
-	(*GossipKeysRequest)(nil),            // 53: vz.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),           // 54: vz.v1.GossipKeysResponse
-	(*ChangeGossipKeyRequest)(nil),       // 55: vz.v1.ChangeGossipKeyRequest
-	(*VerifyRequest)(nil),                // 56: vz.v1.VerifyRequest
-	(*VerifyResponse)(nil),               // 57: vz.v1.VerifyResponse
-	(*SetHARequest)(nil),                 // 58: vz.v1.SetHARequest
-	(*GetHARequest)(nil),                 // 59: vz.v1.GetHARequest
-	(*HAStatusResponse)(nil),             // 60: vz.v1.HAStatusResponse
-	(*LabelNodeRequest)(nil),             // 61: vz.v1.LabelNodeRequest
-	(*ExplainPlacementRequest)(nil),      // 62: vz.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),     // 63: vz.v1.ExplainPlacementResponse
-	(*RebalanceRequest)(nil),             // 64: vz.v1.RebalanceRequest
-	(*PlanResponse)(nil),                 // 65: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 66: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 67: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 68: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 69: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 70: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 71: vz.v1.DumpResponse
-	(*ImportTemplateRequest_Header)(nil), // 72: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 73: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 74: vz.v1.ExecRequest.Resize
-	nil,                                  // 75: vz.v1.LabelNodeRequest.SetEntry
-	(*Progress)(nil),                     // 76: vz.v1.Progress
-	(*AddUserRequest)(nil),               // 77: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 78: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 79: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 80: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 81: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 82: vz.v1.ReadAuditRequest
-	(*UserResponse)(nil),                 // 83: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 84: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 85: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 86: vz.v1.ReadAuditResponse
+	(*Page)(nil),                         // 0: vz.v1.Page
+	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
+	(*ListJobsResponse)(nil),             // 2: vz.v1.ListJobsResponse
+	(*JobResponse)(nil),                  // 3: vz.v1.JobResponse
+	(*CancelJobRequest)(nil),             // 4: vz.v1.CancelJobRequest
+	(*CreateBatchRequest)(nil),           // 5: vz.v1.CreateBatchRequest
+	(*CreateBatchResponse)(nil),          // 6: vz.v1.CreateBatchResponse
+	(*GetMigrationLimitsRequest)(nil),    // 7: vz.v1.GetMigrationLimitsRequest
+	(*SetMigrationLimitsRequest)(nil),    // 8: vz.v1.SetMigrationLimitsRequest
+	(*MigrationLimits)(nil),              // 9: vz.v1.MigrationLimits
+	(*WatchEventsRequest)(nil),           // 10: vz.v1.WatchEventsRequest
+	(*WatchEventsResponse)(nil),          // 11: vz.v1.WatchEventsResponse
+	(*StatusRequest)(nil),                // 12: vz.v1.StatusRequest
+	(*StatusResponse)(nil),               // 13: vz.v1.StatusResponse
+	(*ListNodesRequest)(nil),             // 14: vz.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),            // 15: vz.v1.ListNodesResponse
+	(*NodeResponse)(nil),                 // 16: vz.v1.NodeResponse
+	(*CordonNodeRequest)(nil),            // 17: vz.v1.CordonNodeRequest
+	(*ListTemplatesRequest)(nil),         // 18: vz.v1.ListTemplatesRequest
+	(*ListTemplatesResponse)(nil),        // 19: vz.v1.ListTemplatesResponse
+	(*TemplateResponse)(nil),             // 20: vz.v1.TemplateResponse
+	(*ImportTemplateRequest)(nil),        // 21: vz.v1.ImportTemplateRequest
+	(*CreateContainerRequest)(nil),       // 22: vz.v1.CreateContainerRequest
+	(*ContainerResponse)(nil),            // 23: vz.v1.ContainerResponse
+	(*ListContainersRequest)(nil),        // 24: vz.v1.ListContainersRequest
+	(*ListContainersResponse)(nil),       // 25: vz.v1.ListContainersResponse
+	(*WatchContainerRequest)(nil),        // 26: vz.v1.WatchContainerRequest
+	(*SetContainerRequest)(nil),          // 27: vz.v1.SetContainerRequest
+	(*ListEdit)(nil),                     // 28: vz.v1.ListEdit
+	(*ContainerOpRequest)(nil),           // 29: vz.v1.ContainerOpRequest
+	(*ExecRequest)(nil),                  // 30: vz.v1.ExecRequest
+	(*ExecResponse)(nil),                 // 31: vz.v1.ExecResponse
+	(*ConsoleLogRequest)(nil),            // 32: vz.v1.ConsoleLogRequest
+	(*ConsoleLogResponse)(nil),           // 33: vz.v1.ConsoleLogResponse
+	(*MigrateRequest)(nil),               // 34: vz.v1.MigrateRequest
+	(*MigrationResponse)(nil),            // 35: vz.v1.MigrationResponse
+	(*ListMigrationsRequest)(nil),        // 36: vz.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),       // 37: vz.v1.ListMigrationsResponse
+	(*WatchMigrationRequest)(nil),        // 38: vz.v1.WatchMigrationRequest
+	(*GetOperationRequest)(nil),          // 39: vz.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),         // 40: vz.v1.GetOperationResponse
+	(*AddMasterRequest)(nil),             // 41: vz.v1.AddMasterRequest
+	(*AddMasterResponse)(nil),            // 42: vz.v1.AddMasterResponse
+	(*ListMastersRequest)(nil),           // 43: vz.v1.ListMastersRequest
+	(*ListMastersResponse)(nil),          // 44: vz.v1.ListMastersResponse
+	(*RemoveMasterRequest)(nil),          // 45: vz.v1.RemoveMasterRequest
+	(*StepDownRequest)(nil),              // 46: vz.v1.StepDownRequest
+	(*StepDownResponse)(nil),             // 47: vz.v1.StepDownResponse
+	(*MasterStateRequest)(nil),           // 48: vz.v1.MasterStateRequest
+	(*MasterStateResponse)(nil),          // 49: vz.v1.MasterStateResponse
+	(*AdmitMasterRequest)(nil),           // 50: vz.v1.AdmitMasterRequest
+	(*AdmitMasterResponse)(nil),          // 51: vz.v1.AdmitMasterResponse
+	(*SaveSnapshotRequest)(nil),          // 52: vz.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 53: vz.v1.SaveSnapshotResponse
+	(*CreateTokenRequest)(nil),           // 54: vz.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),          // 55: vz.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),            // 56: vz.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),           // 57: vz.v1.ListTokensResponse
+	(*DeleteTokenRequest)(nil),           // 58: vz.v1.DeleteTokenRequest
+	(*DeleteTokenResponse)(nil),          // 59: vz.v1.DeleteTokenResponse
+	(*RemoveNodeRequest)(nil),            // 60: vz.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 61: vz.v1.RemoveNodeResponse
+	(*ListAuthoritiesRequest)(nil),       // 62: vz.v1.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),      // 63: vz.v1.ListAuthoritiesResponse
+	(*RotateAuthorityRequest)(nil),       // 64: vz.v1.RotateAuthorityRequest
+	(*DropAuthorityRequest)(nil),         // 65: vz.v1.DropAuthorityRequest
+	(*GossipKeysRequest)(nil),            // 66: vz.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),           // 67: vz.v1.GossipKeysResponse
+	(*ChangeGossipKeyRequest)(nil),       // 68: vz.v1.ChangeGossipKeyRequest
+	(*VerifyRequest)(nil),                // 69: vz.v1.VerifyRequest
+	(*VerifyResponse)(nil),               // 70: vz.v1.VerifyResponse
+	(*SetHARequest)(nil),                 // 71: vz.v1.SetHARequest
+	(*GetHARequest)(nil),                 // 72: vz.v1.GetHARequest
+	(*HAStatusResponse)(nil),             // 73: vz.v1.HAStatusResponse
+	(*LabelNodeRequest)(nil),             // 74: vz.v1.LabelNodeRequest
+	(*ExplainPlacementRequest)(nil),      // 75: vz.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),     // 76: vz.v1.ExplainPlacementResponse
+	(*RebalanceRequest)(nil),             // 77: vz.v1.RebalanceRequest
+	(*PlanResponse)(nil),                 // 78: vz.v1.PlanResponse
+	(*SetRebalanceRequest)(nil),          // 79: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 80: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 81: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 82: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 83: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 84: vz.v1.DumpResponse
+	nil,                                  // 85: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 86: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 87: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 88: vz.v1.ExecRequest.Resize
+	nil,                                  // 89: vz.v1.LabelNodeRequest.SetEntry
+	(*Progress)(nil),                     // 90: vz.v1.Progress
+	(*AddUserRequest)(nil),               // 91: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 92: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 93: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 94: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 95: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 96: vz.v1.ReadAuditRequest
+	(*UserResponse)(nil),                 // 97: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 98: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 99: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 100: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
-	4,  // 0: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
-	8,  // 1: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	72, // 2: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
-	11, // 3: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
-	73, // 4: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	74, // 5: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	76, // 6: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
-	22, // 7: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	75, // 8: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	74, // 9: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
-	0,  // 10: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
-	2,  // 11: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
-	5,  // 12: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	6,  // 13: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	9,  // 14: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	10, // 15: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	12, // 16: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	14, // 17: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	15, // 18: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	16, // 19: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	16, // 20: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	16, // 21: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	17, // 22: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	19, // 23: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	21, // 24: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	23, // 25: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	25, // 26: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	26, // 27: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	28, // 28: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	30, // 29: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	32, // 30: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	33, // 31: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	35, // 32: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	37, // 33: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	58, // 34: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	59, // 35: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	39, // 36: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	77, // 37: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	78, // 38: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	79, // 39: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	80, // 40: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	81, // 41: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	82, // 42: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	82, // 43: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	41, // 44: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	43, // 45: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	45, // 46: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	47, // 47: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	49, // 48: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	51, // 49: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	52, // 50: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	53, // 51: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	55, // 52: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	56, // 53: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	61, // 54: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	10, // 55: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	62, // 56: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	64, // 57: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	66, // 58: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	67, // 59: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	69, // 60: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	70, // 61: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	1,  // 62: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	3,  // 63: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	4,  // 64: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	7,  // 65: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	8,  // 66: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	11, // 67: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	13, // 68: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	11, // 69: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	11, // 70: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	11, // 71: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	11, // 72: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	11, // 73: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	18, // 74: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	20, // 75: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	22, // 76: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	24, // 77: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	22, // 78: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	27, // 79: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	29, // 80: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	31, // 81: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	31, // 82: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	34, // 83: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	36, // 84: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	38, // 85: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	60, // 86: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	60, // 87: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	40, // 88: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	83, // 89: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	83, // 90: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	83, // 91: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	84, // 92: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	85, // 93: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	86, // 94: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	86, // 95: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	42, // 96: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	44, // 97: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	46, // 98: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	48, // 99: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	50, // 100: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	50, // 101: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	50, // 102: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	54, // 103: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	54, // 104: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	57, // 105: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	4,  // 106: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	13, // 107: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	63, // 108: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	65, // 109: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	68, // 110: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	68, // 111: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	65, // 112: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	71, // 113: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	62, // [62:114] is the sub-list for method output_type
-	10, // [10:62] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
+	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
+	85,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	0,   // 3: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
+	16,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
+	20,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
+	86,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	0,   // 7: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
+	23,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
+	28,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
+	87,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	88,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	90,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	0,   // 13: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
+	35,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
+	89,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	88,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	12,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
+	14,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
+	17,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
+	18,  // 20: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	21,  // 21: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	22,  // 22: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	24,  // 23: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	26,  // 24: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	27,  // 25: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	29,  // 26: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	29,  // 27: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	29,  // 28: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	30,  // 29: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	32,  // 30: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	34,  // 31: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	36,  // 32: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	38,  // 33: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 34: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 35: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 36: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 37: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 38: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 39: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	39,  // 40: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	41,  // 41: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	43,  // 42: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	45,  // 43: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	46,  // 44: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	48,  // 45: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	50,  // 46: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	71,  // 47: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	72,  // 48: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	52,  // 49: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	91,  // 50: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	92,  // 51: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	93,  // 52: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	94,  // 53: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	95,  // 54: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	96,  // 55: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	96,  // 56: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	54,  // 57: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	56,  // 58: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	58,  // 59: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	60,  // 60: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	62,  // 61: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	64,  // 62: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	65,  // 63: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	66,  // 64: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	68,  // 65: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	69,  // 66: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	74,  // 67: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	22,  // 68: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	75,  // 69: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	77,  // 70: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	79,  // 71: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	80,  // 72: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	82,  // 73: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	83,  // 74: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	13,  // 75: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	15,  // 76: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	16,  // 77: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	19,  // 78: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	20,  // 79: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	23,  // 80: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 81: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	23,  // 82: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 83: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 84: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 85: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 86: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 87: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	33,  // 88: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	35,  // 89: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	37,  // 90: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	35,  // 91: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 92: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 93: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 94: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 95: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 96: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	11,  // 97: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	40,  // 98: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	42,  // 99: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	44,  // 100: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	44,  // 101: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	47,  // 102: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	49,  // 103: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	51,  // 104: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	73,  // 105: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	73,  // 106: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	53,  // 107: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	97,  // 108: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	97,  // 109: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	97,  // 110: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	98,  // 111: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	99,  // 112: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	100, // 113: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	100, // 114: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	55,  // 115: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	57,  // 116: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	59,  // 117: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	61,  // 118: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	63,  // 119: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	63,  // 120: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	63,  // 121: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	67,  // 122: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	67,  // 123: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	70,  // 124: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	16,  // 125: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	25,  // 126: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	76,  // 127: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	78,  // 128: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	81,  // 129: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	81,  // 130: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	78,  // 131: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	84,  // 132: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	75,  // [75:133] is the sub-list for method output_type
+	17,  // [17:75] is the sub-list for method input_type
+	17,  // [17:17] is the sub-list for extension type_name
+	17,  // [17:17] is the sub-list for extension extendee
+	0,   // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_cluster_proto_init() }
@@ -4525,18 +5410,18 @@ func file_cluster_proto_init() {
 	file_access_proto_init()
 	file_common_proto_init()
 	file_user_proto_init()
-	file_cluster_proto_msgTypes[9].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[21].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),
 		(*ImportTemplateRequest_Data)(nil),
 	}
-	file_cluster_proto_msgTypes[17].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[30].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_cluster_proto_msgTypes[18].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[31].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
@@ -4547,7 +5432,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   76,
+			NumMessages:   90,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

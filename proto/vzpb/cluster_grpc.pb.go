@@ -28,58 +28,64 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Cluster_Status_FullMethodName           = "/vz.v1.Cluster/Status"
-	Cluster_ListNodes_FullMethodName        = "/vz.v1.Cluster/ListNodes"
-	Cluster_CordonNode_FullMethodName       = "/vz.v1.Cluster/CordonNode"
-	Cluster_ListTemplates_FullMethodName    = "/vz.v1.Cluster/ListTemplates"
-	Cluster_ImportTemplate_FullMethodName   = "/vz.v1.Cluster/ImportTemplate"
-	Cluster_CreateContainer_FullMethodName  = "/vz.v1.Cluster/CreateContainer"
-	Cluster_ListContainers_FullMethodName   = "/vz.v1.Cluster/ListContainers"
-	Cluster_WatchContainer_FullMethodName   = "/vz.v1.Cluster/WatchContainer"
-	Cluster_SetContainer_FullMethodName     = "/vz.v1.Cluster/SetContainer"
-	Cluster_StartContainer_FullMethodName   = "/vz.v1.Cluster/StartContainer"
-	Cluster_StopContainer_FullMethodName    = "/vz.v1.Cluster/StopContainer"
-	Cluster_DestroyContainer_FullMethodName = "/vz.v1.Cluster/DestroyContainer"
-	Cluster_Exec_FullMethodName             = "/vz.v1.Cluster/Exec"
-	Cluster_ConsoleLog_FullMethodName       = "/vz.v1.Cluster/ConsoleLog"
-	Cluster_Migrate_FullMethodName          = "/vz.v1.Cluster/Migrate"
-	Cluster_ListMigrations_FullMethodName   = "/vz.v1.Cluster/ListMigrations"
-	Cluster_WatchMigration_FullMethodName   = "/vz.v1.Cluster/WatchMigration"
-	Cluster_GetOperation_FullMethodName     = "/vz.v1.Cluster/GetOperation"
-	Cluster_AddMaster_FullMethodName        = "/vz.v1.Cluster/AddMaster"
-	Cluster_ListMasters_FullMethodName      = "/vz.v1.Cluster/ListMasters"
-	Cluster_RemoveMaster_FullMethodName     = "/vz.v1.Cluster/RemoveMaster"
-	Cluster_StepDown_FullMethodName         = "/vz.v1.Cluster/StepDown"
-	Cluster_MasterState_FullMethodName      = "/vz.v1.Cluster/MasterState"
-	Cluster_AdmitMaster_FullMethodName      = "/vz.v1.Cluster/AdmitMaster"
-	Cluster_SetHA_FullMethodName            = "/vz.v1.Cluster/SetHA"
-	Cluster_GetHA_FullMethodName            = "/vz.v1.Cluster/GetHA"
-	Cluster_SaveSnapshot_FullMethodName     = "/vz.v1.Cluster/SaveSnapshot"
-	Cluster_AddUser_FullMethodName          = "/vz.v1.Cluster/AddUser"
-	Cluster_RenewUser_FullMethodName        = "/vz.v1.Cluster/RenewUser"
-	Cluster_SetUserRole_FullMethodName      = "/vz.v1.Cluster/SetUserRole"
-	Cluster_RemoveUser_FullMethodName       = "/vz.v1.Cluster/RemoveUser"
-	Cluster_ListUsers_FullMethodName        = "/vz.v1.Cluster/ListUsers"
-	Cluster_ReadAudit_FullMethodName        = "/vz.v1.Cluster/ReadAudit"
-	Cluster_MasterAudit_FullMethodName      = "/vz.v1.Cluster/MasterAudit"
-	Cluster_CreateToken_FullMethodName      = "/vz.v1.Cluster/CreateToken"
-	Cluster_ListTokens_FullMethodName       = "/vz.v1.Cluster/ListTokens"
-	Cluster_DeleteToken_FullMethodName      = "/vz.v1.Cluster/DeleteToken"
-	Cluster_RemoveNode_FullMethodName       = "/vz.v1.Cluster/RemoveNode"
-	Cluster_ListAuthorities_FullMethodName  = "/vz.v1.Cluster/ListAuthorities"
-	Cluster_RotateAuthority_FullMethodName  = "/vz.v1.Cluster/RotateAuthority"
-	Cluster_DropAuthority_FullMethodName    = "/vz.v1.Cluster/DropAuthority"
-	Cluster_GossipKeys_FullMethodName       = "/vz.v1.Cluster/GossipKeys"
-	Cluster_ChangeGossipKey_FullMethodName  = "/vz.v1.Cluster/ChangeGossipKey"
-	Cluster_Verify_FullMethodName           = "/vz.v1.Cluster/Verify"
-	Cluster_LabelNode_FullMethodName        = "/vz.v1.Cluster/LabelNode"
-	Cluster_CreateContainers_FullMethodName = "/vz.v1.Cluster/CreateContainers"
-	Cluster_ExplainPlacement_FullMethodName = "/vz.v1.Cluster/ExplainPlacement"
-	Cluster_Rebalance_FullMethodName        = "/vz.v1.Cluster/Rebalance"
-	Cluster_SetRebalance_FullMethodName     = "/vz.v1.Cluster/SetRebalance"
-	Cluster_RebalanceStatus_FullMethodName  = "/vz.v1.Cluster/RebalanceStatus"
-	Cluster_ControlPlan_FullMethodName      = "/vz.v1.Cluster/ControlPlan"
-	Cluster_Dump_FullMethodName             = "/vz.v1.Cluster/Dump"
+	Cluster_Status_FullMethodName             = "/vz.v1.Cluster/Status"
+	Cluster_ListNodes_FullMethodName          = "/vz.v1.Cluster/ListNodes"
+	Cluster_CordonNode_FullMethodName         = "/vz.v1.Cluster/CordonNode"
+	Cluster_ListTemplates_FullMethodName      = "/vz.v1.Cluster/ListTemplates"
+	Cluster_ImportTemplate_FullMethodName     = "/vz.v1.Cluster/ImportTemplate"
+	Cluster_CreateContainer_FullMethodName    = "/vz.v1.Cluster/CreateContainer"
+	Cluster_ListContainers_FullMethodName     = "/vz.v1.Cluster/ListContainers"
+	Cluster_WatchContainer_FullMethodName     = "/vz.v1.Cluster/WatchContainer"
+	Cluster_SetContainer_FullMethodName       = "/vz.v1.Cluster/SetContainer"
+	Cluster_StartContainer_FullMethodName     = "/vz.v1.Cluster/StartContainer"
+	Cluster_StopContainer_FullMethodName      = "/vz.v1.Cluster/StopContainer"
+	Cluster_DestroyContainer_FullMethodName   = "/vz.v1.Cluster/DestroyContainer"
+	Cluster_Exec_FullMethodName               = "/vz.v1.Cluster/Exec"
+	Cluster_ConsoleLog_FullMethodName         = "/vz.v1.Cluster/ConsoleLog"
+	Cluster_Migrate_FullMethodName            = "/vz.v1.Cluster/Migrate"
+	Cluster_ListMigrations_FullMethodName     = "/vz.v1.Cluster/ListMigrations"
+	Cluster_WatchMigration_FullMethodName     = "/vz.v1.Cluster/WatchMigration"
+	Cluster_ListJobs_FullMethodName           = "/vz.v1.Cluster/ListJobs"
+	Cluster_CancelJob_FullMethodName          = "/vz.v1.Cluster/CancelJob"
+	Cluster_CreateBatch_FullMethodName        = "/vz.v1.Cluster/CreateBatch"
+	Cluster_GetMigrationLimits_FullMethodName = "/vz.v1.Cluster/GetMigrationLimits"
+	Cluster_SetMigrationLimits_FullMethodName = "/vz.v1.Cluster/SetMigrationLimits"
+	Cluster_WatchEvents_FullMethodName        = "/vz.v1.Cluster/WatchEvents"
+	Cluster_GetOperation_FullMethodName       = "/vz.v1.Cluster/GetOperation"
+	Cluster_AddMaster_FullMethodName          = "/vz.v1.Cluster/AddMaster"
+	Cluster_ListMasters_FullMethodName        = "/vz.v1.Cluster/ListMasters"
+	Cluster_RemoveMaster_FullMethodName       = "/vz.v1.Cluster/RemoveMaster"
+	Cluster_StepDown_FullMethodName           = "/vz.v1.Cluster/StepDown"
+	Cluster_MasterState_FullMethodName        = "/vz.v1.Cluster/MasterState"
+	Cluster_AdmitMaster_FullMethodName        = "/vz.v1.Cluster/AdmitMaster"
+	Cluster_SetHA_FullMethodName              = "/vz.v1.Cluster/SetHA"
+	Cluster_GetHA_FullMethodName              = "/vz.v1.Cluster/GetHA"
+	Cluster_SaveSnapshot_FullMethodName       = "/vz.v1.Cluster/SaveSnapshot"
+	Cluster_AddUser_FullMethodName            = "/vz.v1.Cluster/AddUser"
+	Cluster_RenewUser_FullMethodName          = "/vz.v1.Cluster/RenewUser"
+	Cluster_SetUserRole_FullMethodName        = "/vz.v1.Cluster/SetUserRole"
+	Cluster_RemoveUser_FullMethodName         = "/vz.v1.Cluster/RemoveUser"
+	Cluster_ListUsers_FullMethodName          = "/vz.v1.Cluster/ListUsers"
+	Cluster_ReadAudit_FullMethodName          = "/vz.v1.Cluster/ReadAudit"
+	Cluster_MasterAudit_FullMethodName        = "/vz.v1.Cluster/MasterAudit"
+	Cluster_CreateToken_FullMethodName        = "/vz.v1.Cluster/CreateToken"
+	Cluster_ListTokens_FullMethodName         = "/vz.v1.Cluster/ListTokens"
+	Cluster_DeleteToken_FullMethodName        = "/vz.v1.Cluster/DeleteToken"
+	Cluster_RemoveNode_FullMethodName         = "/vz.v1.Cluster/RemoveNode"
+	Cluster_ListAuthorities_FullMethodName    = "/vz.v1.Cluster/ListAuthorities"
+	Cluster_RotateAuthority_FullMethodName    = "/vz.v1.Cluster/RotateAuthority"
+	Cluster_DropAuthority_FullMethodName      = "/vz.v1.Cluster/DropAuthority"
+	Cluster_GossipKeys_FullMethodName         = "/vz.v1.Cluster/GossipKeys"
+	Cluster_ChangeGossipKey_FullMethodName    = "/vz.v1.Cluster/ChangeGossipKey"
+	Cluster_Verify_FullMethodName             = "/vz.v1.Cluster/Verify"
+	Cluster_LabelNode_FullMethodName          = "/vz.v1.Cluster/LabelNode"
+	Cluster_CreateContainers_FullMethodName   = "/vz.v1.Cluster/CreateContainers"
+	Cluster_ExplainPlacement_FullMethodName   = "/vz.v1.Cluster/ExplainPlacement"
+	Cluster_Rebalance_FullMethodName          = "/vz.v1.Cluster/Rebalance"
+	Cluster_SetRebalance_FullMethodName       = "/vz.v1.Cluster/SetRebalance"
+	Cluster_RebalanceStatus_FullMethodName    = "/vz.v1.Cluster/RebalanceStatus"
+	Cluster_ControlPlan_FullMethodName        = "/vz.v1.Cluster/ControlPlan"
+	Cluster_Dump_FullMethodName               = "/vz.v1.Cluster/Dump"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -111,6 +117,17 @@ type ClusterClient interface {
 	ListMigrations(ctx context.Context, in *ListMigrationsRequest, opts ...grpc.CallOption) (*ListMigrationsResponse, error)
 	// WatchMigration sends the record now and after each change, with the agents' progress in between, until it is closed.
 	WatchMigration(ctx context.Context, in *WatchMigrationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MigrationResponse], error)
+	// ListJobs lists long-running work: migrations, batches and rebalancing plans.
+	ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error)
+	// CancelJob aborts a job. It is FAILED_PRECONDITION for one that has ended, and for a migration after its commit.
+	CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*JobResponse, error)
+	// CreateBatch checks that `count` containers fit and starts a job that creates them.
+	CreateBatch(ctx context.Context, in *CreateBatchRequest, opts ...grpc.CallOption) (*CreateBatchResponse, error)
+	GetMigrationLimits(ctx context.Context, in *GetMigrationLimitsRequest, opts ...grpc.CallOption) (*MigrationLimits, error)
+	// SetMigrationLimits changes how many migrations each node takes part in at a time.
+	SetMigrationLimits(ctx context.Context, in *SetMigrationLimitsRequest, opts ...grpc.CallOption) (*MigrationLimits, error)
+	// WatchEvents sends the buffered events, then new ones until the client ends it.
+	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
 	// GetOperation finds out how an operation ended, by its key.
 	GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error)
 	// AddMaster takes a master in, as one that does not vote; the leader gives it a vote once it has caught up. Masters call it for
@@ -384,6 +401,75 @@ func (c *clusterClient) WatchMigration(ctx context.Context, in *WatchMigrationRe
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_WatchMigrationClient = grpc.ServerStreamingClient[MigrationResponse]
 
+func (c *clusterClient) ListJobs(ctx context.Context, in *ListJobsRequest, opts ...grpc.CallOption) (*ListJobsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListJobsResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListJobs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CancelJob(ctx context.Context, in *CancelJobRequest, opts ...grpc.CallOption) (*JobResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(JobResponse)
+	err := c.cc.Invoke(ctx, Cluster_CancelJob_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CreateBatch(ctx context.Context, in *CreateBatchRequest, opts ...grpc.CallOption) (*CreateBatchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CreateBatchResponse)
+	err := c.cc.Invoke(ctx, Cluster_CreateBatch_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) GetMigrationLimits(ctx context.Context, in *GetMigrationLimitsRequest, opts ...grpc.CallOption) (*MigrationLimits, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MigrationLimits)
+	err := c.cc.Invoke(ctx, Cluster_GetMigrationLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetMigrationLimits(ctx context.Context, in *SetMigrationLimitsRequest, opts ...grpc.CallOption) (*MigrationLimits, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MigrationLimits)
+	err := c.cc.Invoke(ctx, Cluster_SetMigrationLimits_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[4], Cluster_WatchEvents_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchEventsRequest, WatchEventsResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_WatchEventsClient = grpc.ServerStreamingClient[WatchEventsResponse]
+
 func (c *clusterClient) GetOperation(ctx context.Context, in *GetOperationRequest, opts ...grpc.CallOption) (*GetOperationResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(GetOperationResponse)
@@ -476,7 +562,7 @@ func (c *clusterClient) GetHA(ctx context.Context, in *GetHARequest, opts ...grp
 
 func (c *clusterClient) SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[4], Cluster_SaveSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[5], Cluster_SaveSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -735,7 +821,7 @@ func (c *clusterClient) ControlPlan(ctx context.Context, in *ControlPlanRequest,
 
 func (c *clusterClient) Dump(ctx context.Context, in *DumpRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DumpResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[5], Cluster_Dump_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[6], Cluster_Dump_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -781,6 +867,17 @@ type ClusterServer interface {
 	ListMigrations(context.Context, *ListMigrationsRequest) (*ListMigrationsResponse, error)
 	// WatchMigration sends the record now and after each change, with the agents' progress in between, until it is closed.
 	WatchMigration(*WatchMigrationRequest, grpc.ServerStreamingServer[MigrationResponse]) error
+	// ListJobs lists long-running work: migrations, batches and rebalancing plans.
+	ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error)
+	// CancelJob aborts a job. It is FAILED_PRECONDITION for one that has ended, and for a migration after its commit.
+	CancelJob(context.Context, *CancelJobRequest) (*JobResponse, error)
+	// CreateBatch checks that `count` containers fit and starts a job that creates them.
+	CreateBatch(context.Context, *CreateBatchRequest) (*CreateBatchResponse, error)
+	GetMigrationLimits(context.Context, *GetMigrationLimitsRequest) (*MigrationLimits, error)
+	// SetMigrationLimits changes how many migrations each node takes part in at a time.
+	SetMigrationLimits(context.Context, *SetMigrationLimitsRequest) (*MigrationLimits, error)
+	// WatchEvents sends the buffered events, then new ones until the client ends it.
+	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
 	// GetOperation finds out how an operation ended, by its key.
 	GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error)
 	// AddMaster takes a master in, as one that does not vote; the leader gives it a vote once it has caught up. Masters call it for
@@ -910,6 +1007,24 @@ func (UnimplementedClusterServer) ListMigrations(context.Context, *ListMigration
 }
 func (UnimplementedClusterServer) WatchMigration(*WatchMigrationRequest, grpc.ServerStreamingServer[MigrationResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchMigration not implemented")
+}
+func (UnimplementedClusterServer) ListJobs(context.Context, *ListJobsRequest) (*ListJobsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListJobs not implemented")
+}
+func (UnimplementedClusterServer) CancelJob(context.Context, *CancelJobRequest) (*JobResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelJob not implemented")
+}
+func (UnimplementedClusterServer) CreateBatch(context.Context, *CreateBatchRequest) (*CreateBatchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateBatch not implemented")
+}
+func (UnimplementedClusterServer) GetMigrationLimits(context.Context, *GetMigrationLimitsRequest) (*MigrationLimits, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetMigrationLimits not implemented")
+}
+func (UnimplementedClusterServer) SetMigrationLimits(context.Context, *SetMigrationLimitsRequest) (*MigrationLimits, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetMigrationLimits not implemented")
+}
+func (UnimplementedClusterServer) WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error {
+	return status.Error(codes.Unimplemented, "method WatchEvents not implemented")
 }
 func (UnimplementedClusterServer) GetOperation(context.Context, *GetOperationRequest) (*GetOperationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetOperation not implemented")
@@ -1306,6 +1421,107 @@ func _Cluster_WatchMigration_Handler(srv interface{}, stream grpc.ServerStream) 
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_WatchMigrationServer = grpc.ServerStreamingServer[MigrationResponse]
+
+func _Cluster_ListJobs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListJobsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListJobs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListJobs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListJobs(ctx, req.(*ListJobsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CancelJob_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CancelJobRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CancelJob(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CancelJob_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CancelJob(ctx, req.(*CancelJobRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CreateBatch_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateBatchRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CreateBatch(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CreateBatch_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CreateBatch(ctx, req.(*CreateBatchRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetMigrationLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetMigrationLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetMigrationLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetMigrationLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetMigrationLimits(ctx, req.(*GetMigrationLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetMigrationLimits_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetMigrationLimitsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetMigrationLimits(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetMigrationLimits_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetMigrationLimits(ctx, req.(*SetMigrationLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_WatchEvents_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchEventsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServer).WatchEvents(m, &grpc.GenericServerStream[WatchEventsRequest, WatchEventsResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_WatchEventsServer = grpc.ServerStreamingServer[WatchEventsResponse]
 
 func _Cluster_GetOperation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(GetOperationRequest)
@@ -1983,6 +2199,26 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_ListMigrations_Handler,
 		},
 		{
+			MethodName: "ListJobs",
+			Handler:    _Cluster_ListJobs_Handler,
+		},
+		{
+			MethodName: "CancelJob",
+			Handler:    _Cluster_CancelJob_Handler,
+		},
+		{
+			MethodName: "CreateBatch",
+			Handler:    _Cluster_CreateBatch_Handler,
+		},
+		{
+			MethodName: "GetMigrationLimits",
+			Handler:    _Cluster_GetMigrationLimits_Handler,
+		},
+		{
+			MethodName: "SetMigrationLimits",
+			Handler:    _Cluster_SetMigrationLimits_Handler,
+		},
+		{
 			MethodName: "GetOperation",
 			Handler:    _Cluster_GetOperation_Handler,
 		},
@@ -2135,6 +2371,11 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "WatchMigration",
 			Handler:       _Cluster_WatchMigration_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "WatchEvents",
+			Handler:       _Cluster_WatchEvents_Handler,
 			ServerStreams: true,
 		},
 		{

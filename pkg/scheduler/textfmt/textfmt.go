@@ -84,6 +84,19 @@ var nodeFields = slices.Concat(
 			n.Labels[k] = v
 			return nil
 		}},
+		{"storage", func(n *node) (out []string) {
+			for _, s := range n.Storage {
+				out = append(out, s.Name+"="+s.ID)
+			}
+			return out
+		}, func(n *node, s string) error {
+			name, id, ok := strings.Cut(s, "=")
+			if !ok {
+				return fmt.Errorf("%q: want storage=NAME=ID", s)
+			}
+			n.Storage = append(n.Storage, cluster.Storage{Name: name, ID: id})
+			return nil
+		}},
 		text("platform", func(n *node) *string { return &n.platform }),
 	})
 
@@ -97,6 +110,7 @@ var containerFields = slices.Concat(
 	[]field[container]{
 		float("dirty", func(c *container) *float64 { return &c.Dirty }),
 		count("processes", func(c *container) *uint64 { return &c.Processes }),
+		text("storage", func(c *container) *string { return &c.Storage }),
 		text("pool", func(c *container) *string { return &c.Rules.Pool }),
 		list("constraint", func(c *container) *[]string { return &c.Rules.Constraints }),
 		list("affinity", func(c *container) *[]string { return &c.Rules.Affinity }),
@@ -112,6 +126,10 @@ var platformFields = []field[features]{
 	scalar("criu_version", func(f *features) *int { return &f.CRIUVersion }, strconv.Itoa, strconv.Atoi),
 	text("cgroup", func(f *features) *string { return &f.Cgroup }),
 	text("arch", func(f *features) *string { return &f.Arch }),
+	scalar("xsave", func(f *features) *uint32 { return &f.XSaveSize }, func(v uint32) string { return fmt.Sprint(v) }, func(s string) (uint32, error) {
+		v, err := strconv.ParseUint(s, 10, 32)
+		return uint32(v), err
+	}),
 	{"flags", func(f *features) []string {
 		if len(f.CPUFlags) == 0 {
 			return nil

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -144,6 +145,7 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 		if err != nil {
 			return err
 		}
+		one.Frozen = migration.Frozen(st, c, seen)
 		if n, ok := st.Nodes().Get(c.Node); ok {
 			one.NodeState = string(n.State)
 		}
@@ -167,14 +169,13 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 	if _, ok := st.Nodes().Get(r.Node); r.Node != "" && !ok {
 		return nil, rpcerr.UnknownNode(r.Node)
 	}
-	for c := range st.Containers().All() {
-		if r.Node != "" && c.Node != r.Node {
-			continue
-		}
+	page := newPager(r.Page)
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return (r.Node == "" || c.Node == r.Node) && page.take(c.CTID) }) {
 		if err := add(c); err != nil {
 			return nil, err
 		}
 	}
+	out.NextPageToken = page.next
 	return out, nil
 }
 

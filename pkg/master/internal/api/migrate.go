@@ -96,16 +96,17 @@ func (s *Server) ListMigrations(ctx context.Context, r *vzpb.ListMigrationsReque
 		return nil, rpcerr.UnknownContainer(r.Name)
 	}
 	out := &vzpb.ListMigrationsResponse{}
-	for m := range st.Migrations().All() {
-		if (ctid != "" && m.CTID != ctid) || (m.Closed && !r.All) {
-			continue
-		}
+	page := newPager(r.Page)
+	for m := range st.Migrations().Where(func(m *cluster.Migration) bool {
+		return (ctid == "" || m.CTID == ctid) && (r.All || !m.Closed) && page.take(m.ID)
+	}) {
 		one, err := migrationResponse(m, seen)
 		if err != nil {
 			return nil, err
 		}
 		out.Migrations = append(out.Migrations, one)
 	}
+	out.NextPageToken = page.next
 	return out, nil
 }
 

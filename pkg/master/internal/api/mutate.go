@@ -72,7 +72,7 @@ func (s *Server) mutateHash(ctx context.Context, update updater, method, key, ha
 	st, err = failpoint.Get(s.leading(), failpoint.LeaderCall, func() (*store.State, error) {
 		return update(ctx, func(tx *store.Tx) (err error) {
 			now := time.Now().UTC()
-			object, replayed, err = record.Once(tx, method, key, hash, auth.MarkOf(ctx), now, func() (string, error) { return fn(tx, now) })
+			object, replayed, err = record.Once(tx, method, key, hash, callerOf(ctx), now, func() (string, error) { return fn(tx, now) })
 			return err
 		})
 	})
@@ -84,4 +84,12 @@ func (s *Server) mutateHash(ctx context.Context, update updater, method, key, ha
 	}
 	slog.Info("operation", "method", method, "object", object, "key", key, "replayed", replayed)
 	return st, object, replayed, nil
+}
+
+func callerOf(ctx context.Context) record.Caller {
+	by := record.Caller{Audit: auth.MarkOf(ctx)}
+	if c, ok := auth.CallerOf(ctx); ok {
+		by.Name = c.Peer.String()
+	}
+	return by
 }

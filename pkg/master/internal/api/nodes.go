@@ -20,16 +20,15 @@ func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb
 		return nil, err
 	}
 	out := &vzpb.ListNodesResponse{}
-	for n := range st.Nodes().All() {
-		if r.Name != "" && n.Name != r.Name {
-			continue
-		}
+	page := newPager(r.Page)
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return (r.Name == "" || n.Name == r.Name) && page.take(n.Name) }) {
 		one, err := s.nodeResponse(n, seen)
 		if err != nil {
 			return nil, err
 		}
 		out.Nodes = append(out.Nodes, one)
 	}
+	out.NextPageToken = page.next
 	if r.Name != "" && len(out.Nodes) == 0 {
 		return nil, rpcerr.UnknownNode(r.Name)
 	}

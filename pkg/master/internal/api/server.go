@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/events"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -34,6 +35,7 @@ type Config struct {
 	Audit         *audit.Log // may be nil
 	Leases        session.Leases
 	CPUOvercommit float64
+	Events        *events.Buffer
 }
 
 // Term holds the components that exist only while this master leads.

@@ -3,6 +3,9 @@ package api
 import (
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -30,7 +33,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := cmp.Or(record.Unlocked(tx.Tx, c), record.Usable(c)); err != nil {
 			return "", err
 		}
-		spec, err := c.Spec.Take(from, r.Fields)
+		spec, err := changedSpec(c, from, r)
 		if err != nil {
 			return "", err
 		}
@@ -59,7 +62,7 @@ func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, vote
 	if err := spec.Validate(); err != nil {
 		return err
 	}
-	if err := record.RequireFormat(tx.State(), cluster.Format2, "rules of placement"); err != nil && !spec.Rules.IsZero() {
+	if err := record.RequireSpecFormat(tx.State(), spec); err != nil {
 		return err
 	}
 	if err := tx.CheckAddresses(c.CTID, spec.Net); err != nil {
@@ -74,4 +77,27 @@ func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, vote
 		return placement.CheckHA(tx.Tx, spec, c.Node, voters)
 	}
 	return nil
+}
+
+// changedSpec applies a request to the stored spec.
+func changedSpec(c cluster.Container, from cluster.Spec, r *vzpb.SetContainerRequest) (spec cluster.Spec, err error) {
+	if limit := len(cluster.FieldNames()); len(r.Edits) > limit {
+		return spec, rpcerr.Invalid("edits", fmt.Sprint(len(r.Edits)), fmt.Sprintf("more than %d", limit), "send one per parameter")
+	}
+	spec = c.Spec
+	fields := slices.Clone(r.Fields)
+	for _, e := range r.Edits {
+		spec, err = spec.Edit(cluster.ListEdit{Field: e.Field, Add: e.Add, Remove: e.Remove, Clear: e.Clear})
+		if errors.Is(err, cluster.ErrNotInList) {
+			return spec, rpcerr.Refuse("container %s: %v", record.Label(c), err)
+		}
+		if err != nil {
+			return spec, err
+		}
+		fields = slices.DeleteFunc(fields, func(f string) bool { return f == e.Field })
+	}
+	if len(fields) == 0 && len(r.Edits) > 0 {
+		return spec, nil
+	}
+	return spec.Take(from, fields)
 }

@@ -25,6 +25,7 @@ var staleMethods = map[string]bool{
 	vzpb.Cluster_ListTemplates_FullMethodName:  true,
 	vzpb.Cluster_ListContainers_FullMethodName: true,
 	vzpb.Cluster_ListMigrations_FullMethodName: true,
+	vzpb.Cluster_ListJobs_FullMethodName:       true,
 	vzpb.Cluster_GetOperation_FullMethodName:   true,
 	vzpb.Cluster_ListMasters_FullMethodName:    true,
 	vzpb.Cluster_Verify_FullMethodName:         true,

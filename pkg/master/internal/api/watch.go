@@ -23,6 +23,7 @@ const (
 // watchMethods are the streams that a slow reader is cut off from.
 var watchMethods = map[string]bool{
 	vzpb.Cluster_WatchContainer_FullMethodName: true,
+	vzpb.Cluster_WatchEvents_FullMethodName:    true,
 	vzpb.Cluster_WatchMigration_FullMethodName: true,
 }
 

@@ -6,14 +6,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// CheckHA refuses what could not be started elsewhere, or would be lost by an older master. node is where the container is, or goes.
+// CheckHA refuses what could not be started elsewhere. node is where the container is, or goes.
 func CheckHA(tx *store.Tx, spec cluster.Spec, node string, voters int) error {
-	if spec.Storage == "" {
-		return nil
-	}
-	if have := tx.Meta().Format; have < cluster.Format2 {
-		return rpcerr.Refuse("storage %s: not all masters know shared storage yet (format %d of the records); upgrade them first", spec.Storage, have)
-	}
 	if !spec.HA {
 		return nil
 	}

@@ -43,6 +43,15 @@ const RetryPause = 500 * time.Millisecond
 
 // Run runs a reconciler, again after everything that changes, until ctx ends. It fails only when this master can't lead any more.
 func (r *Runner) Run(ctx context.Context, name string, p Func) error {
+	return r.run(ctx, name, p, true)
+}
+
+// RunUrgent is Run without the pause after a long pass, for a reconciler that frozen containers wait for.
+func (r *Runner) RunUrgent(ctx context.Context, name string, p Func) error {
+	return r.run(ctx, name, p, false)
+}
+
+func (r *Runner) run(ctx context.Context, name string, p Func, throttle bool) error {
 	for {
 		// The snapshot first: a state read after it is at least as new as what woke us.
 		seen, changed := r.Registry.Snapshot()
@@ -51,8 +60,10 @@ func (r *Runner) Run(ctx context.Context, name string, p Func) error {
 		if err != nil {
 			return err
 		}
-		if err := backOff(ctx, looked); err != nil {
-			return err
+		if throttle {
+			if err := backOff(ctx, looked); err != nil {
+				return err
+			}
 		}
 		if err := Await(ctx, changed, wake, now); err != nil {
 			return err
@@ -67,8 +78,7 @@ const (
 	maxRest = time.Second
 )
 
-// backOff keeps a loop that has much to look at from taking more than a tenth of a CPU while everything changes all the time. That of the
-// migrations looks at these alone, and need not rest.
+// backOff keeps a loop that has much to look at from taking more than a tenth of a CPU while everything changes all the time.
 func backOff(ctx context.Context, looked time.Duration) error {
 	if looked < shortPass {
 		return nil

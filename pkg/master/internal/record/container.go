@@ -3,6 +3,7 @@ package record
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -44,7 +45,11 @@ func Unlocked(tx *store.Tx, c cluster.Container) error {
 		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found", Label(c), cmp.Or(c.Reason, "the nodes are being asked"))
 	}
 	if m := OpenMigration(tx.Migrations(), c); m != nil {
-		return rpcerr.RefuseForNow("container %s: migration %s to %s is open (phase %s); wait for its end ('migrations %s' shows it)", Label(c), m.ID, m.Target, m.Phase, m.ID)
+		advice := fmt.Sprintf("wait for its end ('migrations %s' shows it)", m.ID)
+		if !m.Phase.Decided() {
+			advice += fmt.Sprintf(" or abort it with 'migrate %s --cancel'", c.CTID)
+		}
+		return rpcerr.RefuseForNow("container %s: migration %s to %s is open (phase %s); %s", Label(c), m.ID, m.Target, m.Phase, advice)
 	}
 	return nil
 }

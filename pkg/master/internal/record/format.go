@@ -1,6 +1,7 @@
 package record
 
 import (
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -15,6 +16,22 @@ func Format(st *store.State) int {
 func RequireFormat(st *store.State, format int, feature string) error {
 	if have := st.FormatInForce(); have < format {
 		return rpcerr.Refuse("%s: not all masters support this yet (store format %d is in force, %d is needed); upgrade all masters first", feature, have, format)
+	}
+	return nil
+}
+
+// RequireSpecFormat is RequireFormat for every parameter that spec sets.
+func RequireSpecFormat(st *store.State, spec cluster.Spec) error {
+	if st.FormatInForce() >= store.Format {
+		return nil
+	}
+	for _, p := range cluster.Params() {
+		if !p.IsSet(&spec) {
+			continue
+		}
+		if err := RequireFormat(st, p.Format, "--"+p.Flag); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -11,11 +11,17 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
+// Caller is who asks for an operation.
+type Caller struct {
+	Name  string
+	Audit string // mark of the call in the audit log
+}
+
 // ErrDryRun ends the transaction of a dry run: everything was checked, nothing is written.
 var ErrDryRun = errors.New("dry run")
 
 // Once runs fn unless the operation with this key was done before, and puts its record beside what fn writes.
-func Once(tx *store.Tx, method, key, hash, audit string, now time.Time, fn func() (string, error)) (object string, replayed bool, err error) {
+func Once(tx *store.Tx, method, key, hash string, by Caller, now time.Time, fn func() (string, error)) (object string, replayed bool, err error) {
 	if op, known := tx.Operations().Get(key); known {
 		if op.Method != method || op.Hash != hash {
 			return "", true, status.Errorf(codes.AlreadyExists, "operation key %q was used for another request (%s of %s); use a fresh key", key, op.Method, op.Object)
@@ -25,7 +31,10 @@ func Once(tx *store.Tx, method, key, hash, audit string, now time.Time, fn func(
 	if object, err = fn(); err != nil {
 		return object, false, err
 	}
-	tx.Operations().Put(cluster.Operation{Key: key, Method: method, Hash: hash, Object: object, RunGen: runGen(tx, method, object), Created: now, Audit: audit})
+	if tx.State().FormatInForce() < cluster.Format4 {
+		by.Name = ""
+	}
+	tx.Operations().Put(cluster.Operation{Key: key, Method: method, Hash: hash, Object: object, RunGen: runGen(tx, method, object), Created: now, Audit: by.Audit, By: by.Name})
 	return object, false, nil
 }
 

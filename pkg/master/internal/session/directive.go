@@ -60,6 +60,9 @@ func addMigrations(d *vzpb.Directive, st *store.State, node string, r *Report) e
 		default:
 			continue
 		}
+		if m.Phase == cluster.PhasePending {
+			continue // queued: it costs the agents nothing yet
+		}
 		if m.Closed {
 			if r == nil {
 				continue

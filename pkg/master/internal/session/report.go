@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -88,6 +89,9 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 	}
 	if err := json.Unmarshal(r.InfoJson, &out.Info); err != nil {
 		return nil, fmt.Errorf("info_json: %w", err)
+	}
+	if len(out.Info.Features.CPUFlags) == 0 {
+		out.Info.Features.CPUFlags = nil // as it comes back from the store
 	}
 	if len(r.HostJson) > 0 {
 		if err := json.Unmarshal(r.HostJson, &out.Host); err != nil {
@@ -253,7 +257,5 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 // InfoEqual compares what agents say about their hosts.
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
-		a.Features.Kernel == b.Features.Kernel && a.Features.CRIU == b.Features.CRIU && a.Features.CRIUVersion == b.Features.CRIUVersion &&
-		a.Features.Cgroup == b.Features.Cgroup && a.Features.NotLive == b.Features.NotLive && a.Features.Arch == b.Features.Arch &&
-		slices.Equal(a.Features.CPUFlags, b.Features.CPUFlags) && slices.Equal(a.Features.Transfer, b.Features.Transfer) && a.Certificate.Equal(b.Certificate)
+		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate)
 }

@@ -52,6 +52,11 @@ func Reconcile(st *store.State, seen session.Snapshot, now time.Time) (steps []r
 		tx.Migrations().Delete(id)
 	})
 	add("old tombstones", oldGone(st, seen), func(tx *store.Tx, id string) { tx.Gone().Delete(id) })
+	var batches []string
+	for b := range st.Batches().Where(func(b *cluster.Batch) bool { return !b.State.Open() && now.Sub(b.Changed) > KeepOperations }) {
+		batches = append(batches, b.ID)
+	}
+	add("old batches", batches, func(tx *store.Tx, id string) { tx.Batches().Delete(id) })
 	var tokens, revocations, authorities []string
 	for t := range st.Tokens().All() {
 		if now.Sub(t.Expires) > keepTokens {

@@ -47,7 +47,7 @@ func nodeState(n cluster.Node, r *session.Report, since, now time.Time, l sessio
 // Nodes is the reconciler that writes node records: all of them but the cordon.
 func (ctl *Controller) Nodes(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
 	visit := func(name string, old cluster.Node, known bool) {
-		n, w := nodeState(old, seen.Nodes[name], seen.Since, now, ctl.Leases)
+		n, w := nodeState(old, storable(seen.Nodes[name], st.FormatInForce()), seen.Since, now, ctl.Leases)
 		wake = reconcile.Soonest(wake, w)
 		if known && sameNode(old, n) {
 			return
@@ -62,7 +62,7 @@ func (ctl *Controller) Nodes(st *store.State, seen session.Snapshot, now time.Ti
 			if !known {
 				old = cluster.Node{Name: name, Created: now}
 			}
-			n, _ := nodeState(old, seen.Nodes[name], seen.Since, now, ctl.Leases)
+			n, _ := nodeState(old, storable(seen.Nodes[name], st.FormatInForce()), seen.Since, now, ctl.Leases)
 			if known && sameNode(old, n) {
 				return nil, nil
 			}
@@ -98,4 +98,14 @@ func (ctl *Controller) logNode(old, n cluster.Node) {
 	default:
 		slog.Info("node changed", "node", n.Name, "agent_starts", n.AgentStarts, "version", n.Info.Version)
 	}
+}
+
+// storable returns r without the host features that the format in force does not have.
+func storable(r *session.Report, format int) *session.Report {
+	if r == nil || format >= cluster.Format4 {
+		return r
+	}
+	older := *r
+	older.Info.Features.XSaveSize = 0
+	return &older
 }

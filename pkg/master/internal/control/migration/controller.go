@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -27,31 +28,96 @@ type Controller struct {
 	ages ages
 }
 
-// advance is the migrations reconciler for one record: takes over the reports and then all steps that are due, so that a vote and the commit
-// that follows from it are one transaction. It returns the steps taken.
-func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes record.Getter[cluster.Node], seen session.Snapshot, now time.Time) (changed bool, taken []migrate.Change, wake time.Time, err error) {
-	sourceReport, targetReport := seen.Nodes[m.Source], seen.Nodes[m.Target]
-	limits := ctl.Timeouts
-	own := ctl.ages.own(*m, now, limits)
-	changed = mergeStatus(m, sourceReport, targetReport)
-	source, _ := nodes.Get(m.Source)
-	target, _ := nodes.Get(m.Target)
+// decision is what the queue has decided about one migration in one pass.
+type decision struct {
+	admitted cluster.Phase // the phase that it may leave, if it is waiting
+	obsolete string        // why it is not to start
+}
+
+// advance merges the reports into m and takes every step that is due, so that a vote and the commit that follows from it are one
+// transaction.
+func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes record.Getter[cluster.Node], d decision, seen session.Snapshot, now time.Time) (changed bool, taken []migrate.Change, wake time.Time, err error) {
+	own := ctl.ages.own(*m, now, ctl.Timeouts)
+	changed = mergeStatus(m, seen.Nodes[m.Source], seen.Nodes[m.Target])
+	sourceNode, _ := nodes.Get(m.Source)
+	targetNode, _ := nodes.Get(m.Target)
+	source, target := seen.Nodes[m.Source].Seen(sourceNode, *m, session.RoleSource), seen.Nodes[m.Target].Seen(targetNode, *m, session.RoleTarget)
 	for range 8 { // a migration has fewer edges
-		var ch *migrate.Change
 		view := *m
 		if len(taken) == 0 {
 			view.Changed, view.Deadline = own.changed, own.deadline
 		}
-		ch, wake = migrate.Next(view, sourceReport.Seen(source, *m, session.RoleSource), targetReport.Seen(target, *m, session.RoleTarget), now, limits)
-		if ch == nil {
+		var steps []migrate.Change
+		if steps, wake = ctl.next(view, source, target, d, now); len(steps) == 0 {
 			break
 		}
-		if err := migrate.Apply(m, c, *ch, now); err != nil {
-			return changed, taken, now.Add(time.Second), err
+		for _, ch := range steps {
+			if err := migrate.Apply(m, c, ch, now); err != nil {
+				return changed, taken, now.Add(time.Second), err
+			}
 		}
-		changed, taken = true, append(taken, *ch)
+		changed, taken = true, append(taken, steps...)
 	}
-	return changed, taken, wake, nil
+	return noteReboot(m, source.BootID) || changed, taken, wake, nil
+}
+
+// next is [migrate.Next] with the queue applied: a waiting migration has no deadline, and proceeds only when it is admitted.
+func (ctl *Controller) next(m cluster.Migration, source, target migrate.Seen, d decision, now time.Time) ([]migrate.Change, time.Time) {
+	if m.Waiting() {
+		m.Deadline = now.Add(ctl.Timeouts.Of(m))
+	}
+	ch, wake := migrate.Next(m, source, target, now, ctl.Timeouts)
+	switch {
+	case ch == nil:
+		return nil, wake
+	case ch.To == cluster.PhaseAborting:
+		return abort(m, ch.Reason, ch.Deadline), wake
+	case m.Phase == cluster.PhasePending && d.obsolete != "":
+		return abort(m, d.obsolete, now.Add(ctl.Timeouts.Finish)), wake
+	case m.Waiting() && d.admitted != m.Phase:
+		return nil, time.Time{}
+	}
+	return []migrate.Change{*ch}, wake
+}
+
+// nodeCache saves copying a node's record for each of its queued migrations.
+type nodeCache struct {
+	st    *store.State
+	nodes map[string]cluster.Node
+}
+
+func (c nodeCache) Get(name string) (n cluster.Node, ok bool) {
+	if n, ok = c.nodes[name]; ok {
+		return n, true
+	}
+	if n, ok = c.st.Nodes().Get(name); ok {
+		c.nodes[name] = n
+	}
+	return n, ok
+}
+
+// decide runs the queue over the open migrations, as the newest reports show them.
+func decide(st *store.State, open []cluster.Migration, nodes nodeCache, seen session.Snapshot) map[string]decision {
+	queue := make([]*cluster.Migration, 0, len(open))
+	for _, m := range open {
+		mergeStatus(&m, seen.Nodes[m.Source], seen.Nodes[m.Target])
+		queue = append(queue, &m)
+	}
+	slices.SortFunc(queue, queueOrder)
+	admitted := admit(queue, Limits(st.Settings()), func(name string) bool {
+		n, _ := nodes.Get(name)
+		return n.State == cluster.NodeOnline
+	})
+	out := make(map[string]decision, len(queue))
+	for _, m := range queue {
+		target, _ := nodes.Get(m.Target)
+		d := decision{obsolete: obsolete(st, m, target, seen.Nodes[m.Source])}
+		if admitted[m.ID] {
+			d.admitted = m.Phase
+		}
+		out[m.ID] = d
+	}
+	return out
 }
 
 // Reconcile is the reconciler that writes migrations, and the ownership of the containers that they move.
@@ -59,16 +125,22 @@ func (ctl *Controller) Reconcile(st *store.State, seen session.Snapshot, now tim
 	if ctl.ages == nil {
 		ctl.ages = ages{}
 	}
-	for m := range st.Migrations().Where(func(m *cluster.Migration) bool { return !m.Closed }) {
+	open := slices.Collect(st.Migrations().Where(func(m *cluster.Migration) bool {
+		if m.Closed {
+			return false
+		}
+		c, _ := st.Containers().Get(m.CTID)
+		return !c.Adopt // its outcome is still being found out
+	}))
+	nodes := nodeCache{st, map[string]cluster.Node{}}
+	decisions := decide(st, open, nodes, seen)
+	for _, m := range open {
 		id := m.ID
 		var c *cluster.Container
 		if rec, ok := st.Containers().Get(m.CTID); ok {
 			c = &rec
 		}
-		if c != nil && c.Adopt {
-			continue // its outcome is to be found out
-		}
-		changed, taken, w, err := ctl.advance(&m, c, st.Nodes(), seen, now)
+		changed, taken, w, err := ctl.advance(&m, c, nodes, decisions[id], seen, now)
 		wake = reconcile.Soonest(wake, w)
 		if err == nil && !changed {
 			ctl.ages.noNews(id)
@@ -81,17 +153,17 @@ func (ctl *Controller) Reconcile(st *store.State, seen session.Snapshot, now tim
 			}
 		}
 		steps = append(steps, reconcile.Step{What: "migration " + id, Do: func(tx *store.Tx) (func(), error) {
-			return ctl.advanceTx(tx, id, seen, now)
+			return ctl.advanceTx(tx, id, decisions[id], seen, now)
 		}})
 	}
 	maps.DeleteFunc(ctl.ages, func(id string, _ age) bool {
 		m, ok := st.Migrations().Get(id)
 		return !ok || m.Closed
 	})
-	return steps, wake
+	return append(steps, lateDowntimes(st, seen)...), wake
 }
 
-func (ctl *Controller) advanceTx(tx *store.Tx, id string, seen session.Snapshot, now time.Time) (func(), error) {
+func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen session.Snapshot, now time.Time) (func(), error) {
 	m, ok := tx.Migrations().Get(id)
 	if !ok || m.Closed {
 		return nil, nil
@@ -104,7 +176,7 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, seen session.Snapshot,
 	if c != nil && c.Adopt {
 		return nil, nil
 	}
-	changed, taken, _, err := ctl.advance(&m, c, tx.Nodes(), seen, now)
+	changed, taken, _, err := ctl.advance(&m, c, tx.Nodes(), d, seen, now)
 	if err != nil || !changed {
 		return nil, err
 	}

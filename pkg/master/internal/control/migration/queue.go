@@ -17,6 +17,7 @@ import (
 
 // Queue is how the API and other controllers start migrations.
 type Queue struct {
+	Term     uint64
 	Timeouts migrate.Timeouts
 	Downtime time.Duration                          // the cluster's downtime goal
 	Usage    func(cluster.Container) *cluster.Usage // as last reported; nil if unknown
@@ -31,6 +32,8 @@ type Request struct {
 	MaxDowntime time.Duration
 	Throttle    bool
 	Plan        string // the rebalancing plan that asks for it
+	Priority    cluster.Priority
+	Job         string // ID of the job that asks for it
 }
 
 // Check returns the migration that r would create, with its target and estimate, or a [rpcerr.Refusal]. It writes nothing.
@@ -58,6 +61,9 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		Phase:    cluster.PhasePending, Reserved: c.Spec.Resources, Predicted: q.estimate(tx, c, target.Name, now),
 		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now,
 	}
+	if tx.State().FormatInForce() >= cluster.Format4 {
+		m.Priority, m.Job = r.Priority, r.Job
+	}
 	return m, nil
 }
 
@@ -67,10 +73,24 @@ func (q *Queue) Enqueue(tx *placement.Txn, c cluster.Container, r Request, now t
 	if err != nil {
 		return m, err
 	}
+	if r.Priority < cluster.PriorityEvacuation && full(tx.State()) {
+		return m, rpcerr.RefuseForNow("the migration queue is full (%d); retry when some have finished", MaxQueued)
+	}
 	m.ID = strconv.FormatUint(tx.Next(store.MigrationCounter), 10)
 	c.Migration, c.Changed = m.ID, now
 	tx.PutMigration(m, c)
 	return m, nil
+}
+
+// MaxQueued is how many migrations may be queued before further ones are refused. Evacuations are exempt.
+const MaxQueued = 2000
+
+func full(st *store.State) bool {
+	n := 0
+	for range st.Migrations().Where(func(m *cluster.Migration) bool { return m.Phase == cluster.PhasePending }) {
+		n++
+	}
+	return n >= MaxQueued
 }
 
 // effectiveMode checks that c can leave its node in the given mode.
@@ -96,6 +116,8 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 	switch name := record.Label(c); {
 	case c.Spec.HA && mode == cluster.ModePostCopy:
 		return "", rpcerr.Refuse("container %s: it has high availability, and during a post-copy it would depend on two nodes; choose another mode", name)
+	case c.Spec.FullSandbox && running && cluster.Live(mode):
+		return "", rpcerr.Refuse("container %s: it has --sandbox full, which cannot migrate live; use --mode restart", name)
 	case mode == cluster.ModeCold && !stopped:
 		return "", refuse("container %s: it is %s; only a stopped one moves cold: stop it first, or choose another mode", name, c.State)
 	case mode != cluster.ModeCold && !running:

@@ -1,11 +1,11 @@
 package migration
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
-	"github.com/vzcluster/vzcluster/pkg/migrate"
 )
 
 // mergeStatus copies what a side reports of its part into the record: the one place where that happens. It tells whether anything that is
@@ -25,7 +25,8 @@ func mergeStatus(m *cluster.Migration, source, target *session.Report) (changed 
 		mergeStats(&m.Stats, s.Stats)
 	}
 	if m.Stats.Frozen == 0 {
-		m.Stats.Frozen = downtime(*m)
+		s, _ := session.SideOf(source, m.ID, session.RoleSource)
+		m.Stats.Frozen = downtime(slices.Concat(m.From.Stages, s.Stages, m.To.Stages), time.Time{})
 	}
 	return changed
 }
@@ -72,24 +73,4 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 	if s.Frozen > 0 {
 		to.Frozen = s.Frozen // measured with one clock
 	}
-}
-
-// downtime estimates the frozen time from the two sides' stages, by their wall clocks, for a source that could not measure it since its agent was
-// started anew: start of "freeze" to the end of "release".
-func downtime(m cluster.Migration) time.Duration {
-	var from, to time.Time
-	for _, s := range m.From.Stages {
-		if s.Stage == migrate.StageFreeze || s.Stage == migrate.StageHalt {
-			from = s.Start
-		}
-	}
-	for _, s := range m.To.Stages {
-		if s.Stage == migrate.StageRelease {
-			to = s.Start.Add(s.Duration)
-		}
-	}
-	if from.IsZero() || to.IsZero() {
-		return 0
-	}
-	return max(0, to.Sub(from))
 }

@@ -35,8 +35,8 @@ type Call struct {
 	Method, Key, Hash string
 	Requests          []Request
 	DryRun            bool
-	Voters            int           // masters that vote, if high availability is asked for
-	Audit             string        // mark of the call in the audit log
+	Voters            int // masters that vote, if high availability is asked for
+	Caller            record.Caller
 	done              chan struct{} // closed when what follows is final
 
 	Made     []cluster.Container
@@ -153,7 +153,7 @@ func (ctl *Controller) decision(batch []*Call) func(tx *placement.Txn) error {
 		now := time.Now().UTC()
 		for _, c := range batch {
 			c.Made, c.Replayed, c.err = nil, false, nil
-			c.Object, c.Replayed, c.err = record.Once(tx.Tx, c.Method, c.Key, c.Hash, c.Audit, now, func() (string, error) { return ctl.make(tx, c, now) })
+			c.Object, c.Replayed, c.err = record.Once(tx.Tx, c.Method, c.Key, c.Hash, c.Caller, now, func() (string, error) { return ctl.make(tx, c, now) })
 		}
 		return nil
 	}

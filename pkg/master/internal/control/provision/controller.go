@@ -72,7 +72,7 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 // newContainer builds and places one record.
 func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, now time.Time) (cluster.Container, error) {
 	c := cluster.Container{Spec: r.Spec, Want: cluster.WantStopped, State: cluster.ContainerCreating, Epoch: 1, SpecGen: 1, Created: now, Changed: now}
-	if err := record.RequireFormat(tx.State(), cluster.Format2, "rules of placement"); err != nil && !r.Spec.Rules.IsZero() {
+	if err := record.RequireSpecFormat(tx.State(), r.Spec); err != nil {
 		return c, err
 	}
 	if ctl.held == nil || time.Since(ctl.heldAt) >= ctl.period {

@@ -185,7 +185,7 @@ func (ctl *Controller) beginStep(tx *placement.Txn, plan string, s cluster.PlanS
 	case c.Node != s.From:
 		return "", fmt.Errorf("it is on %s now", c.Node)
 	}
-	r := migration.Request{Target: s.To, Plan: plan}
+	r := migration.Request{Target: s.To, Plan: plan, Priority: cluster.PriorityRebalance, Job: "plan/" + plan}
 	if _, err := ctl.Mover.Check(tx, c, r, now); err != nil {
 		return "", err
 	}

@@ -1,0 +1,13 @@
+package cluster
+
+import "time"
+
+// Event is one change in the cluster.
+type Event struct {
+	Index  uint64    `json:"index"` // store revision; events of one transaction share it
+	Time   time.Time `json:"time"`
+	Who    string    `json:"who"`    // the caller, or "cluster"
+	Object string    `json:"object"` // KIND/ID
+	What   string    `json:"what"`
+	Why    string    `json:"why,omitempty"`
+}

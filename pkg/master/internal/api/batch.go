@@ -1,0 +1,105 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// maxCount is how many containers CreateContainers stores in its one transaction.
+const maxCount = 100
+
+// CreateContainers implements the Cluster service.
+func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRequest) (*vzpb.ListContainersResponse, error) {
+	w, err := batchRequest(ctx, r, maxCount)
+	if err != nil {
+		return nil, err
+	}
+	c := &provision.Call{Method: "CreateContainers", Key: r.OpKey, Hash: requestHash(r), DryRun: r.DryRun, Caller: callerOf(ctx)}
+	if c.Voters, err = s.votersFor(ctx, w.Spec); err != nil {
+		return nil, err
+	}
+	for i := range r.Count {
+		one := w
+		one.Name = fmt.Sprintf("%s-%d", r.Name, i+1)
+		c.Requests = append(c.Requests, one)
+	}
+	if err := s.create(ctx, c); err != nil && !errors.Is(err, record.ErrDryRun) {
+		return nil, err
+	}
+	if c.Replayed { // the operation remembers the first one; the names say the rest
+		for _, w := range c.Requests {
+			if ct, ok := c.State.FindContainer(w.Name); ok {
+				c.Made = append(c.Made, ct)
+			}
+		}
+	}
+	out := &vzpb.ListContainersResponse{}
+	for _, ct := range c.Made {
+		one, err := containerResponse(ct, session.Snapshot{})
+		if err != nil {
+			return nil, err
+		}
+		out.Containers = append(out.Containers, one)
+	}
+	return out, nil
+}
+
+// CreateBatch implements the Cluster service.
+func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*vzpb.CreateBatchResponse, error) {
+	req, err := batchRequest(ctx, &vzpb.CreateContainerRequest{Name: r.Name, On: r.On, SpecJson: r.SpecJson, Count: r.Count}, cluster.MaxBatch)
+	if err != nil {
+		return nil, err
+	}
+	voters, err := s.votersFor(ctx, req.Spec)
+	if err != nil {
+		return nil, err
+	}
+	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
+	var nodes map[string]uint32
+	_, id, _, err := s.reserve(ctx, "CreateBatch", r, func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
+		if nodes, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
+			return "", err
+		}
+		if r.DryRun {
+			return "", record.ErrDryRun
+		}
+		return t.Provision.BeginBatch(tx, b, now)
+	})
+	if errors.Is(err, record.ErrDryRun) {
+		return &vzpb.CreateBatchResponse{Nodes: nodes}, nil
+	}
+	if err != nil {
+		return nil, err
+	}
+	return &vzpb.CreateBatchResponse{Job: "batch/" + id}, nil
+}
+
+// batchRequest validates a request for up to limit containers.
+func batchRequest(ctx context.Context, r *vzpb.CreateContainerRequest, limit uint32) (req provision.Request, err error) {
+	if r.Count < 1 || r.Count > limit {
+		return req, rpcerr.Invalid("count", fmt.Sprint(r.Count), fmt.Sprintf("out of range: 1 to %d in one call", limit), "make more with another call")
+	}
+	if cluster.AllDigits(r.Name) {
+		return req, rpcerr.Invalid("name", r.Name, "a number can't be given to several containers", "give a name: they are called NAME-1, NAME-2 and so on")
+	}
+	if req, err = createRequest(r); err != nil {
+		return req, err
+	}
+	if len(req.Spec.Net.Addresses) > 0 || req.Spec.Net.MAC != "" {
+		return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "give each its own with 'set' once they are made")
+	}
+	if err := cluster.ValidateName(cluster.Batch{Name: r.Name}.Member(int(r.Count))); err != nil {
+		return req, rpcerr.ToStatus(err)
+	}
+	return req, hostRoot(ctx, r.Name, req.Spec.Privileged)
+}

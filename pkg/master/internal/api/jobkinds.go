@@ -1,0 +1,84 @@
+package api
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+func migrationJobs(st *store.State) (jobs []cluster.Job) {
+	for m := range st.Migrations().All() {
+		job := cluster.Job{ID: "migration/" + m.ID, Total: 1, Reason: m.Reason, Created: m.Created,
+			Summary: fmt.Sprintf("%s from %s to %s", m.CTID, m.Source, m.Target)}
+		switch {
+		case m.Phase == cluster.PhasePending:
+			job.State = cluster.JobQueued
+		case !m.Closed:
+			job.State = cluster.JobRunning
+			job.Summary += ": " + string(m.Phase)
+		case m.Phase == cluster.PhaseDone:
+			job.State, job.Done = cluster.JobDone, 1
+		case migration.Cancelled(m):
+			job.State = cluster.JobCancelled
+		default:
+			job.State = cluster.JobFailed
+		}
+		jobs = append(jobs, job)
+	}
+	return jobs
+}
+
+func cancelMigration(t *Term, tx *store.Tx, id, by string, now time.Time) (func(), error) {
+	return t.Queue.Cancel(tx, id, by, now)
+}
+
+func batchJobs(st *store.State) (jobs []cluster.Job) {
+	for b := range st.Batches().All() {
+		jobs = append(jobs, cluster.Job{ID: "batch/" + b.ID, State: b.State, Done: b.Ready, Total: b.Count, Reason: cmp.Or(b.Reason, b.Error),
+			Created: b.Created, Summary: "create " + b.Member(1) + " to " + b.Member(b.Count)})
+	}
+	return jobs
+}
+
+func cancelBatch(_ *Term, tx *store.Tx, id, by string, now time.Time) (func(), error) {
+	return nil, provision.CancelBatch(tx, id, by, now)
+}
+
+func planJobs(st *store.State) (jobs []cluster.Job) {
+	for p := range st.Plans().Where(func(p *cluster.Plan) bool { return p.State != cluster.PlanAdvised }) {
+		job := cluster.Job{ID: "plan/" + p.ID, State: cluster.JobDone, Total: len(p.Steps), Reason: p.Reason, Created: p.Created, Summary: "rebalance: " + p.Cause}
+		for _, s := range p.Steps {
+			if s.State == cluster.StepDone {
+				job.Done++
+			}
+			job.Reason = cmp.Or(job.Reason, s.Error)
+		}
+		switch {
+		case p.State == cluster.PlanRunning:
+			job.State = cluster.JobRunning
+		case p.State == cluster.PlanStopped:
+			job.State = cluster.JobCancelled
+		case job.Done < job.Total:
+			job.State = cluster.JobFailed
+		}
+		jobs = append(jobs, job)
+	}
+	return jobs
+}
+
+// cancelPlan stops a plan. Its queued migrations are dropped; those in progress finish.
+func cancelPlan(_ *Term, tx *store.Tx, id, by string, now time.Time) (func(), error) {
+	p, err := openPlan(tx, id, "stop")
+	if err != nil {
+		return nil, err
+	}
+	rebalance.Finish(&p, cluster.PlanStopped, "cancelled by "+by, now)
+	tx.Plans().Put(p)
+	return nil, nil
+}

@@ -1,0 +1,115 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// jobKind connects one kind of record to ListJobs and CancelJob.
+type jobKind struct {
+	name   string // a job's ID is name/number
+	method string // the operation that starts such a job; its object is the number
+	list   func(st *store.State) []cluster.Job
+	// cancel is called for a job that exists. logged, if not nil, runs once the transaction is stored.
+	cancel func(t *Term, tx *store.Tx, number, by string, now time.Time) (logged func(), err error)
+}
+
+var jobKinds = []jobKind{
+	{"batch", "CreateBatch", batchJobs, cancelBatch},
+	{"migration", "Migrate", migrationJobs, cancelMigration},
+	{"plan", "Rebalance", planJobs, cancelPlan},
+}
+
+// findJob looks a job up by its ID, or by the key of the operation that started it.
+func findJob(st *store.State, ref string) (jobKind, cluster.Job, error) {
+	op, isKey := st.Operations().Get(ref)
+	for _, kind := range jobKinds {
+		id := ref
+		if op.Method == kind.method {
+			id = kind.name + "/" + op.Object
+		}
+		if !strings.HasPrefix(id, kind.name+"/") {
+			continue
+		}
+		for _, job := range kind.list(st) {
+			if job.ID == id {
+				return kind, job, nil
+			}
+		}
+	}
+	if isKey {
+		return jobKind{}, cluster.Job{}, rpcerr.Refuse("operation %s (%s) was committed when it was accepted and has no job", ref, op.Method)
+	}
+	return jobKind{}, cluster.Job{}, rpcerr.NotFound("job %.140q: unknown; 'job list -a' shows the jobs", ref)
+}
+
+// ListJobs implements the Cluster service.
+func (s *Server) ListJobs(ctx context.Context, r *vzpb.ListJobsRequest) (*vzpb.ListJobsResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if r.Id != "" {
+		one, err := jobResponse(st, r.Id)
+		return &vzpb.ListJobsResponse{Jobs: []*vzpb.JobResponse{one}}, err
+	}
+	var jobs []cluster.Job
+	for _, kind := range jobKinds {
+		jobs = append(jobs, kind.list(st)...)
+	}
+	slices.SortFunc(jobs, func(a, b cluster.Job) int { return cmp.Compare(a.ID, b.ID) })
+	out, page := &vzpb.ListJobsResponse{}, newPager(r.Page)
+	for _, job := range jobs {
+		if (r.All || job.State.Open()) && page.take(job.ID) {
+			b, err := record.Encode(job)
+			if err != nil {
+				return nil, err
+			}
+			out.Jobs = append(out.Jobs, &vzpb.JobResponse{Json: b})
+		}
+	}
+	out.NextPageToken = page.next
+	return out, nil
+}
+
+// CancelJob implements the Cluster service.
+func (s *Server) CancelJob(ctx context.Context, r *vzpb.CancelJobRequest) (*vzpb.JobResponse, error) {
+	t, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+	var logged func()
+	st, id, replayed, err := s.mutate(ctx, "CancelJob", r, func(tx *store.Tx, now time.Time) (string, error) {
+		kind, job, err := findJob(tx.State(), r.Id)
+		if err != nil {
+			return "", err
+		}
+		logged, err = kind.cancel(t, tx, strings.TrimPrefix(job.ID, kind.name+"/"), callerOf(ctx).Name, now)
+		return job.ID, err
+	})
+	if err != nil {
+		return nil, err
+	}
+	if logged != nil && !replayed {
+		logged()
+	}
+	return jobResponse(st, id)
+}
+
+func jobResponse(st *store.State, ref string) (*vzpb.JobResponse, error) {
+	_, job, err := findJob(st, ref)
+	if err != nil {
+		return nil, err
+	}
+	b, err := record.Encode(job)
+	return &vzpb.JobResponse{Json: b}, err
+}

@@ -1,0 +1,39 @@
+package api
+
+import (
+	"cmp"
+	"math"
+
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+const maxPage = 1000
+
+// pager selects one page from records that are offered in the order of their IDs. The token is the last ID of the page before, so
+// records that come or go between two calls do not shift the others.
+type pager struct {
+	last string
+	left int
+	next string // token of the next page; empty: there is none
+}
+
+func newPager(p *vzpb.Page) *pager {
+	if p == nil {
+		return &pager{left: math.MaxInt}
+	}
+	return &pager{last: p.Token, left: int(min(cmp.Or(p.Size, maxPage), maxPage))}
+}
+
+// take reports whether the record is on the page.
+func (p *pager) take(id string) bool {
+	if id <= p.last {
+		return false
+	}
+	if p.left == 0 {
+		p.next = p.last
+		return false
+	}
+	p.last = id
+	p.left--
+	return true
+}

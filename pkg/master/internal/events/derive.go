@@ -1,0 +1,114 @@
+package events
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// status is the part of a record whose change is an event.
+type status struct {
+	id, what, why string
+	at            time.Time
+}
+
+// between returns the events that lead from one state to the next.
+func between(old, st *store.State, now time.Time) []cluster.Event {
+	all := slices.Concat(
+		changes("node", old.Nodes(), st.Nodes(), nodeStatus),
+		changes("container", old.Containers(), st.Containers(), containerStatus),
+		changes("migration", old.Migrations(), st.Migrations(), migrationStatus),
+		changes("plan", old.Plans(), st.Plans(), planStatus),
+		changes("batch", old.Batches(), st.Batches(), batchStatus),
+		changes("container", old.Gone(), st.Gone(), func(g cluster.Gone) status { return status{id: g.CTID, what: "destroyed", at: g.When} }),
+	)
+	_, removed := st.Nodes().Since(old.Nodes())
+	for _, name := range removed {
+		all = append(all, cluster.Event{Index: uint64(st.Rev()), Time: now, Who: byCluster, Object: "node/" + name, What: "removed"})
+	}
+	requests := operations(old, st)
+	callers := map[uint64]string{} // by index; creations of several callers can share a transaction
+	for _, r := range requests {
+		if who, ok := callers[r.Index]; ok && who != r.Who {
+			r.Who = byCluster
+		}
+		callers[r.Index] = r.Who
+	}
+	for i := range all {
+		all[i].Who = cmp.Or(callers[all[i].Index], byCluster)
+	}
+	all = append(requests, all...)
+	slices.SortStableFunc(all, func(a, b cluster.Event) int { return cmp.Compare(a.Index, b.Index) })
+	return all
+}
+
+const byCluster = "cluster"
+
+func changes[T any](kind string, old, next store.Table[T], of func(T) status) (out []cluster.Event) {
+	put, _ := next.Since(old)
+	for _, rec := range put {
+		is := of(rec)
+		if before, ok := old.Get(is.id); ok {
+			if was := of(before); was.what == is.what && was.why == is.why {
+				continue
+			}
+		}
+		out = append(out, cluster.Event{Index: uint64(next.Rev(is.id)), Time: is.at.UTC(), Object: kind + "/" + is.id, What: is.what, Why: is.why})
+	}
+	return out
+}
+
+// requestKinds gives the kind of an operation's object. Operations on users, tokens and keys are left to the audit log, which only
+// administrators may read.
+var requestKinds = map[string]string{
+	"CreateContainer": "container", "CreateContainers": "container", "SetContainer": "container",
+	"StartContainer": "container", "StopContainer": "container", "DestroyContainer": "container",
+	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
+	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
+	"SetHA": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
+	"ImportTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
+	"CancelJob": "", // its object has the kind in it
+}
+
+func operations(old, st *store.State) (out []cluster.Event) {
+	put, _ := st.Operations().Since(old.Operations())
+	for _, op := range put {
+		if kind, ok := requestKinds[op.Method]; ok {
+			out = append(out, cluster.Event{Index: uint64(st.Operations().Rev(op.Key)), Time: op.Created, Who: cmp.Or(op.By, "unknown"),
+				Object: strings.TrimPrefix(kind+"/"+op.Object, "/"), What: "requested " + op.Method})
+		}
+	}
+	return out
+}
+
+func nodeStatus(n cluster.Node) status {
+	s := status{n.Name, string(n.State), n.CordonReason, n.Changed}
+	if n.Cordoned {
+		s.what += ", cordoned"
+	}
+	if n.State != cluster.NodeOnline {
+		s.why = "its agent does not report"
+	}
+	return s
+}
+
+func containerStatus(c cluster.Container) status {
+	return status{c.CTID, string(c.State) + " on " + c.Node, c.Reason, c.Changed}
+}
+
+func migrationStatus(m cluster.Migration) status {
+	return status{m.ID, fmt.Sprintf("%s: %s from %s to %s", m.Phase, m.CTID, m.Source, m.Target), cmp.Or(m.Reason, m.Job), m.Changed}
+}
+
+func planStatus(p cluster.Plan) status {
+	return status{p.ID, string(p.State), cmp.Or(p.Reason, p.Cause), p.Changed}
+}
+
+func batchStatus(b cluster.Batch) status {
+	return status{b.ID, string(b.State), cmp.Or(b.Reason, b.Error), b.Changed}
+}
