@@ -8,11 +8,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
-	"golang.org/x/sync/errgroup"
 )
 
 // copy sends rounds while the container runs. A broken connection is made anew, and then only what had not arrived is sent: the container
@@ -131,6 +132,7 @@ func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 	}
 	s.hasty.Store(!longOrdered(a.Migration))
 	s.frozen = time.Now()
+	defer s.enforceDowntime(a.Migration.MaxDowntime)()
 	if err := s.standStill(ctx); err != nil {
 		return err
 	}

@@ -11,9 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 )
 
 const pageSize = memory.PageSize
@@ -286,10 +287,22 @@ func (s *Store) hint(h uint64) *uint32 {
 	if len(s.hints) < 2*len(s.slots) || s.hints == nil {
 		s.hints = make([]uint32, max(1<<12, 1<<bits.Len(uint(4*len(s.slots)))))
 		for i, sl := range s.slots {
-			s.hints[sl.hash>>1&uint64(len(s.hints)-1)] = uint32(i) + 1
+			*s.probe(sl.hash) = uint32(i) + 1
 		}
 	}
-	return &s.hints[h>>1&uint64(len(s.hints)-1)]
+	return s.probe(h)
+}
+
+// probe looks at a few hints for one of that hash, or one that is free. A page that is missed takes a second slot.
+func (s *Store) probe(h uint64) *uint32 {
+	const tries = 8
+	mask := uint64(len(s.hints) - 1)
+	for i := range uint64(tries) {
+		if hint := &s.hints[(h>>1+i)&mask]; *hint == 0 || s.slots[*hint-1].hash == h {
+			return hint
+		}
+	}
+	return &s.hints[h>>1&mask]
 }
 
 // writer gathers pages for new slots, which are written by one call: writing a page that the file lacks by way of the mapping would end in a signal

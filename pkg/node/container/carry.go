@@ -56,7 +56,7 @@ func (r *Runtime) armUnits(ctx context.Context, a migrate.Attempt, s *sourceMove
 
 // drain lets a frozen container finish what it has begun, while new connections wait in the holder.
 func (s *sourceMove) drain() error {
-	if err := s.dump.freezer.thaw(); err != nil || s.holder == nil {
+	if err := s.thawTasks(s.dump.freezer, s.dump.cgroup); err != nil || s.holder == nil {
 		return err
 	}
 	return s.holder.Drain()

@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/memcopy"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -32,6 +33,7 @@ type dump struct {
 	worker  *criu.Worker
 	memory  *memcopy.Copier // nil: all memory is in the images
 	carry   *carry.Source
+	calls   blocked.Calls
 	cgroup  cgroups.Manager
 	freezer freezer
 	pid     int    // of init
@@ -51,6 +53,9 @@ type dump struct {
 // dumpNice is the nice value of a CRIU that dumps: the container stands still for as long as that one waits for a processor. One that
 // restores lives in the container's cgroups, where it has nobody to get ahead of.
 const dumpNice = -15
+
+// stallLimit is how long a dumping CRIU may be idle before it is killed.
+const stallLimit = 4 * time.Second
 
 // prepareDump has CRIU ready to dump.
 func (r *Runtime) prepareDump(ctx context.Context, a migrate.Attempt, memory *memcopy.Copier) (_ *dump, err error) {
@@ -127,20 +132,32 @@ func (d *dump) seize() error {
 
 // run dumps, and returns when the images are complete: CRIU still has to let go of the tasks.
 func (d *dump) run(ctx context.Context, last *memory.Round, devices string, ready func(string) error) (sent memory.Sent, err error) {
-	// The caller's context counts only until then.
+	// A killed CRIU harms the tasks. So when ctx ends, the next hook or page fails and CRIU cleans up. It is killed only if it stalls.
 	life, kill := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
-	defer context.AfterFunc(ctx, kill)()
+	var stalled atomic.Bool
+	go func() {
+		stalled.Store(d.worker.AwaitStall(life, stallLimit))
+		kill()
+	}()
 	copying, stop := context.WithCancel(ctx) // ends also when CRIU has failed
 	defer stop()
-	d.ready.Store(&ready)
+	edited := d.calls.Images()
+	d.ready.Store(new(func(image string) error {
+		if edited[filepath.Base(image)] {
+			return nil // it goes with the rest
+		}
+		return ready(image)
+	}))
 	defer func() { err = errors.Join(err, d.early.Stop()) }()
 	complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	holds := sync.OnceFunc(func() { close(held) })
 	save := sync.OnceValue(d.carry.Save)
+	admit := sync.OnceValue(func() error { return d.admitStopped(held) })
+	go func() { _ = admit() }() // the PostDump hook reports its error
 	hooks := criu.Hooks{
-		criu.QueryExtFiles: func(context.Context, int) error { holds(); return nil },
+		criu.QueryExtFiles: func(context.Context, int) error { holds(); return ctx.Err() },
 		criu.PostDump: func(context.Context, int) error {
-			err := save()
+			err := errors.Join(ctx.Err(), admit(), d.calls.EditImages(d.images), save())
 			if err == nil {
 				err = d.carry.Write(d.images)
 			}
@@ -153,7 +170,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	d.begun = true
 	if last != nil {
 		d.memory.Begin(copying, last, d.worker)
-		hooks[criu.QueryExtFiles] = func(ctx context.Context, _ int) error {
+		hooks[criu.QueryExtFiles] = func(context.Context, int) error {
 			defer holds()
 			if err := d.memory.Looked(ctx); err != nil {
 				return err
@@ -174,6 +191,9 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 			err = d.worker.Dump(life, d.opts, hooks)
 		} else {
 			err = d.worker.DumpPages(life, d.opts, hooks, d.images, d.memory)
+		}
+		if err != nil && stalled.Load() {
+			err = fmt.Errorf("no progress for %v: %w", stallLimit, err)
 		}
 		if err != nil {
 			stop()
@@ -309,6 +329,7 @@ func (r *Runtime) dump(ctx context.Context, a migrate.Attempt, dir string, last 
 	if ok, err := s.dump.freezer.frozen(); !s.dump.seizing && (err != nil || !ok) {
 		return sent, errors.Join(err, errors.New("it is not frozen"))
 	}
+	s.dump.calls = s.calls
 	sent, err = s.dump.run(ctx, last, r.deviceDir(a.Container.CTID), ready)
 	if err == nil {
 		err = emptyDir(dir)

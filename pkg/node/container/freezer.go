@@ -18,6 +18,8 @@ const (
 	freezePoll = 100 * time.Microsecond
 	// freezeAgain is when a freeze that does not get on is asked for once more: v1 can stay at FREEZING for ever.
 	freezeAgain = 20 * time.Millisecond
+	// freezeAnew is when it is thawed in between, which costs some tasks an EINTR.
+	freezeAnew  = time.Second
 	freezeLimit = 5 * time.Second
 )
 
@@ -90,7 +92,7 @@ func (f freezer) freeze(ctx context.Context) error {
 	asked := time.Time{}
 	for {
 		if time.Since(asked) > freezeAgain {
-			if !asked.IsZero() && !f.v2 {
+			if time.Since(start) > freezeAnew && !f.v2 {
 				_ = f.write(off) // a task that was just forking or signalled is caught at the second try
 			}
 			if err := f.write(on); err != nil {

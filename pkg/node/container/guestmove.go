@@ -12,8 +12,10 @@ import (
 	"github.com/opencontainers/cgroups"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/cgtree"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 )
@@ -29,6 +31,7 @@ func guestUnits(r *Runtime) []carry.Unit {
 			}
 			return m.Path(""), m.Path("") != "" && markSystemd.isSet(r.deviceDir(c.CTID))
 		}),
+		mappings.NewUnit(func(c cluster.Container) (uint64, error) { return r.MemoryUsed(migrate.Attempt{Container: c}) }),
 		mounts.NewUnit(func(ctid string) (paths []string) {
 			for _, e := range r.externalMounts(ctid) {
 				paths = append(paths, e.Destination)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 )
 
 // MemoryUsed implements [migrate.SourceEngine] and [migrate.TargetEngine].
@@ -44,4 +45,22 @@ func ownMemory(stat string) (sum uint64) {
 		sum += all[name]
 	}
 	return sum
+}
+
+// postCopyFits checks that a held container stays within its limit when the rest of its memory has come. Pages that come after the commit
+// cannot be shared between processes. received are the images as they came, restored those that CRIU has read.
+func (r *Runtime) postCopyFits(a migrate.Attempt, received, restored string) error {
+	spec := a.Container.Spec
+	if _, err := os.Stat(filepath.Join(received, migrate.LeftFile)); err != nil || spec.Resources.MemoryBytes == 0 {
+		return nil
+	}
+	used, err := r.MemoryUsed(a)
+	if err != nil {
+		return err
+	}
+	coming, err := mappings.LazyBytes(restored)
+	if err == nil && used+coming > spec.Resources.MemoryBytes+spec.SwapBytes {
+		err = fmt.Errorf("post-copy would duplicate copy-on-write memory to %d MiB, beyond the container's limit; use --mode precopy", (used+coming)>>20)
+	}
+	return err
 }

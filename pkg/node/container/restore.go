@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/imagecheck"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
@@ -101,7 +102,7 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := mounts.Adapt(dir); err != nil {
+	if err := errors.Join(mounts.Adapt(dir), mappings.Adapt(dir)); err != nil {
 		return err
 	}
 	if err := openToInit(dir); err != nil {
@@ -141,6 +142,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 			return err
 		}
 		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, pay); err != nil {
+			return err
+		}
+		if err := r.postCopyFits(a, checked, dir); err != nil {
 			return err
 		}
 		if err := r.restoreGuest(ctx, a.Container, t.pid, t.worker.TakeMaster()); err != nil {

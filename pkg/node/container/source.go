@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/memcopy"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -27,7 +28,8 @@ type sourceMove struct {
 	memory  *memcopy.Copier // nil: all memory comes with the dump. The migration closes it
 	dump    *dump           // nil: none is prepared, or under way
 	holder  *network.Holder
-	cpuUse  int64 // before it was slowed down, in microseconds per period; 0: it was not
+	calls   blocked.Calls // that the freeze has interrupted
+	cpuUse  int64         // before it was slowed down, in microseconds per period; 0: it was not
 
 	carry     *carry.Source // nil: not armed
 	peerUnits []string      // the units of the target; nil: the same as here
@@ -155,12 +157,13 @@ func (r *Runtime) freeze(ctx context.Context, a migrate.Attempt) error {
 	// First nothing comes in any more, so that the kernel acknowledges nothing that no process will see. Then the tasks stop. Then nothing
 	// goes out: what they had sent has left, for the frames of a device pair are handed over as they are sent.
 	stop := func() error {
+		before := blocked.Observe(threads(s.dump.cgroup))
 		if networked {
 			if err := failpoint.Do(ctx, failpoint.HostFence, s.holder.Redirect); err != nil {
 				return err
 			}
 		}
-		return failpoint.Do(ctx, failpoint.HostFreeze, func() error { return freezeWhole(ctx, s.dump.freezer, s.dump.cgroup) })
+		return failpoint.Do(ctx, failpoint.HostFreeze, func() error { return s.freezeWhole(ctx, before) })
 	}
 	if err := s.carry.Freeze(ctx, stop, s.drain); err != nil {
 		return err
@@ -225,7 +228,11 @@ func (r *Runtime) ReadMemory(a migrate.Attempt) (func(id, first uint64, buf []by
 func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 	ctid := a.Container.CTID
 	defer r.locks.lock(ctid)()
-	fr, err := r.freezerOf(a)
+	m, _, err := r.newCgroups(a.Container)
+	if err != nil {
+		return fmt.Errorf("thaw %s: %w", ctid, err)
+	}
+	fr, err := newFreezer(m)
 	if err != nil {
 		return fmt.Errorf("thaw %s: %w", ctid, err)
 	}
@@ -249,7 +256,7 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 	if err := r.Throttle(ctx, a, 1); err != nil { // a wrong quota must not keep the abort open and the container locked
 		r.log.Error("cannot restore the CPU limit; 'set --cpus' or a restart applies it again", "ctid", ctid, "migration", a.ID, "err", err)
 	}
-	errs = append(errs, failpoint.Do(ctx, failpoint.HostThaw, fr.thaw))
+	errs = append(errs, failpoint.Do(ctx, failpoint.HostThaw, func() error { return s.thawTasks(fr, m) }))
 	if s.holder != nil {
 		held, dropped, err := s.holder.PutBack()
 		errs = append(errs, err)

@@ -12,8 +12,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 )
 
 // Who starts a program by vfork or posix_spawn, as most shells do, sleeps until the child has got that far, and no signal reaches him meanwhile. If both
@@ -24,8 +25,10 @@ const (
 	vforkPause = 200 * time.Microsecond // grows up to ten times that
 )
 
-// freezeWhole freezes a container at a moment when nobody waits for such a child.
-func freezeWhole(ctx context.Context, fr freezer, m cgroups.Manager) error {
+// freezeWhole freezes a container at a moment when nobody waits for such a child, and notes the system calls that this interrupts.
+// before is from just before the call.
+func (s *sourceMove) freezeWhole(ctx context.Context, before blocked.Sleepers) error {
+	fr, m := s.dump.freezer, s.dump.cgroup
 	for try := 1; ; try++ {
 		if err := fr.freeze(ctx); err != nil {
 			return err
@@ -34,6 +37,7 @@ func freezeWhole(ctx context.Context, fr freezer, m cgroups.Manager) error {
 		if err != nil {
 			return err
 		}
+		s.calls = before.Interrupted(blocked.Threads(all), !fr.v2)
 		who := vforking(all)
 		if who == 0 {
 			return nil
@@ -41,12 +45,13 @@ func freezeWhole(ctx context.Context, fr freezer, m cgroups.Manager) error {
 		if try == vforkTries {
 			return fmt.Errorf("process %d is starting another one, and does not get on with it", who)
 		}
-		if err := fr.thaw(); err != nil {
+		if err := s.thawTasks(fr, m); err != nil {
 			return err
 		}
 		if wait(ctx, min(time.Duration(try), 10)*vforkPause); ctx.Err() != nil {
 			return ctx.Err()
 		}
+		before = blocked.Observe(threads(m))
 	}
 }
 

@@ -173,7 +173,9 @@ func (w *Worker) converse(ctx context.Context, hooks Hooks) (*rpc.CriuResp, erro
 		}
 		point := Point(resp.GetNotify().GetScript())
 		if hook := hooks[point]; hook != nil && hookErr == nil {
+			done := w.serve()
 			hookErr = hook(ctx, int(resp.GetNotify().GetPid()))
+			done()
 		}
 		if ahead > 0 {
 			ahead--

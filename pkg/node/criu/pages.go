@@ -238,7 +238,7 @@ func (w *Worker) DumpPages(ctx context.Context, opts *rpc.CriuOpts, hooks Hooks,
 	var failed error
 	go func() {
 		defer close(served)
-		failed = servePages(fd, images, take)
+		failed = servePages(fd, images, servedTaker{take, w})
 		_ = unix.Shutdown(fd, unix.SHUT_RDWR) // CRIU must not wait for room that nobody makes
 	}()
 	all, complete := Hooks{}, hooks[PostDump]

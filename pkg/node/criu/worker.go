@@ -63,8 +63,9 @@ type Worker struct {
 	begun  bool     // it may touch the tasks that it dumps
 	owes   bool     // its first notification has no answer yet
 
-	killed sync.Once
-	ended  chan struct{} // closed when the process was reaped
+	serving atomic.Int32 // see serve
+	killed  sync.Once
+	ended   chan struct{} // closed when the process was reaped
 }
 
 const (

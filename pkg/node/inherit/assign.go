@@ -60,7 +60,7 @@ func (m *Memory) assign(z *frozen, blocks []filled) {
 		for _, a := range z.areas[id] {
 			offset, ok := offsets[id][a]
 			from, in := m.find(id, a.Start, a.End)
-			if !ok || !in || !a.Lazy || a.Start >= b.End || a.End <= b.Start || z.inCommon(id, a) || t.Mappings == uint64(len(t.Mapping)) {
+			if !ok || !in || !a.Lazy || a.NoHuge && m.huge || a.Start >= b.End || a.End <= b.Start || z.inCommon(id, a) || t.Mappings == uint64(len(t.Mapping)) {
 				continue
 			}
 			delete(offsets[id], a) // another block may be there, too

@@ -1,6 +1,7 @@
 package inherit
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -39,6 +40,7 @@ type Memory struct {
 	store *pagestore.Store
 	// How many bytes the blocks may take, and how many more than the container's memory did.
 	most, spare uint64
+	huge        bool // this host allows transparent huge pages
 
 	f      *os.File
 	table  *table
@@ -79,7 +81,7 @@ func New(store *pagestore.Store, path string, most, spare uint64) (*Memory, erro
 	if err == nil {
 		err = f.Truncate(int64(tableSize))
 	}
-	m := &Memory{store: store, most: most, spare: spare, f: f, next: lowest, chosen: map[uint64]map[uint64]bool{}}
+	m := &Memory{store: store, most: most, spare: spare, huge: hostAllowsHuge(), f: f, next: lowest, chosen: map[uint64]map[uint64]bool{}}
 	if err == nil {
 		m.table, err = openTable(f, unix.PROT_READ|unix.PROT_WRITE)
 	}
@@ -295,7 +297,9 @@ func (m *Memory) fillSome(some []*block) (done int, err error) {
 			return 0, err
 		}
 	}
-	m.makeHuge(some[0].at, len(some))
+	if m.huge {
+		m.makeHuge(some[0].at, len(some))
+	}
 	for i, b := range some {
 		if m.noMore() {
 			return i, nil
@@ -321,6 +325,14 @@ func (m *Memory) awaitRoom() (there bool, err error) {
 	}
 	return false, nil
 }
+
+// hostAllowsHuge reads the setting that MADV_COLLAPSE ignores.
+func hostAllowsHuge() bool {
+	b, err := os.ReadFile(thpSetting)
+	return err == nil && !bytes.Contains(b, []byte("[never]"))
+}
+
+var thpSetting = "/sys/kernel/mm/transparent_hugepage/enabled"
 
 // makeHuge makes a huge page of each block of which a page is there. Where that can't be done it is as good, but slower.
 func (m *Memory) makeHuge(at uint64, blocks int) {

@@ -1,6 +1,7 @@
 package lazypages
 
 import (
+	"bytes"
 	"maps"
 	"slices"
 
@@ -10,8 +11,7 @@ import (
 // A process that was forked off has its memory in common with its parent until one of them writes. Filled one by one, each gets pages of its own,
 // and a container with many such processes would not fit into its memory any more. CRIU finds out what is in common when it restores it itself.
 
-// shareMemory has CRIU restore what processes have in common with their parents, if that is more than spare bytes. The content of one page in the
-// store is in one place, however many processes have it.
+// shareMemory has CRIU restore what processes have in common with their parents, if that is more than spare bytes.
 func shareMemory(ps map[uint64]*planner, parents map[uint64]uint64, spare uint64) {
 	type piece struct{ child, parent, start, end uint64 }
 	var all []piece
@@ -26,7 +26,11 @@ func shareMemory(ps map[uint64]*planner, parents map[uint64]uint64, spare uint64
 				continue
 			}
 			for start, end := range common(child, parent, a.Start/pageSize, (a.End-a.Start)/pageSize) {
-				all = append(all, piece{id, parents[id], start, end})
+				if n := len(all); n > 0 && all[n-1].child == id && all[n-1].end == start {
+					all[n-1].end = end
+				} else {
+					all = append(all, piece{id, parents[id], start, end})
+				}
 				sum += end - start
 			}
 		}
@@ -51,7 +55,7 @@ func common(a, b *planner, first, n uint64) func(func(start, end uint64) bool) {
 				continue
 			}
 			for o := range runs(b.store, b.late, b.space, r.First, r.N) {
-				if o.Data != nil && same(r, o) && !yield(o.First*pageSize, (o.First+o.N)*pageSize) {
+				if o.Data != nil && !equalPages(r.Data[(o.First-r.First)*pageSize:], o, yield) {
 					return
 				}
 			}
@@ -59,5 +63,16 @@ func common(a, b *planner, first, n uint64) func(func(start, end uint64) bool) {
 	}
 }
 
-// same tells whether a part of a run is the same place in the store.
-func same(r, part pagestore.Run) bool { return &r.Data[(part.First-r.First)*pageSize] == &part.Data[0] }
+// equalPages yields the pages of a run that data has too. Mostly the store has them in one place, but it does not promise that.
+func equalPages(data []byte, run pagestore.Run, yield func(start, end uint64) bool) bool {
+	start := run.First * pageSize
+	if &data[0] == &run.Data[0] {
+		return yield(start, start+run.N*pageSize)
+	}
+	for at := uint64(0); at < run.N*pageSize; at += pageSize {
+		if bytes.Equal(data[at:at+pageSize], run.Data[at:at+pageSize]) && !yield(start+at, start+at+pageSize) {
+			return false
+		}
+	}
+	return true
+}

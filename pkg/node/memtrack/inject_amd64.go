@@ -7,13 +7,16 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 	"unsafe"
 
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 const (
@@ -31,13 +34,24 @@ const (
 var errBusy = errors.New("the process can't be stopped now")
 
 // openIn makes a process open a userfaultfd and returns a duplicate. The process keeps none.
-func openIn(pid int) (fd int, err error) {
-	// With the thread ends whatever hold it still has on the process.
-	err = thread.Do(func() (err error) {
-		fd, err = inject(pid)
-		return err
+func openIn(pid int) (int, error) {
+	fd := -1
+	err := inject(pid, func(t *task) error {
+		pidfd, err := unix.PidfdOpen(pid, 0)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(pidfd)
+		remote, err := t.call(unix.SYS_USERFAULTFD, uffdFlags)
+		if err != nil {
+			return err
+		}
+		fd, err = unix.PidfdGetfd(pidfd, int(remote), 0)
+		_, cerr := t.call(unix.SYS_CLOSE, remote)
+		return errors.Join(err, cerr)
 	})
 	if err != nil {
+		unix.Close(fd)
 		return -1, fmt.Errorf("userfaultfd in process %d: %w", pid, err)
 	}
 	return fd, nil
@@ -50,56 +64,88 @@ func ptrace(request int, pid int, addr uintptr, data unsafe.Pointer) error {
 	return nil
 }
 
-func inject(pid int) (int, error) {
-	at, err := syscallInstruction(pid)
-	if err != nil {
-		return -1, err
+// inject stops a process and lends its main thread to run. All threads are stopped: another one could fork, and its child would keep
+// the descriptor that run opens.
+func inject(pid int, run func(*task) error) error {
+	return thread.Do(func() error { // with the thread ends whatever hold it still has on the process
+		if blocked.Stopped(pid) {
+			return errBusy
+		}
+		held, err := stopAll(pid)
+		defer func() {
+			for _, tid := range held {
+				_ = unix.PtraceDetach(tid)
+			}
+		}()
+		if err != nil {
+			return err
+		}
+		t, err := borrow(pid)
+		if err != nil {
+			return err
+		}
+		err = run(t)
+		if rerr := t.restore(); rerr != nil {
+			err = errors.Join(err, fmt.Errorf("restore registers: %w", rerr))
+		}
+		return err
+	})
+}
+
+// stopAll stops the threads of a process and returns those that it holds, after an error too. Their system calls will restart.
+func stopAll(pid int) (held []int, err error) {
+	deadline, seen := time.Now().Add(stopLimit), map[int]bool{}
+	for {
+		fresh := slices.DeleteFunc(blocked.Threads([]int{pid}), func(tid int) bool { return seen[tid] })
+		if len(fresh) == 0 {
+			return held, nil
+		}
+		before, from := blocked.Observe(fresh), len(held)
+		fresh = slices.DeleteFunc(fresh, func(tid int) bool {
+			seen[tid] = true
+			const options = unix.PTRACE_O_TRACESYSGOOD | suspendSeccomp
+			_, _, errno := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_SEIZE, uintptr(tid), 0, options, 0, 0)
+			if errno != 0 && tid == pid {
+				err = fmt.Errorf("seize: %w", errno)
+			}
+			return errno != 0 || unix.PtraceInterrupt(tid) != nil // it has exited
+		})
+		for _, tid := range fresh {
+			if e := untilTrapped(tid, time.Until(deadline)); e == nil {
+				held = append(held, tid)
+			} else if tid == pid || errors.Is(e, errBusy) {
+				err = e
+			}
+		}
+		calls := before.Interrupted(held[from:], false)
+		for tid := range calls {
+			calls.Restart(tid)
+		}
+		if err != nil {
+			return held, err
+		}
 	}
-	pidfd, err := unix.PidfdOpen(pid, 0)
-	if err != nil {
-		return -1, err
+}
+
+// borrow prepares a stopped thread to make system calls.
+func borrow(pid int) (_ *task, err error) {
+	t := &task{pid: pid}
+	if t.at, err = syscallInstruction(pid); err != nil { // only now: an exec moves it
+		return nil, err
 	}
-	defer unix.Close(pidfd)
-	const options = unix.PTRACE_O_TRACESYSGOOD | suspendSeccomp
-	if _, _, errno := unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_SEIZE, uintptr(pid), 0, options, 0, 0); errno != 0 {
-		return -1, fmt.Errorf("seize: %w", errno)
+	if err := unix.PtraceGetRegs(pid, &t.regs); err != nil {
+		return nil, fmt.Errorf("registers: %w", err)
 	}
-	if err := unix.PtraceInterrupt(pid); err != nil {
-		return -1, fmt.Errorf("interrupt: %w", err)
+	if t.regs.Cs != userCS {
+		return nil, errors.New("it is not a 64 bit process")
 	}
-	if err := untilTrapped(pid, stopLimit); err != nil {
-		return -1, err
+	if critical, err := inCriticalSection(pid, t.regs.Rip); err != nil || critical {
+		return nil, errors.Join(err, errBusy)
 	}
-	defer func() { _ = unix.PtraceDetach(pid) }()
-	var regs unix.PtraceRegs
-	if err := unix.PtraceGetRegs(pid, &regs); err != nil {
-		return -1, fmt.Errorf("registers: %w", err)
-	}
-	if regs.Cs != userCS {
-		return -1, errors.New("it is not a 64 bit process")
-	}
-	if critical, err := inCriticalSection(pid, regs.Rip); err != nil || critical {
-		return -1, errors.Join(err, errBusy)
-	}
-	t := &task{pid: pid, at: at, regs: regs}
 	if err := t.blockSignals(); err != nil {
-		return -1, fmt.Errorf("signals: %w", err)
+		return nil, fmt.Errorf("signals: %w", err)
 	}
-	remote, err := t.call(unix.SYS_USERFAULTFD, uffdFlags)
-	fd := -1
-	if err == nil {
-		fd, err = unix.PidfdGetfd(pidfd, int(remote), 0)
-		_, cerr := t.call(unix.SYS_CLOSE, remote)
-		err = errors.Join(err, cerr)
-	}
-	if rerr := t.restore(); rerr != nil {
-		err = errors.Join(err, fmt.Errorf("restore registers: %w", rerr))
-	}
-	if err != nil && fd >= 0 {
-		unix.Close(fd)
-		fd = -1
-	}
-	return fd, err
+	return t, nil
 }
 
 // task is a stopped task that runs system calls for us.
@@ -124,16 +170,22 @@ func (t *task) call(nr, arg uint64) (uint64, error) {
 	if err := unix.PtraceSetRegs(t.pid, &r); err != nil {
 		return 0, err
 	}
-	for stops := 0; stops < 2; { // enter, exit
-		if err := unix.PtraceSyscall(t.pid, 0); err != nil {
+	for stops, pass := 0, 0; stops < 2; { // enter, exit
+		if err := unix.PtraceSyscall(t.pid, pass); err != nil {
 			return 0, err
 		}
 		ws, err := stopped(t.pid, forever)
 		if err != nil {
 			return 0, err
 		}
-		if ws.StopSignal() == unix.SIGTRAP|0x80 {
+		switch pass = 0; {
+		case ws.StopSignal() == unix.SIGTRAP|0x80:
 			stops++
+		case ws>>16 == unix.PTRACE_EVENT_STOP:
+		case ws.StopSignal() == unix.SIGSTOP: // it cannot be blocked; the process stops when it is let go
+			pass = int(unix.SIGSTOP)
+		default: // a fault, which would repeat for ever
+			return 0, fmt.Errorf("the injected call ended with %v", ws.StopSignal())
 		}
 	}
 	if err := unix.PtraceGetRegs(t.pid, &r); err != nil {
@@ -191,12 +243,19 @@ func stopped(pid int, limit time.Duration) (unix.WaitStatus, error) {
 			return ws, nil
 		case got == pid:
 			return ws, unix.ESRCH
+		case limit == forever && time.Since(begun) > stopLimit && exited(pid):
+			return ws, unix.ESRCH // a main thread's end is not reported while we hold its siblings
 		case time.Since(begun) > limit:
 			return ws, errBusy // it sleeps in the kernel. With the end of this thread it is let go
 		case time.Since(begun) > time.Millisecond:
 			time.Sleep(100 * time.Microsecond)
 		}
 	}
+}
+
+func exited(pid int) bool {
+	_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	return errors.Is(err, os.ErrNotExist)
 }
 
 // syscallInstruction finds one in the vdso, which every 64 bit process has.

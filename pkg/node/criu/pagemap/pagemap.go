@@ -77,6 +77,7 @@ func (e Entry) end() uint64 { return e.Address + e.Pages*pageSize }
 type Area struct {
 	Start, End uint64
 	Lazy       bool // its pages can be brought while the process runs
+	NoHuge     bool // the process, or this mapping, refuses transparent huge pages
 	flags      uint64
 	status     uint64
 }
@@ -207,8 +208,10 @@ const (
 // Areas reads the mappings of a process from its mm-ID.img, in ascending order.
 func Areas(path string) ([]Area, error) {
 	var out []Area
+	var thpDisabled bool
 	err := records(path, mmMagic, func(_ int, b []byte) error {
-		return fields(b, func(num protowire.Number, _ uint64, msg []byte) error {
+		return fields(b, func(num protowire.Number, v uint64, msg []byte) error {
+			thpDisabled = thpDisabled || num == 17 && v != 0
 			if num != 14 {
 				return nil
 			}
@@ -223,6 +226,9 @@ func Areas(path string) ([]Area, error) {
 					a.flags = v
 				case 7:
 					a.status = v
+				case 9:
+					const noHugePage = 15 // MADV_NOHUGEPAGE
+					a.NoHuge = v&(1<<noHugePage) != 0
 				}
 				return nil
 			})
@@ -231,6 +237,9 @@ func Areas(path string) ([]Area, error) {
 			return err
 		})
 	})
+	for i := range out {
+		out[i].NoHuge = out[i].NoHuge || thpDisabled
+	}
 	return out, err
 }
 

@@ -1,0 +1,71 @@
+package criu
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// AwaitStall returns true once neither the worker nor its helpers have run for limit, and false when ctx ends. Time in which the worker
+// waits for a hook or for the page server does not count.
+func (w *Worker) AwaitStall(ctx context.Context, limit time.Duration) bool {
+	const looks = 5
+	tick := time.NewTicker(limit / looks)
+	defer tick.Stop()
+	last := ""
+	for idle := 0; idle < looks; idle++ {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-tick.C:
+		}
+		if now := w.activity(); now != last || w.serving.Load() > 0 {
+			last, idle = now, -1
+		}
+	}
+	return true
+}
+
+// activity changes whenever the worker or one of its helpers runs.
+func (w *Worker) activity() string {
+	var b strings.Builder
+	for _, pid := range append(descendants(w.pid), w.pid) {
+		for _, name := range []string{"stat", "status"} { // CPU time, context switches
+			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
+			b.Write(text[max(0, bytes.Index(text, []byte("voluntary_ctxt_switches"))):])
+		}
+	}
+	return b.String()
+}
+
+// serve notes that the worker waits for this process, until the returned function is called.
+func (w *Worker) serve() (done func()) {
+	w.serving.Add(1)
+	return func() { w.serving.Add(-1) }
+}
+
+// servedTaker counts the time in Take as served.
+type servedTaker struct {
+	PageTaker
+	w *Worker
+}
+
+func (t servedTaker) Take(r PageRun, content *PageContent) error {
+	defer t.w.serve()()
+	return t.PageTaker.Take(r, content)
+}
+
+// Attaching returns the thread that the worker sleeps to attach to, or 0.
+func (w *Worker) Attaching() (tid int) {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", w.pid))
+	var call, request int
+	if _, err := fmt.Sscan(string(b), &call, &request, &tid); err != nil || call != unix.SYS_PTRACE || request != unix.PTRACE_SEIZE {
+		return 0
+	}
+	return tid
+}

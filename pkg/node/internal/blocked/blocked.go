@@ -1,0 +1,155 @@
+// Package blocked restarts the system calls that a freeze, a ptrace stop or a restore would end with EINTR.
+//
+// The kernel restarts most calls by itself. It does not restart epoll_wait, semop, sigtimedwait and socket calls with a timeout
+// (signal(7)). It restarts nanosleep, poll and futex through state in the task that CRIU destroys, on the source too. For both groups
+// this package sets the registers so that the call is made again, with the time that is left:
+//
+//	Observe (the threads run) -> freeze or stop them -> Interrupted -> Calls.Thaw, Calls.Restart or Calls.EditImages
+//
+// The time that is left is never underestimated. Where it is unknown, the whole timeout starts again. The call table is that of x86-64.
+package blocked
+
+import (
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+)
+
+// position is where a thread is blocked, as /proc/TID/syscall tells it.
+type position struct {
+	nr     uint64
+	args   [6]uint64
+	sp, ip uint64
+}
+
+// parsePosition returns false for a thread that runs or is not in a system call.
+func parsePosition(line string) (p position, ok bool) {
+	fields := strings.Fields(line)
+	into := []*uint64{&p.nr, &p.args[0], &p.args[1], &p.args[2], &p.args[3], &p.args[4], &p.args[5], &p.sp, &p.ip}
+	if len(fields) != len(into) {
+		return p, false
+	}
+	for i, f := range fields {
+		var err error
+		if *into[i], err = strconv.ParseUint(f, 0, 64); err != nil {
+			return p, false
+		}
+	}
+	return p, true
+}
+
+// read returns a file of a thread, empty if the thread has exited.
+func read(tid int, name string) string {
+	text, _ := carry.ReadFile(fmt.Sprintf("/proc/%d/%s", tid, name))
+	return text
+}
+
+// Threads lists the threads of processes.
+func Threads(pids []int) (tids []int) {
+	for _, pid := range pids {
+		entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // none if it has exited
+		for _, e := range entries {
+			if tid, err := strconv.Atoi(e.Name()); err == nil {
+				tids = append(tids, tid)
+			}
+		}
+	}
+	return tids
+}
+
+// Stopped tells whether a signal has stopped a thread. Unlike its state, this shows in a frozen cgroup too.
+func Stopped(tid int) bool { return strings.HasPrefix(read(tid, "wchan"), "do_signal_stop") }
+
+// Sleepers is what has to be read before threads are disturbed. nil knows nothing.
+type Sleepers map[int]sleeper
+
+type sleeper struct {
+	position
+	original uint64 // the call's number, if the thread is in restart_syscall
+	sched    schedule
+	since    time.Time // it has been in the call since then at least; zero: unknown
+}
+
+// Observe looks at running threads.
+func Observe(tids []int) Sleepers {
+	all := Sleepers{}
+	for _, tid := range tids {
+		p, ok := parsePosition(read(tid, "syscall"))
+		if !ok {
+			continue
+		}
+		s := sleeper{position: p, original: p.nr}
+		if p.nr == sysRestart {
+			s.original = restarted(read(tid, "wchan"), p.args)
+		}
+		if t, ok := timeoutOf(s.original, p.args); ok && t.form != asIs {
+			s.sched = parseSchedule(read(tid, "sched"))
+			s.since = s.sched.lastRan()
+			if again, _ := parsePosition(read(tid, "syscall")); again != p { // it woke meanwhile
+				s.since = time.Time{}
+			}
+		}
+		all[tid] = s
+	}
+	return all
+}
+
+// Calls says, by thread, how to restart interrupted calls.
+type Calls map[int]call
+
+type call struct {
+	position        // with the number and arguments of the new call
+	reported uint64 // the number in the thread's registers
+	id       int    // of the thread in its container
+}
+
+// Interrupted looks at the threads again, now that they are frozen or stopped. v1Freezer tells what has stopped them.
+func (before Sleepers) Interrupted(tids []int, v1Freezer bool) Calls {
+	calls := Calls{}
+	for _, tid := range tids {
+		p, ok := parsePosition(read(tid, "syscall"))
+		if !ok {
+			continue
+		}
+		c, s := call{position: p, reported: p.nr}, before[tid]
+		if s.position == p {
+			c.nr = s.original
+		}
+		t, ok := timeoutOf(c.nr, c.args)
+		if !ok {
+			continue
+		}
+		status := read(tid, "status")
+		if signalled(status) { // then EINTR is right
+			continue
+		}
+		if ids := strings.Fields(carry.Field(status, "NSpid")); len(ids) > 0 {
+			c.id, _ = strconv.Atoi(ids[len(ids)-1])
+		}
+		// Stopping a thread wakes it once, unless the v1 freezer takes it asleep. After one more switch it may be in another call.
+		wakes := uint64(1)
+		if v1Freezer && t.freezable {
+			wakes = 0
+		}
+		var slept time.Duration
+		if s.position == p && !s.since.IsZero() && parseSchedule(read(tid, "sched")).switches-s.sched.switches <= wakes {
+			slept = time.Since(s.since)
+		}
+		c.shorten(tid, t, slept, wakes == 0)
+		calls[tid] = c
+	}
+	return calls
+}
+
+// signalled tells whether a signal handler is about to run.
+func signalled(status string) bool {
+	mask := func(name string) uint64 {
+		m, _ := strconv.ParseUint(carry.Field(status, name), 16, 64)
+		return m
+	}
+	return (mask("SigPnd")|mask("ShdPnd"))&^mask("SigBlk")&mask("SigCgt") != 0
+}

@@ -1,0 +1,15 @@
+package blocked
+
+import "golang.org/x/sys/unix"
+
+// Restart has a thread make its call again when it continues. The calling thread traces it, and it is in a ptrace stop.
+func (calls Calls) Restart(tid int) {
+	var r unix.PtraceRegs
+	c, ok := calls[tid]
+	if !ok || unix.PtraceGetRegs(tid, &r) != nil || !c.matches(r.Cs, r.Orig_rax, r.Rax, r.Rip) {
+		return
+	}
+	r.Orig_rax, r.Rax = c.nr, 1<<64+restartNoHand
+	r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+	_ = unix.PtraceSetRegs(tid, &r) // fails if it was killed
+}

@@ -1,0 +1,118 @@
+package blocked
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"time"
+
+	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// What a call returns inside the kernel (include/linux/errno.h).
+const (
+	interrupted   = -int64(unix.EINTR)
+	restartNoHand = -514 // restart unless a signal handler runs
+	restartBlock  = -516 // restart through restart_syscall
+)
+
+// userCS is the code segment of a 64-bit thread.
+const userCS = 0x33
+
+// matches tells whether registers are those of this call, interrupted. A call that has completed has its result in ax.
+func (c call) matches(cs, origAx, ax, ip uint64) bool {
+	return cs == userCS && origAx == c.reported && ip == c.ip && (int64(ax) == interrupted || int64(ax) == restartBlock)
+}
+
+func (c call) image() string { return fmt.Sprintf("core-%d.img", c.id) }
+
+// Images returns the names of the images that [Calls.EditImages] may change.
+func (calls Calls) Images() map[string]bool {
+	names := make(map[string]bool, len(calls))
+	for _, c := range calls {
+		names[c.image()] = true
+	}
+	return names
+}
+
+// EditImages has the restored threads make their calls again.
+func (calls Calls) EditImages(dir string) error {
+	const syscallLength = 2
+	for _, c := range calls {
+		img, err := criuimg.Open(filepath.Join(dir, c.image()), &criu_core.CoreEntry{})
+		if carry.Gone(err) { // it was killed
+			continue
+		}
+		if err != nil {
+			return err
+		}
+		for _, core := range img.Entries {
+			if r := core.GetThreadInfo().GetGpregs(); c.matches(r.GetCs(), r.GetOrigAx(), r.GetAx(), r.GetIp()) {
+				*r.Ax, *r.Ip = c.nr, c.ip-syscallLength
+				*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+				if err := img.Save(); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// traceLimit bounds each half of [Calls.Thaw]. After it the remaining threads get EINTR.
+const traceLimit = 2 * time.Second
+
+// Thaw calls thaw, and restarts the calls of the frozen threads before they return to their programs.
+func (calls Calls) Thaw(thaw func() error) error {
+	seized, done := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(done)
+		_ = thread.Do(func() error { // its end detaches what is left
+			var traced []int
+			for tid := range calls {
+				// Attaching to a stopped thread waits for the thaw. SIGSTOP has interrupted its call anyway.
+				if !Stopped(tid) && unix.PtraceSeize(tid) == nil && unix.PtraceInterrupt(tid) == nil {
+					traced = append(traced, tid)
+				}
+			}
+			close(seized)
+			for end := time.Now().Add(traceLimit); len(traced) > 0 && time.Now().Before(end); {
+				traced = slices.DeleteFunc(traced, calls.release)
+				_ = unix.Nanosleep(&unix.Timespec{Nsec: 50_000}, nil)
+			}
+			return nil
+		})
+	}()
+	select {
+	case <-seized:
+	case <-time.After(traceLimit):
+	}
+	err := thaw()
+	if err == nil {
+		<-done
+	}
+	return err
+}
+
+// release restarts and detaches a traced thread. It returns false if the thread has not stopped yet.
+func (calls Calls) release(tid int) bool {
+	var ws unix.WaitStatus
+	if got, err := unix.Wait4(tid, &ws, unix.WALL|unix.WNOHANG, nil); got != tid {
+		return err != nil
+	}
+	if !ws.Stopped() {
+		return true
+	}
+	calls.Restart(tid)
+	var pass unix.Signal
+	if ws>>16 != unix.PTRACE_EVENT_STOP {
+		pass = ws.StopSignal()
+	}
+	_, _, _ = unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_DETACH, uintptr(tid), 0, uintptr(pass), 0, 0) // fails if it was killed
+	return true
+}
