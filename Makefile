@@ -10,8 +10,9 @@ GOBUILD = go build -tags $(GOTAGS) -ldflags '-X $(MODULE)/pkg/cluster.Version=$(
 
 # Every program: bin/NAME from its folder.
 PROGRAMS := vzmaster=./cmd/vzmaster vznode=./cmd/vznode vzctl-cluster=./cmd/vzctl-cluster \
-	vzlab=./e2e/lab/vzlab vzetcd=./e2e/lab/vzetcd vzprobe=./e2e/redisprobe/vzprobe vzdemo=./e2e/demo vzbench=./e2e/bench vzmemcheck=./e2e/memcheck \
-	vzbenchstore=./e2e/benchstore vzbenchrootfs=./e2e/benchrootfs vzbenchsched=./e2e/benchsched vzsoak=./e2e/soak
+	vzlab=./e2e/lab/vzlab vzetcd=./e2e/lab/vzetcd vzprobe=./e2e/redisprobe/vzprobe vzdemo=./e2e/demo vzbench=./e2e/bench/migrate vzmemcheck=./e2e/memcheck \
+	vzbenchstore=./e2e/bench/store vzbenchrootfs=./e2e/bench/rootfs vzbenchsched=./e2e/bench/scheduler \
+	vzbenchqueue=./e2e/bench/queue vzsoak=./e2e/soak
 
 # make test GOTEST_ARGS='-run Migrate -v'
 TEST_TIMEOUT ?= 40m
@@ -23,7 +24,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints proto check test test-unit test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints proto check test test-unit test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -53,7 +54,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, govulnche
 
 # Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
 # not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|faults|balance|lab|demo|bench|masters|ha|gossip|faultfs)(/|$$)
+REAL := ^$(MODULE)/e2e/(real|faults|balance|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
 PACKAGES := go list -tags $(GOTAGS) ./...
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
@@ -94,6 +95,9 @@ PLAN ?= short
 bench-migrate: deps build ## what a client sees of a migration, beside runc checkpoint + rsync + restore, and podman (root)
 	@scripts/podman.sh
 	bin/vzbench -plan $(PLAN)
+
+bench-queue: deps build ## downtime of 20 migrations ordered at once, beside the same ones one by one (root)
+	bin/vzbenchqueue
 
 bench-rootfs: deps build ## copying root file systems between agents, beside rsync (root)
 	bin/vzbenchrootfs

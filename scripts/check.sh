@@ -30,7 +30,7 @@ formatted() {
 secured() {
 	local bad
 	bad=$(git grep -nE 'InsecureSkipVerify|insecure\.NewCredentials|grpc\.(NewClient|NewServer|Dial|DialContext)\(' -- '*.go' \
-		':!pkg/rpc/client.go' ':!pkg/rpc/server.go' ':!e2e/benchstore' ':!pkg/store' ':!*_test.go' | grep -vE ':[0-9]+:\s*//')
+		':!pkg/rpc/client.go' ':!pkg/rpc/server.go' ':!e2e/bench/store' ':!pkg/store' ':!*_test.go' | grep -vE ':[0-9]+:\s*//')
 	[[ -z $bad ]] || {
 		printf 'connections without an identity, or made outside pkg/rpc:\n%s\n' "$bad"
 		return 1

@@ -22,7 +22,7 @@ func TestSimulate(t *testing.T) {
 	if err := os.WriteFile(file, []byte(threeHosts), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	ganeti := "../../e2e/benchsched/testdata/010-random-het-dyn-s1003"
+	ganeti := "../../e2e/bench/scheduler/testdata/010-random-het-dyn-s1003"
 	for _, tc := range []struct {
 		args string
 		exit int

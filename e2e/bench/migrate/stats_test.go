@@ -6,34 +6,18 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 const ms = time.Millisecond
-
-func TestMedianAndWorst(t *testing.T) {
-	for _, tc := range []struct {
-		name          string
-		in            []time.Duration
-		median, worst time.Duration
-	}{
-		{"nothing", nil, 0, 0},
-		{"one", []time.Duration{7}, 7, 7},
-		{"odd, unsorted", []time.Duration{9, 1, 5}, 5, 9},
-		{"even", []time.Duration{40, 10, 20, 30}, 25, 40},
-		{"before the freeze", []time.Duration{-5, -3}, -4, -3},
-	} {
-		if m, w := median(tc.in), worst(tc.in); m != tc.median || w != tc.worst {
-			t.Errorf("%s: median %v, worst %v; want %v, %v", tc.name, m, w, tc.median, tc.worst)
-		}
-	}
-}
 
 // At least half of the values are not above the median, at least half not below; and the input stays as it was.
 func TestMedianSplits(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		in := rapid.SliceOfN(rapid.Uint64(), 1, 30).Draw(t, "values")
 		before := slices.Clone(in)
-		m := median(in)
+		m := stats.Median(in)
 		low, high := 0, 0
 		for _, v := range in {
 			if v <= m {

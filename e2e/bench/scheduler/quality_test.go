@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/vzcluster/vzcluster/e2e/benchsched/referee"
+	"github.com/vzcluster/vzcluster/e2e/bench/scheduler/referee"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 

@@ -15,7 +15,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/vzcluster/vzcluster/e2e/benchsched/endtoend"
+	"github.com/vzcluster/vzcluster/e2e/bench/scheduler/endtoend"
 )
 
 // speed measures placements per second and the time and memory of plans.

@@ -1,12 +1,12 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"slices"
 	"text/tabwriter"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 const (
@@ -53,13 +53,8 @@ type result struct {
 }
 
 // median of what f takes from each run.
-func median[T cmp.Ordered](runs []pair, f func(pair) T) T {
-	all := make([]T, 0, len(runs))
-	for _, p := range runs {
-		all = append(all, f(p))
-	}
-	slices.Sort(all)
-	return all[len(all)/2]
+func median[T stats.Number](runs []pair, f func(pair) T) T {
+	return stats.Median(stats.Column(runs, f))
 }
 
 // promise is one target of a case.

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 // failover kills the leader of each kind again and again, and takes the time until a write is acknowledged by the others.
@@ -40,7 +42,7 @@ func (b *bench) failover(ctx context.Context) (err error) {
 	b.report.Failover = make(map[string]Failover)
 	for _, kind := range kinds {
 		s := slices.Sorted(slices.Values(times[kind]))
-		f := Failover{times[kind], quantile(s, 0.5), s[len(s)-1]}
+		f := Failover{times[kind], stats.Median(s), stats.Max(s)}
 		b.report.Failover[kind] = f
 		fmt.Printf("%s: first write after kill -9 of the leader, %d times: median %s ms, worst %s ms\n", kind, len(s), ms(f.Median), ms(f.Worst))
 	}

@@ -3,6 +3,8 @@ package main
 import (
 	"slices"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 // Figures are what one run of writes gave.
@@ -19,17 +21,7 @@ func figures(clients int, took time.Duration, latencies []time.Duration) Figures
 	if len(latencies) == 0 || took <= 0 {
 		return Figures{Clients: clients}
 	}
-	slices.Sort(latencies)
-	return Figures{clients, float64(len(latencies)) / took.Seconds(), quantile(latencies, 0.5), quantile(latencies, 0.99), latencies[len(latencies)-1]}
-}
-
-// quantile returns the smallest value that at least the part q of sorted does not exceed; 0 of nothing.
-func quantile(sorted []time.Duration, q float64) time.Duration {
-	if len(sorted) == 0 {
-		return 0
-	}
-	n := int(q*float64(len(sorted)) + 0.999999)
-	return sorted[min(max(n, 1), len(sorted))-1]
+	return Figures{clients, float64(len(latencies)) / took.Seconds(), stats.Median(latencies), stats.Quantile(latencies, 0.99), stats.Max(latencies)}
 }
 
 // middle returns the run with the median rate.
@@ -49,6 +41,3 @@ func middle(runs []Figures) Figures {
 	})
 	return s[len(s)/2]
 }
-
-// sorted returns a sorted copy.
-func sorted(ds []time.Duration) []time.Duration { return slices.Sorted(slices.Values(ds)) }

@@ -9,7 +9,9 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/checkpoint-restore/go-criu/v7/stats"
+	criustats "github.com/checkpoint-restore/go-criu/v7/stats"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -43,7 +45,7 @@ func alone(ctx context.Context, l *lab.Lab, more int) (Alone, error) {
 		}
 		frozen, restored = append(frozen, d), append(restored, r)
 	}
-	return Alone{more + 1, median(frozen), median(restored)}, nil
+	return Alone{more + 1, stats.Median(frozen), stats.Median(restored)}, nil
 }
 
 func criuStats(path string) (frozen, restored time.Duration, err error) {
@@ -52,7 +54,7 @@ func criuStats(path string) (frozen, restored time.Duration, err error) {
 		return 0, 0, err
 	}
 	defer dir.Close()
-	d, err := stats.CriuGetDumpStats(dir)
-	r, errRestore := stats.CriuGetRestoreStats(dir)
+	d, err := criustats.CriuGetDumpStats(dir)
+	r, errRestore := criustats.CriuGetRestoreStats(dir)
 	return time.Duration(d.GetFrozenTime()) * time.Microsecond, time.Duration(r.GetRestoreTime()) * time.Microsecond, errors.Join(err, errRestore)
 }

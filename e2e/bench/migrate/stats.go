@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 // Stage is one timed part of a move. At is its start, counted from the moment when the container was stopped: stages of before
@@ -103,18 +105,18 @@ func summarize(moves []Move) Summary {
 		Moves:       len(moves),
 		Failed:      len(moves) - len(good) - refused,
 		Refused:     refused,
-		GapMedian:   median(column(good, gap)),
-		GapWorst:    worst(column(good, gap)),
-		Stall:       median(column(good, stall)),
-		StallWorst:  worst(column(good, stall)),
-		Back:        median(column(good, back)),
-		BackWorst:   worst(column(good, back)),
-		Settled:     median(column(good, func(m Move) float64 { return m.Settled })),
-		Frozen:      median(column(good, frozen)),
-		FrozenWorst: worst(column(good, frozen)),
-		Total:       median(column(good, func(m Move) time.Duration { return m.Total })),
-		Wire:        median(column(good, func(m Move) uint64 { return m.Wire })),
-		Unstaged:    median(column(good, Move.unstaged)),
+		GapMedian:   stats.Median(stats.Column(good, gap)),
+		GapWorst:    stats.Max(stats.Column(good, gap)),
+		Stall:       stats.Median(stats.Column(good, stall)),
+		StallWorst:  stats.Max(stats.Column(good, stall)),
+		Back:        stats.Median(stats.Column(good, back)),
+		BackWorst:   stats.Max(stats.Column(good, back)),
+		Settled:     stats.Median(stats.Column(good, func(m Move) float64 { return m.Settled })),
+		Frozen:      stats.Median(stats.Column(good, frozen)),
+		FrozenWorst: stats.Max(stats.Column(good, frozen)),
+		Total:       stats.Median(stats.Column(good, func(m Move) time.Duration { return m.Total })),
+		Wire:        stats.Median(stats.Column(good, func(m Move) uint64 { return m.Wire })),
+		Unstaged:    stats.Median(stats.Column(good, Move.unstaged)),
 		Stages:      stages(good),
 	}
 }
@@ -129,37 +131,8 @@ func stages(moves []Move) []Stage {
 	}
 	out := make([]Stage, 0, len(at))
 	for name := range at {
-		out = append(out, Stage{name, median(at[name]), median(took[name])})
+		out = append(out, Stage{name, stats.Median(at[name]), stats.Median(took[name])})
 	}
 	slices.SortFunc(out, func(a, b Stage) int { return cmp.Or(cmp.Compare(a.At, b.At), cmp.Compare(a.Name, b.Name)) })
 	return out
-}
-
-func column[T any](moves []Move, value func(Move) T) []T {
-	out := make([]T, len(moves))
-	for i, m := range moves {
-		out[i] = value(m)
-	}
-	return out
-}
-
-// median is the middle value, or the mean of the two in the middle; 0 of nothing.
-func median[T ~int64 | ~uint64 | ~float64](values []T) T {
-	if len(values) == 0 {
-		return 0
-	}
-	s := slices.Sorted(slices.Values(values))
-	i := len(s) / 2
-	if len(s)%2 == 1 {
-		return s[i]
-	}
-	return s[i-1] + (s[i]-s[i-1])/2
-}
-
-// worst is the largest value; 0 of nothing.
-func worst[T ~int64 | ~uint64](values []T) T {
-	if len(values) == 0 {
-		return 0
-	}
-	return slices.Max(values)
 }

@@ -16,6 +16,7 @@ import (
 	pb "go.etcd.io/etcd/api/v3/etcdserverpb"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -165,7 +166,7 @@ func (f *Full) snapshots(ctx context.Context, lead *member, writers *clients, da
 		}
 		took, waits, total = append(took, done), append(waits, latencies...), total+done
 	}
-	f.Snapshot, f.Worst = quantile(sorted(took), 0.5), quantile(sorted(took), 1)
+	f.Snapshot, f.Worst = stats.Median(took), stats.Max(took)
 	f.During = figures(fullClients, total, waits)
 	return nil
 }

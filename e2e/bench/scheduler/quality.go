@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vzcluster/vzcluster/e2e/benchsched/referee"
+	"github.com/vzcluster/vzcluster/e2e/bench/scheduler/referee"
 )
 
 // quality compares plans with hbal's on every case of a directory.

@@ -23,7 +23,7 @@ func main() {
 	flag.Parse()
 	if q.cases == "" {
 		if q.cases = "../shared/hbal/open"; !exists(q.cases) {
-			q.cases = "e2e/benchsched/testdata"
+			q.cases = "e2e/bench/scheduler/testdata"
 		}
 	}
 	s.cases = q.cases
