@@ -450,3 +450,8 @@ func TestFilesAreNotHidden(t *testing.T) {
 		t.Errorf("known: %v; %d files hidden", ok, v.hidden)
 	}
 }
+
+// readForced reads a page, also of a mapping that the process itself may not read.
+func readForced(pid int, at int64, p []byte) bool {
+	return readPages(pid, [][2]uint64{{uint64(at) / memory.PageSize, 1}}, p)[0]
+}

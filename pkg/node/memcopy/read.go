@@ -2,10 +2,11 @@ package memcopy
 
 import (
 	"context"
-	"errors"
+	"encoding/binary"
 	"fmt"
 	"iter"
 	"os"
+	"slices"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
@@ -134,57 +135,53 @@ func (w *worker) add(ctx context.Context, id memory.Space, page uint64, content 
 	return nil
 }
 
-// readPages reads runs of a process's pages, at most as many as buf has room for and as one call takes, and tells which it got.
+// readPages reads runs of a process's pages, which buf has room for, and tells which it got.
+//
+// process_vm_readv is the faster call, but it pins pages, and for that the kernel gives the process its own copy of each one that it
+// shares since a fork. That can take a container beyond its memory limit. /proc/PID/mem does not, and reads unreadable mappings too.
 func readPages(pid int, runs [][2]uint64, buf []byte) []bool {
 	got := make([]bool, len(buf)/memory.PageSize)
-	var remote []unix.RemoteIovec
-	var total int
-	for _, r := range runs {
-		remote = append(remote, unix.RemoteIovec{Base: uintptr(r[0] * memory.PageSize), Len: int(r[1] * memory.PageSize)})
-		total += int(r[1] * memory.PageSize)
+	mem, err := unix.Open(fmt.Sprintf("/proc/%d/mem", pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return got
 	}
-	for at := 0; at < total; {
-		local := []unix.Iovec{{Base: &buf[at]}}
-		local[0].SetLen(total - at)
-		n, err := unix.ProcessVMReadv(pid, local, remote, 0)
-		if err != nil && !errors.Is(err, unix.EFAULT) {
-			return got
-		}
-		whole := max(n, 0) / memory.PageSize
-		for i := range whole {
-			got[at/memory.PageSize+i] = true
-		}
-		at += whole * memory.PageSize
-		remote = behind(remote, whole*memory.PageSize)
-		if at < total { // this page can't be read that way
-			got[at/memory.PageSize] = readForced(pid, int64(remote[0].Base), buf[at:at+memory.PageSize])
-			at += memory.PageSize
-			remote = behind(remote, memory.PageSize)
+	defer unix.Close(mem)
+	i := 0
+	for _, r := range runs {
+		const long = 32 // pages from which the faster call makes up for the check
+		fast := r[1] >= long && exclusive(pid, r[0], r[1])
+		for at, end := r[0]*memory.PageSize, i+int(r[1]); i < end; fast = false {
+			into, n := buf[i*memory.PageSize:end*memory.PageSize], 0
+			if fast {
+				local := []unix.Iovec{{Base: &into[0]}}
+				local[0].SetLen(len(into))
+				n, _ = unix.ProcessVMReadv(pid, local, []unix.RemoteIovec{{Base: uintptr(at), Len: len(into)}}, 0)
+			}
+			if n < memory.PageSize {
+				n, _ = unix.Pread(mem, into, int64(at))
+			}
+			for range max(n/memory.PageSize, 1) { // a page that cannot be read is passed over
+				got[i] = n >= memory.PageSize
+				i, at = i+1, at+memory.PageSize
+			}
 		}
 	}
 	return got
 }
 
-func behind(v []unix.RemoteIovec, bytes int) []unix.RemoteIovec {
-	for bytes > 0 {
-		n := min(bytes, v[0].Len)
-		v[0].Base += uintptr(n)
-		v[0].Len -= n
-		bytes -= n
-		if v[0].Len == 0 {
-			v = v[1:]
-		}
-	}
-	return v
-}
-
-// readForced reads a page of a mapping that the process itself may not read.
-func readForced(pid int, at int64, p []byte) bool {
-	f, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
+// exclusive tells whether no other process maps any of these pages.
+func exclusive(pid int, first, n uint64) bool {
+	fd, err := unix.Open(fmt.Sprintf("/proc/%d/pagemap", pid), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return false
 	}
-	defer f.Close()
-	_, err = f.ReadAt(p, at)
-	return err == nil
+	defer unix.Close(fd)
+	entries := make([]byte, 8*n)
+	_, _ = unix.Pread(fd, entries, int64(8*first)) // what is not read stays zero
+	for e := range slices.Chunk(entries, 8) {
+		if binary.NativeEndian.Uint64(e)&(1<<56) == 0 {
+			return false
+		}
+	}
+	return true
 }
