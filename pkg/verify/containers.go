@@ -19,11 +19,11 @@ func copies(s *Snapshot, f found) {
 	}
 	running := map[string][]string{}
 	for _, n := range s.Nodes {
-		if n.Live == nil || n.State == cluster.NodeOffline { // its last report is of before its end
+		if !s.reporting(n) {
 			continue
 		}
 		for _, cp := range n.Live.Copies {
-			if cp.State == cluster.CopyRunning {
+			if cp.State == cluster.CopyRunning && !s.handingOver(n.Name, cp) {
 				running[cp.CTID] = append(running[cp.CTID], n.Name)
 			}
 			c, known := records[cp.CTID]
@@ -63,7 +63,7 @@ func copies(s *Snapshot, f found) {
 func missingCopies(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		n, ok := s.node(c.Node)
-		if !ok || n.Live == nil || n.State != cluster.NodeOnline || c.Migration != "" || c.Adopt {
+		if !ok || !s.reporting(n) || c.Migration != "" || c.Adopt {
 			continue
 		}
 		if c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {

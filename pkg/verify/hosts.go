@@ -34,7 +34,7 @@ func quorum(s *Snapshot, f found) {
 	switch {
 	case voters == 0:
 	case up < need:
-		f(cluster.Finding{Code: "no-quorum", Object: "cluster", Text: fmt.Sprintf("%d of %d masters answer, and %d are needed to change anything; containers run on", up, voters, need),
+		f(cluster.Finding{Code: "no-quorum", Object: "cluster", Text: fmt.Sprintf("%d of %d masters answer, and %d are needed to change anything; containers keep running unless they are in a switchover or have high availability", up, voters, need),
 			Do: "start the other masters again; only if they are lost for ever: 'vzmaster recover'"})
 	case voters == 1:
 		f(cluster.Finding{Code: "one-master", Severity: cluster.Note, Object: "cluster", Text: "there is one master: while it is down nothing can be changed",

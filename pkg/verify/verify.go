@@ -58,7 +58,7 @@ type check func(s *Snapshot, f found)
 
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, clocks, versions,
-	copies, missingCopies, notRunning, failed, lost, stuckMigrations, failedCleanups, noLiveMigration,
+	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	certificates, authorities, highAvailability,
 }

@@ -43,6 +43,13 @@ func TestChecks(t *testing.T) {
 	holds := func(node int, c cluster.CopyInfo) func(*Snapshot) {
 		return func(s *Snapshot) { s.Nodes[node].Live.Copies = append(s.Nodes[node].Live.Copies, c) }
 	}
+	handedOver := func(ago time.Duration) func(*Snapshot) {
+		return func(s *Snapshot) {
+			holds(1, cluster.CopyInfo{CTID: "101", Epoch: 2, State: cluster.CopyRunning})(s)
+			s.Containers[0].Migration = "7"
+			s.Migrations = []cluster.Migration{{ID: "7", CTID: "101", Source: "n2", Target: "n1", Epoch: 2, Phase: cluster.PhaseDone, Changed: now.Add(-ago)}}
+		}
+	}
 	offline := func(s *Snapshot) {
 		s.Nodes[0].State, s.Nodes[0].Live, s.Nodes[0].Gossip.State = cluster.NodeOffline, nil, cluster.GossipSuspect
 	}
@@ -85,6 +92,12 @@ func TestChecks(t *testing.T) {
 			holds(1, cluster.CopyInfo{CTID: "101", Epoch: 3, State: cluster.CopyStaged})(s)
 			s.Containers[0].Migration = "7"
 		}, ""},
+		{"a busy source still lists its copy", handedOver(40 * time.Second), ""},
+		{"a source that keeps running its copy", handedOver(time.Hour), "runs-twice container 101"},
+		{"a switchover without a leader", func(s *Snapshot) {
+			s.Masters[0].Leader = false
+			s.Migrations = []cluster.Migration{{ID: "7", CTID: "101", Source: "n1", Target: "n2", Phase: cluster.PhaseSwitch}}
+		}, "frozen container 101"},
 		{"runs twice", holds(1, cluster.CopyInfo{CTID: "101", Epoch: 2, State: cluster.CopyRunning}), "runs-twice container 101,stale-copy container 101 (web)"},
 		{"the records are older", func(s *Snapshot) { s.Nodes[0].Live.Copies[0].Epoch = 9 }, "newer-copy container 101 (web)"},
 		{"files are missing", func(s *Snapshot) { s.Nodes[1].Live.Copies = nil }, "copy-missing container 102"},

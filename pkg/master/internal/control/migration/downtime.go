@@ -76,13 +76,16 @@ func Frozen(st *store.State, c cluster.Container, seen session.Snapshot) bool {
 		return false
 	}
 	if m.Phase == cluster.PhaseCommitted {
-		cp, _ := seen.Nodes[m.Target].Find(c.CTID)
-		return cp.State != cluster.CopyRunning
+		side, _ := session.SideOf(seen.Nodes[m.Target], m.ID, session.RoleTarget)
+		return !passed(m.To.Stages, migrate.StageRelease) && !passed(side.Stages, migrate.StageRelease)
 	}
 	side, reported := session.SideOf(seen.Nodes[m.Source], m.ID, session.RoleSource)
 	if n, _ := st.Nodes().Get(m.Source); !reported || n.State != cluster.NodeOnline {
 		return true
 	}
-	return side.Step == string(cluster.SourceShipped) ||
-		slices.ContainsFunc(side.Stages, func(s cluster.StageTime) bool { return s.Stage == migrate.StageFreeze })
+	return side.Step == string(cluster.SourceShipped) || passed(side.Stages, migrate.StageFreeze)
+}
+
+func passed(stages []cluster.StageTime, stage string) bool {
+	return slices.ContainsFunc(stages, func(s cluster.StageTime) bool { return s.Stage == stage })
 }
