@@ -24,6 +24,7 @@ type History struct {
 	// Factors are observed / predicted frozen times: by CTID, and "" of all.
 	Factors map[string]float64
 	recent  map[string][]float64 // the last ones, one by one
+	suspect map[string]bool      // the last observation was an outlier
 	// Dirty is how many bytes of memory per second containers wrote to when they were moved last, by CTID.
 	Dirty map[string]float64
 	// Rates are the bytes of memory per second that went from node to node: by [Way], and "" of all.
@@ -45,7 +46,7 @@ const (
 
 // Remember reads the migrations that the records still have.
 func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) History {
-	h := History{Fixed: map[string]string{}, Avoid: map[string][]string{}, Factors: map[string]float64{}, recent: map[string][]float64{}, Dirty: map[string]float64{}, Rates: map[string]float64{}}
+	h := History{Fixed: map[string]string{}, Avoid: map[string][]string{}, Factors: map[string]float64{}, suspect: map[string]bool{}, recent: map[string][]float64{}, Dirty: map[string]float64{}, Rates: map[string]float64{}}
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
 	perDay := map[string]int{}
@@ -88,8 +89,15 @@ func (h *History) observe(m cluster.Migration) {
 			learn(h.Rates, float64(s.MemoryRate), Way(m.Source, m.Target), "")
 		}
 	}
-	if m.Lost() {
-		return // it has not just stood still
+	if m.Lost() || !cluster.Live(m.Mode) || waitedForCommit(m) {
+		return // its downtime was not that of a live migration
+	}
+	if s.Way == cluster.ModeStopCopy && s.ImageBytes >= bulk && s.Frozen > 0 {
+		// Its downtime is mostly the transfer, which must not be counted again in the factor.
+		if m.BWLimit == 0 {
+			learn(h.Rates, float64(s.ImageBytes)/s.Frozen.Seconds(), Way(m.Source, m.Target), "")
+		}
+		return
 	}
 	expected := s.Expected // knows what was written to memory, and so tells more of the rest
 	if expected == 0 {
@@ -100,8 +108,15 @@ func (h *History) observe(m cluster.Migration) {
 	}
 	f := float64(s.Frozen) / float64(expected) * m.Predicted.Factor
 	f = min(max(f, minFactor), maxFactor)
-	learn(h.Factors, f, m.CTID, "")
+	if h.outlier(m.CTID, f) {
+		return
+	}
 	for _, key := range []string{m.CTID, ""} {
+		if len(h.recent[key]) == 1 && h.Factors[key] > outlierRatio*f { // the first observation was the outlier
+			delete(h.Factors, key)
+			delete(h.recent, key)
+		}
+		learn(h.Factors, f, key)
 		r := append(h.recent[key], f)
 		h.recent[key] = r[max(0, len(r)-memory):]
 	}

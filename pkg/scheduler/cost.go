@@ -105,7 +105,8 @@ func (m CostModel) factor(c Container) float64 {
 // Ways says what each way of moving c live costs, the safest first, with p from [CostModel.Predict]. Pre-copy and stop-and-copy need nothing of the source once
 // the container runs at the target; a post-copy does until everything is there, but leaves no memory to the freeze.
 func (m CostModel) Ways(c Container, p Cost) []cluster.WayCost {
-	all := duration(m.factor(c) * memoryOf(c) / m.withDefaults().Rate)
+	// The factor is learned from short freezes, which fixed costs dominate. It says little about a bulk transfer.
+	all := duration(min(m.factor(c), 2) * memoryOf(c) / m.withDefaults().Rate)
 	return []cluster.WayCost{
 		{Way: cluster.ModePreCopy, Frozen: p.Frozen, Duration: p.Duration},
 		{Way: cluster.ModeStopCopy, Frozen: p.Base + all, Duration: p.Base + all},
