@@ -143,3 +143,20 @@ func TestSchedulerChoosesTheTarget(t *testing.T) {
 		w.succeeds(w.migrate(c, ctid, "n3"))
 	})
 }
+
+// A switchover lets another migration's start pass, but does not wait for its transfer.
+func TestSwitchoverWaitsOnlyBriefly(t *testing.T) {
+	withClient(t, 1, []string{"n1", "n2", "n3"}, func(w *world, c vzpb.ClusterClient) {
+		slow, fast := w.running(c, "slow", "n3"), w.running(c, "fast", "n1")
+		w.stall("n3", "source/copy")
+		w.succeeds(w.migrate(c, slow, "n2"))
+		m, err := w.migrate(c, fast, "n2")
+		w.succeeds(m, err)
+		w.settle(250 * time.Millisecond)
+		if got := w.migration(m.ID); !got.Waiting() {
+			w.t.Errorf("in phase %s", got.Phase)
+		}
+		w.settle(500 * time.Millisecond)
+		w.one(fast, "n2")
+	})
+}

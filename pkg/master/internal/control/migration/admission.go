@@ -3,6 +3,7 @@ package migration
 import (
 	"cmp"
 	"fmt"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -57,6 +58,30 @@ func admit(open []*cluster.Migration, limits cluster.MigrationLimits, online fun
 		}
 	}
 	return admitted
+}
+
+// settleTime is how long a switchover waits for another migration of its nodes that has just entered a phase. Setting up and cleaning
+// up are short bursts of work, which would compete with the frozen container's dump and restore.
+const settleTime = 300 * time.Millisecond
+
+// settling returns until when each node is in such a burst.
+func settling(open []*cluster.Migration, admitted map[string]bool, now time.Time) map[string]time.Time {
+	until := map[string]time.Time{}
+	for _, m := range open {
+		end := m.Changed.Add(settleTime)
+		switch {
+		case m.Phase == cluster.PhasePending && admitted[m.ID]:
+			end = now.Add(settleTime)
+		case m.Waiting() || cluster.Come(end, now, settleTime):
+			continue
+		}
+		for _, node := range []string{m.Source, m.Target} {
+			if end.After(until[node]) {
+				until[node] = end
+			}
+		}
+	}
+	return until
 }
 
 // occupies reports which slots m holds. A committed migration can stay open indefinitely if its target fails; it then gives its

@@ -32,6 +32,7 @@ type Controller struct {
 type decision struct {
 	admitted cluster.Phase // the phase that it may leave, if it is waiting
 	obsolete string        // why it is not to start
+	retry    time.Time     // when to decide again if nothing changes
 }
 
 // advance merges the reports into m and takes every step that is due, so that a vote and the commit that follows from it are one
@@ -75,7 +76,7 @@ func (ctl *Controller) next(m cluster.Migration, source, target migrate.Seen, d 
 	case m.Phase == cluster.PhasePending && d.obsolete != "":
 		return abort(m, d.obsolete, now.Add(ctl.Timeouts.Finish)), wake
 	case m.Waiting() && d.admitted != m.Phase:
-		return nil, time.Time{}
+		return nil, d.retry
 	}
 	return []migrate.Change{*ch}, wake
 }
@@ -97,7 +98,7 @@ func (c nodeCache) Get(name string) (n cluster.Node, ok bool) {
 }
 
 // decide runs the queue over the open migrations, as the newest reports show them.
-func decide(st *store.State, open []cluster.Migration, nodes nodeCache, seen session.Snapshot) map[string]decision {
+func decide(st *store.State, open []cluster.Migration, nodes nodeCache, seen session.Snapshot, now time.Time) map[string]decision {
 	queue := make([]*cluster.Migration, 0, len(open))
 	for _, m := range open {
 		mergeStatus(&m, seen.Nodes[m.Source], seen.Nodes[m.Target])
@@ -108,11 +109,15 @@ func decide(st *store.State, open []cluster.Migration, nodes nodeCache, seen ses
 		n, _ := nodes.Get(name)
 		return n.State == cluster.NodeOnline
 	})
+	busy := settling(queue, admitted, now)
 	out := make(map[string]decision, len(queue))
 	for _, m := range queue {
 		target, _ := nodes.Get(m.Target)
 		d := decision{obsolete: obsolete(st, m, target, seen.Nodes[m.Source])}
-		if admitted[m.ID] {
+		if m.Phase == cluster.PhaseCopy {
+			d.retry = reconcile.Soonest(busy[m.Source], busy[m.Target])
+		}
+		if admitted[m.ID] && d.retry.IsZero() {
 			d.admitted = m.Phase
 		}
 		out[m.ID] = d
@@ -133,7 +138,7 @@ func (ctl *Controller) Reconcile(st *store.State, seen session.Snapshot, now tim
 		return !c.Adopt // its outcome is still being found out
 	}))
 	nodes := nodeCache{st, map[string]cluster.Node{}}
-	decisions := decide(st, open, nodes, seen)
+	decisions := decide(st, open, nodes, seen, now)
 	for _, m := range open {
 		id := m.ID
 		var c *cluster.Container
