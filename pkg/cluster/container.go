@@ -54,6 +54,9 @@ type Spec struct {
 	HA         bool      `json:"ha,omitempty"`         // start it on another node when its own has died
 	HAPriority int       `json:"ha_priority,omitempty"`
 	Rules      Rules     `json:"rules,omitzero"` // on which nodes it may be
+
+	// AllowInodeChange permits a live migration although a workload is known to depend on inode numbers. Format 4.
+	AllowInodeChange bool `json:"allow_inode_change,omitempty"`
 	// FullSandbox lets the guest use isolation features that CRIU cannot restore. It then migrates by restart only. Store format 4.
 	FullSandbox bool `json:"full_sandbox,omitempty"`
 }

@@ -26,6 +26,7 @@ const (
 	FieldHA          = "ha"
 	FieldHAPriority  = "ha_priority"
 	FieldFullSandbox = "full_sandbox"
+	FieldInodes      = "allow_inode_change"
 
 	FieldPool         = "rules.pool"
 	FieldConstraints  = "rules.constraints"
@@ -84,6 +85,7 @@ var params = []Param{
 	{FieldAntiAffinity, "anti-affinity", EffectLive, Format2, func(s *Spec) any { return &s.Rules.AntiAffinity }, optional(checkRules)},
 	{FieldSpread, "spread", EffectLive, Format2, func(s *Spec) any { return &s.Rules.Spread }, optional(checkRules)},
 	{FieldFullSandbox, "sandbox", EffectNextStart, Format4, func(s *Spec) any { return &s.FullSandbox }, nil},
+	{FieldInodes, "allow-inode-change", EffectLive, Format4, func(s *Spec) any { return &s.AllowInodeChange }, nil},
 }
 
 // Params returns the table of container parameters.

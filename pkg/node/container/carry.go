@@ -8,8 +8,13 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/ipc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/lastpid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/sockets"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
@@ -21,12 +26,34 @@ func (r *Runtime) units() []carry.Unit {
 		&dumpable{r},
 		&netstate.Sysctls{},
 		&netstate.Routing{},
+		&sockets.NonLocal{},
+		&sockets.Names{},
+		&sockets.Peers{},
+		&sockets.Options{}, // after Peers, which replaces sockets, and before connections inherit from their listeners
+		&sockets.Queues{},
+		&tcp.Unowned{},
 		&firewall.Unit{},
+		&tcp.Lock{},
+		&ipc.MessageQueues{},
+		&ipc.SemUndo{},
+		&lastpid.Unit{},
+		&files.Inodes{},
+		&files.Locks{},
+		&files.Unlinked{},
+		&files.Tmpfs{},
+		&files.Inotify{},
 	)
 }
 
 func (r *Runtime) guest(c cluster.Container, m cgroups.Manager, init int) *carry.Guest {
-	return &carry.Guest{Container: c, Init: init, Pids: func() ([]int, error) { return pids(m) }, StableInodes: c.Spec.Storage != ""}
+	g := &carry.Guest{Container: c, Init: init, Pids: func() ([]int, error) { return pids(m) }, StableInodes: c.Spec.Storage != ""}
+	g.Isolate = func() error {
+		if n, ok := r.attachment(c); ok {
+			return network.ClosePort(n)
+		}
+		return nil
+	}
+	return g
 }
 
 // Carries implements [migrate.Carrier].
@@ -39,7 +66,12 @@ func (r *Runtime) TargetCarries(a migrate.Attempt, kinds []string) {
 
 // UnlinkedBytes implements [migrate.Carrier].
 func (r *Runtime) UnlinkedBytes(_ context.Context, a migrate.Attempt) (uint64, error) {
-	return 0, nil
+	g, err := r.runningGuest(a.Container)
+	if err != nil {
+		return 0, err
+	}
+	defer g.Close()
+	return files.UnlinkedBytes(g)
 }
 
 // armUnits prepares the units for the dump that s has prepared. Idempotent.
@@ -76,6 +108,13 @@ func (r *Runtime) restoreNetwork(ctx context.Context, c cluster.Container, t *ta
 		return network.Attach(ctx, n, pid)
 	}
 	return network.Loopback(pid)
+}
+
+// abortUnits undoes what the units did to the frozen container. A failure must not keep it frozen.
+func (r *Runtime) abortUnits(ctid string, s *sourceMove) {
+	if err := s.carry.Abort(); err != nil {
+		r.log.Error("some state was lost in the aborted migration", "ctid", ctid, "err", err)
+	}
 }
 
 // releaseUnits runs the last stage, whose failure cannot undo the migration.

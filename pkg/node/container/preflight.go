@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
@@ -158,6 +159,9 @@ func checkProcess(g *carry.Guest, p *carry.Process, hosts []int) (found []cluste
 	}
 	if tracer, _ := strconv.Atoi(carry.Field(p.Status, "TracerPid")); slices.Contains(hosts, tracer) {
 		found = append(found, p.Blocker("process", "is being traced", "detach the debugger"))
+	}
+	if err := unix.Prlimit(p.Host, unix.RLIMIT_CPU, nil, new(unix.Rlimit)); err == unix.EPERM {
+		found = append(found, p.Blocker("host", "has resource limits that the agent may not read", "give the agent CAP_SYS_RESOURCE, or "+carry.RestartRemedy))
 	}
 	if strings.HasPrefix(carry.Field(p.Status, "State"), "Z") {
 		found = append(found, p.Blocker("process", "runs on after its main thread has exited", remedy))

@@ -248,7 +248,7 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 		return errors.Join(errs...)
 	}
 	errs = append(errs, r.endRepair(a))
-	s.carry.Close()
+	r.abortUnits(ctid, s)
 	n, networked := r.attachment(a.Container)
 	if networked {
 		errs = append(errs, network.OpenPort(n))

@@ -19,6 +19,10 @@ type Guest struct {
 	Pids      func() ([]int, error) // lists the container's cgroups
 	// StableInodes: the files of its root have the same inode numbers on the target.
 	StableInodes bool
+	// Isolate stops frames from leaving the frozen container, earlier than the migration would.
+	Isolate func() error
+	// Patient: the freeze has only just begun, so a [Waiter] may also report what it could carry but would rather see pass.
+	Patient bool
 
 	unsupported []string // units that the target lacks
 	required    cluster.Blockers
@@ -72,7 +76,7 @@ func (g *Guest) Refresh() {
 	g.snapshot, g.onRefresh = nil, nil
 }
 
-// Defer runs f when the migration ends on this host; after an abort, before the thaw.
+// Defer runs f when the migration ends on this host.
 func (g *Guest) Defer(f func()) { g.onClose = append(g.onClose, f) }
 
 // Close releases what the units hold. It may be called repeatedly.
@@ -82,6 +86,14 @@ func (g *Guest) Close() {
 		f()
 	}
 	g.kept, g.onClose = nil, nil
+}
+
+// IDBase is the host's id of the container's root.
+func (g *Guest) IDBase() uint32 {
+	if g.Container.Spec.Privileged {
+		return 0
+	}
+	return g.Container.IDBase
 }
 
 // Proc is a path below init's directory in /proc.
@@ -130,7 +142,7 @@ func (g *Guest) Socket(family, typ, proto int) (fd int, err error) {
 
 // Gone tells whether an error means that a process has exited or a descriptor was closed.
 func Gone(err error) bool {
-	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF)
+	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) || errors.Is(err, unix.ENOTSOCK)
 }
 
 // ReadFile reads a file of /proc, with half the system calls of [os.ReadFile].

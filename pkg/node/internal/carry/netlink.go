@@ -11,7 +11,7 @@ func (g *Guest) Netlink(protocol int) (*nlmsg.Conn, error) {
 			return err
 		})
 		if err == nil {
-			g.Defer(c.Close)
+			g.Defer(func() { go c.Close() }) // netfilter may wait for an RCU grace period
 		}
 		return c, err
 	})

@@ -4,12 +4,15 @@ import (
 	"bytes"
 	"context"
 	"encoding/gob"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Image is the file among CRIU's images with the units' state: a gob stream of one header, then each [Restorer] that it names.
@@ -74,16 +77,23 @@ func save(g *Guest, units []Unit) error {
 // drainLimit is how long new connections are held back while transient conditions pass.
 const drainLimit = 3 * time.Second
 
+// patience is how long [Guest.Patient] lasts.
+const patience = 50 * time.Millisecond
+
 // Freeze freezes the container at a moment when no unit is busy. drain undoes freeze, but keeps new connections waiting.
 func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	deadline := time.Now().Add(drainLimit)
+	start := time.Now()
+	look := func() (cluster.Blockers, error) {
+		s.guest.Patient = time.Since(start) < patience
+		return busy(s.guest, s.units)
+	}
 	for {
 		if err := freeze(); err != nil {
 			return err
 		}
-		found, err := busy(s.guest, s.units)
+		found, err := look()
 		if err != nil {
 			return err
 		}
@@ -94,13 +104,13 @@ func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
 			return err
 		}
 		for len(found) > 0 {
-			if time.Now().After(deadline) {
+			if time.Since(start) > drainLimit {
 				return found
 			}
 			if err := sleep(ctx, time.Millisecond); err != nil {
 				return err
 			}
-			if found, err = busy(s.guest, s.units); err != nil {
+			if found, err = look(); err != nil {
 				return err
 			}
 		}
@@ -146,6 +156,21 @@ func (s *Source) Write(images string) error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(images, Image), buf.Bytes(), 0o600)
+}
+
+// Abort prepares the container for the thaw. s may be nil.
+func (s *Source) Abort() (failed error) {
+	if s == nil {
+		return nil
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, u := range s.units {
+		if a, ok := u.(Aborter); ok {
+			failed = errors.Join(failed, a.Abort(s.guest))
+		}
+	}
+	return failed
 }
 
 // Close ends the migration on the source. s may be nil.

@@ -28,8 +28,11 @@ type Waiter interface {
 // Armer does work ahead of the freeze on the source.
 type Armer interface{ Arm(*Guest) error }
 
-// Freezer has the frozen container to itself before CRIU attaches. It must leave the container able to run on.
+// Freezer has the frozen container to itself before CRIU attaches. The container must be able to run on afterwards.
 type Freezer interface{ Frozen(*Guest) error }
+
+// Aborter undoes [Freezer] before the container is thawed. It is not called if the agent was restarted meanwhile.
+type Aborter interface{ Abort(*Guest) error }
 
 // Saver reads state into the unit, and changes nothing. It runs beside the dump; see also [Guest.Require].
 type Saver interface{ Save(*Guest) error }

@@ -21,13 +21,18 @@ const (
 	tcpBeLiberal                                                       = 8
 )
 
-func readConnections(g *carry.Guest) ([]nlmsg.Message, error) {
+// tracking tells whether the container may have tracked connections.
+func tracking(g *carry.Guest) bool {
 	var count string
 	err := g.Inside(func() (err error) {
 		count, err = carry.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
 		return err
 	})
-	if count == "0\n" || errors.Is(err, unix.ENOENT) { // a dump walks the table of the whole host
+	return count != "0\n" && !errors.Is(err, unix.ENOENT)
+}
+
+func readConnections(g *carry.Guest) ([]nlmsg.Message, error) {
+	if !tracking(g) { // a dump walks the table of the whole host
 		return nil, nil
 	}
 	return dump(g, message(unix.NFNL_SUBSYS_CTNETLINK, nl.IPCTNL_MSG_CT_GET, unix.AF_UNSPEC, 0, nil))

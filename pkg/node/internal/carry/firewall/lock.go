@@ -32,16 +32,23 @@ func LockTCP(g *carry.Guest) (unlock func() error, err error) {
 	}
 	const drop, firstPriority = 0, math.MaxInt32 + 2
 	rule := slices.Concat(
-		match(unix.NFT_META_L4PROTO, unix.NFT_CMP_EQ, []byte{unix.IPPROTO_TCP}),
 		match(unix.NFT_META_MARK, unix.NFT_CMP_NEQ, binary.NativeEndian.AppendUint32(nil, PassMark)),
 		expression("immediate", none.AddBE32(unix.NFTA_IMMEDIATE_DREG, unix.NFT_REG_VERDICT).
 			Nest(unix.NFTA_IMMEDIATE_DATA, none.Nest(unix.NFTA_DATA_VERDICT, none.AddBE32(unix.NFTA_VERDICT_CODE, drop)))))
-	hook := none.AddBE32(unix.NFTA_HOOK_HOOKNUM, unix.NF_INET_PRE_ROUTING).AddBE32(unix.NFTA_HOOK_PRIORITY, firstPriority)
 	t := table{Family: unix.NFPROTO_INET, Attrs: none.AddText(attrTable, lockTable)}
-	err = commit(c,
-		t.message(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, t.Attrs.AddBE32(unix.NFTA_TABLE_FLAGS, tableOwned)),
-		t.message(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_CHAIN_NAME, "lock").Nest(unix.NFTA_CHAIN_HOOK, hook)),
-		t.message(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_RULE_CHAIN, "lock").Nest(unix.NFTA_RULE_EXPRESSIONS, rule)))
+	batch := []nlmsg.Message{t.message(unix.NFT_MSG_NEWTABLE, unix.NLM_F_CREATE|unix.NLM_F_EXCL, t.Attrs.AddBE32(unix.NFTA_TABLE_FLAGS, tableOwned))}
+	chain := func(name string, hook uint32, rule nlmsg.Attrs) {
+		at := none.AddBE32(unix.NFTA_HOOK_HOOKNUM, hook).AddBE32(unix.NFTA_HOOK_PRIORITY, firstPriority)
+		rule = slices.Concat(match(unix.NFT_META_L4PROTO, unix.NFT_CMP_EQ, []byte{unix.IPPROTO_TCP}), rule)
+		batch = append(batch,
+			t.message(unix.NFT_MSG_NEWCHAIN, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_CHAIN_NAME, name).Nest(unix.NFTA_CHAIN_HOOK, at)),
+			t.message(unix.NFT_MSG_NEWRULE, unix.NLM_F_CREATE, t.Attrs.AddText(unix.NFTA_RULE_CHAIN, name).Nest(unix.NFTA_RULE_EXPRESSIONS, rule)))
+	}
+	chain("in", unix.NF_INET_PRE_ROUTING, rule)
+	if tracking(g) { // packets that never reach the peer must not change the tracked state, nor be translated
+		chain("out", unix.NF_INET_LOCAL_OUT, expression("notrack", nil))
+	}
+	err = commit(c, batch...)
 	if err != nil {
 		return nil, fmt.Errorf("lock TCP with nftables: %w", err)
 	}

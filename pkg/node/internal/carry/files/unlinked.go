@@ -1,0 +1,173 @@
+package files
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+)
+
+// Unlinked is the unit for files that are open or mapped under a name that was removed.
+//
+// CRIU copies a file without any name into its images. For one that has another name, as a named semaphore has, it makes a
+// temporary link, which never reaches the target: this unit edits the images to use the other name.
+type Unlinked struct {
+	// Links are CRIU's temporary links, which the last copy of files may have caught.
+	Links []string
+
+	names map[inode]string // other names, found before the freeze
+}
+
+type inode struct{ device, number uint64 }
+
+// Name implements [carry.Unit].
+func (*Unlinked) Name() string { return "unlinked" }
+
+type unlinkedFile struct {
+	holder *carry.Process
+	name   string
+	stat   unix.Stat_t
+}
+
+// size is how many bytes it adds to the images.
+func (f unlinkedFile) size() uint64 {
+	if f.stat.Nlink > 0 {
+		return 0
+	}
+	return uint64(f.stat.Blocks) * 512
+}
+
+// memoryObjects look like unlinked files, and travel as memory.
+var memoryObjects = []string{"/memfd:", "/dev/zero", "/SYSV", "/[aio]", "/anon_hugepage"}
+
+func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error) {
+	seen := map[inode]bool{}
+	add := func(p *carry.Process, link, procPath string) {
+		name, deleted := strings.CutSuffix(link, " (deleted)")
+		if !deleted && !sillyRenamed(name) || slices.ContainsFunc(memoryObjects, func(s string) bool { return strings.HasPrefix(name, s) }) {
+			return
+		}
+		f := unlinkedFile{holder: p, name: name}
+		var fs unix.Statfs_t
+		if unix.Stat(procPath, &f.stat) != nil || unix.Statfs(procPath, &fs) != nil || f.stat.Mode&unix.S_IFMT != unix.S_IFREG {
+			return
+		}
+		if id := (inode{f.stat.Dev, f.stat.Ino}); !seen[id] && fs.Type != unix.PROC_SUPER_MAGIC && (deleted || fs.Type == unix.NFS_SUPER_MAGIC) {
+			seen[id], all, total = true, append(all, f), total+f.size()
+		}
+	}
+	processes, err := g.Processes()
+	for _, p := range processes {
+		for _, f := range p.Files {
+			add(p, f.Link, f.Path())
+		}
+		maps, _ := carry.ReadFile(p.Proc("maps")) // none if it has exited
+		for line := range strings.Lines(maps) {
+			if at := strings.IndexByte(line, '/'); at >= 0 {
+				from, to, _ := strings.Cut(line[:strings.IndexByte(line, ' ')], "-")
+				add(p, line[at:len(line)-1], p.Proc("map_files/"+strings.TrimLeft(from, "0")+"-"+strings.TrimLeft(to, "0")))
+			}
+		}
+	}
+	return all, total, err
+}
+
+// sillyRenamed tells whether a name is one that the NFS client gives to an open file instead of deleting it.
+func sillyRenamed(name string) bool { return strings.HasPrefix(path.Base(name), ".nfs") }
+
+// UnlinkedBytes is how much the container's files without a name add to the images.
+func UnlinkedBytes(g *carry.Guest) (uint64, error) {
+	_, total, err := unlinkedFiles(g)
+	return total, err
+}
+
+// Detect implements [carry.Detector].
+func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
+	all, total, err := unlinkedFiles(g)
+	block := func(f unlinkedFile, why string) {
+		reason := fmt.Sprintf("holds the deleted file %q, %s", f.name, why)
+		found = append(found, f.holder.Blocker("deleted-file", reason, "have it close the file, or "+carry.RestartRemedy))
+	}
+	for _, f := range all {
+		switch {
+		case f.size() > math.MaxUint32:
+			block(f, "which is larger than CRIU's limit of 4 GiB")
+		case f.stat.Nlink == 0:
+		case sillyRenamed(f.name):
+			block(f, "which NFS removes as soon as this host closes it")
+		case !g.Supported(u):
+			block(f, "which the target's agent is too old to reopen")
+		case u.otherName(g, f.name, f.stat) == "":
+			block(f, "whose remaining name is not in the same mount")
+		}
+	}
+	// Both hosts keep the images in memory.
+	if ram := g.Container.Spec.Resources.MemoryBytes; ram > 0 && total > max(ram, 256<<20) {
+		largest := slices.MaxFunc(all, func(a, b unlinkedFile) int { return cmp.Compare(a.size(), b.size()) })
+		block(largest, fmt.Sprintf("and all such files together exceed the container's %d MiB of RAM", ram>>20))
+	}
+	return found, err
+}
+
+// otherName searches for a name of a file, outwards from one that it has lost. It returns "" if there is none.
+func (u *Unlinked) otherName(g *carry.Guest, lost string, file unix.Stat_t) string {
+	id := inode{file.Dev, file.Ino}
+	if name := u.names[id]; name != "" && g.Locate(name, file) != nil {
+		return name
+	}
+	if u.names == nil {
+		u.names = map[inode]string{}
+	}
+	roots, _ := g.Roots() // whoever has the file has listed the processes
+	for _, p := range roots {
+		for dir, searched := path.Dir(lost), ""; dir != searched; dir, searched = path.Dir(dir), dir {
+			top, err := p.Open(dir, unix.O_PATH|unix.O_DIRECTORY)
+			if err != nil {
+				continue
+			}
+			err = walk(top, dir, func(_ int, name string, st *unix.Stat_t) error {
+				if st.Dev != file.Dev || name == searched {
+					return unix.EXDEV
+				}
+				if st.Ino != file.Ino || isTemporaryLink(name) {
+					return nil
+				}
+				u.names[id] = name
+				return fs.SkipAll
+			})
+			if unix.Close(top); err == fs.SkipAll {
+				return u.names[id]
+			}
+		}
+	}
+	return ""
+}
+
+func isTemporaryLink(name string) bool { return strings.HasPrefix(path.Base(name), "link_remap.") }
+
+// Restore implements [carry.Restorer].
+func (u *Unlinked) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage != carry.Held || len(u.Links) == 0 {
+		return nil
+	}
+	roots, err := g.Roots()
+	for _, p := range roots {
+		for _, link := range u.Links {
+			if _, err := p.Lstat(link); err != nil || !isTemporaryLink(link) {
+				continue
+			}
+			if err := p.At(link, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) }); err != nil && !absent(err) {
+				return fmt.Errorf("remove %q: %w", link, err)
+			}
+		}
+	}
+	return err
+}

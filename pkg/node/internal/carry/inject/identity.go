@@ -1,0 +1,50 @@
+package inject
+
+import (
+	"errors"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+)
+
+// Identity is a set of effective ids, as the container sees them.
+type Identity struct {
+	UID, GID int
+	Groups   string // an array of gid_t
+}
+
+// Become gives the task an identity until the session ends. It keeps root's access to files.
+func (t *Task) Become(id Identity) error {
+	if t.identity == nil {
+		groups := make([]byte, 4*len(strings.Fields(carry.Field(t.Status, "Groups"))))
+		if len(groups) > 0 {
+			if err := t.Do(unix.SYS_GETGROUPS, len(groups)/4, groups); err != nil {
+				return err
+			}
+		}
+		t.original = &Identity{Groups: string(groups)}
+		t.identity = t.original
+	}
+	if *t.identity == id {
+		return nil
+	}
+	t.identity = &id
+	err := errors.Join(
+		t.Do(unix.SYS_SETRESUID, -1, 0, -1),
+		t.Do(unix.SYS_SETGROUPS, len(id.Groups)/4, []byte(id.Groups)),
+		t.Do(unix.SYS_SETRESGID, -1, id.GID, -1))
+	if err != nil || id.UID == 0 {
+		return err
+	}
+	return errors.Join(t.Do(unix.SYS_SETRESUID, -1, id.UID, -1), t.Do(unix.SYS_SETFSUID, 0))
+}
+
+// resetIdentity makes the task root again. CRIU then gives it its real credentials.
+func (t *Task) resetIdentity() error {
+	if t.identity == nil {
+		return nil
+	}
+	return t.Become(*t.original)
+}

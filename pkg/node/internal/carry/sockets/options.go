@@ -1,0 +1,200 @@
+package sockets
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"math/bits"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
+)
+
+// Options is the unit for socket options, multicast memberships, socket owners and the identifiers of ping sockets.
+type Options struct {
+	Sockets []settings
+	Device  uint32 // the index of the container's device on the source
+
+	defaults    map[carry.Kind][]option
+	peekOffsets map[uint64][]byte
+}
+
+type settings struct {
+	Ref      carry.Ref
+	UID, GID uint32 // SO_REUSEPORT, routing rules and firewalls look at them
+	Options  []option
+	Ping     packet.Flow
+}
+
+type option struct {
+	Level, Name int
+	Value       []byte
+}
+
+// Name implements [carry.Unit].
+func (*Options) Name() string { return "socket-options" }
+
+const longestOption = 2048
+
+// Detect finds the kinds of socket that CRIU does not know.
+func (*Options) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
+	all, err := g.Sockets()
+	for _, s := range all {
+		switch {
+		case isUnix(s), s.Family == unix.AF_NETLINK, s.Family == unix.AF_PACKET, s.TCP(), s.IP() && s.Type == unix.SOCK_RAW:
+		case isUDP(s), isPing(s.Kind), s.IP() && s.Protocol == unix.IPPROTO_UDPLITE:
+		case s.IP() && s.Protocol == unix.IPPROTO_MPTCP:
+			remedy := "set net.mptcp.enabled=0 in the container and restart the process, or " + carry.RestartRemedy
+			found = append(found, s.Process.Blocker("socket", "has an MPTCP socket", remedy))
+		default:
+			reason := fmt.Sprintf("has a socket of family %d and protocol %d, which cannot be dumped", s.Family, s.Protocol)
+			found = append(found, s.Process.Blocker("socket", reason, "end it, or "+carry.RestartRemedy))
+		}
+	}
+	return found, err
+}
+
+func isPing(k carry.Kind) bool {
+	return k.IP() && k.Type == unix.SOCK_DGRAM && (k.Protocol == unix.IPPROTO_ICMP || k.Protocol == unix.IPPROTO_ICMPV6)
+}
+
+// defaultsOf reads the options of a new socket, leaving out those that this kernel lacks.
+func (u *Options) defaultsOf(g *carry.Guest, k carry.Kind) (all []option, err error) {
+	if all, ok := u.defaults[k]; ok {
+		return all, nil
+	}
+	like := k
+	if isPing(k) || k.Family == unix.AF_PACKET { // the agent may not create the first, and the second is slow to close
+		like = carry.Kind{Family: unix.AF_INET, Type: unix.SOCK_DGRAM}
+		if k.IP() {
+			like.Family = k.Family
+		}
+	}
+	fd, err := g.Socket(like.Family, like.Type, like.Protocol)
+	if err != nil {
+		return nil, err
+	}
+	defer unix.Close(fd)
+	buf := make([]byte, longestOption)
+	for _, level := range slices.Compact(levels(k)) { // IPPROTO_ICMP equals SOL_SOCKET
+		for _, name := range optionNames[level] {
+			if v, err := carry.GetOption(fd, level, name, buf); err == nil {
+				all = append(all, option{level, name, bytes.Clone(v)})
+			}
+		}
+	}
+	if u.defaults == nil {
+		u.defaults = map[carry.Kind][]option{}
+	}
+	u.defaults[k] = all
+	return all, nil
+}
+
+// Frozen reads SO_PEEK_OFF, which CRIU changes while it dumps.
+func (u *Options) Frozen(g *carry.Guest) error {
+	u.peekOffsets = map[uint64][]byte{}
+	return g.EachSocket(func(s *carry.Socket) bool { return isUnix(s) || isUDP(s) }, func(s *carry.Socket, fd int) error {
+		if offset, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PEEK_OFF); err == nil && offset >= 0 {
+			u.peekOffsets[s.Inode] = native.AppendUint32(nil, uint32(offset))
+		}
+		return nil
+	})
+}
+
+// Save implements [carry.Saver].
+func (u *Options) Save(g *carry.Guest) (err error) {
+	if u.Device, err = netstate.DeviceIndex(g); err != nil {
+		return err
+	}
+	buf := make([]byte, longestOption)
+	return g.EachSocket(func(*carry.Socket) bool { return true }, func(s *carry.Socket, fd int) error {
+		defaults, err := u.defaultsOf(g, s.Kind)
+		if err != nil {
+			return err
+		}
+		saved := settings{Ref: s.Ref(), UID: s.UID, GID: s.GID}
+		var state [1]byte
+		if s.TCP() {
+			_, err = carry.GetOption(fd, unix.SOL_TCP, unix.TCP_INFO, state[:])
+		} else if s.IP() {
+			saved.Options, err = memberships(g, fd)
+		}
+		for _, o := range defaults {
+			if s.TCP() && o.derived(state[0]) {
+				continue
+			}
+			if v, err := carry.GetOption(fd, o.Level, o.Name, buf); err == nil && !bytes.Equal(v, o.Value) {
+				saved.Options = append(saved.Options, option{o.Level, o.Name, bytes.Clone(v)})
+			}
+		}
+		if offset := u.peekOffsets[s.Inode]; offset != nil {
+			saved.Options = append(saved.Options, option{unix.SOL_SOCKET, unix.SO_PEEK_OFF, offset})
+		}
+		if isPing(s.Kind) && err == nil {
+			saved.Ping, err = readPing(g, s, fd)
+		}
+		if len(saved.Options) > 0 {
+			g.Require(u, "socket options")
+		}
+		if len(saved.Options) > 0 || saved.Ping.Local.Port() != 0 || s.IP() && s.UID != g.IDBase() {
+			u.Sockets = append(u.Sockets, saved)
+		}
+		return err
+	})
+}
+
+// Restore implements [carry.Restorer].
+func (u *Options) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage != carry.Restored || len(u.Sockets) == 0 {
+		return nil
+	}
+	device, err := netstate.DeviceIndex(g)
+	if err != nil {
+		return err
+	}
+	for _, s := range u.Sockets {
+		err := g.With(s.Ref, func(fd int) error {
+			for _, o := range s.Options {
+				o.reindex(u.Device, device)
+				if err := carry.SetOption(fd, o.Level, o.Name, o.Value); err != nil {
+					return fmt.Errorf("option %d of level %d: %w", o.Name, o.Level, err)
+				}
+			}
+			return errors.Join(unix.Fchown(fd, int(s.UID), int(s.GID)), bindPing(fd, s.Ping))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// reindex adapts an option whose value begins with a device index.
+func (o option) reindex(from, to uint32) {
+	switch [2]int{o.Level, o.Name} {
+	case [2]int{unix.SOL_IP, unix.IP_UNICAST_IF}, [2]int{unix.SOL_IPV6, unix.IPV6_UNICAST_IF}:
+		from, to = bits.ReverseBytes32(from), bits.ReverseBytes32(to)
+	case [2]int{unix.SOL_IP, unix.MCAST_JOIN_GROUP}, [2]int{unix.SOL_IPV6, unix.MCAST_JOIN_GROUP}:
+	case [2]int{unix.SOL_IP, unix.MCAST_MSFILTER}, [2]int{unix.SOL_IPV6, unix.MCAST_MSFILTER}:
+	case [2]int{unix.SOL_IPV6, unix.IPV6_MULTICAST_IF}:
+	default:
+		return
+	}
+	if len(o.Value) >= 4 && native.Uint32(o.Value) == from {
+		native.PutUint32(o.Value, to)
+	}
+}
+
+// Inventory implements [carry.Lister].
+func (*Options) Inventory(g *carry.Guest) (lines []string, err error) {
+	all, err := g.Sockets()
+	for _, s := range all {
+		lines = append(lines, fmt.Sprintf("socket %d/%d as %v", s.Family, s.Protocol, s.Ref()))
+	}
+	return lines, err
+}
