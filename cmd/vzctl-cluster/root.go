@@ -51,7 +51,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(),
 		a.startCommand(), a.stopCommand(), a.restartCommand(), a.destroyCommand(),
 		a.execCommand(), a.enterCommand(), a.consoleCommand(),
-		a.migrateCommand(), a.migrationsCommand(), a.historyCommand(),
+		a.migrateCommand(), a.checkCommand(), a.migrationsCommand(), a.historyCommand(),
 		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
 		a.contextCommand(), a.userCommand(), a.auditCommand(), a.tokenCommand(), a.caCommand(), a.gossipCommand(),
 	)

@@ -2073,6 +2073,102 @@ func (x *ConsoleLogResponse) GetData() []byte {
 	return nil
 }
 
+type CheckContainerRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	To            string                 `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckContainerRequest) Reset() {
+	*x = CheckContainerRequest{}
+	mi := &file_cluster_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckContainerRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckContainerRequest) ProtoMessage() {}
+
+func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckContainerRequest.ProtoReflect.Descriptor instead.
+func (*CheckContainerRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *CheckContainerRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *CheckContainerRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+type CheckContainerResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CheckContainerResponse) Reset() {
+	*x = CheckContainerResponse{}
+	mi := &file_cluster_proto_msgTypes[35]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CheckContainerResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CheckContainerResponse) ProtoMessage() {}
+
+func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[35]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CheckContainerResponse.ProtoReflect.Descriptor instead.
+func (*CheckContainerResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{35}
+}
+
+func (x *CheckContainerResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type MigrateRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
@@ -2089,7 +2185,7 @@ type MigrateRequest struct {
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2101,7 +2197,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2114,7 +2210,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *MigrateRequest) GetOpKey() string {
@@ -2183,7 +2279,7 @@ type MigrationResponse struct {
 
 func (x *MigrationResponse) Reset() {
 	*x = MigrationResponse{}
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2291,7 @@ func (x *MigrationResponse) String() string {
 func (*MigrationResponse) ProtoMessage() {}
 
 func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2304,7 @@ func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationResponse.ProtoReflect.Descriptor instead.
 func (*MigrationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *MigrationResponse) GetJson() []byte {
@@ -2236,7 +2332,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +2344,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +2357,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ListMigrationsRequest) GetName() string {
@@ -2295,7 +2391,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2307,7 +2403,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2320,7 +2416,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
@@ -2346,7 +2442,7 @@ type WatchMigrationRequest struct {
 
 func (x *WatchMigrationRequest) Reset() {
 	*x = WatchMigrationRequest{}
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2454,7 @@ func (x *WatchMigrationRequest) String() string {
 func (*WatchMigrationRequest) ProtoMessage() {}
 
 func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2467,7 @@ func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMigrationRequest.ProtoReflect.Descriptor instead.
 func (*WatchMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *WatchMigrationRequest) GetId() string {
@@ -2390,7 +2486,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2402,7 +2498,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2415,7 +2511,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *GetOperationRequest) GetOpKey() string {
@@ -2434,7 +2530,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2446,7 +2542,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2459,7 +2555,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *GetOperationResponse) GetJson() []byte {
@@ -2481,7 +2577,7 @@ type AddMasterRequest struct {
 
 func (x *AddMasterRequest) Reset() {
 	*x = AddMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2589,7 @@ func (x *AddMasterRequest) String() string {
 func (*AddMasterRequest) ProtoMessage() {}
 
 func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2602,7 @@ func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterRequest.ProtoReflect.Descriptor instead.
 func (*AddMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *AddMasterRequest) GetId() string {
@@ -2545,7 +2641,7 @@ type AddMasterResponse struct {
 
 func (x *AddMasterResponse) Reset() {
 	*x = AddMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2653,7 @@ func (x *AddMasterResponse) String() string {
 func (*AddMasterResponse) ProtoMessage() {}
 
 func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2666,7 @@ func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterResponse.ProtoReflect.Descriptor instead.
 func (*AddMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 type ListMastersRequest struct {
@@ -2581,7 +2677,7 @@ type ListMastersRequest struct {
 
 func (x *ListMastersRequest) Reset() {
 	*x = ListMastersRequest{}
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2689,7 @@ func (x *ListMastersRequest) String() string {
 func (*ListMastersRequest) ProtoMessage() {}
 
 func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2702,7 @@ func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersRequest.ProtoReflect.Descriptor instead.
 func (*ListMastersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 type ListMastersResponse struct {
@@ -2618,7 +2714,7 @@ type ListMastersResponse struct {
 
 func (x *ListMastersResponse) Reset() {
 	*x = ListMastersResponse{}
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2630,7 +2726,7 @@ func (x *ListMastersResponse) String() string {
 func (*ListMastersResponse) ProtoMessage() {}
 
 func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2643,7 +2739,7 @@ func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersResponse.ProtoReflect.Descriptor instead.
 func (*ListMastersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListMastersResponse) GetJson() []byte {
@@ -2665,7 +2761,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2677,7 +2773,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2690,7 +2786,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveMasterRequest) GetOpKey() string {
@@ -2731,7 +2827,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2743,7 +2839,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2756,7 +2852,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *StepDownRequest) GetOpKey() string {
@@ -2782,7 +2878,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2794,7 +2890,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2807,7 +2903,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *StepDownResponse) GetWas() string {
@@ -2825,7 +2921,7 @@ type MasterStateRequest struct {
 
 func (x *MasterStateRequest) Reset() {
 	*x = MasterStateRequest{}
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2837,7 +2933,7 @@ func (x *MasterStateRequest) String() string {
 func (*MasterStateRequest) ProtoMessage() {}
 
 func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2850,7 +2946,7 @@ func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateRequest.ProtoReflect.Descriptor instead.
 func (*MasterStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type MasterStateResponse struct {
@@ -2862,7 +2958,7 @@ type MasterStateResponse struct {
 
 func (x *MasterStateResponse) Reset() {
 	*x = MasterStateResponse{}
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2874,7 +2970,7 @@ func (x *MasterStateResponse) String() string {
 func (*MasterStateResponse) ProtoMessage() {}
 
 func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2887,7 +2983,7 @@ func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateResponse.ProtoReflect.Descriptor instead.
 func (*MasterStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *MasterStateResponse) GetJson() []byte {
@@ -2906,7 +3002,7 @@ type AdmitMasterRequest struct {
 
 func (x *AdmitMasterRequest) Reset() {
 	*x = AdmitMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2918,7 +3014,7 @@ func (x *AdmitMasterRequest) String() string {
 func (*AdmitMasterRequest) ProtoMessage() {}
 
 func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2931,7 +3027,7 @@ func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *AdmitMasterRequest) GetPresenceJson() []byte {
@@ -2951,7 +3047,7 @@ type AdmitMasterResponse struct {
 
 func (x *AdmitMasterResponse) Reset() {
 	*x = AdmitMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2963,7 +3059,7 @@ func (x *AdmitMasterResponse) String() string {
 func (*AdmitMasterResponse) ProtoMessage() {}
 
 func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2976,7 +3072,7 @@ func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AdmitMasterResponse) GetRefusal() string {
@@ -3001,7 +3097,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3013,7 +3109,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3026,7 +3122,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 type SaveSnapshotResponse struct {
@@ -3038,7 +3134,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3050,7 +3146,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3063,7 +3159,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -3087,7 +3183,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3099,7 +3195,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3112,7 +3208,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *CreateTokenRequest) GetOpKey() string {
@@ -3167,7 +3263,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3179,7 +3275,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3192,7 +3288,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *CreateTokenResponse) GetJson() []byte {
@@ -3217,7 +3313,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3229,7 +3325,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3242,7 +3338,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type ListTokensResponse struct {
@@ -3254,7 +3350,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3266,7 +3362,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3279,7 +3375,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ListTokensResponse) GetJson() []byte {
@@ -3299,7 +3395,7 @@ type DeleteTokenRequest struct {
 
 func (x *DeleteTokenRequest) Reset() {
 	*x = DeleteTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3311,7 +3407,7 @@ func (x *DeleteTokenRequest) String() string {
 func (*DeleteTokenRequest) ProtoMessage() {}
 
 func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3324,7 +3420,7 @@ func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DeleteTokenRequest) GetOpKey() string {
@@ -3349,7 +3445,7 @@ type DeleteTokenResponse struct {
 
 func (x *DeleteTokenResponse) Reset() {
 	*x = DeleteTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3457,7 @@ func (x *DeleteTokenResponse) String() string {
 func (*DeleteTokenResponse) ProtoMessage() {}
 
 func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3470,7 @@ func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 type RemoveNodeRequest struct {
@@ -3388,7 +3484,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3400,7 +3496,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3413,7 +3509,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *RemoveNodeRequest) GetOpKey() string {
@@ -3446,7 +3542,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3458,7 +3554,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3471,7 +3567,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *RemoveNodeResponse) GetForgotten() []string {
@@ -3489,7 +3585,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3597,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3610,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 type ListAuthoritiesResponse struct {
@@ -3526,7 +3622,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3538,7 +3634,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3551,7 +3647,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ListAuthoritiesResponse) GetJson() []byte {
@@ -3570,7 +3666,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3582,7 +3678,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3595,7 +3691,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *RotateAuthorityRequest) GetOpKey() string {
@@ -3616,7 +3712,7 @@ type DropAuthorityRequest struct {
 
 func (x *DropAuthorityRequest) Reset() {
 	*x = DropAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3628,7 +3724,7 @@ func (x *DropAuthorityRequest) String() string {
 func (*DropAuthorityRequest) ProtoMessage() {}
 
 func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3641,7 +3737,7 @@ func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*DropAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *DropAuthorityRequest) GetOpKey() string {
@@ -3673,7 +3769,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3685,7 +3781,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3698,7 +3794,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 type GossipKeysResponse struct {
@@ -3710,7 +3806,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3722,7 +3818,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3735,7 +3831,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *GossipKeysResponse) GetJson() []byte {
@@ -3756,7 +3852,7 @@ type ChangeGossipKeyRequest struct {
 
 func (x *ChangeGossipKeyRequest) Reset() {
 	*x = ChangeGossipKeyRequest{}
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3768,7 +3864,7 @@ func (x *ChangeGossipKeyRequest) String() string {
 func (*ChangeGossipKeyRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3781,7 +3877,7 @@ func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ChangeGossipKeyRequest) GetOpKey() string {
@@ -3813,7 +3909,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3825,7 +3921,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3838,7 +3934,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 type VerifyResponse struct {
@@ -3850,7 +3946,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +3958,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +3971,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *VerifyResponse) GetJson() []byte {
@@ -3896,7 +3992,7 @@ type SetHARequest struct {
 
 func (x *SetHARequest) Reset() {
 	*x = SetHARequest{}
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3908,7 +4004,7 @@ func (x *SetHARequest) String() string {
 func (*SetHARequest) ProtoMessage() {}
 
 func (x *SetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3921,7 +4017,7 @@ func (x *SetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHARequest.ProtoReflect.Descriptor instead.
 func (*SetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SetHARequest) GetOpKey() string {
@@ -3953,7 +4049,7 @@ type GetHARequest struct {
 
 func (x *GetHARequest) Reset() {
 	*x = GetHARequest{}
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3965,7 +4061,7 @@ func (x *GetHARequest) String() string {
 func (*GetHARequest) ProtoMessage() {}
 
 func (x *GetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3978,7 +4074,7 @@ func (x *GetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHARequest.ProtoReflect.Descriptor instead.
 func (*GetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 type HAStatusResponse struct {
@@ -3990,7 +4086,7 @@ type HAStatusResponse struct {
 
 func (x *HAStatusResponse) Reset() {
 	*x = HAStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4002,7 +4098,7 @@ func (x *HAStatusResponse) String() string {
 func (*HAStatusResponse) ProtoMessage() {}
 
 func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4015,7 +4111,7 @@ func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAStatusResponse.ProtoReflect.Descriptor instead.
 func (*HAStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *HAStatusResponse) GetJson() []byte {
@@ -4037,7 +4133,7 @@ type LabelNodeRequest struct {
 
 func (x *LabelNodeRequest) Reset() {
 	*x = LabelNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4145,7 @@ func (x *LabelNodeRequest) String() string {
 func (*LabelNodeRequest) ProtoMessage() {}
 
 func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4158,7 @@ func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelNodeRequest.ProtoReflect.Descriptor instead.
 func (*LabelNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *LabelNodeRequest) GetOpKey() string {
@@ -4102,7 +4198,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4114,7 +4210,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4127,7 +4223,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *ExplainPlacementRequest) GetName() string {
@@ -4146,7 +4242,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4158,7 +4254,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4171,7 +4267,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ExplainPlacementResponse) GetJson() []byte {
@@ -4193,7 +4289,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4301,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4314,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *RebalanceRequest) GetOpKey() string {
@@ -4258,7 +4354,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4270,7 +4366,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4283,7 +4379,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *PlanResponse) GetJson() []byte {
@@ -4304,7 +4400,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4316,7 +4412,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4329,7 +4425,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -4362,7 +4458,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4470,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4483,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -4406,7 +4502,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4418,7 +4514,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4431,7 +4527,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -4452,7 +4548,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4464,7 +4560,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4477,7 +4573,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -4509,7 +4605,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4521,7 +4617,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4534,7 +4630,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 type DumpResponse struct {
@@ -4546,7 +4642,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4558,7 +4654,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4571,7 +4667,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -4592,7 +4688,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4604,7 +4700,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4751,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4667,7 +4763,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4735,7 +4831,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4747,7 +4843,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4930,7 +5026,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1b\n" +
 	"\tmax_bytes\x18\x02 \x01(\x04R\bmaxBytes\"(\n" +
 	"\x12ConsoleLogResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data\"\xd6\x01\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data\";\n" +
+	"\x15CheckContainerRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\",\n" +
+	"\x16CheckContainerResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xd6\x01\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5071,7 +5172,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x9f'\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xf8'\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5090,7 +5191,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\x14\xea\xe0\x18\x10\b\x020\x02:\n" +
 	"start.name(\x010\x01\x12K\n" +
 	"\n" +
-	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12]\n" +
+	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12W\n" +
+	"\x0eCheckContainer\x12\x1c.vz.v1.CheckContainerRequest\x1a\x1d.vz.v1.CheckContainerResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12]\n" +
 	"\aMigrate\x12\x15.vz.v1.MigrateRequest\x1a\x18.vz.v1.MigrationResponse\"!\xea\xe0\x18\x1d\b\x020\x02:\x04nameB\x02toB\x04modeB\adry_run\x12W\n" +
 	"\x0eListMigrations\x12\x1c.vz.v1.ListMigrationsRequest\x1a\x1d.vz.v1.ListMigrationsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12T\n" +
 	"\x0eWatchMigration\x12\x1c.vz.v1.WatchMigrationRequest\x1a\x18.vz.v1.MigrationResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12E\n" +
@@ -5157,7 +5259,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 90)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
 var file_cluster_proto_goTypes = []any{
 	(*Page)(nil),                         // 0: vz.v1.Page
 	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
@@ -5193,92 +5295,94 @@ var file_cluster_proto_goTypes = []any{
 	(*ExecResponse)(nil),                 // 31: vz.v1.ExecResponse
 	(*ConsoleLogRequest)(nil),            // 32: vz.v1.ConsoleLogRequest
 	(*ConsoleLogResponse)(nil),           // 33: vz.v1.ConsoleLogResponse
-	(*MigrateRequest)(nil),               // 34: vz.v1.MigrateRequest
-	(*MigrationResponse)(nil),            // 35: vz.v1.MigrationResponse
-	(*ListMigrationsRequest)(nil),        // 36: vz.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),       // 37: vz.v1.ListMigrationsResponse
-	(*WatchMigrationRequest)(nil),        // 38: vz.v1.WatchMigrationRequest
-	(*GetOperationRequest)(nil),          // 39: vz.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),         // 40: vz.v1.GetOperationResponse
-	(*AddMasterRequest)(nil),             // 41: vz.v1.AddMasterRequest
-	(*AddMasterResponse)(nil),            // 42: vz.v1.AddMasterResponse
-	(*ListMastersRequest)(nil),           // 43: vz.v1.ListMastersRequest
-	(*ListMastersResponse)(nil),          // 44: vz.v1.ListMastersResponse
-	(*RemoveMasterRequest)(nil),          // 45: vz.v1.RemoveMasterRequest
-	(*StepDownRequest)(nil),              // 46: vz.v1.StepDownRequest
-	(*StepDownResponse)(nil),             // 47: vz.v1.StepDownResponse
-	(*MasterStateRequest)(nil),           // 48: vz.v1.MasterStateRequest
-	(*MasterStateResponse)(nil),          // 49: vz.v1.MasterStateResponse
-	(*AdmitMasterRequest)(nil),           // 50: vz.v1.AdmitMasterRequest
-	(*AdmitMasterResponse)(nil),          // 51: vz.v1.AdmitMasterResponse
-	(*SaveSnapshotRequest)(nil),          // 52: vz.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 53: vz.v1.SaveSnapshotResponse
-	(*CreateTokenRequest)(nil),           // 54: vz.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),          // 55: vz.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),            // 56: vz.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),           // 57: vz.v1.ListTokensResponse
-	(*DeleteTokenRequest)(nil),           // 58: vz.v1.DeleteTokenRequest
-	(*DeleteTokenResponse)(nil),          // 59: vz.v1.DeleteTokenResponse
-	(*RemoveNodeRequest)(nil),            // 60: vz.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 61: vz.v1.RemoveNodeResponse
-	(*ListAuthoritiesRequest)(nil),       // 62: vz.v1.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),      // 63: vz.v1.ListAuthoritiesResponse
-	(*RotateAuthorityRequest)(nil),       // 64: vz.v1.RotateAuthorityRequest
-	(*DropAuthorityRequest)(nil),         // 65: vz.v1.DropAuthorityRequest
-	(*GossipKeysRequest)(nil),            // 66: vz.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),           // 67: vz.v1.GossipKeysResponse
-	(*ChangeGossipKeyRequest)(nil),       // 68: vz.v1.ChangeGossipKeyRequest
-	(*VerifyRequest)(nil),                // 69: vz.v1.VerifyRequest
-	(*VerifyResponse)(nil),               // 70: vz.v1.VerifyResponse
-	(*SetHARequest)(nil),                 // 71: vz.v1.SetHARequest
-	(*GetHARequest)(nil),                 // 72: vz.v1.GetHARequest
-	(*HAStatusResponse)(nil),             // 73: vz.v1.HAStatusResponse
-	(*LabelNodeRequest)(nil),             // 74: vz.v1.LabelNodeRequest
-	(*ExplainPlacementRequest)(nil),      // 75: vz.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),     // 76: vz.v1.ExplainPlacementResponse
-	(*RebalanceRequest)(nil),             // 77: vz.v1.RebalanceRequest
-	(*PlanResponse)(nil),                 // 78: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 79: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 80: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 81: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 82: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 83: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 84: vz.v1.DumpResponse
-	nil,                                  // 85: vz.v1.CreateBatchResponse.NodesEntry
-	(*ImportTemplateRequest_Header)(nil), // 86: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 87: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 88: vz.v1.ExecRequest.Resize
-	nil,                                  // 89: vz.v1.LabelNodeRequest.SetEntry
-	(*Progress)(nil),                     // 90: vz.v1.Progress
-	(*AddUserRequest)(nil),               // 91: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 92: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 93: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 94: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 95: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 96: vz.v1.ReadAuditRequest
-	(*UserResponse)(nil),                 // 97: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 98: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 99: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 100: vz.v1.ReadAuditResponse
+	(*CheckContainerRequest)(nil),        // 34: vz.v1.CheckContainerRequest
+	(*CheckContainerResponse)(nil),       // 35: vz.v1.CheckContainerResponse
+	(*MigrateRequest)(nil),               // 36: vz.v1.MigrateRequest
+	(*MigrationResponse)(nil),            // 37: vz.v1.MigrationResponse
+	(*ListMigrationsRequest)(nil),        // 38: vz.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),       // 39: vz.v1.ListMigrationsResponse
+	(*WatchMigrationRequest)(nil),        // 40: vz.v1.WatchMigrationRequest
+	(*GetOperationRequest)(nil),          // 41: vz.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),         // 42: vz.v1.GetOperationResponse
+	(*AddMasterRequest)(nil),             // 43: vz.v1.AddMasterRequest
+	(*AddMasterResponse)(nil),            // 44: vz.v1.AddMasterResponse
+	(*ListMastersRequest)(nil),           // 45: vz.v1.ListMastersRequest
+	(*ListMastersResponse)(nil),          // 46: vz.v1.ListMastersResponse
+	(*RemoveMasterRequest)(nil),          // 47: vz.v1.RemoveMasterRequest
+	(*StepDownRequest)(nil),              // 48: vz.v1.StepDownRequest
+	(*StepDownResponse)(nil),             // 49: vz.v1.StepDownResponse
+	(*MasterStateRequest)(nil),           // 50: vz.v1.MasterStateRequest
+	(*MasterStateResponse)(nil),          // 51: vz.v1.MasterStateResponse
+	(*AdmitMasterRequest)(nil),           // 52: vz.v1.AdmitMasterRequest
+	(*AdmitMasterResponse)(nil),          // 53: vz.v1.AdmitMasterResponse
+	(*SaveSnapshotRequest)(nil),          // 54: vz.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 55: vz.v1.SaveSnapshotResponse
+	(*CreateTokenRequest)(nil),           // 56: vz.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),          // 57: vz.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),            // 58: vz.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),           // 59: vz.v1.ListTokensResponse
+	(*DeleteTokenRequest)(nil),           // 60: vz.v1.DeleteTokenRequest
+	(*DeleteTokenResponse)(nil),          // 61: vz.v1.DeleteTokenResponse
+	(*RemoveNodeRequest)(nil),            // 62: vz.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 63: vz.v1.RemoveNodeResponse
+	(*ListAuthoritiesRequest)(nil),       // 64: vz.v1.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),      // 65: vz.v1.ListAuthoritiesResponse
+	(*RotateAuthorityRequest)(nil),       // 66: vz.v1.RotateAuthorityRequest
+	(*DropAuthorityRequest)(nil),         // 67: vz.v1.DropAuthorityRequest
+	(*GossipKeysRequest)(nil),            // 68: vz.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),           // 69: vz.v1.GossipKeysResponse
+	(*ChangeGossipKeyRequest)(nil),       // 70: vz.v1.ChangeGossipKeyRequest
+	(*VerifyRequest)(nil),                // 71: vz.v1.VerifyRequest
+	(*VerifyResponse)(nil),               // 72: vz.v1.VerifyResponse
+	(*SetHARequest)(nil),                 // 73: vz.v1.SetHARequest
+	(*GetHARequest)(nil),                 // 74: vz.v1.GetHARequest
+	(*HAStatusResponse)(nil),             // 75: vz.v1.HAStatusResponse
+	(*LabelNodeRequest)(nil),             // 76: vz.v1.LabelNodeRequest
+	(*ExplainPlacementRequest)(nil),      // 77: vz.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),     // 78: vz.v1.ExplainPlacementResponse
+	(*RebalanceRequest)(nil),             // 79: vz.v1.RebalanceRequest
+	(*PlanResponse)(nil),                 // 80: vz.v1.PlanResponse
+	(*SetRebalanceRequest)(nil),          // 81: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 82: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 83: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 84: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 85: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 86: vz.v1.DumpResponse
+	nil,                                  // 87: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 88: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 89: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 90: vz.v1.ExecRequest.Resize
+	nil,                                  // 91: vz.v1.LabelNodeRequest.SetEntry
+	(*Progress)(nil),                     // 92: vz.v1.Progress
+	(*AddUserRequest)(nil),               // 93: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 94: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 95: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 96: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 97: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 98: vz.v1.ReadAuditRequest
+	(*UserResponse)(nil),                 // 99: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 100: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 101: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 102: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
 	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
-	85,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	87,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
 	0,   // 3: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
 	16,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
 	20,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	86,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	88,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
 	0,   // 7: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
 	23,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
 	28,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
-	87,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	88,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	90,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	89,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	90,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	92,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
 	0,   // 13: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
-	35,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	89,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	88,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	37,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
+	91,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	90,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
 	12,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
 	14,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
 	17,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
@@ -5293,110 +5397,112 @@ var file_cluster_proto_depIdxs = []int32{
 	29,  // 28: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
 	30,  // 29: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
 	32,  // 30: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	34,  // 31: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	36,  // 32: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	38,  // 33: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 34: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 35: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 36: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 37: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 38: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 39: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	39,  // 40: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	41,  // 41: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	43,  // 42: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	45,  // 43: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	46,  // 44: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	48,  // 45: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	50,  // 46: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	71,  // 47: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	72,  // 48: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	52,  // 49: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	91,  // 50: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	92,  // 51: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	93,  // 52: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	94,  // 53: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	95,  // 54: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	96,  // 55: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	96,  // 56: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	54,  // 57: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	56,  // 58: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	58,  // 59: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	60,  // 60: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	62,  // 61: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	64,  // 62: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	65,  // 63: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	66,  // 64: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	68,  // 65: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	69,  // 66: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	74,  // 67: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	22,  // 68: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	75,  // 69: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	77,  // 70: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	79,  // 71: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	80,  // 72: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	82,  // 73: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	83,  // 74: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	13,  // 75: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	15,  // 76: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	16,  // 77: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	19,  // 78: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	20,  // 79: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	23,  // 80: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 81: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	23,  // 82: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 83: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 84: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 85: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 86: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 87: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	33,  // 88: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	35,  // 89: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	37,  // 90: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	35,  // 91: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 92: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 93: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 94: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 95: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 96: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	11,  // 97: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	40,  // 98: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	42,  // 99: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	44,  // 100: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	44,  // 101: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	47,  // 102: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	49,  // 103: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	51,  // 104: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	73,  // 105: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	73,  // 106: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	53,  // 107: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	97,  // 108: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	97,  // 109: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	97,  // 110: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	98,  // 111: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	99,  // 112: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	100, // 113: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	100, // 114: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	55,  // 115: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	57,  // 116: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	59,  // 117: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	61,  // 118: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	63,  // 119: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	63,  // 120: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	63,  // 121: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	67,  // 122: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	67,  // 123: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	70,  // 124: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	16,  // 125: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	25,  // 126: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	76,  // 127: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	78,  // 128: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	81,  // 129: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	81,  // 130: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	78,  // 131: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	84,  // 132: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	75,  // [75:133] is the sub-list for method output_type
-	17,  // [17:75] is the sub-list for method input_type
+	34,  // 31: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	36,  // 32: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	38,  // 33: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	40,  // 34: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 35: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 36: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 37: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 38: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 39: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 40: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	41,  // 41: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	43,  // 42: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	45,  // 43: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	47,  // 44: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	48,  // 45: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	50,  // 46: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	52,  // 47: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	73,  // 48: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	74,  // 49: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	54,  // 50: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	93,  // 51: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	94,  // 52: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	95,  // 53: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	96,  // 54: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	97,  // 55: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	98,  // 56: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	98,  // 57: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	56,  // 58: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	58,  // 59: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	60,  // 60: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	62,  // 61: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	64,  // 62: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	66,  // 63: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	67,  // 64: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	68,  // 65: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	70,  // 66: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	71,  // 67: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	76,  // 68: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	22,  // 69: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	77,  // 70: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	79,  // 71: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	81,  // 72: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	82,  // 73: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	84,  // 74: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	85,  // 75: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	13,  // 76: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	15,  // 77: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	16,  // 78: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	19,  // 79: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	20,  // 80: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	23,  // 81: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 82: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	23,  // 83: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 84: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 85: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 86: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 87: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 88: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	33,  // 89: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	35,  // 90: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	37,  // 91: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	39,  // 92: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	37,  // 93: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 94: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 95: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 96: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 97: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 98: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	11,  // 99: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	42,  // 100: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	44,  // 101: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	46,  // 102: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	46,  // 103: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	49,  // 104: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	51,  // 105: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	53,  // 106: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	75,  // 107: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	75,  // 108: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	55,  // 109: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	99,  // 110: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	99,  // 111: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	99,  // 112: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	100, // 113: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	101, // 114: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	102, // 115: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	102, // 116: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	57,  // 117: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	59,  // 118: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	61,  // 119: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	63,  // 120: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	65,  // 121: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	65,  // 122: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	65,  // 123: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	69,  // 124: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	69,  // 125: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	72,  // 126: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	16,  // 127: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	25,  // 128: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	78,  // 129: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	80,  // 130: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	83,  // 131: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	83,  // 132: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	80,  // 133: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	86,  // 134: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	76,  // [76:135] is the sub-list for method output_type
+	17,  // [17:76] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5432,7 +5538,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   90,
+			NumMessages:   92,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -42,6 +42,7 @@ const (
 	Cluster_DestroyContainer_FullMethodName   = "/vz.v1.Cluster/DestroyContainer"
 	Cluster_Exec_FullMethodName               = "/vz.v1.Cluster/Exec"
 	Cluster_ConsoleLog_FullMethodName         = "/vz.v1.Cluster/ConsoleLog"
+	Cluster_CheckContainer_FullMethodName     = "/vz.v1.Cluster/CheckContainer"
 	Cluster_Migrate_FullMethodName            = "/vz.v1.Cluster/Migrate"
 	Cluster_ListMigrations_FullMethodName     = "/vz.v1.Cluster/ListMigrations"
 	Cluster_WatchMigration_FullMethodName     = "/vz.v1.Cluster/WatchMigration"
@@ -113,6 +114,8 @@ type ClusterClient interface {
 	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
 	// ConsoleLog returns the last bytes that the container's init wrote to its console.
 	ConsoleLog(ctx context.Context, in *ConsoleLogRequest, opts ...grpc.CallOption) (*ConsoleLogResponse, error)
+	// CheckContainer lists what prevents a live migration. It shows names of processes and files inside the container.
+	CheckContainer(ctx context.Context, in *CheckContainerRequest, opts ...grpc.CallOption) (*CheckContainerResponse, error)
 	Migrate(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (*MigrationResponse, error)
 	ListMigrations(ctx context.Context, in *ListMigrationsRequest, opts ...grpc.CallOption) (*ListMigrationsResponse, error)
 	// WatchMigration sends the record now and after each change, with the agents' progress in between, until it is closed.
@@ -356,6 +359,16 @@ func (c *clusterClient) ConsoleLog(ctx context.Context, in *ConsoleLogRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConsoleLogResponse)
 	err := c.cc.Invoke(ctx, Cluster_ConsoleLog_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CheckContainer(ctx context.Context, in *CheckContainerRequest, opts ...grpc.CallOption) (*CheckContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CheckContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_CheckContainer_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -863,6 +876,8 @@ type ClusterServer interface {
 	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
 	// ConsoleLog returns the last bytes that the container's init wrote to its console.
 	ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error)
+	// CheckContainer lists what prevents a live migration. It shows names of processes and files inside the container.
+	CheckContainer(context.Context, *CheckContainerRequest) (*CheckContainerResponse, error)
 	Migrate(context.Context, *MigrateRequest) (*MigrationResponse, error)
 	ListMigrations(context.Context, *ListMigrationsRequest) (*ListMigrationsResponse, error)
 	// WatchMigration sends the record now and after each change, with the agents' progress in between, until it is closed.
@@ -998,6 +1013,9 @@ func (UnimplementedClusterServer) Exec(grpc.BidiStreamingServer[ExecRequest, Exe
 }
 func (UnimplementedClusterServer) ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConsoleLog not implemented")
+}
+func (UnimplementedClusterServer) CheckContainer(context.Context, *CheckContainerRequest) (*CheckContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CheckContainer not implemented")
 }
 func (UnimplementedClusterServer) Migrate(context.Context, *MigrateRequest) (*MigrationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Migrate not implemented")
@@ -1371,6 +1389,24 @@ func _Cluster_ConsoleLog_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).ConsoleLog(ctx, req.(*ConsoleLogRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CheckContainer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CheckContainerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CheckContainer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CheckContainer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CheckContainer(ctx, req.(*CheckContainerRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2189,6 +2225,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ConsoleLog",
 			Handler:    _Cluster_ConsoleLog_Handler,
+		},
+		{
+			MethodName: "CheckContainer",
+			Handler:    _Cluster_CheckContainer_Handler,
 		},
 		{
 			MethodName: "Migrate",

@@ -53,6 +53,9 @@ func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.Mig
 		return m.ID, nil
 	})
 	if r.DryRun && errors.Is(err, record.ErrDryRun) {
+		if err := s.refuseBlocked(ctx, planned); err != nil {
+			return nil, err
+		}
 		return migrationResponse(planned, session.Snapshot{})
 	}
 	if err != nil {

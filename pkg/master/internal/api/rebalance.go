@@ -41,8 +41,12 @@ func (s *Server) Rebalance(ctx context.Context, r *vzpb.RebalanceRequest) (*vzpb
 	if r.MinGain > 0 {
 		prof.MinGain = r.MinGain
 	}
-	plan := rebalance.Record(scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof),
-		scheduler.Options{Seed: v.Seed, MaxMoves: int(r.MaxMoves), Stop: v.Stop, Cost: balance.Cost(v.History)}), now)
+	var screening rebalance.Screening
+	plan := rebalance.Record(t.Rebalance.Screened(ctx, st, &screening, v, func(v balance.View) *scheduler.Plan {
+		return scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof),
+			scheduler.Options{Seed: v.Seed, MaxMoves: int(r.MaxMoves), Stop: v.Stop, Cost: balance.Cost(v.History)})
+	}), now)
+	plan.Warnings = append(plan.Warnings, screening.Warnings()...)
 	plan.Cause, plan.State = "asked for by an operator", cluster.PlanRunning
 	if r.DryRun {
 		return planResponse(plan)

@@ -42,7 +42,8 @@ func (p pace) settling() time.Duration { return time.Duration(p) * 5 / 3 }
 
 // balancer is what the leader thinks of the balance.
 type balancer struct {
-	judge balance.Judge // of the loop alone
+	judge     balance.Judge // of the loop alone
+	screening Screening     // likewise
 
 	mu      sync.Mutex
 	verdict string
@@ -119,13 +120,20 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		}
 	}
 	v := ctl.View(st, set, placement.Mean, now)
-	d := ctl.balance.judge.Look(v)
+	var d balance.Decision
+	judge := ctl.balance.judge
+	plan := ctl.Screened(ctx, st, &ctl.balance.screening, v, func(v balance.View) *scheduler.Plan {
+		ctl.balance.judge = judge // planning again is not another look
+		d = ctl.balance.judge.Look(v)
+		return d.Plan
+	})
 	ctl.balance.say(d.Verdict, now)
-	if d.Plan == nil {
+	if plan == nil || len(plan.Moves) == 0 {
 		ctl.withdraw(ctx, st, now)
 		return
 	}
-	p := Record(d.Plan, now)
+	p := Record(plan, now)
+	p.Warnings = append(p.Warnings, ctl.balance.screening.Warnings()...)
 	p.Auto, p.Cause, p.State = true, d.Cause, cluster.PlanAdvised
 	if set.Mode == cluster.RebalanceAuto {
 		p.State = cluster.PlanRunning

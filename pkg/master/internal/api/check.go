@@ -1,0 +1,80 @@
+package api
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// CheckContainer implements the Cluster service.
+func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerRequest) (*vzpb.CheckContainerResponse, error) {
+	c, n, err := s.onNode(ctx, r.Name)
+	if err != nil {
+		return nil, err
+	}
+	var found cluster.Blockers
+	if c.Migration != "" {
+		found = cluster.Blockers{{Code: "unchecked", Reason: "it is being migrated", Remedy: "wait for migration " + c.Migration, Transient: true}}
+	} else if c.State == cluster.ContainerRunning {
+		found, err = s.peers.Conns.Blockers(ctx, n, c.CTID)
+	}
+	if status.Code(err) == codes.Unimplemented {
+		found = cluster.Blockers{{Code: "unchecked", Reason: "the agent of " + n.Name + " is too old to check it", Remedy: "upgrade the agent"}}
+	} else if err != nil {
+		found = cluster.Blockers{{Code: "unchecked", Reason: status.Convert(unreachable(n, err)).Message(), Remedy: "try again", Transient: true}}
+	}
+	if r.To != "" && c.Migration == "" {
+		refused, err := s.checkTarget(ctx, c, r.To)
+		if err != nil {
+			return nil, err
+		}
+		found = append(found, refused...)
+	}
+	raw, err := record.Encode(append(cluster.Blockers{}, found...))
+	return &vzpb.CheckContainerResponse{Json: raw}, err
+}
+
+// checkTarget makes the checks of Migrate, in a transaction that is never committed.
+func (s *Server) checkTarget(ctx context.Context, c cluster.Container, to string) (found cluster.Blockers, err error) {
+	request := &vzpb.MigrateRequest{OpKey: rand.Text(), Name: c.CTID, To: to, DryRun: true}
+	_, _, _, err = s.reserve(ctx, "Migrate", request, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
+		if _, ok := tx.Nodes().Get(to); !ok {
+			return "", rpcerr.UnknownNode(to)
+		}
+		if _, err := t.Queue.Check(tx, c, migration.Request{Target: to}, now); err != nil {
+			found = cluster.Blockers{{Code: "target", Reason: rpcerr.Message(err), Remedy: "correct that, or choose another node", Transient: rpcerr.Retryable(err)}}
+		}
+		return "", record.ErrDryRun
+	})
+	if errors.Is(err, record.ErrDryRun) {
+		return found, nil
+	}
+	return nil, err
+}
+
+// refuseBlocked ends a dry run in the way that the source would end the migration.
+func (s *Server) refuseBlocked(ctx context.Context, m cluster.Migration) error {
+	c, n, err := s.onNode(ctx, m.CTID)
+	if err != nil || !cluster.Live(m.Mode) {
+		return err
+	}
+	found, err := s.peers.Conns.Blockers(ctx, n, c.CTID)
+	switch {
+	case len(found) > 0:
+		return rpcerr.Refuse("container %s cannot be moved live: %v", record.Label(c), found)
+	case err != nil && status.Code(err) != codes.Unimplemented:
+		return rpcerr.RefuseForNow("container %s cannot be checked: %s", record.Label(c), status.Convert(unreachable(n, err)).Message())
+	}
+	return nil
+}
