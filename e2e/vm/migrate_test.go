@@ -66,7 +66,7 @@ func spanningTree(t *testing.T, g *guest) {
 	_, to := g.hosts(t)
 	to.sh(t, "ip link set vzbr0 type bridge stp_state 1")
 	refused(t, "stp_state 0", to.ssh, "vznode check")
-	refused(t, "reserve "+g.ctid+": bridge vzbr0", g.lab.ctl, "migrate", g.ctid, "--to", to.name)
+	refused(t, "prepare "+g.ctid+": bridge vzbr0", g.lab.ctl, "migrate", g.ctid, "--to", to.name)
 	to.sh(t, "ip link set vzbr0 type bridge stp_state 0")
 }
 

@@ -135,7 +135,7 @@ func (r *Runtime) worker(ctx context.Context, attempt, role string, cfg criu.Con
 	if err := errors.Join(criu.HoldPerf(), criu.WidenPipes()); err != nil {
 		r.log.Debug("migrations are slower than they could be", "err", err)
 	}
-	cfg.Path, cfg.Dir, cfg.Preload = r.cfg.CRIU, dir, r.cfg.CRIUPreload
+	cfg.Path, cfg.Dir, cfg.Preload = r.cfg.CRIU, dir, r.preloadDir()
 	return criu.Start(cfg)
 }
 

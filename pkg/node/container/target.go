@@ -143,7 +143,7 @@ func (r *Runtime) Prepare(ctx context.Context, a migrate.Attempt, memory *pagest
 	if err != nil {
 		return fmt.Errorf("prepare %s: %w", a.Container.CTID, err)
 	}
-	if _, ok := criu.Library(r.cfg.CRIUPreload); ok && memory != nil && t.shared == nil && t.kill == nil {
+	if _, ok := criu.Library(r.preloadDir()); ok && memory != nil && t.shared == nil && t.kill == nil {
 		if t.shared, err = sharedmem.Make(ctx, memory, memoryCgroup(t.manager), t.cfg.Cgroups.Resources.Memory, int(a.Container.IDBase), r.cfg.MemoryAllocator); err != nil {
 			r.log.Warn("shared memory is made under the freeze", "ctid", a.Container.CTID, "migration", a.ID, "err", err)
 		}
@@ -176,6 +176,11 @@ func (r *Runtime) prepare(ctx context.Context, a migrate.Attempt, memory *pagest
 	}
 	if err := r.mayReceive(a); err != nil {
 		return nil, err
+	}
+	if n, networked := r.attachment(a.Container); networked {
+		if err := network.CheckBridge(n.Bridge); err != nil {
+			return nil, err
+		}
 	}
 	// What a killed agent left of an earlier try must not come among the restored.
 	if err := r.endWork(ctx, a.ID, roleTarget); err != nil {

@@ -134,13 +134,13 @@ func TestHeldTasksDieWithCRIU(t *testing.T) {
 	l.nothingOnTarget(a)
 }
 
-// TestCRIUWasReplaced: the library is in a CRIU that it was not made for. Nobody relies on its hold then, and it must not hold the tasks for ever.
+// TestCRIUWasReplaced: the library was made for another CRIU, so the migration does without it.
 func TestCRIUWasReplaced(t *testing.T) {
 	libraries := filepath.Join(t.TempDir(), "criu")
 	if err := os.CopyFS(libraries, os.DirFS("/opt/vz/lib/criu")); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(libraries, "made-for"), []byte("another\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(libraries, "criu.sha256"), []byte("another\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Setenv(preloadEnv, libraries)
