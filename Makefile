@@ -24,7 +24,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints proto check test test-unit test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -46,6 +46,18 @@ build-failpoints: ## bin/failpoints: masters and agents for tests that do harm a
 	@mkdir -p bin/failpoints
 	@set -e; for p in vzmaster vznode; do $(GOBUILD) -o "bin/failpoints/$$p" "./cmd/$$p"; done
 
+PREFIX ?= /usr/local
+install: build ## programs, systemd units, man pages and completions into PREFIX (/usr/local); CRIU comes from make deps
+	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' scripts/install.sh cli daemons
+
+package: deps build ## dist/: Debian packages of the daemons, the CLI and CRIU (root)
+	@scripts/package.sh
+
+cli-cross: ## dist/: vzctl-cluster for macOS and for Linux on arm64
+	@set -e; for t in darwin-arm64 darwin-amd64 linux-arm64; do \
+		CGO_ENABLED=0 GOOS=$${t%-*} GOARCH=$${t#*-} $(GOBUILD) -o dist/vzctl-cluster-$$t ./cmd/vzctl-cluster; \
+	done
+
 proto: ## proto/vzpb from proto/*.proto
 	@scripts/proto.sh
 
@@ -65,7 +77,7 @@ test-unit: ## the tests without real hosts
 	@unit=$$($(PACKAGES) | grep -vE '$(REAL)') && set -x; $(GOTEST) $$unit
 
 VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 60m $(GOTEST_ARGS)
-test-vm: deps build build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
+test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
 	@scripts/vm-images.sh debian-12 debian-13
 	$(VMTEST) -vm
 
@@ -113,4 +125,4 @@ bench-quality: build ## rebalancing plans beside hbal's on the same clusters, ju
 	bin/vzbenchsched quality
 
 clean: ## remove what was built (not the caches of make deps)
-	rm -rf bin coverage.out
+	rm -rf bin dist coverage.out

@@ -30,8 +30,8 @@ build_root() {
 		--customize-hook="$work/fetch-kernel" "$suite" "$work/root" "deb $mirror $suite main"
 	rm -f "$work"/fetch-kernel "$work"/root/etc/{hostname,resolv.conf,apt/sources.list}
 	touch "$work"/root/{etc,var}/.updated # or the first boot rebuilds caches that are up to date
-	chroot "$work/root" systemctl --quiet enable systemd-networkd
-	chroot "$work/root" systemctl --quiet mask getty.target timers.target systemd-logind.service e2scrub_reap.service
+	quiet "$VZ_CACHE/log/vm-units.log" chroot "$work/root" systemctl enable systemd-networkd
+	quiet "$VZ_CACHE/log/vm-units.log" chroot "$work/root" systemctl mask getty.target timers.target systemd-logind.service e2scrub_reap.service
 }
 
 # boot_field FILE OFFSET BYTES: a number in the header of a bzImage (Documentation/arch/x86/boot.rst).
@@ -49,7 +49,7 @@ build_kernel() {
 
 	tree=$k/lib/modules/$version/kernel
 	rm -rf "$tree"/{sound,arch/x86/kvm}
-	find "$tree/drivers" -type f -regextype egrep ! -regex '.*/(virtio[^/]*|veth|tun|dummy|macvlan|net_failover|loop|softdog|watchdog)\.ko.*' -delete
+	find "$tree/drivers" -type f -regextype egrep ! -regex '.*/(virtio[^/]*|veth|tun|vxlan|dummy|macvlan|net_failover|loop|softdog|watchdog)\.ko.*' -delete
 	find "$tree" -name '*.ko.xz' -exec xz -d {} +
 	depmod -b "$k" "$version"
 
@@ -87,11 +87,12 @@ for release; do
 		continue
 	fi
 	work=$out.new
-	rm -rf --one-file-system "$work" "$out"
+	rm -rf --one-file-system "$work"
 	mkdir "$work"
 	build_root "${suites[$release]}"
 	build_kernel
 	echo "$stamp" >"$work/stamp"
+	rm -rf --one-file-system "$out"
 	mv "$work" "$out"
 	say "$release host" "built $out with Linux $(ls "$out/modules")"
 done

@@ -41,7 +41,7 @@ func command() *cobra.Command {
 		RunE:          func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context()) },
 	}
 	f.register(cmd.Flags())
-	cmd.AddCommand(checkCommand(), initStorageCommand(), stopContainersCommand())
+	cmd.AddCommand(checkCommand(), enrollCommand(), initStorageCommand(), stopContainersCommand())
 	cmd.AddCommand(consoleKeeper(), guardCommand(), lazyPagesCommand(), memoryAllocator(), memoryOpener())
 	return cmd
 }

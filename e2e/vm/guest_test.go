@@ -34,11 +34,16 @@ func (l *lab) create(t *testing.T, ctid, template string, flags ...string) *gues
 	return g
 }
 
+const (
+	countScript = "#!/bin/sh\nwhile read -r _; do echo :$((n += 1)); done\n"
+	countServer = "/bin/busybox nc -ll -p 6379 -e /bin/count"
+)
+
 // createCounter seeds a busybox container that answers INCR as Redis does, and logs each clean shutdown in /shutdowns.
 func (l *lab) createCounter(ctid string, flags ...string) *guest {
 	g := l.create(l.t, ctid, "busybox", flags...)
-	g.put("/bin/count", "#!/bin/sh\nwhile read -r _; do echo :$((n += 1)); done\n")
-	g.put("/etc/inittab", "::respawn:/bin/busybox nc -ll -p 6379 -e /bin/count\n::shutdown:/bin/sh -c 'ping -c 1 "+outsideIP+" && echo clean >>/shutdowns'\n")
+	g.put("/bin/count", countScript)
+	g.put("/etc/inittab", "::respawn:"+countServer+"\n::shutdown:/bin/sh -c 'ping -c 1 "+outsideIP+" && echo clean >>/shutdowns'\n")
 	return g
 }
 

@@ -1,0 +1,24 @@
+name: vzcluster
+version: ${VERSION}
+version_schema: none
+arch: amd64
+section: admin
+maintainer: ${MAINTAINER}
+deb:
+  compression: zstd
+contents:
+  - {src: dist/stage/vzcluster/, dst: /, type: tree}
+  - {dst: /etc/vzcluster, type: dir}
+description: cluster manager for system containers with live migration
+depends:
+  - vzcluster-cli (= ${VERSION})
+  - vzcluster-criu (= ${VERSION})
+  - libc6 (>= ${GLIBC})
+  - libseccomp2 (>= 2.5)
+  - init-system-helpers
+  - iproute2
+  - nftables
+scripts:
+  postinstall: packaging/deb/postinst.sh
+  preremove: packaging/deb/prerm.sh
+  postremove: packaging/deb/postrm.sh
