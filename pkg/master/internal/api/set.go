@@ -25,7 +25,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	st, ctid, _, err := s.reserve(ctx, "SetContainer", r, func(_ *Term, tx *placement.Txn, now time.Time) (string, error) {
+	st, ctid, _, err := s.reserve(ctx, "SetContainer", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
@@ -40,7 +40,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := hostRoot(ctx, record.Label(c), c.Spec.Privileged || spec.Privileged); err != nil {
 			return "", err
 		}
-		if err := checkChange(tx, c, spec, voters); err != nil {
+		if err := cmp.Or(checkChange(tx, c, spec, voters), checkShrink(c, spec, t.Registry.Of(c.Node).UsageOf(c))); err != nil {
 			return "", err
 		}
 		if spec.HA != c.Spec.HA {
