@@ -112,7 +112,7 @@ func underWrk(t *testing.T, server, client *guest) {
 
 func TestConstantForking(t *testing.T) {
 	g := create(t, "busybox", "n1")
-	g.sh(t, `setsid sh -c 'while test "$(/bin/echo in | /bin/tr in IN | /bin/cat)" = IN; do : >/alive; done' </dev/null >/dev/null 2>&1 &`)
+	g.sh(t, `setsid sh -c 'while test "$(/bin/echo in | /usr/bin/tr in IN | /bin/cat)" = IN; do : >/alive; done' </dev/null >/dev/null 2>&1 &`)
 	var longest time.Duration
 	for range 5 * *churn {
 		longest = max(longest, g.migrate(t))

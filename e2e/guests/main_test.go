@@ -94,7 +94,7 @@ func (g *guest) sh(t *testing.T, script string) string {
 
 func poll(t *testing.T, what string, f func() error) {
 	t.Helper()
-	if err := harness.Poll(t.Context(), what, 2*time.Minute, f); err != nil {
+	if err := harness.Poll(t.Context(), what, time.Minute, f); err != nil {
 		t.Fatal(err)
 	}
 }

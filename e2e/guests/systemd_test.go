@@ -68,8 +68,10 @@ func TestSystemdMigrates(t *testing.T) {
 			g := create(t, release, "n1")
 			g.booted(t)
 			g.sh(t, `systemd-run -u tick --on-active=1 --on-unit-active=1 --timer-property=AccuracySec=10ms -p StartLimitIntervalSec=0 touch /tick
-				systemd-run -u sandboxed -p DynamicUser=yes -p PrivateDevices=yes -p PrivateNetwork=yes -p ProtectHostname=yes -p ProtectProc=invisible \
-					-p ProtectKernelTunables=yes -p MemoryDenyWriteExecute=yes -p SetCredential=secret:swordfish sh -c 'echo mine >/tmp/private; exec sleep infinity'`)
+				printf '%s\n' [Service] DynamicUser=yes PrivateDevices=yes PrivateNetwork=yes ProtectHostname=yes ProtectProc=invisible ProtectKernelTunables=yes \
+					MemoryDenyWriteExecute=yes SetCredential=secret:swordfish 'ExecStart=sh -c "echo mine >/tmp/private; exec sleep infinity"' \
+					>/etc/systemd/system/sandboxed.service
+				systemctl daemon-reload; systemctl start sandboxed`)
 			g.until(t, "pgrep -x sleep && pgrep -x agetty")
 			ssh := g.login(t)
 			answers := openShell(t, ssh)

@@ -98,6 +98,7 @@ func (r *Runtime) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, 
 			say(e, text)
 			return code, nil
 		}
+		go reapFailedExec()
 		return 0, err
 	}
 	streams.started()

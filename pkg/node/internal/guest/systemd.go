@@ -1,6 +1,7 @@
 package guest
 
 import (
+	_ "embed"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -67,6 +68,9 @@ var overrides = []struct {
 // maskedUnits mount file systems that CRIU cannot restore. In a user namespace systemd skips them by itself.
 var maskedUnits = []string{"dev-hugepages.mount", "sys-fs-fuse-connections.mount"}
 
+//go:embed private-tmp.sh
+var privateTmpGenerator string
+
 // noPressureWatch stops a service manager from setting a PSI trigger for itself.
 const noPressureWatch = "MEMORY_PRESSURE_WATCH=/dev/null"
 
@@ -95,6 +99,9 @@ func (s *Systemd) files() map[string]string {
 	for _, unit := range maskedUnits {
 		files["system/"+unit] = ""
 	}
+	if s.Version >= 257 {
+		files["system-generators/vzcluster-private-tmp"] = privateTmpGenerator
+	}
 	return files
 }
 
@@ -108,8 +115,11 @@ func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
 		}
 		unix.Umask(0o022)
 		for name, text := range s.files() {
-			path := filepath.Join("/run/systemd", name)
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+			path, mode := filepath.Join("/run/systemd", name), os.FileMode(0o644)
+			if strings.HasPrefix(text, "#!") {
+				mode = 0o755
+			}
+			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), mode)); err != nil {
 				return err
 			}
 		}

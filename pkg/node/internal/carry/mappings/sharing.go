@@ -19,11 +19,12 @@ import (
 // Unit refuses a container that fits its limit only through copy-on-write sharing which a restore would lose. CRIU shares a page again
 // only between a parent and its child, if both run the same program and have a mapping with the same bounds.
 type Unit struct {
-	used func(cluster.Container) (uint64, error)
+	used         func(cluster.Container) (uint64, error)
+	openPrograms []string
 }
 
 // NewUnit returns a unit. used measures a container's anonymous and shared memory, in bytes.
-func NewUnit(used func(cluster.Container) (uint64, error)) *Unit { return &Unit{used} }
+func NewUnit(used func(cluster.Container) (uint64, error)) *Unit { return &Unit{used: used} }
 
 // Name implements [carry.Unit].
 func (*Unit) Name() string { return "mappings" }

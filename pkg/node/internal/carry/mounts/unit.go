@@ -112,7 +112,11 @@ func (u *Unit) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			}
 			if !ok {
 				reason := fmt.Sprintf("has a file system of type %s mounted at %q", m.FSType, m.Mountpoint)
-				found = append(found, n.process.Blocker("mount", reason, "unmount it, or "+carry.RestartRemedy))
+				remedy := "unmount it"
+				if m.FSType == "tmpfs" && strings.HasSuffix(m.Mountpoint, "/tmp") {
+					remedy = "give the service PrivateTmp=yes"
+				}
+				found = append(found, n.process.Blocker("mount", reason, remedy+", or "+carry.RestartRemedy))
 			}
 		}
 	}
