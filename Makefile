@@ -24,7 +24,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -66,11 +66,20 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, govulnche
 
 # Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
 # not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|faults|balance|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
+REAL := ^$(MODULE)/e2e/(real|guests|faults|balance|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
 PACKAGES := go list -tags $(GOTAGS) ./...
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
 	@real=$$($(PACKAGES) | grep -E '$(REAL)') || exit 0; set -x; $(GOTEST) -p 1 -count=1 $$real
+
+# make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
+SERVICES ?= all
+RELEASE ?= debian-12
+test-corpus: deps build ## Debian's services in a systemd guest migrate under client load; prints a table (root)
+	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run Corpus -services $(SERVICES) -release $(RELEASE)
+
+test-churn: deps build ## 500 migrations under constant forking, and 100 of nginx under wrk (root)
+	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run 'Corpus|Forking' -services nginx -churn 100
 
 test-unit: TEST_TIMEOUT = 15m
 test-unit: ## the tests without real hosts
