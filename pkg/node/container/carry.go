@@ -31,11 +31,13 @@ func (r *Runtime) units() []carry.Unit {
 		&sockets.Peers{},
 		&sockets.Options{}, // after Peers, which replaces sockets, and before connections inherit from their listeners
 		&sockets.Queues{},
+		&tcp.Failed{},
 		&tcp.Unowned{},
 		&firewall.Unit{},
 		&tcp.Lock{},
 		&ipc.MessageQueues{},
 		&ipc.SemUndo{},
+		&ipc.Modes{},
 		&lastpid.Unit{},
 		&files.Inodes{},
 		&files.Locks{},

@@ -13,7 +13,7 @@ type Socket struct {
 	Kind
 	Inode    uint64
 	UID, GID uint32 // of its creator, on the host
-	Events   int16  // what poll reports when asked for POLLIN
+	Events   int16  // what poll reports when asked for POLLIN and POLLPRI
 }
 
 // Kind is the arguments that a socket was created with.
@@ -82,7 +82,7 @@ func (g *Guest) EachSocket(match func(*Socket) bool, visit func(s *Socket, fd in
 
 // Poll waits until a descriptor is readable, and returns its events.
 func Poll(fd, milliseconds int) int16 {
-	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+	fds := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN | unix.POLLPRI}}
 	for {
 		if _, err := unix.Poll(fds, milliseconds); err != unix.EINTR {
 			return fds[0].Revents

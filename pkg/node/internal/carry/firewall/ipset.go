@@ -25,6 +25,17 @@ func readIPSets(g *carry.Guest) ([]nlmsg.Message, error) {
 	return dump(g, ipsetMessage(nl.IPSET_CMD_LIST, nil))
 }
 
+// flagAddresses marks addresses as being in network byte order, which a request must do and a dump does not.
+func flagAddresses(elements nlmsg.Attrs) {
+	for element := range elements.All {
+		for _, field := range []uint16{nl.IPSET_ATTR_IP, nl.IPSET_ATTR_IP2} {
+			for address := range element.Value.Get(field).All {
+				native.PutUint16(address.Raw[2:], address.Type|unix.NLA_F_NET_BYTEORDER)
+			}
+		}
+	}
+}
+
 // loadIPSets gives each set its former index, by which rules refer to it.
 func loadIPSets(c *nlmsg.Conn, parts []nlmsg.Message) error {
 	index := func(m nlmsg.Message) uint16 { return uint16(m.Attrs.BigEndian(ipsetIndex)) }
@@ -43,7 +54,9 @@ func loadIPSets(c *nlmsg.Conn, parts []nlmsg.Message) error {
 	}
 	for _, m := range parts {
 		if len(m.Attrs.Get(nl.IPSET_ATTR_ADT)) > 0 {
-			fill = append(fill, ipsetMessage(nl.IPSET_CMD_ADD, m.Attrs.Only(nl.IPSET_ATTR_SETNAME, nl.IPSET_ATTR_ADT).AddUint32(nl.IPSET_ATTR_LINENO, 0)))
+			request := m.Attrs.Only(nl.IPSET_ATTR_SETNAME, nl.IPSET_ATTR_ADT).AddUint32(nl.IPSET_ATTR_LINENO, 0)
+			flagAddresses(request.Get(nl.IPSET_ATTR_ADT))
+			fill = append(fill, ipsetMessage(nl.IPSET_CMD_ADD, request))
 		}
 	}
 	for _, m := range append(create, fill...) {

@@ -135,10 +135,11 @@ func (t *table) load(c *nlmsg.Conn) error {
 	add := func(command, flags uint16, attrs nlmsg.Attrs) {
 		batch = append(batch, t.message(command, flags, attrs))
 	}
+	anonymous, named := t.splitRules()
 	objects := slices.Clone(t.Objects)
 	keepHandles := !slices.ContainsFunc(slices.Concat(t.Objects, t.Rules), func(o object) bool { return o.Handle > maxHandle })
 	if keepHandles {
-		objects = append(objects, placeholders(t.Rules)...)
+		objects = append(objects, placeholders(named)...)
 	}
 	slices.SortFunc(objects, func(a, b object) int { return cmp.Compare(a.Handle, b.Handle) })
 	var last uint64
@@ -157,8 +158,8 @@ func (t *table) load(c *nlmsg.Conn) error {
 	for _, e := range t.Elements {
 		add(unix.NFT_MSG_NEWSETELEM, unix.NLM_F_CREATE, e)
 	}
-	for _, r := range t.boundFirst() {
-		if keepHandles {
+	for i, r := range slices.Concat(anonymous, named) {
+		if keepHandles && i >= len(anonymous) {
 			add(r.Command, unix.NLM_F_REPLACE, r.Attrs.AddBE64(unix.NFTA_RULE_HANDLE, r.Handle))
 		} else {
 			add(r.Command, unix.NLM_F_CREATE|unix.NLM_F_APPEND, r.Attrs)
@@ -182,17 +183,25 @@ func placeholders(rules []object) (empty []object) {
 	return empty
 }
 
-// boundFirst orders the rules so that an anonymous chain is complete before a rule jumps to it, which seals it.
-func (t *table) boundFirst() []object {
+// splitRules separates the rules of anonymous chains, innermost first. These cannot be replaced, and must exist before a rule
+// jumps to their chain.
+func (t *table) splitRules() (anonymous, named []object) {
 	rank := map[string]uint64{}
 	for _, o := range t.Objects {
 		if o.Command == unix.NFT_MSG_NEWCHAIN && o.Attrs.BigEndian(chainFlags)&chainBinding != 0 {
 			rank[o.Attrs.Text(unix.NFTA_CHAIN_NAME)] = o.Handle
 		}
 	}
-	return slices.SortedStableFunc(slices.Values(t.Rules), func(a, b object) int {
-		return cmp.Compare(rank[b.Attrs.Text(unix.NFTA_RULE_CHAIN)], rank[a.Attrs.Text(unix.NFTA_RULE_CHAIN)])
-	})
+	rankOf := func(r object) uint64 { return rank[r.Attrs.Text(unix.NFTA_RULE_CHAIN)] }
+	for _, r := range t.Rules {
+		if rankOf(r) > 0 {
+			anonymous = append(anonymous, r)
+		} else {
+			named = append(named, r)
+		}
+	}
+	slices.SortStableFunc(anonymous, func(a, b object) int { return cmp.Compare(rankOf(b), rankOf(a)) })
+	return anonymous, named
 }
 
 func commit(c *nlmsg.Conn, batch ...nlmsg.Message) error {

@@ -1,4 +1,4 @@
-// Package ipc has the units for POSIX message queues and for the undo lists of System V semaphores.
+// Package ipc has the units for POSIX message queues, System V semaphores, eventfds and pipes.
 package ipc
 
 import (

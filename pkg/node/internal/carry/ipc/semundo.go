@@ -13,7 +13,11 @@ import (
 )
 
 // SemUndo is the unit for what SEM_UNDO adds to semaphores when a process exits.
-type SemUndo struct{ Adjustments []adjustment }
+type SemUndo struct {
+	Adjustments []adjustment
+	// Used are the sets that have had an operation. Programs take a sem_otime of 0 to mean that a set is not initialized yet.
+	Used []uint32
+}
 
 type adjustment struct {
 	PID, Set int
@@ -24,36 +28,40 @@ type adjustment struct {
 // Name implements [carry.Unit].
 func (*SemUndo) Name() string { return "sem-undo" }
 
-func adjustments(g *carry.Guest) ([]adjustment, error) {
+func (u *SemUndo) read(g *carry.Guest) error {
 	var table string
 	err := g.Inside(func() (err error) {
 		table, err = carry.ReadFile("/proc/sysvipc/sem")
 		return err
 	})
 	if err != nil && !errors.Is(err, unix.ENOENT) {
-		return nil, err
+		return err
 	}
 	sizes := map[uint32]uint32{}
 	for line := range strings.Lines(table) {
-		var key, mode int
+		var skip, otime int
 		var id, size uint32
-		if _, err := fmt.Sscanf(line, "%d %d %o %d", &key, &id, &mode, &size); err == nil {
+		if _, err := fmt.Sscanf(line, "%d %d %o %d %d %d %d %d %d", &skip, &id, &skip, &size, &skip, &skip, &skip, &skip, &otime); err == nil {
 			sizes[id] = size
+		}
+		if otime != 0 {
+			u.Used = append(u.Used, id)
 		}
 	}
 	if len(sizes) == 0 {
-		return nil, nil
+		return nil
 	}
 	var namespace unix.Stat_t
 	if err := unix.Stat(g.Proc("ns/ipc"), &namespace); err != nil {
-		return nil, err
+		return err
 	}
-	return readUndoLists(uint32(namespace.Ino), sizes)
+	u.Adjustments, err = readUndoLists(uint32(namespace.Ino), sizes)
+	return err
 }
 
 // Detect implements [carry.Detector].
 func (*SemUndo) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
-	if _, err := adjustments(g); err != nil {
+	if err := new(SemUndo).read(g); err != nil {
 		return []cluster.Blocker{{
 			Code: "semaphore", Reason: "it has System V semaphores, whose undo lists cannot be read: " + err.Error(),
 			Remedy: "use a kernel with BPF and BTF, or " + carry.RestartRemedy,
@@ -64,7 +72,7 @@ func (*SemUndo) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 
 // Save implements [carry.Saver].
 func (u *SemUndo) Save(g *carry.Guest) (err error) {
-	if u.Adjustments, err = adjustments(g); len(u.Adjustments) > 0 {
+	if err = u.read(g); len(u.Adjustments) > 0 {
 		g.Require(u, "SEM_UNDO of semaphores")
 	}
 	return err
@@ -72,11 +80,15 @@ func (u *SemUndo) Save(g *carry.Guest) (err error) {
 
 // Restore implements [carry.Restorer].
 func (u *SemUndo) Restore(g *carry.Guest, stage carry.Stage) error {
-	if stage != carry.Restored || len(u.Adjustments) == 0 {
+	if stage != carry.Restored || len(u.Used)+len(u.Adjustments) == 0 {
 		return nil
 	}
+	var all []adjustment
+	for _, set := range u.Used {
+		all = append(all, adjustment{PID: 1, Set: int(set), Value: 1}, adjustment{PID: 1, Set: int(set), Value: -1})
+	}
 	return inject.Run(g, func(s *inject.Session) error {
-		for _, a := range u.Adjustments {
+		for _, a := range append(all, u.Adjustments...) {
 			t, err := s.Task(a.PID)
 			if err == nil {
 				err = a.apply(t, a.Value)

@@ -56,6 +56,13 @@ func (*Options) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			found = append(found, s.Process.Blocker("socket", reason, "end it, or "+carry.RestartRemedy))
 		}
 	}
+	err = errors.Join(err, g.EachSocket(func(s *carry.Socket) bool { return s.Family == unix.AF_NETLINK }, func(s *carry.Socket, fd int) error {
+		name, err := unix.Getsockname(fd)
+		if n, ok := name.(*unix.SockaddrNetlink); ok && n.Pid == 0 && n.Groups != 0 {
+			found = append(found, s.Process.Blocker("socket", "has joined netlink groups with an unbound socket", "end it, or "+carry.RestartRemedy))
+		}
+		return err
+	}))
 	return found, err
 }
 

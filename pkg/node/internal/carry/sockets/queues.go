@@ -46,7 +46,9 @@ func queued(fd int, request uint) bool {
 
 // Busy implements [carry.Waiter].
 func (*Queues) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
-	suspect := func(s *carry.Socket) bool { return isUDP(s) || !s.IP() && s.Events&(unix.POLLIN|unix.POLLERR) != 0 }
+	suspect := func(s *carry.Socket) bool {
+		return isUDP(s) || s.Events&unix.POLLPRI != 0 || !s.IP() && s.Events&(unix.POLLIN|unix.POLLERR) != 0
+	}
 	err = g.EachSocket(suspect, func(s *carry.Socket, fd int) error {
 		if reason := undumpable(s, fd); reason != "" {
 			reason = fmt.Sprintf("%s (descriptor %d)", reason, s.FD)
@@ -61,6 +63,8 @@ func undumpable(s *carry.Socket, fd int) string {
 	switch {
 	case s.Family == unix.AF_NETLINK:
 		return "has unread netlink messages"
+	case s.Type == unix.SOCK_STREAM && s.Events&unix.POLLPRI != 0:
+		return "has unread urgent data"
 	case isUDP(s) && enabled(fd, unix.SOL_UDP, unix.UDP_CORK) && queued(fd, unix.SIOCOUTQ):
 		return "has a corked UDP datagram"
 	case !isUnix(s):

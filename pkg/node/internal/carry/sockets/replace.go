@@ -2,40 +2,25 @@ package sockets
 
 import (
 	"errors"
-	"fmt"
 	"os"
-	"slices"
-	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 )
 
 // users is everything that refers to the container's unix sockets.
 type users struct {
 	sockets  map[carry.Ref]*carry.Socket
-	watches  map[uint64][]watch // by inode
-	inFlight map[string]bool    // by link: sent with SCM_RIGHTS, and not yet received
-}
-
-// watch is a registration with an epoll instance.
-type watch struct {
-	epoll  carry.Ref
-	fd     int
-	events uint32
-	data   uint64
+	inFlight map[string]bool // by link: sent with SCM_RIGHTS, and not yet received
 }
 
 func findUsers(g *carry.Guest) (users, error) {
-	u := users{map[carry.Ref]*carry.Socket{}, map[uint64][]watch{}, map[string]bool{}}
-	var sockfs unix.Stat_t
+	u := users{map[carry.Ref]*carry.Socket{}, map[string]bool{}}
 	err := g.EachSocket(isUnix, func(s *carry.Socket, fd int) error {
 		u.sockets[s.Ref()] = s
-		if err := unix.Fstat(fd, &sockfs); err != nil || !queued(fd, unix.SIOCINQ) {
-			return err
+		if !queued(fd, unix.SIOCINQ) {
+			return nil
 		}
 		return peek(fd, s.Type, func(m message) error {
 			for _, fd := range m.rights() {
@@ -45,18 +30,7 @@ func findUsers(g *carry.Guest) (users, error) {
 			return nil
 		})
 	})
-	return u, errors.Join(err, g.EachFile("anon_inode:[eventpoll]", func(f carry.File) error {
-		info, err := f.Info()
-		for line := range strings.Lines(info) {
-			w := watch{epoll: f.Ref()}
-			var offset, inode, device uint64
-			_, err := fmt.Sscanf(line, "tfd: %d events: %x data: %x pos:%d ino:%x sdev:%x", &w.fd, &w.events, &w.data, &offset, &inode, &device)
-			if err == nil && device == uint64(unix.Minor(sockfs.Dev)) {
-				u.watches[inode] = append(u.watches[inode], w)
-			}
-		}
-		return err
-	}))
+	return u, err
 }
 
 // replace puts a new connection in the place of the one that CRIU has restored. It leaves one alone that has a reference which
@@ -64,7 +38,7 @@ func findUsers(g *carry.Guest) (users, error) {
 func (u users) replace(d dialer, c connection) (err error) {
 	var old [2]*carry.Socket
 	for i, e := range c.Ends {
-		if old[i] = u.sockets[e.Ref]; e.open() && (old[i] == nil || !u.replaceable(old[i])) {
+		if old[i] = u.sockets[e.Ref]; e.open() && (old[i] == nil || u.inFlight[old[i].Link] || !d.session.Replaceable(old[i].Holders)) {
 			return nil
 		}
 	}
@@ -86,7 +60,7 @@ func (u users) replace(d dialer, c connection) (err error) {
 	for _, step := range []func(i, from int) error{
 		func(i, from int) error { return copyQueue(from, fds[1-i], c.Type) },
 		func(i, from int) error { return copyState(from, fds[i], c.Ends[i].Shutdown) },
-		func(i, _ int) error { return u.install(d.session, old[i], fds[i]) },
+		func(i, _ int) error { return d.session.Replace(old[i].Holders, fds[i]) },
 	} {
 		for i, s := range old {
 			if s != nil && err == nil {
@@ -95,21 +69,6 @@ func (u users) replace(d dialer, c connection) (err error) {
 		}
 	}
 	return err
-}
-
-// current tells whether the process with the epoll instance has the socket under the registered number.
-func (w watch) current(s *carry.Socket) bool {
-	return slices.ContainsFunc(s.Holders, func(f carry.File) bool { return f.Ref() == carry.Ref{PID: w.epoll.PID, FD: w.fd} })
-}
-
-func (u users) replaceable(s *carry.Socket) bool {
-	all := u.watches[s.Inode]
-	for _, w := range all { // an instance that several processes share is listed for each
-		if !slices.ContainsFunc(all, func(o watch) bool { return o.fd == w.fd && o.data == w.data && o.current(s) }) {
-			return false
-		}
-	}
-	return !u.inFlight[s.Link]
 }
 
 // copyQueue sends what waits in from through sender.
@@ -166,61 +125,4 @@ func copyState(from, to int, shutdown byte) (err error) {
 		err = errors.Join(err, unix.Shutdown(to, int(shutdown)-1))
 	}
 	return err
-}
-
-// install gives every user of old the agent's socket fd instead.
-func (u users) install(session *inject.Session, old *carry.Socket, fd int) error {
-	for i, f := range old.Holders {
-		t, err := session.Task(f.Process.PID)
-		if err != nil {
-			return err
-		}
-		info, err := f.Info()
-		if err != nil {
-			return err
-		}
-		flags, _ := strconv.ParseInt(carry.Field(info, "flags"), 8, 32)
-		dup := func() error {
-			return t.Lend(fd, func(fd int) error { return t.Do(unix.SYS_DUP3, fd, f.FD, int(flags)&unix.O_CLOEXEC) })
-		}
-		if i == 0 && flags&unix.O_ASYNC != 0 {
-			err = keepingSignals(t, f.FD, int(flags), dup)
-		} else {
-			err = errors.Join(dup(), unix.SetNonblock(fd, flags&unix.O_NONBLOCK != 0))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	for _, w := range u.watches[old.Inode] {
-		if !w.current(old) {
-			continue
-		}
-		event := unix.EpollEvent{Events: w.events, Fd: int32(w.data), Pad: int32(w.data >> 32)}
-		t, err := session.Task(w.epoll.PID)
-		if err == nil {
-			err = t.Do(unix.SYS_EPOLL_CTL, w.epoll.FD, unix.EPOLL_CTL_ADD, w.fd, inject.Bytes(&event))
-		}
-		if err != nil && !errors.Is(err, unix.EEXIST) {
-			return err
-		}
-	}
-	return nil
-}
-
-// keepingSignals keeps the settings for signal-driven I/O of a descriptor across its replacement.
-func keepingSignals(t *inject.Task, fd, flags int, replace func() error) error {
-	const getOwnerUIDs = 17
-	owner := make([]byte, 8)
-	var uids [2]uint32 // real and effective, which decide whom the signal may reach
-	signal, err := t.Call(unix.SYS_FCNTL, fd, unix.F_GETSIG)
-	err = errors.Join(err, t.Do(unix.SYS_FCNTL, fd, getOwnerUIDs, inject.Bytes(&uids)))
-	return errors.Join(err,
-		t.Do(unix.SYS_FCNTL, fd, unix.F_GETOWN_EX, owner),
-		t.Do(unix.SYS_FCNTL, fd, unix.F_SETFL, flags&^unix.O_ASYNC), // or closing its peer would raise the signal
-		replace(),
-		t.Become(inject.Identity{UID: int(uids[1])}),
-		t.Do(unix.SYS_FCNTL, fd, unix.F_SETOWN_EX, owner),
-		t.Do(unix.SYS_FCNTL, fd, unix.F_SETSIG, signal),
-		t.Do(unix.SYS_FCNTL, fd, unix.F_SETFL, flags))
 }

@@ -1,0 +1,31 @@
+/* Servers for clients on another host: see remote_test.go. */
+#include "case.h"
+
+FIXTURE(stalled_server)
+{
+	int queue = bound(SOCK_STREAM, "::", 7020), deferred = bound(SOCK_STREAM, "::", 7021), download = bound(SOCK_STREAM, "::", 7022);
+
+	set_option(deferred, SOL_TCP, TCP_DEFER_ACCEPT, 600);
+	set_option(download, SOL_SOCKET, SO_SNDBUF, 1 << 20);
+	if (!fork())
+		put_pattern(SYS(accept(download, NULL, NULL)), 300000), _exit(0);
+	migration();
+	for (int i = 0; i < 2; i++) {
+		int fd = accepted(i ? deferred : queue);
+
+		CHECK(got(fd, "request"));
+		put_pattern(fd, 300000), close(fd);
+	}
+}
+
+FIXTURE(busy_server)
+{
+	int listener = bound(SOCK_STREAM, "::", 7023);
+	char request[16];
+
+	if (!fork())
+		for (int fd;; close(fd))
+			if (read(fd = accept(listener, NULL, NULL), request, sizeof request) > 0)
+				put_pattern(fd, 20000);
+	migration();
+}

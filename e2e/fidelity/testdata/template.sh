@@ -1,0 +1,20 @@
+#!/bin/bash
+# template.sh BUSYBOX.tar DIR: writes DIR/cases.tar, which adds the cases and the host's network tools, in /tools.
+set -euo pipefail
+root=$2/root
+mkdir -p "$root/tools"
+tar -xf "$1" -C "$root"
+cd "$(dirname "${BASH_SOURCE[0]}")"
+gcc -static -pthread -Wall -o "$root/bin/cases" ./*.c
+
+for tool in ip tc nft ipset xtables-nft-multi xtables-legacy-multi; do
+	cp "$(command -v "$tool")" "$root/tools/"
+done
+for tool in ip{,6}tables-{nft,legacy}; do
+	ln -s "xtables-${tool#*-}-multi" "$root/tools/$tool"
+done
+ln -s /tools/nft "$root/bin/nft"
+extensions=(/usr/lib/*/xtables/lib*_{standard,tcp,udp,multiport,conntrack,comment,set,REJECT}.so)
+mapfile -t libraries < <(ldd "$root"/tools/* "${extensions[@]}" | grep -oP '/\S+(?= \(0x)' | sort -u)
+cp --parents -L "${extensions[@]}" "${libraries[@]}" "$root"
+tar -cf "$2/cases.tar" -C "$root" .

@@ -1,0 +1,129 @@
+#include "case.h"
+#include <grp.h>
+#include <sys/epoll.h>
+
+static void become(int id)
+{
+	SYS(setgroups(1, &(gid_t){ id + 2 }));
+	SYS(setgid(id + 1));
+	SYS(setuid(id));
+}
+
+/* pid 0 matches any. */
+static int peer_is(int fd, pid_t pid, uid_t id)
+{
+	struct ucred peer;
+
+	SYS(getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &(socklen_t){ sizeof peer }));
+	return (!pid || peer.pid == pid) && peer.uid == id && peer.gid == id + 1 && get_option(fd, SOL_SOCKET, SO_PEERGROUPS) == id + 2;
+}
+
+static void client_credentials(int type, const char *name, int keep_listener)
+{
+	int listener = bound(type, name, 0), epoll = SYS(epoll_create1(0));
+	pid_t client = CHILD(close(listener), become(1000), put(connected(type, name, 0), "unread"));
+	int fd = SYS(accept4(listener, NULL, NULL, SOCK_NONBLOCK | SOCK_CLOEXEC)), copy = dup(fd);
+	struct epoll_event event = { EPOLLIN, { .u64 = 0x8123456789abcdef } };
+	struct address own = address(name, 0), now = { .size = sizeof now.storage };
+
+	SYS(epoll_ctl(epoll, EPOLL_CTL_ADD, fd, &event));
+	set_option(fd, SOL_SOCKET, SO_SNDBUF, 10000);
+	if (!keep_listener)
+		close(listener);
+	migration();
+	CHECK(peer_is(fd, client, 1000) && peer_is(copy, client, 1000));
+	CHECK(fcntl(fd, F_GETFD) == FD_CLOEXEC && fcntl(copy, F_GETFD) == 0 && fcntl(fd, F_GETFL) & O_NONBLOCK);
+	CHECK(get_option(fd, SOL_SOCKET, SO_SNDBUF) == 20000);
+	SYS(getsockname(fd, &now.any, &now.size));
+	CHECK(!keep_listener || !memcmp(&own, &now, own.size));
+	CHECK(epoll_wait(epoll, &event, 1, 0) == 1 && event.data.u64 == 0x8123456789abcdef);
+	CHECK(got(fd, "unread"));
+	CHECK(getgroups(0, NULL) == 0 && geteuid() == 0);
+	kill(client, SIGKILL);
+	CHECK(got(fd, ""));
+}
+
+CASE(peer_path) { client_credentials(SOCK_STREAM, "/run/peer", 1); }
+CASE(peer_relative) { client_credentials(SOCK_STREAM, "peer", 1); }
+CASE(peer_abstract) { client_credentials(SOCK_SEQPACKET, "@peer", 1); }
+CASE(peer_listener_closed) { client_credentials(SOCK_STREAM, "@closed", 0); }
+
+CASE(peer_exited)
+{
+	int listener = bound(SOCK_STREAM, "@exited", 0);
+
+	kill(CHILD(become(1000), put(connected(SOCK_STREAM, "@exited", 0), "last")), SIGKILL), wait(NULL);
+	int fd = accepted(listener);
+	migration();
+	CHECK(peer_is(fd, 0, 1000) && got(fd, "last") && got(fd, ""));
+}
+
+CASE(peer_server)
+{
+	pid_t server = CHILD(become(2000), bound(SOCK_STREAM, "@server", 0));
+
+	migration();
+	CHECK(peer_is(connected(SOCK_STREAM, "@server", 0), server, 2000));
+}
+
+/* A pair with signal-driven I/O, and a descriptor on its way. */
+CASE(peer_pair)
+{
+	int pair[2], line[2];
+	struct { struct cmsghdr head; int fd; } control = { { CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS } };
+	struct msghdr msg = { .msg_iov = &(struct iovec){ (char[1]){}, 1 }, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control };
+	sigset_t io;
+
+	become(3000);
+	SYS(socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
+	SYS(pipe(line));
+	control.fd = line[1];
+	SYS(sendmsg(pair[0], &msg, 0));
+	sigemptyset(&io), sigaddset(&io, SIGIO), sigprocmask(SIG_BLOCK, &io, NULL);
+	for (int i = 0; i < 2; i++)
+		fcntl(pair[i], F_SETOWN, getpid()), fcntl(pair[i], F_SETFL, O_ASYNC);
+	migration();
+	CHECK(peer_is(pair[0], getpid(), 3000) && peer_is(pair[1], getpid(), 3000));
+	CHECK(sigtimedwait(&io, NULL, &(struct timespec){}) == -1);
+	CHECK(recvmsg(pair[1], &msg, MSG_DONTWAIT) == 1 && control.fd != line[1]);
+	put(control.fd, "passed"), CHECK(got(line[0], "passed"));
+	put(pair[1], "signal"), CHECK(sigtimedwait(&io, NULL, &(struct timespec){}) == SIGIO);
+}
+
+CASE(renamed_socket)
+{
+	int listener = bound(SOCK_STREAM, "/run/before", 0);
+
+	SYS(rename("/run/before", "/run/after"));
+	migration();
+	connected(SOCK_STREAM, "/run/after", 0), accepted(listener);
+	CHECK(access("/run/before", F_OK) == -1);
+}
+
+FIXTURE(unix_unaccepted)
+{
+	bound(SOCK_STREAM, "/run/unaccepted", 0), put(connected(SOCK_STREAM, "/run/unaccepted", 0), "request");
+	migration();
+}
+
+FIXTURE(unix_credentials_unread)
+{
+	set_option(bound(SOCK_DGRAM, "@log", 0), SOL_SOCKET, SO_PASSCRED, 1);
+	put(connected(SOCK_DGRAM, "@log", 0), "line");
+	migration();
+}
+
+FIXTURE(unix_request_unread)
+{
+	struct address server = address("@service", 0);
+
+	bound(SOCK_DGRAM, "@service", 0);
+	SYS(sendto(bound(SOCK_DGRAM, "@caller", 0), "?", 1, 0, &server.any, server.size));
+	migration();
+}
+
+FIXTURE(unix_linked)
+{
+	bound(SOCK_STREAM, "first", 0), SYS(link("first", "second"));
+	migration();
+}

@@ -1,0 +1,143 @@
+package carry
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// copier carries a string between two hosts.
+type copier struct {
+	Saved string
+	host  *string
+	lossy bool
+}
+
+func (*copier) Name() string { return "copier" }
+
+func (u *copier) Save(g *Guest) error {
+	if u.Saved = *u.host; u.Saved != "" {
+		g.Require(u, "the string")
+	}
+	return nil
+}
+
+func (u *copier) Restore(*Guest, Stage) error {
+	if !u.lossy {
+		*u.host = u.Saved
+	}
+	return nil
+}
+
+func (u *copier) Inventory(*Guest) ([]string, error) { return []string{*u.host}, nil }
+
+func armCopier(t *testing.T, state *string, peer ...string) (*Source, error) {
+	return Arm(t.Context(), &Guest{}, func() []Unit { return []Unit{&copier{host: state}} }, peer)
+}
+
+func images(t *testing.T, state string, peer ...string) string {
+	dir := t.TempDir()
+	s, err := armCopier(t, &state, peer...)
+	if err == nil {
+		err = errors.Join(s.Save(), s.Write(dir))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func restore(dir string, units ...Unit) error {
+	target, err := Prepare(&Guest{}, units)
+	return errors.Join(err, target.Load(dir), target.Restore(1, Held))
+}
+
+func TestRestoreIsCompared(t *testing.T) {
+	dir := images(t, "state \xff", "copier")
+	var there string
+	if err := restore(dir, &copier{host: &there, lossy: true}); err == nil || !strings.Contains(err.Error(), "state") {
+		t.Errorf("a loss gives %v", err)
+	}
+	if err := restore(dir); err == nil {
+		t.Error("state of an unknown unit is dropped")
+	}
+	if err := restore(dir, &copier{host: &there}); err != nil || there != "state \xff" {
+		t.Errorf("restored %q, %v", there, err)
+	}
+}
+
+func TestPeerWithoutUnits(t *testing.T) {
+	dir := images(t, "")
+	if files, _ := os.ReadDir(dir); len(files) > 0 {
+		t.Errorf("an old target gets %v", files)
+	}
+	state := "state"
+	if err := restore(dir, &copier{host: &state}); err != nil || state != "state" {
+		t.Errorf("a unit has run without saved state: %q, %v", state, err)
+	}
+	var found cluster.Blockers
+	if _, err := armCopier(t, &state); !errors.As(err, &found) || found[0].Code != "old-agent" {
+		t.Errorf("state for an old target gives %v", err)
+	}
+	state = ""
+	s, err := armCopier(t, &state)
+	if state = "late"; err != nil || s.Save() == nil {
+		t.Errorf("state that appears after Arm is dropped (%v)", err)
+	}
+}
+
+// condition is busy for the reason that it returns.
+type condition func() string
+
+func (condition) Name() string { return "condition" }
+
+func (c condition) Busy(*Guest) ([]cluster.Blocker, error) {
+	if reason := c(); reason != "" {
+		return []cluster.Blocker{{Reason: reason}}, nil
+	}
+	return nil, nil
+}
+
+func busyFor(d time.Duration) condition {
+	end := time.Now().Add(d)
+	return func() string {
+		if time.Now().Before(end) {
+			return "for " + d.String()
+		}
+		return ""
+	}
+}
+
+func TestCheckReportsWhatLasts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := 0
+		churn := condition(func() string { n++; return strconv.Itoa(n) })
+		found, err := Check(t.Context(), &Guest{}, []Unit{churn, busyFor(time.Second), busyFor(3 * time.Second)}, 2*time.Second)
+		if err != nil || !slices.Equal(found, cluster.Blockers{{Reason: "for 3s", Transient: true}}) {
+			t.Errorf("found %v, %v", found, err)
+		}
+	})
+}
+
+func TestFreezeDrains(t *testing.T) {
+	for d, want := range map[time.Duration]string{0: "freeze ", time.Second: "freeze drain freeze ", time.Hour: "freeze drain refusal"} {
+		synctest.Test(t, func(t *testing.T) {
+			var got string
+			step := func(name string) func() error { return func() error { got += name + " "; return nil } }
+			s := Source{guest: &Guest{}, units: []Unit{busyFor(d)}}
+			if s.Freeze(t.Context(), step("freeze"), step("drain")) != nil {
+				got += "refusal"
+			}
+			if got != want {
+				t.Errorf("busy for %v: %q, want %q", d, got, want)
+			}
+		})
+	}
+}
