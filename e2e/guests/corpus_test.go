@@ -1,7 +1,6 @@
 package guests
 
 import (
-	"context"
 	"flag"
 	"fmt"
 	"regexp"
@@ -12,20 +11,28 @@ import (
 )
 
 var (
-	chosen  = flag.String("services", "redis,nginx", "services to migrate under load, or all")
-	release = flag.String("release", "debian-12", "to take them from")
-	churn   = flag.Int("churn", 2, "per cent of the 500 moves under constant forking and the 100 moves under wrk")
+	chosen   = flag.String("services", "redis,nginx", "services to migrate under load, or all")
+	release  = flag.String("release", "debian-12", "to take them from")
+	prebuilt = flag.String("template", "", "a tar that has the services, in place of template build")
+	churn    = flag.Int("churn", 2, "per cent of the 500 moves under constant forking and the 100 moves under wrk")
 )
 
 // build makes a template with the services, and from it a server and a client in which none of them runs.
 func build(t *testing.T, all []service) (server, client *guest) {
 	packages, disable := "curl,wrk", ""
 	for _, s := range all {
-		packages, disable = packages+","+s.packages, disable+"systemctl --no-reload disable "+s.unit+" || true\n"
+		packages += "," + s.packages
 	}
-	must(t, "template", "build", *release, "--name", "corpus", "--include", packages)
+	for _, s := range services {
+		disable += "rm -f /etc/systemd/system/multi-user.target.wants/" + s.unit + ".service\n"
+	}
+	if *prebuilt != "" {
+		must(t, "template", "import", "corpus", *prebuilt)
+	} else {
+		must(t, "template", "build", *release, "--name", "corpus", "--include", packages)
+	}
 	// The boot pauses before the services: two want port 80, and BIND would look for the root servers.
-	args := []string{"--ram", "1G", "--diskspace", "4G", "--init", "/sbin/init --unit=basic.target"}
+	args := []string{"--ram", "2G", "--cpus", "2", "--diskspace", "4G", "--init", "/sbin/init --unit=basic.target"}
 	server, client = create(t, "corpus", "n1", args...), create(t, "corpus", "n3", args...)
 	for _, g := range []*guest{server, client} {
 		g.booted(t)
@@ -39,25 +46,22 @@ func build(t *testing.T, all []service) (server, client *guest) {
 	return server, client
 }
 
-// load repeats a request in two loops. The returned function waits for more requests, and fails the test if any has failed.
-func (g *guest) load(t *testing.T, ip, request string) (check func() (requests string)) {
-	must(t, "exec", g.name, "--", "sh", "-c", `printf 'IP=%s\n%s\n' "$0" "$1" >/run/request`, ip, request)
-	g.until(t, "bash -e /run/request")
-	g.sh(t, `cd /run; : >done; : >errors; for n in 1 2; do systemd-run -u load$n --same-dir sh -c \
-		"while :; do bash -e request >/dev/null 2>last$n && echo >>done || { echo failed:; cat last$n; } >>errors; done"; done`)
-	t.Cleanup(func() {
-		_, _ = c.Must(context.Background(), "exec", g.name, "--", "systemctl", "stop", "load1", "load2")
-	})
-	return func() string {
-		t.Helper()
-		g.until(t, "test -s /run/errors -o $(wc -l </run/done) -gt $((3+"+g.sh(t, "wc -l </run/done")+"))")
-		if failures := g.sh(t, "head /run/errors"); failures != "" {
-			t.Fatal("the client saw: ", failures)
-		}
-		return g.sh(t, "wc -l </run/done")
-	}
+// load repeats a service's request until the units load-* are stopped.
+func (g *guest) load(t *testing.T, ip string, s service) {
+	dir := "/run/load/" + s.name
+	must(t, "exec", g.name, "--", "sh", "-c", `mkdir -p $0; printf 'IP=%s\n%s\n' "$1" "$2" >$0/request`, dir, ip, s.request)
+	g.until(t, "bash -e "+dir+"/request")
+	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run -u load-"+s.name+` --same-dir sh -c \
+		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; done'`)
 }
 
+// progress waits until every load has begun and ended another request.
+func (g *guest) progress(t *testing.T) {
+	g.sh(t, "for d in /run/load/*; do wc -l <$d/runs >$d/before; done")
+	g.until(t, "sleep 1; for d in /run/load/*; do test $(wc -l <$d/runs) -gt $(($(cat $d/before) + 1)) || { echo $d hangs >&2; false; }; done")
+}
+
+// All chosen services run in one guest, and move together.
 func TestCorpus(t *testing.T) {
 	names := strings.Split(*chosen, ",")
 	all := slices.DeleteFunc(slices.Clone(services), func(s service) bool { return *chosen != "all" && !slices.Contains(names, s.name) })
@@ -65,39 +69,38 @@ func TestCorpus(t *testing.T) {
 		t.Fatalf("-services %s names one that services_test.go does not have", *chosen)
 	}
 	server, client := build(t, all)
-	const row = "%-11s %-6s %-12s %v\n"
-	table := fmt.Sprintf(row, "SERVICE", "RESULT", "CLIENT RUNS", "DOWNTIMES")
+	invocation := func(s service) string { return server.sh(t, "systemctl show -P InvocationID "+s.unit) }
+	started := map[string]string{}
 	for _, s := range all {
-		var downtimes []time.Duration
-		runs, result := "-", "FAILED"
-		if t.Run(s.name, func(t *testing.T) {
-			defer server.sh(t, "systemctl stop "+s.unit+"; systemctl reset-failed")
-			server.sh(t, s.setup+"\nsystemctl start "+s.unit)
-			check := client.load(t, server.ip, s.request)
-			check()
-			invocation := "systemctl show -P InvocationID " + s.unit
-			before := server.sh(t, invocation)
-			for range 4 {
-				downtimes = append(downtimes, server.migrate(t).Round(time.Millisecond))
-				runs = check()
-			}
-			if server.sh(t, invocation) != before {
-				t.Error("the service was restarted")
-			}
-		}) {
-			result = "ok"
+		server.sh(t, s.setup+"\nsystemctl start "+s.unit)
+		started[s.name] = invocation(s)
+	}
+	for _, s := range all {
+		client.load(t, server.ip, s)
+	}
+	for range 4 {
+		t.Log("downtime", server.migrate(t))
+		client.progress(t)
+	}
+	const row = "%-11s %-7s %s\n"
+	table := fmt.Sprintf(row, "SERVICE", "RESULT", "CLIENT RUNS")
+	for _, s := range all {
+		result := "ok"
+		if failures := client.sh(t, "head /run/load/"+s.name+"/errors"); failures != "" || invocation(s) != started[s.name] {
+			result = "FAILED"
+			t.Errorf("%s: %s\n%s", s.name, failures, server.sh(t, "journalctl -n 10 -u "+s.unit))
 		}
-		table += fmt.Sprintf(row, s.name, result, runs, downtimes)
-		if s.name == "nginx" {
-			t.Run("wrk", func(t *testing.T) { underWrk(t, server, client) })
-		}
+		table += fmt.Sprintf(row, s.name, result, client.sh(t, "wc -l </run/load/"+s.name+"/runs"))
 	}
 	fmt.Print(table)
+	client.sh(t, "systemctl stop 'load-*'")
+	if slices.Contains(names, "nginx") {
+		t.Run("wrk", func(t *testing.T) { underWrk(t, server, client) })
+	}
 }
 
 func underWrk(t *testing.T, server, client *guest) {
-	server.sh(t, "sed -i 's/access_log .*/access_log off;/' /etc/nginx/nginx.conf; systemctl start nginx")
-	defer server.sh(t, "systemctl stop nginx")
+	server.sh(t, "sed -i 's/access_log .*/access_log off;/' /etc/nginx/nginx.conf; systemctl restart nginx")
 	client.sh(t, "systemd-run -u wrk -p KillSignal=SIGINT -p StandardOutput=file:/run/wrk wrk -t1 -c16 -d2h --timeout 20s -H 'Connection: close' http://"+server.ip)
 	defer func() {
 		report := client.sh(t, "systemctl stop wrk; cat /run/wrk")

@@ -32,7 +32,7 @@ var services = []service{
 		`mariadb -h $IP -u u d -e 'insert into t values (); select count(*) from t'`,
 	},
 	{"nginx", "nginx", "nginx", "", get("80")},
-	{"apache2", "apache2", "apache2", "", get("80")},
+	{"apache2", "apache2", "apache2", "sed -i s/80/85/ /etc/apache2/ports.conf /etc/apache2/sites-available/000-default.conf", get("85")},
 	{
 		"haproxy", "haproxy", "haproxy",
 		`printf 'listen front\n bind :81\n server back 127.0.0.1:82 check\nfrontend back\n bind 127.0.0.1:82\n http-request return status 200\n' >>/etc/haproxy/haproxy.cfg`,

@@ -88,7 +88,7 @@ func restarted(wchan string, args [6]uint64) uint64 {
 		return sysPoll
 	case strings.Contains(wchan, "futex"):
 		return unix.SYS_FUTEX
-	case !strings.Contains(wchan, "nanosleep") && !strings.Contains(wchan, "restart_syscall"):
+	case !strings.Contains(wchan, "nanosleep") && !strings.Contains(wchan, "syscall"): // wchan skips the functions of a sleep
 		return sysRestart
 	case args[0] < clocks:
 		return unix.SYS_CLOCK_NANOSLEEP
