@@ -195,7 +195,7 @@ func stepText(s cluster.PlanStep) string {
 // printPlan prints the steps as hbal does.
 func (a *app) printPlan(p cluster.Plan) error {
 	if len(p.Steps) == 0 {
-		_, err := fmt.Fprintf(a.out, "nothing to move: %s\n", p.Objective)
+		_, err := fmt.Fprintf(a.out, "nothing to move: %s\n", strings.TrimSpace(p.Objective+"\n"+cli.Line(p.Reason)))
 		return errors.Join(err, a.warnings(p))
 	}
 	fmt.Fprintf(a.out, "objective now: %s\n", p.Objective)

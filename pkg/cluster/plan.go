@@ -123,7 +123,7 @@ type Plan struct {
 	State     PlanState  `json:"state"`
 	Auto      bool       `json:"auto"`             // made by the cluster itself
 	Cause     string     `json:"cause"`            // what is out of balance
-	Reason    string     `json:"reason,omitempty"` // why it was stopped
+	Reason    string     `json:"reason,omitempty"` // why it was stopped, or has no steps
 	Objective string     `json:"objective"`        // before the first step
 	Final     string     `json:"final"`            // after the last one
 	Score     float64    `json:"score"`            // the objective as one number, to compare: lower is better

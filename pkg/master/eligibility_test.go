@@ -1,6 +1,7 @@
 package master
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -69,6 +70,25 @@ func TestRefusalsAreTyped(t *testing.T) {
 					w.t.Errorf("%s, target %q: %#v", tc.says, target, err)
 				}
 			}
+		}
+	})
+}
+
+// With many small containers on one node no single move gains enough. The answer names a setting that yields a plan.
+func TestRebalanceSaysWhyNothingMoves(t *testing.T) {
+	withClient(t, 1, []string{"n1", "n2", "n3"}, func(w *world, c vzpb.ClusterClient) {
+		w.succeeds(c.CreateBatch(w.ctx, &vzpb.CreateBatchRequest{OpKey: w.opKey(), Name: "ct", On: "n1", Count: 91, Start: true,
+			SpecJson: spec(small, func(s *cluster.Spec) { s.Resources.MemoryBytes = 32 << 20 })}))
+		w.settle(5 * time.Second)
+		plan := func(gain float64) cluster.Plan {
+			r, err := c.Rebalance(w.ctx, &vzpb.RebalanceRequest{DryRun: true, MinGain: gain})
+			w.succeeds(r, err)
+			return decodeJSON[cluster.Plan](w.t, r.Json)
+		}
+		reason, gain := plan(0).Reason, 0.0
+		_, advice, _ := strings.Cut(reason, "with --min-gain ")
+		if _, err := fmt.Sscanf(advice, "%g,", &gain); err != nil || len(plan(gain).Steps) == 0 {
+			w.t.Errorf("%q does not lead to a plan", reason)
 		}
 	})
 }

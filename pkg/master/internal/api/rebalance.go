@@ -42,10 +42,16 @@ func (s *Server) Rebalance(ctx context.Context, r *vzpb.RebalanceRequest) (*vzpb
 		prof.MinGain = r.MinGain
 	}
 	var screening rebalance.Screening
+	whyNot := ""
 	plan := rebalance.Record(t.Rebalance.Screened(ctx, st, &screening, v, func(v balance.View) *scheduler.Plan {
-		return scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof),
-			scheduler.Options{Seed: v.Seed, MaxMoves: int(r.MaxMoves), Stop: v.Stop, Cost: balance.Cost(v.History)})
+		o := scheduler.Options{Seed: v.Seed, MaxMoves: int(r.MaxMoves), Stop: v.Stop, Cost: balance.Cost(v.History)}
+		p := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof), o)
+		if len(p.Moves) == 0 {
+			whyNot = balance.WhyNoMoves(v.Snapshot, prof, o)
+		}
+		return p
 	}), now)
+	plan.Reason = whyNot
 	plan.Warnings = append(plan.Warnings, screening.Warnings()...)
 	plan.Cause, plan.State = "asked for by an operator", cluster.PlanRunning
 	if r.DryRun {
