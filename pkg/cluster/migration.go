@@ -143,6 +143,8 @@ type Migration struct {
 	// Priority and Job, the ID of the job that ordered it, are stored from Format4 on.
 	Priority Priority `json:"priority,omitempty"`
 	Job      string   `json:"job,omitempty"`
+	// CloseSessions: the source warns and closes open exec sessions instead of refusing. From Format4 on.
+	CloseSessions bool `json:"close_sessions,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

@@ -91,7 +91,7 @@ type Agent struct {
 	busy       map[string]*job // by CTID: what a worker does
 	migrations map[string]*migration
 	desired    map[string]desiredMigration
-	sessions   map[string]int // exec sessions by CTID
+	sessions   map[string][]*execSession // by CTID
 	templates  map[string]bool
 	fetching   map[string]*fetch
 	host       *vzpb.HostUsage // as last measured; nil: not
@@ -160,7 +160,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
 		guide:  identity.NewGuide(cfg.Masters),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, busy: map[string]*job{},
-		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string]int{},
+		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string][]*execSession{},
 		templates: map[string]bool{}, fetching: map[string]*fetch{},
 	}, nil
 }
@@ -328,7 +328,7 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 				Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn,
 			}
 			if c.State != cluster.CopyRetired && c.State != cluster.CopyStaged {
-				cr.ExecSessions = int32(min(a.sessions[ctid], math.MaxInt32))
+				cr.ExecSessions = int32(min(len(a.sessions[ctid]), math.MaxInt32))
 				if f, ok := a.failures[ctid]; ok {
 					cr.Error, cr.ErrorGen = f.text, f.gen
 				}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"io"
 	"sync"
@@ -24,25 +25,30 @@ func (s *server) Exec(stream grpc.BidiStreamingServer[vzpb.ExecRequest, vzpb.Exe
 	if err := s.running(start.Name); err != nil {
 		return err
 	}
-	if err := s.a.enter(start.Name); err != nil {
+	ctx, kill := context.WithCancel(stream.Context())
+	defer kill()
+	out, signals := &execOut{stream: stream}, make(chan int, 8)
+	open := &execSession{stderr: out.writer(true), signals: signals, kill: kill, ended: make(chan struct{})}
+	if err := s.a.enter(start.Name, open); err != nil {
 		return status.Error(codes.FailedPrecondition, err.Error())
 	}
-	defer s.a.leave(start.Name)
+	defer s.a.leave(start.Name, open)
 
 	stdin, feed := io.Pipe()
 	defer stdin.Close()
 	resize := make(chan [2]uint16, 1)
-	signals := make(chan int, 8)
 	if z := start.Size; z != nil {
 		resize <- [2]uint16{uint16(z.Rows), uint16(z.Cols)}
 	}
 	go receiveExec(stream, feed, resize, signals)
 
-	out := &execOut{stream: stream}
-	code, err := s.a.cfg.Runtime.Exec(stream.Context(), start.Name, ExecSpec{
+	code, err := s.a.cfg.Runtime.Exec(ctx, start.Name, ExecSpec{
 		Argv: start.Argv, Env: start.Env, Cwd: start.Cwd, TTY: start.Tty, Stdin: stdin,
 		Stdout: out.writer(false), Stderr: out.writer(true), Resize: resize, Signal: signals,
 	})
+	if err != nil && ctx.Err() != nil && stream.Context().Err() == nil {
+		return status.Errorf(codes.FailedPrecondition, "the command was killed for a migration of container %s", start.Name)
+	}
 	if err != nil {
 		return status.Errorf(codes.FailedPrecondition, "exec in %s: %v", start.Name, err)
 	}

@@ -132,6 +132,9 @@ func (a *Agent) startMigrations() {
 		a.migrations[id] = mg
 		inHands[m.CTID] = true
 		a.tasks.Go(func() error {
+			if m.CloseSessions && d.role == migrate.RoleSource {
+				a.closeSessions(mg)
+			}
 			if err := a.open(mg); err != nil {
 				a.log.Error("migration can't begin", "migration", id, "err", err)
 				a.mu.Lock()
@@ -257,8 +260,8 @@ func (a *Agent) quiesce(m *migration) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	m.quiesced = true
-	if n := a.sessions[m.begin.Attempt.Container.CTID]; n > 0 {
-		return fmt.Errorf("%d exec session(s) open in the container: end them first", n)
+	if n := len(a.sessions[m.begin.Attempt.Container.CTID]); n > 0 {
+		return fmt.Errorf("%d exec session(s) open in the container: end them first, or use --close-sessions", n)
 	}
 	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -211,7 +212,7 @@ func (a *Agent) release(ctid string) {
 var errExec = errors.New("the container is being moved; try again when its migration is over")
 
 // enter counts an exec session in, unless the container is being moved.
-func (a *Agent) enter(ctid string) error {
+func (a *Agent) enter(ctid string, s *execSession) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for _, m := range a.migrations {
@@ -219,14 +220,16 @@ func (a *Agent) enter(ctid string) error {
 			return errExec
 		}
 	}
-	a.sessions[ctid]++
+	a.sessions[ctid] = append(a.sessions[ctid], s)
 	return nil
 }
 
-func (a *Agent) leave(ctid string) {
+func (a *Agent) leave(ctid string, s *execSession) {
+	defer close(s.ended)
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.sessions[ctid]--; a.sessions[ctid] <= 0 {
+	a.sessions[ctid] = slices.DeleteFunc(a.sessions[ctid], func(o *execSession) bool { return o == s })
+	if len(a.sessions[ctid]) == 0 {
 		delete(a.sessions, ctid)
 	}
 }
