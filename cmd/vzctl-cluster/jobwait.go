@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 func (a *app) jobWaitCommand() *cobra.Command {
@@ -38,7 +39,13 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 		return err
 	}
 	switch kind(op) {
-	case "CreateBatch":
+	case "Evacuate", "RestoreNode":
+		d, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Id: op.Object})
+		if err != nil {
+			return err
+		}
+		return a.awaitMaintenance(ctx, o, d)
+	case "CreateBatch", "StartRolling":
 		return a.jobResult(ctx, o)
 	case "Migrate":
 		d, err := a.follow(ctx, o, op.Object)

@@ -23,7 +23,9 @@ type migrateFlags struct {
 	bwlimit uint64 // bytes per second
 	frozen  time.Duration
 	slower  bool
-	cancel  bool
+
+	closeSessions bool
+	cancel        bool
 }
 
 func (a *app) migrateCommand() *cobra.Command {
@@ -72,6 +74,7 @@ A migration waits in phase pending, with the container running, until both nodes
 		"at most so many bytes per second; 0: no limit")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { m.frozen, err = parseDuration(v); return err }}, "max-downtime",
 		"leave the container where it is (exit code 4) if it is expected to stand still for longer, as 200ms; without: it takes what it takes, and the masters' --migration-downtime is aimed at")
+	f.BoolVar(&m.closeSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
 	f.BoolVar(&m.slower, "throttle", false, "give the container less CPU time while it is copied, if it writes faster than that goes over and would stand still for too long")
 	o.registerWait(f, 0)
 	f.BoolVar(&m.cancel, "cancel", false, "abort the container's migration and leave it on its node; exit code 4 after the commit")
@@ -89,7 +92,8 @@ func (m *migrateFlags) setMode(v string) error {
 
 // migrate orders one migration and follows it as o says.
 func (a *app) migrate(ctx context.Context, o *order, m migrateFlags, name string) (migrationDoc, error) {
-	req := &vzpb.MigrateRequest{OpKey: o.key(), Name: name, To: m.to, Mode: m.mode, DryRun: o.dryRun, Bwlimit: m.bwlimit, MaxDowntimeNs: int64(m.frozen), Throttle: m.slower}
+	req := &vzpb.MigrateRequest{OpKey: o.key(), Name: name, To: m.to, Mode: m.mode, DryRun: o.dryRun, Bwlimit: m.bwlimit, MaxDowntimeNs: int64(m.frozen), Throttle: m.slower,
+		CloseSessions: m.closeSessions}
 	var resp *vzpb.MigrationResponse
 	err := a.mutate(ctx, o.key(), func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
 		resp, err = stub.Migrate(ctx, req, opts...)

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -107,7 +108,11 @@ func (a *app) nodeListCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return table(a, &l, nodeColumns(), nodeStandard, docs)
+			shown := nodeStandard
+			if slices.ContainsFunc(docs, func(d nodeDoc) bool { return d.Maintenance.State != "" }) {
+				shown += ",maintenance"
+			}
+			return table(a, &l, nodeColumns(), shown, docs)
 		}),
 	}
 	l.register(cmd.Flags())
@@ -135,6 +140,7 @@ func nodeColumns() []cli.Column[nodeDoc] {
 		{Name: "lease", Title: "LEASE", Help: "how long its lease lasts if it is not renewed; over: it has ended", Right: true,
 			Value: func(r d) any { return live(r).LeaseLeft.Seconds() }, Text: leaseText},
 		text("gossip", "GOSSIP", "what the other members say of it: alive, suspect or absent; with ! if the lease says something else, which is what counts", gossipText),
+		text("maintenance", "MAINTENANCE", "draining, drained, incomplete or restoring", func(r d) string { return string(r.Maintenance.State) }),
 		{Name: "cordoned", Title: "CORDONED", Help: "takes no new containers", Value: func(r d) any { return r.Cordoned },
 			Text: func(r d) string { return yesNo(r.Cordoned) }},
 		{Name: "running", Title: "RUNNING", Help: "containers that run there", Right: true, Value: func(r d) any { return int64(live(r).Running) }},
@@ -178,7 +184,7 @@ func (a *app) nodeShow(ctx context.Context, name string) error {
 		return a.document(d)
 	}
 	rows := [][2]string{
-		{"node", d.Name}, {"status", string(d.State)}, {"cordoned", cordonText(d)}, {"labels", labelText(d.Labels)},
+		{"node", d.Name}, {"status", string(d.State)}, {"cordoned", cordonText(d)}, {"maintenance", string(d.Maintenance.State)}, {"labels", labelText(d.Labels)},
 		{"address", d.Info.Address}, {"cpus", cli.FormatThousandths(d.Info.Capacity.CPUMilli)},
 		{"ram", cli.HumanSize(d.Info.Capacity.MemoryBytes)}, {"disk", cli.HumanSize(d.Info.Capacity.DiskBytes)},
 		{"kernel", d.Info.Features.Kernel}, {"criu", d.Info.Features.CRIU}, {"cgroup", d.Info.Features.Cgroup},

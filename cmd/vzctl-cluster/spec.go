@@ -50,6 +50,12 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	}, "full: the guest may use sandboxing that cannot be checkpointed, so it moves only with --mode restart (default migratable)")
 	s.param(f, "allow-inode-change", "yes|no", cluster.FieldInodes, func(v string) (err error) { s.spec.AllowInodeChange, err = cli.ParseYesNo(v); return err },
 		"migrate it live even with an open SQLite database, which is then read-only until it is opened again")
+	s.param(f, "fallback", "POLICY", cluster.FieldFallback, func(v string) error {
+		if s.spec.Fallback = cluster.Fallback(v); v == "inherit" {
+			s.spec.Fallback = ""
+		}
+		return errors.Join(nonempty(v), s.spec.Fallback.Validate())
+	}, "what an evacuation does if it cannot move live: refuse, leave, restart or stop; inherit: as the job says")
 	s.param(f, "ha", "yes|no", cluster.FieldHA, func(v string) (err error) { s.spec.HA, err = cli.ParseYesNo(v); return err },
 		"start it on another node when its own has died; needs shared storage and three masters")
 	s.param(f, "ha-priority", "N", cluster.FieldHAPriority, func(v string) error {

@@ -31,8 +31,13 @@ func (c *Cluster) Program() string { return filepath.Join(c.bin, "vzctl-cluster"
 // Redis creates a container from the Debian template with an address, starts it, and fills it with mib MiB of data. With an empty
 // node the scheduler places it. args are more parameters of `create`.
 func (c *Cluster) Redis(ctx context.Context, name, ip, node string, mib int, args ...string) (Redis, error) {
+	return c.RedisFrom(ctx, "debian-redis", name, ip, node, mib, args...)
+}
+
+// RedisFrom is Redis for another template.
+func (c *Cluster) RedisFrom(ctx context.Context, template, name, ip, node string, mib int, args ...string) (Redis, error) {
 	r := Redis{c: c, Name: name, Addr: ip + ":6379"}
-	create := []string{"create", name, "--ostemplate", "debian-redis", "--ram", strconv.Itoa(256+2*mib) + "M", "--ipadd", ip + "/16"}
+	create := []string{"create", name, "--ostemplate", template, "--ram", strconv.Itoa(256+2*mib) + "M", "--ipadd", ip + "/16"}
 	if node != "" {
 		create = append(create, "--on", node)
 	}

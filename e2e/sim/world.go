@@ -97,13 +97,7 @@ func New(t testing.TB, dir string, top Topology) *World {
 		w.masters = append(w.masters, h)
 	}
 	for i := range top.Nodes {
-		name := fmt.Sprintf("n%d", i+1)
-		m := &machine{w: w, name: name, dir: filepath.Join(dir, name), disk: map[string]*record{}, staged: map[string]*record{}, tasks: map[string]*tasks{},
-			held: map[string]*tasks{}, dumps: map[string]bool{}}
-		m.guard = newGuard(m)
-		templates := filepath.Join(m.dir, "vz", "template")
-		w.must(os.MkdirAll(templates, 0o755), os.MkdirAll(filepath.Join(m.dir, "nothing"), 0o755), os.WriteFile(filepath.Join(templates, templateDigest+".tar"), templateTar, 0o600))
-		w.machines = append(w.machines, m)
+		w.addMachine(fmt.Sprintf("n%d", i+1))
 	}
 	for _, h := range w.masters {
 		w.bootMaster(h)
@@ -115,6 +109,17 @@ func New(t testing.TB, dir string, top Topology) *World {
 	}
 	w.client = newClient(w)
 	return w
+}
+
+// addMachine adds a host for an agent, switched off.
+func (w *World) addMachine(name string) *machine {
+	m := &machine{w: w, name: name, dir: filepath.Join(w.dir, name), disk: map[string]*record{}, staged: map[string]*record{}, tasks: map[string]*tasks{},
+		held: map[string]*tasks{}, dumps: map[string]bool{}}
+	m.guard = newGuard(m)
+	templates := filepath.Join(m.dir, "vz", "template")
+	w.must(os.MkdirAll(templates, 0o755), os.MkdirAll(filepath.Join(m.dir, "nothing"), 0o755), os.WriteFile(filepath.Join(templates, templateDigest+".tar"), templateTar, 0o600))
+	w.machines = append(w.machines, m)
+	return m
 }
 
 // plant puts into the records what every scenario begins with.

@@ -59,6 +59,8 @@ type Spec struct {
 	AllowInodeChange bool `json:"allow_inode_change,omitempty"`
 	// FullSandbox lets the guest use isolation features that CRIU cannot restore. It then migrates by restart only. Store format 4.
 	FullSandbox bool `json:"full_sandbox,omitempty"`
+	// Fallback overrides the policy of maintenance jobs. Store format 4.
+	Fallback Fallback `json:"fallback,omitempty"`
 }
 
 // Container is the record of one container.

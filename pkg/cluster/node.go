@@ -54,6 +54,8 @@ type Node struct {
 	Parked  bool      `json:"parked,omitempty"`
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
+	// Maintenance is stored from [Format4] on.
+	Maintenance NodeMaintenance `json:"maintenance,omitzero"`
 }
 
 // NodeLive is what only the leader's memory knows of a node.

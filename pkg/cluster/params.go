@@ -26,6 +26,7 @@ const (
 	FieldHA          = "ha"
 	FieldHAPriority  = "ha_priority"
 	FieldFullSandbox = "full_sandbox"
+	FieldFallback    = "fallback"
 	FieldInodes      = "allow_inode_change"
 
 	FieldPool         = "rules.pool"
@@ -85,6 +86,7 @@ var params = []Param{
 	{FieldAntiAffinity, "anti-affinity", EffectLive, Format2, func(s *Spec) any { return &s.Rules.AntiAffinity }, optional(checkRules)},
 	{FieldSpread, "spread", EffectLive, Format2, func(s *Spec) any { return &s.Rules.Spread }, optional(checkRules)},
 	{FieldFullSandbox, "sandbox", EffectNextStart, Format4, func(s *Spec) any { return &s.FullSandbox }, nil},
+	{FieldFallback, "fallback", EffectLive, Format4, func(s *Spec) any { return &s.Fallback }, func(_ Param, s *Spec) error { return s.Fallback.Validate() }},
 	{FieldInodes, "allow-inode-change", EffectLive, Format4, func(s *Spec) any { return &s.AllowInodeChange }, nil},
 }
 

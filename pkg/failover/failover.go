@@ -32,7 +32,7 @@ func Doomed(c cluster.Container, owner cluster.Node, m *cluster.Migration, heard
 	switch {
 	case owner.Parked:
 		return false, "its node was shut down in order, or while fail-over was disarmed", time.Time{}
-	case owner.Cordoned:
+	case owner.Cordoned && owner.Maintenance.State != cluster.NodeDraining: // nobody powers a draining node off on purpose
 		return false, "its node is cordoned, which means that it is worked on", time.Time{}
 	case c.HAPending:
 		return false, "its node had not confirmed yet that it stops it when its lease ends", time.Time{}

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
@@ -58,6 +59,7 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	migrations := &migration.Controller{Context: ctx, Term: number, Timeouts: m.cfg.Timeouts, Closed: m.cfg.Closed}
 	g.Go(func() error { return runner.RunUrgent(ctx, "migrations", migrations.Reconcile) })
 	g.Go(func() error { return runner.RunPeriodic(ctx, "garbage", gc.Reconcile) })
+	g.Go(func() error { return runner.RunPeriodic(ctx, "rolling", t.Maintenance.Rollings) })
 	g.Go(func() error {
 		select {
 		case err := <-resigned:
@@ -82,6 +84,7 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
 		Blockers: m.peers.Conns.Blockers,
 		Meter:    &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, CPUOvercommit: cfg.CPUOvercommit}
+	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers}
 	return t, runner
 }
 
@@ -91,12 +94,13 @@ func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 	observed := &lifecycle.Controller{Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts}
 	failover := &ha.Controller{Context: t.Context, Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts, Voters: m.peers.Voters}
 	all := map[string]reconcile.Func{
-		"liveness":   observed.Nodes,
-		"containers": observed.Containers,
-		"adoption":   observed.Adoptions,
-		"batches":    t.Provision.Batches,
-		"fail-over":  failover.Failovers,
-		"retry":      failover.Retries,
+		"liveness":    observed.Nodes,
+		"containers":  observed.Containers,
+		"adoption":    observed.Adoptions,
+		"batches":     t.Provision.Batches,
+		"fail-over":   failover.Failovers,
+		"retry":       failover.Retries,
+		"maintenance": t.Maintenance.Jobs,
 	}
 	if cfg.Gossip != nil {
 		all["keyring"] = m.peers.ReconcileKeyring

@@ -11,7 +11,7 @@ const Format = thisFormat
 // kindSince is the format in which a kind of record came, for those that were not there from the start.
 var kindSince = map[string]int{
 	"authority": 2, "token": 2, "revocation": 2, "user": 2, "keyring": 2, "plan": 2, "setting": 2,
-	"batch": 4,
+	"batch": 4, "maintenance": 4, "rolling": 4,
 }
 
 // FormatError says that the store was written by a newer binary, which this one must neither follow nor lead.

@@ -29,6 +29,8 @@ import (
 //	plan/ID            cluster.Plan        of rebalancing
 //	setting/NAME       cluster.Setting
 //	batch/ID           cluster.Batch
+//	maintenance/ID     cluster.Maintenance
+//	rolling/ID         cluster.Rolling
 //	meta/cluster       Meta                with the number of the format of all this
 //	guard/KIND         {}                  its revision is that of the last write to any record of the kind
 //
@@ -86,6 +88,9 @@ var (
 	planKind       = kind[cluster.Plan]{"plan", func(p *cluster.Plan) string { return p.ID }, clonePlan}
 	batchKind      = kind[cluster.Batch]{"batch", func(b *cluster.Batch) string { return b.ID }, cloneBatch}
 	settingKind    = kind[cluster.Setting]{"setting", func(s *cluster.Setting) string { return s.Name }, same[cluster.Setting]}
+
+	maintenanceKind = kind[cluster.Maintenance]{"maintenance", func(j *cluster.Maintenance) string { return j.ID }, cluster.Maintenance.Clone}
+	rollingKind     = kind[cluster.Rolling]{"rolling", func(j *cluster.Rolling) string { return j.ID }, cluster.Rolling.Clone}
 )
 
 // key is the key of the record with id.
@@ -136,6 +141,7 @@ func cloneContainer(c cluster.Container) cluster.Container {
 
 func cloneNode(n cluster.Node) cluster.Node {
 	n.Labels = maps.Clone(n.Labels)
+	n.Maintenance.Evacuations = slices.Clone(n.Maintenance.Evacuations)
 	n.Info.Features.CPUFlags = slices.Clone(n.Info.Features.CPUFlags)
 	n.Info.Features.Transfer = slices.Clone(n.Info.Features.Transfer)
 	n.Info.Certificate.Trusts = slices.Clone(n.Info.Certificate.Trusts)

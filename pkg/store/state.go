@@ -30,6 +30,8 @@ type State struct {
 	plans       Table[cluster.Plan]
 	settings    Table[cluster.Setting]
 	batches     Table[cluster.Batch]
+	maintenance Table[cluster.Maintenance]
+	rollings    Table[cluster.Rolling]
 
 	// What concerns a node, by its name.
 	containersAt placeIndex
@@ -54,6 +56,8 @@ func newState() *State {
 		plans:       Table[cluster.Plan]{kind: &planKind},
 		settings:    Table[cluster.Setting]{kind: &settingKind},
 		batches:     Table[cluster.Batch]{kind: &batchKind},
+		maintenance: Table[cluster.Maintenance]{kind: &maintenanceKind},
+		rollings:    Table[cluster.Rolling]{kind: &rollingKind},
 	}
 }
 
@@ -111,6 +115,12 @@ func (s *State) Settings() Table[cluster.Setting] { return s.settings }
 // Batches are keyed by id.
 func (s *State) Batches() Table[cluster.Batch] { return s.batches }
 
+// Maintenance has the maintenance jobs, keyed by id.
+func (s *State) Maintenance() Table[cluster.Maintenance] { return s.maintenance }
+
+// Rollings has the rolling jobs, keyed by id.
+func (s *State) Rollings() Table[cluster.Rolling] { return s.rollings }
+
 // ContainerByName returns the container with a name, and whether there is one.
 func (s *State) ContainerByName(name string) (cluster.Container, bool) {
 	if ctid, ok := s.names.find(name); ok {
@@ -161,6 +171,8 @@ func (s *State) apply(b Batch) (*State, error) {
 	step(planKind.name, func(c *change) error { return applyTable(&next.plans, c, b.Reset) })
 	step(settingKind.name, func(c *change) error { return applyTable(&next.settings, c, b.Reset) })
 	step(batchKind.name, func(c *change) error { return applyTable(&next.batches, c, b.Reset) })
+	step(maintenanceKind.name, func(c *change) error { return applyTable(&next.maintenance, c, b.Reset) })
+	step(rollingKind.name, func(c *change) error { return applyTable(&next.rollings, c, b.Reset) })
 	if err != nil {
 		return nil, err
 	}

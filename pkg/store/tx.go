@@ -44,6 +44,8 @@ type Tx struct {
 	plans       TxTable[cluster.Plan]
 	settings    TxTable[cluster.Setting]
 	batches     TxTable[cluster.Batch]
+	maintenance TxTable[cluster.Maintenance]
+	rollings    TxTable[cluster.Rolling]
 }
 
 func newTx(s *State) *Tx {
@@ -64,6 +66,8 @@ func newTx(s *State) *Tx {
 	tx.plans = TxTable[cluster.Plan]{tx: tx, base: s.plans}
 	tx.settings = TxTable[cluster.Setting]{tx: tx, base: s.settings}
 	tx.batches = TxTable[cluster.Batch]{tx: tx, base: s.batches}
+	tx.maintenance = TxTable[cluster.Maintenance]{tx: tx, base: s.maintenance}
+	tx.rollings = TxTable[cluster.Rolling]{tx: tx, base: s.rollings}
 	return tx
 }
 
@@ -114,6 +118,12 @@ func (tx *Tx) Settings() *TxTable[cluster.Setting] { return &tx.settings }
 
 // Batches are keyed by id.
 func (tx *Tx) Batches() *TxTable[cluster.Batch] { return &tx.batches }
+
+// Maintenance has the maintenance jobs, keyed by id.
+func (tx *Tx) Maintenance() *TxTable[cluster.Maintenance] { return &tx.maintenance }
+
+// Rollings has the rolling jobs, keyed by id.
+func (tx *Tx) Rollings() *TxTable[cluster.Rolling] { return &tx.rollings }
 
 // Meta returns the record of the cluster; the zero value if it was never written.
 func (tx *Tx) Meta() Meta {
@@ -174,7 +184,7 @@ func (tx *Tx) FindContainer(ref string) (cluster.Container, bool) {
 func (tx *Tx) txn() (t Txn, changed bool, err error) {
 	t = Txn{If: maps.Clone(tx.reads), Put: make(map[string][]byte)}
 	tables := []interface{ collect(t *Txn) error }{&tx.containers, &tx.nodes, &tx.migrations, &tx.templates, &tx.operations, &tx.masters, &tx.counters, &tx.gone,
-		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches}
+		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches, &tx.maintenance, &tx.rollings}
 	for _, table := range tables {
 		tx.err = errors.Join(tx.err, table.collect(&t))
 	}

@@ -2179,6 +2179,7 @@ type MigrateRequest struct {
 	Bwlimit       uint64                 `protobuf:"varint,6,opt,name=bwlimit,proto3" json:"bwlimit,omitempty"`                                    // bytes per second; 0: no limit
 	MaxDowntimeNs int64                  `protobuf:"varint,7,opt,name=max_downtime_ns,json=maxDowntimeNs,proto3" json:"max_downtime_ns,omitempty"` // the container stays where it is if it is expected to stand still for longer; 0: no limit
 	Throttle      bool                   `protobuf:"varint,8,opt,name=throttle,proto3" json:"throttle,omitempty"`                                  // it may be given less CPU time while its memory is copied, if it would stand still for too long
+	CloseSessions bool                   `protobuf:"varint,9,opt,name=close_sessions,json=closeSessions,proto3" json:"close_sessions,omitempty"`   // warn and close open exec sessions, which otherwise block the migration
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2265,6 +2266,13 @@ func (x *MigrateRequest) GetMaxDowntimeNs() int64 {
 func (x *MigrateRequest) GetThrottle() bool {
 	if x != nil {
 		return x.Throttle
+	}
+	return false
+}
+
+func (x *MigrateRequest) GetCloseSessions() bool {
+	if x != nil {
+		return x.CloseSessions
 	}
 	return false
 }
@@ -4877,7 +4885,7 @@ var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\x1a\n" +
+	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\n" +
 	"user.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
@@ -5031,7 +5039,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\",\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xd6\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xfd\x01\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5040,7 +5048,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x18\n" +
 	"\abwlimit\x18\x06 \x01(\x04R\abwlimit\x12&\n" +
 	"\x0fmax_downtime_ns\x18\a \x01(\x03R\rmaxDowntimeNs\x12\x1a\n" +
-	"\bthrottle\x18\b \x01(\bR\bthrottle\"T\n" +
+	"\bthrottle\x18\b \x01(\bR\bthrottle\x12%\n" +
+	"\x0eclose_sessions\x18\t \x01(\bR\rcloseSessions\"T\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
 	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"^\n" +
@@ -5172,13 +5181,21 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xf8'\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xfe-\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12[\n" +
 	"\n" +
-	"CordonNode\x12\x18.vz.v1.CordonNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x06cordonB\x06reason\x12T\n" +
+	"CordonNode\x12\x18.vz.v1.CordonNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x06cordonB\x06reason\x12\x87\x01\n" +
+	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"G\xea\xe0\x18C\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\x0eoptions.reason\x12u\n" +
+	"\vRestoreNode\x12\x19.vz.v1.RestoreNodeRequest\x1a\x1a.vz.v1.MaintenanceResponse\"/\xea\xe0\x18+\b\x020\x02:\x04nodeB\x04modeB\adry_runB\x10options.fallback\x12T\n" +
+	"\x0eGetMaintenance\x12\x1c.vz.v1.GetMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
+	"\x12ControlMaintenance\x12 .vz.v1.ControlMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nodeB\x02idB\x06action\x12\x8e\x01\n" +
+	"\fStartRolling\x12\x1a.vz.v1.StartRollingRequest\x1a\x16.vz.v1.RollingResponse\"J\xea\xe0\x18F\b\x020\x02:\x05nodesB\x0fmax_unavailableB\x06windowB\x10options.fallbackB\x0eoptions.reason\x12H\n" +
+	"\n" +
+	"GetRolling\x12\x18.vz.v1.GetRollingRequest\x1a\x16.vz.v1.RollingResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12b\n" +
+	"\x0eControlRolling\x12\x1c.vz.v1.ControlRollingRequest\x1a\x16.vz.v1.RollingResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x02idB\x06actionB\x04node\x12T\n" +
 	"\rListTemplates\x12\x1b.vz.v1.ListTemplatesRequest\x1a\x1c.vz.v1.ListTemplatesResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12m\n" +
 	"\x0eImportTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x17.vz.v1.TemplateResponse\"\"\xea\xe0\x18\x1e\b\x020\x02:\vheader.nameB\vheader.size(\x01\x12g\n" +
 	"\x0fCreateContainer\x12\x1d.vz.v1.CreateContainerRequest\x1a\x18.vz.v1.ContainerResponse\"\x1b\xea\xe0\x18\x17\b\x020\x02:\x04nameB\x02onB\adry_run\x12W\n" +
@@ -5354,16 +5371,25 @@ var file_cluster_proto_goTypes = []any{
 	(*ExecRequest_Resize)(nil),           // 90: vz.v1.ExecRequest.Resize
 	nil,                                  // 91: vz.v1.LabelNodeRequest.SetEntry
 	(*Progress)(nil),                     // 92: vz.v1.Progress
-	(*AddUserRequest)(nil),               // 93: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 94: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 95: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 96: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 97: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 98: vz.v1.ReadAuditRequest
-	(*UserResponse)(nil),                 // 99: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 100: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 101: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 102: vz.v1.ReadAuditResponse
+	(*EvacuateRequest)(nil),              // 93: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 94: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 95: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 96: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 97: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 98: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 99: vz.v1.ControlRollingRequest
+	(*AddUserRequest)(nil),               // 100: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 101: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 102: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 103: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 104: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 105: vz.v1.ReadAuditRequest
+	(*MaintenanceResponse)(nil),          // 106: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 107: vz.v1.RollingResponse
+	(*UserResponse)(nil),                 // 108: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 109: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 110: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 111: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -5386,123 +5412,137 @@ var file_cluster_proto_depIdxs = []int32{
 	12,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
 	14,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
 	17,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	18,  // 20: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	21,  // 21: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	22,  // 22: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	24,  // 23: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	26,  // 24: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	27,  // 25: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	29,  // 26: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	29,  // 27: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	29,  // 28: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	30,  // 29: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	32,  // 30: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	34,  // 31: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	36,  // 32: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	38,  // 33: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	40,  // 34: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 35: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 36: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 37: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 38: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 39: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 40: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	41,  // 41: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	43,  // 42: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	45,  // 43: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	47,  // 44: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	48,  // 45: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	50,  // 46: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	52,  // 47: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	73,  // 48: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	74,  // 49: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	54,  // 50: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	93,  // 51: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	94,  // 52: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	95,  // 53: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	96,  // 54: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	97,  // 55: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	98,  // 56: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	98,  // 57: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	56,  // 58: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	58,  // 59: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	60,  // 60: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	62,  // 61: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	64,  // 62: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	66,  // 63: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	67,  // 64: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	68,  // 65: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	70,  // 66: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	71,  // 67: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	76,  // 68: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	22,  // 69: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	77,  // 70: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	79,  // 71: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	81,  // 72: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	82,  // 73: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	84,  // 74: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	85,  // 75: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	13,  // 76: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	15,  // 77: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	16,  // 78: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	19,  // 79: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	20,  // 80: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	23,  // 81: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 82: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	23,  // 83: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 84: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 85: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 86: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 87: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 88: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	33,  // 89: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	35,  // 90: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	37,  // 91: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	39,  // 92: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	37,  // 93: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 94: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 95: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 96: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 97: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 98: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	11,  // 99: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	42,  // 100: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	44,  // 101: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	46,  // 102: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	46,  // 103: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	49,  // 104: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	51,  // 105: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	53,  // 106: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	75,  // 107: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	75,  // 108: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	55,  // 109: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	99,  // 110: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	99,  // 111: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	99,  // 112: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	100, // 113: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	101, // 114: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	102, // 115: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	102, // 116: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	57,  // 117: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	59,  // 118: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	61,  // 119: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	63,  // 120: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	65,  // 121: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	65,  // 122: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	65,  // 123: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	69,  // 124: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	69,  // 125: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	72,  // 126: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	16,  // 127: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	25,  // 128: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	78,  // 129: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	80,  // 130: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	83,  // 131: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	83,  // 132: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	80,  // 133: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	86,  // 134: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	76,  // [76:135] is the sub-list for method output_type
-	17,  // [17:76] is the sub-list for method input_type
+	93,  // 20: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	94,  // 21: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	95,  // 22: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	96,  // 23: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	97,  // 24: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	98,  // 25: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	99,  // 26: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	18,  // 27: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	21,  // 28: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	22,  // 29: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	24,  // 30: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	26,  // 31: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	27,  // 32: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	29,  // 33: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	29,  // 34: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	29,  // 35: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	30,  // 36: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	32,  // 37: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	34,  // 38: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	36,  // 39: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	38,  // 40: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	40,  // 41: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 42: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 43: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 44: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 45: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 46: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 47: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	41,  // 48: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	43,  // 49: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	45,  // 50: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	47,  // 51: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	48,  // 52: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	50,  // 53: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	52,  // 54: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	73,  // 55: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	74,  // 56: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	54,  // 57: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	100, // 58: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	101, // 59: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	102, // 60: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	103, // 61: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	104, // 62: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	105, // 63: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	105, // 64: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	56,  // 65: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	58,  // 66: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	60,  // 67: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	62,  // 68: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	64,  // 69: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	66,  // 70: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	67,  // 71: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	68,  // 72: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	70,  // 73: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	71,  // 74: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	76,  // 75: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	22,  // 76: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	77,  // 77: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	79,  // 78: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	81,  // 79: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	82,  // 80: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	84,  // 81: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	85,  // 82: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	13,  // 83: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	15,  // 84: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	16,  // 85: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	106, // 86: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	106, // 87: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	106, // 88: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	106, // 89: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	107, // 90: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	107, // 91: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	107, // 92: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	19,  // 93: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	20,  // 94: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	23,  // 95: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 96: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	23,  // 97: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 98: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 99: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 100: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	23,  // 101: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 102: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	33,  // 103: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	35,  // 104: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	37,  // 105: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	39,  // 106: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	37,  // 107: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 108: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 109: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 110: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 111: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 112: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	11,  // 113: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	42,  // 114: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	44,  // 115: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	46,  // 116: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	46,  // 117: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	49,  // 118: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	51,  // 119: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	53,  // 120: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	75,  // 121: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	75,  // 122: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	55,  // 123: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	108, // 124: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	108, // 125: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	108, // 126: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	109, // 127: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	110, // 128: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	111, // 129: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	111, // 130: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	57,  // 131: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	59,  // 132: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	61,  // 133: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	63,  // 134: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	65,  // 135: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	65,  // 136: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	65,  // 137: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	69,  // 138: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	69,  // 139: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	72,  // 140: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	16,  // 141: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	25,  // 142: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	78,  // 143: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	80,  // 144: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	83,  // 145: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	83,  // 146: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	80,  // 147: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	86,  // 148: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	83,  // [83:149] is the sub-list for method output_type
+	17,  // [17:83] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5515,6 +5555,7 @@ func file_cluster_proto_init() {
 	}
 	file_access_proto_init()
 	file_common_proto_init()
+	file_maintenance_proto_init()
 	file_user_proto_init()
 	file_cluster_proto_msgTypes[21].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),

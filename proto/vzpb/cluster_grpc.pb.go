@@ -31,6 +31,13 @@ const (
 	Cluster_Status_FullMethodName             = "/vz.v1.Cluster/Status"
 	Cluster_ListNodes_FullMethodName          = "/vz.v1.Cluster/ListNodes"
 	Cluster_CordonNode_FullMethodName         = "/vz.v1.Cluster/CordonNode"
+	Cluster_Evacuate_FullMethodName           = "/vz.v1.Cluster/Evacuate"
+	Cluster_RestoreNode_FullMethodName        = "/vz.v1.Cluster/RestoreNode"
+	Cluster_GetMaintenance_FullMethodName     = "/vz.v1.Cluster/GetMaintenance"
+	Cluster_ControlMaintenance_FullMethodName = "/vz.v1.Cluster/ControlMaintenance"
+	Cluster_StartRolling_FullMethodName       = "/vz.v1.Cluster/StartRolling"
+	Cluster_GetRolling_FullMethodName         = "/vz.v1.Cluster/GetRolling"
+	Cluster_ControlRolling_FullMethodName     = "/vz.v1.Cluster/ControlRolling"
 	Cluster_ListTemplates_FullMethodName      = "/vz.v1.Cluster/ListTemplates"
 	Cluster_ImportTemplate_FullMethodName     = "/vz.v1.Cluster/ImportTemplate"
 	Cluster_CreateContainer_FullMethodName    = "/vz.v1.Cluster/CreateContainer"
@@ -98,6 +105,16 @@ type ClusterClient interface {
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
 	// CordonNode stops (or allows again) new placements on a node. What runs there stays.
 	CordonNode(ctx context.Context, in *CordonNodeRequest, opts ...grpc.CallOption) (*NodeResponse, error)
+	// Evacuate plans how nodes are emptied, and starts that job.
+	Evacuate(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
+	// RestoreNode starts the job that returns an evacuated node to service.
+	RestoreNode(ctx context.Context, in *RestoreNodeRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
+	GetMaintenance(ctx context.Context, in *GetMaintenanceRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
+	ControlMaintenance(ctx context.Context, in *ControlMaintenanceRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
+	// StartRolling evacuates nodes in turn. The caller services each ready node between the actions begin and end of ControlRolling.
+	StartRolling(ctx context.Context, in *StartRollingRequest, opts ...grpc.CallOption) (*RollingResponse, error)
+	GetRolling(ctx context.Context, in *GetRollingRequest, opts ...grpc.CallOption) (*RollingResponse, error)
+	ControlRolling(ctx context.Context, in *ControlRollingRequest, opts ...grpc.CallOption) (*RollingResponse, error)
 	ListTemplates(ctx context.Context, in *ListTemplatesRequest, opts ...grpc.CallOption) (*ListTemplatesResponse, error)
 	// ImportTemplate: first message has the header, the others data. The nodes keep the content; the masters only its digest.
 	ImportTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, TemplateResponse], error)
@@ -234,6 +251,76 @@ func (c *clusterClient) CordonNode(ctx context.Context, in *CordonNodeRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NodeResponse)
 	err := c.cc.Invoke(ctx, Cluster_CordonNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) Evacuate(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MaintenanceResponse)
+	err := c.cc.Invoke(ctx, Cluster_Evacuate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RestoreNode(ctx context.Context, in *RestoreNodeRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MaintenanceResponse)
+	err := c.cc.Invoke(ctx, Cluster_RestoreNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) GetMaintenance(ctx context.Context, in *GetMaintenanceRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MaintenanceResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetMaintenance_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ControlMaintenance(ctx context.Context, in *ControlMaintenanceRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MaintenanceResponse)
+	err := c.cc.Invoke(ctx, Cluster_ControlMaintenance_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) StartRolling(ctx context.Context, in *StartRollingRequest, opts ...grpc.CallOption) (*RollingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RollingResponse)
+	err := c.cc.Invoke(ctx, Cluster_StartRolling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) GetRolling(ctx context.Context, in *GetRollingRequest, opts ...grpc.CallOption) (*RollingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RollingResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetRolling_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ControlRolling(ctx context.Context, in *ControlRollingRequest, opts ...grpc.CallOption) (*RollingResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RollingResponse)
+	err := c.cc.Invoke(ctx, Cluster_ControlRolling_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -860,6 +947,16 @@ type ClusterServer interface {
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
 	// CordonNode stops (or allows again) new placements on a node. What runs there stays.
 	CordonNode(context.Context, *CordonNodeRequest) (*NodeResponse, error)
+	// Evacuate plans how nodes are emptied, and starts that job.
+	Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error)
+	// RestoreNode starts the job that returns an evacuated node to service.
+	RestoreNode(context.Context, *RestoreNodeRequest) (*MaintenanceResponse, error)
+	GetMaintenance(context.Context, *GetMaintenanceRequest) (*MaintenanceResponse, error)
+	ControlMaintenance(context.Context, *ControlMaintenanceRequest) (*MaintenanceResponse, error)
+	// StartRolling evacuates nodes in turn. The caller services each ready node between the actions begin and end of ControlRolling.
+	StartRolling(context.Context, *StartRollingRequest) (*RollingResponse, error)
+	GetRolling(context.Context, *GetRollingRequest) (*RollingResponse, error)
+	ControlRolling(context.Context, *ControlRollingRequest) (*RollingResponse, error)
 	ListTemplates(context.Context, *ListTemplatesRequest) (*ListTemplatesResponse, error)
 	// ImportTemplate: first message has the header, the others data. The nodes keep the content; the masters only its digest.
 	ImportTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, TemplateResponse]) error
@@ -980,6 +1077,27 @@ func (UnimplementedClusterServer) ListNodes(context.Context, *ListNodesRequest) 
 }
 func (UnimplementedClusterServer) CordonNode(context.Context, *CordonNodeRequest) (*NodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CordonNode not implemented")
+}
+func (UnimplementedClusterServer) Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Evacuate not implemented")
+}
+func (UnimplementedClusterServer) RestoreNode(context.Context, *RestoreNodeRequest) (*MaintenanceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreNode not implemented")
+}
+func (UnimplementedClusterServer) GetMaintenance(context.Context, *GetMaintenanceRequest) (*MaintenanceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetMaintenance not implemented")
+}
+func (UnimplementedClusterServer) ControlMaintenance(context.Context, *ControlMaintenanceRequest) (*MaintenanceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ControlMaintenance not implemented")
+}
+func (UnimplementedClusterServer) StartRolling(context.Context, *StartRollingRequest) (*RollingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method StartRolling not implemented")
+}
+func (UnimplementedClusterServer) GetRolling(context.Context, *GetRollingRequest) (*RollingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetRolling not implemented")
+}
+func (UnimplementedClusterServer) ControlRolling(context.Context, *ControlRollingRequest) (*RollingResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ControlRolling not implemented")
 }
 func (UnimplementedClusterServer) ListTemplates(context.Context, *ListTemplatesRequest) (*ListTemplatesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListTemplates not implemented")
@@ -1220,6 +1338,132 @@ func _Cluster_CordonNode_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).CordonNode(ctx, req.(*CordonNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_Evacuate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EvacuateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).Evacuate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_Evacuate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).Evacuate(ctx, req.(*EvacuateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RestoreNode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreNodeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RestoreNode(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RestoreNode_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RestoreNode(ctx, req.(*RestoreNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetMaintenance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetMaintenanceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetMaintenance(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetMaintenance_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetMaintenance(ctx, req.(*GetMaintenanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ControlMaintenance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ControlMaintenanceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ControlMaintenance(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ControlMaintenance_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ControlMaintenance(ctx, req.(*ControlMaintenanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_StartRolling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(StartRollingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).StartRolling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_StartRolling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).StartRolling(ctx, req.(*StartRollingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetRolling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetRollingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetRolling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetRolling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetRolling(ctx, req.(*GetRollingRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ControlRolling_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ControlRollingRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ControlRolling(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ControlRolling_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ControlRolling(ctx, req.(*ControlRollingRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2193,6 +2437,34 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CordonNode",
 			Handler:    _Cluster_CordonNode_Handler,
+		},
+		{
+			MethodName: "Evacuate",
+			Handler:    _Cluster_Evacuate_Handler,
+		},
+		{
+			MethodName: "RestoreNode",
+			Handler:    _Cluster_RestoreNode_Handler,
+		},
+		{
+			MethodName: "GetMaintenance",
+			Handler:    _Cluster_GetMaintenance_Handler,
+		},
+		{
+			MethodName: "ControlMaintenance",
+			Handler:    _Cluster_ControlMaintenance_Handler,
+		},
+		{
+			MethodName: "StartRolling",
+			Handler:    _Cluster_StartRolling_Handler,
+		},
+		{
+			MethodName: "GetRolling",
+			Handler:    _Cluster_GetRolling_Handler,
+		},
+		{
+			MethodName: "ControlRolling",
+			Handler:    _Cluster_ControlRolling_Handler,
 		},
 		{
 			MethodName: "ListTemplates",

@@ -69,6 +69,15 @@ func reborn(key string, value []byte, term uint64) (_ []byte, keep bool, err err
 			c.Adopt = true
 			return nil
 		})
+	case "maintenance": // it has probably ended since the snapshot; the operator decides
+		return edit(value, func(m *cluster.Maintenance) error { m.Paused = m.State.Open(); return nil })
+	case "rolling":
+		return edit(value, func(r *cluster.Rolling) error {
+			if r.State.Open() {
+				r.State, r.Reason = cluster.JobFailed, "the cluster was restored from a snapshot"
+			}
+			return nil
+		})
 	case "meta":
 		return edit(value, func(m *store.Meta) error {
 			if m.Format > store.Format {

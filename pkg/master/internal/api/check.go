@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -71,6 +72,8 @@ func (s *Server) refuseBlocked(ctx context.Context, m cluster.Migration) error {
 	}
 	found, err := s.peers.Conns.Blockers(ctx, n, c.CTID)
 	switch {
+	case m.CloseSessions && slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Code == cluster.BlockerSession }):
+		// The other findings may be about the sessions' own processes.
 	case len(found) > 0:
 		return rpcerr.Refuse("container %s cannot be moved live: %v", record.Label(c), found)
 	case err != nil && status.Code(err) != codes.Unimplemented:

@@ -14,11 +14,8 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// Bounds of how long init may take to end.
-const (
-	defaultStopTimeout = 60 * time.Second
-	maxStopTimeout     = 24 * time.Hour
-)
+// maxStopTimeout bounds how long init may take to end.
+const maxStopTimeout = 24 * time.Hour
 
 // change is the common frame of all orders on one container: look up, check the lock, let fn change the record, store it.
 func (s *Server) change(ctx context.Context, method string, r keyed, name string, dryRun bool, fn func(tx *store.Tx, c *cluster.Container) error) (*vzpb.ContainerResponse, error) {
@@ -75,8 +72,10 @@ func (s *Server) StartContainer(ctx context.Context, r *vzpb.ContainerOpRequest)
 			return err
 		}
 		n, _ := tx.Nodes().Get(c.Node)
-		c.Want, c.BootID, c.Force, c.Reason, c.Failed = cluster.WantRunning, n.BootID, false, "", 0
-		c.RunGen++
+		if n.Maintenance.State == cluster.NodeDrained {
+			return rpcerr.Refuse("container %s: its node %s is drained and may be powered off; 'restore %[2]s' first", record.Label(*c), n.Name)
+		}
+		record.OrderStart(c, n)
 		return nil
 	})
 }
@@ -88,7 +87,7 @@ func (s *Server) StopContainer(ctx context.Context, r *vzpb.ContainerOpRequest) 
 		return nil, rpcerr.Invalid("timeout", timeout.String(), "out of range: 0 to "+maxStopTimeout.String(), "for example --timeout 60s")
 	}
 	if timeout == 0 {
-		timeout = defaultStopTimeout
+		timeout = record.DefaultStopTimeout
 	}
 	return s.change(ctx, "StopContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
 		if err := record.Usable(*c); err != nil {
@@ -100,8 +99,7 @@ func (s *Server) StopContainer(ctx context.Context, r *vzpb.ContainerOpRequest) 
 		if err := reachable(tx, *c); err != nil {
 			return err
 		}
-		c.Want, c.BootID, c.Force, c.StopTimeout, c.Reason, c.Failed = cluster.WantStopped, "", r.Force, timeout, "", 0
-		c.RunGen++
+		record.OrderStop(c, r.Force, timeout)
 		return nil
 	})
 }
@@ -112,7 +110,7 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		if c.State == cluster.ContainerDestroying {
 			return nil
 		}
-		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning) && !r.Force {
+		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {
 			return rpcerr.Refuse("container %s: it is running; stop it first, or destroy it with --force", record.Label(*c))
 		}
 		if n, _ := tx.Nodes().Get(c.Node); c.Spec.Storage != "" && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&

@@ -38,7 +38,7 @@ func (s *Server) NotLeading() error {
 
 // leaderFor tells where to forward a call of the Cluster service; nil means: serve it here.
 func (s *Server) leaderFor(ctx context.Context, method string) (*grpc.ClientConn, error) {
-	if !isCluster(method) && method != vzpb.Join_Enroll_FullMethodName || ownMethods[method] || s.term.Load() != nil {
+	if !isCluster(method) && !isShutdown(method) && method != vzpb.Join_Enroll_FullMethodName || ownMethods[method] || s.term.Load() != nil {
 		return nil, nil
 	}
 	if md, ok := metadata.FromIncomingContext(ctx); ok && len(md.Get(peers.HopKey)) > 0 {

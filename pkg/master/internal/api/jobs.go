@@ -25,8 +25,11 @@ type jobKind struct {
 
 var jobKinds = []jobKind{
 	{"batch", "CreateBatch", batchJobs, cancelBatch},
+	{"maintenance", "Evacuate", maintenanceJobs(cluster.Evacuation), cancelMaintenance},
+	{"maintenance", "RestoreNode", maintenanceJobs(cluster.Restoration), cancelMaintenance},
 	{"migration", "Migrate", migrationJobs, cancelMigration},
 	{"plan", "Rebalance", planJobs, cancelPlan},
+	{"rolling", "StartRolling", rollingJobs, cancelRolling},
 }
 
 // findJob looks a job up by its ID, or by the key of the operation that started it.

@@ -41,7 +41,8 @@ func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.Mig
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
 		}
-		m, err := t.Queue.Enqueue(tx, c, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: r.Throttle}, now)
+		m, err := t.Queue.Enqueue(tx, c, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: r.Throttle,
+			CloseSessions: r.CloseSessions}, now)
 		if err != nil {
 			return "", err
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
@@ -44,10 +45,11 @@ type Term struct {
 	Number  uint64
 	Since   time.Time
 	*session.Hub
-	Allocator *placement.Allocator
-	Provision *provision.Controller
-	Queue     *migration.Queue
-	Rebalance *rebalance.Controller
+	Allocator   *placement.Allocator
+	Provision   *provision.Controller
+	Queue       *migration.Queue
+	Rebalance   *rebalance.Controller
+	Maintenance *maintenance.Controller
 }
 
 // Server is the Cluster service. Most calls reach it on the leader only: see forward.go.
@@ -75,6 +77,7 @@ func (s *Server) GRPC() (*grpc.Server, error) {
 	srv := rpc.NewServer(s.cfg.Identity.Server(), grpc.ChainUnaryInterceptor(s.forwardUnary, s.guard.Unary), grpc.ChainStreamInterceptor(s.forwardStream, s.guard.Stream))
 	vzpb.RegisterClusterServer(srv, s)
 	vzpb.RegisterSessionServer(srv, &sessions{api: s})
+	vzpb.RegisterShutdownServer(srv, &shutdown{api: s})
 	vzpb.RegisterJoinServer(srv, &joiner{api: s})
 	return srv, s.guard.Covers(srv)
 }

@@ -25,6 +25,8 @@ func between(old, st *store.State, now time.Time) []cluster.Event {
 		changes("migration", old.Migrations(), st.Migrations(), migrationStatus),
 		changes("plan", old.Plans(), st.Plans(), planStatus),
 		changes("batch", old.Batches(), st.Batches(), batchStatus),
+		changes("maintenance", old.Maintenance(), st.Maintenance(), maintenanceStatus),
+		changes("rolling", old.Rollings(), st.Rollings(), rollingStatus),
 		changes("container", old.Gone(), st.Gone(), func(g cluster.Gone) status { return status{id: g.CTID, what: "destroyed", at: g.When} }),
 	)
 	_, removed := st.Nodes().Since(old.Nodes())
@@ -70,6 +72,7 @@ var requestKinds = map[string]string{
 	"StartContainer": "container", "StopContainer": "container", "DestroyContainer": "container",
 	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
+	"Evacuate": "maintenance", "RestoreNode": "maintenance", "ControlMaintenance": "maintenance", "StartRolling": "rolling", "ControlRolling": "rolling",
 	"SetHA": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
 	"ImportTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
 	"CancelJob": "", // its object has the kind in it
@@ -88,7 +91,9 @@ func operations(old, st *store.State) (out []cluster.Event) {
 
 func nodeStatus(n cluster.Node) status {
 	s := status{n.Name, string(n.State), n.CordonReason, n.Changed}
-	if n.Cordoned {
+	if n.Maintenance.State != "" {
+		s.what += ", " + string(n.Maintenance.State)
+	} else if n.Cordoned {
 		s.what += ", cordoned"
 	}
 	if n.State != cluster.NodeOnline {
@@ -107,6 +112,18 @@ func migrationStatus(m cluster.Migration) status {
 
 func planStatus(p cluster.Plan) status {
 	return status{p.ID, string(p.State), cmp.Or(p.Reason, p.Cause), p.Changed}
+}
+
+func maintenanceStatus(m cluster.Maintenance) status {
+	state := string(m.State)
+	if m.Paused {
+		state = "paused"
+	}
+	return status{m.ID, state + ": " + m.Summary(), cmp.Or(m.Reason, m.Options.Reason), m.Changed}
+}
+
+func rollingStatus(r cluster.Rolling) status {
+	return status{r.ID, string(r.State), r.Reason, r.Changed}
 }
 
 func batchStatus(b cluster.Batch) status {

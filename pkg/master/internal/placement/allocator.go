@@ -32,6 +32,7 @@ type Allocator struct {
 	model     *scheduler.Model
 	figures   load.Snapshot
 	taken     taken
+	planned   planned
 	tentative []string // IDs in the model that may differ from at
 }
 
@@ -119,6 +120,7 @@ func (a *Allocator) sync(st *store.State) {
 		a.revert(id)
 	}
 	a.tentative = nil
+	a.syncPlanned(st)
 	if st.Rev() <= a.at.Rev() {
 		return
 	}

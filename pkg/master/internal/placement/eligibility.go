@@ -58,6 +58,9 @@ func (tx *Txn) Choose(r Request) (cluster.Node, error) {
 // precheck covers a migration's source, and explains a named target in more detail than the scheduler's filters do.
 func (tx *Txn) precheck(r Request) error {
 	target, known := tx.State().Nodes().Get(r.Node)
+	if n, ok := tx.a.planned.nodes[r.Node]; ok {
+		target = n
+	}
 	if r.Node != "" && !known {
 		return rpcerr.UnknownNode(r.Node)
 	}

@@ -67,6 +67,7 @@ func ctidNumber(ctid string) int {
 // node is a record as the model takes it, with what was measured last.
 func (a *Allocator) node(n cluster.Node) scheduler.Node {
 	out := scheduler.NodeOf(n)
+	out.Draining = n.Maintenance.State == cluster.NodeDraining
 	if f, ok := a.figures.Hosts[n.Name]; ok {
 		out.Load = scheduler.LoadOf(f.P95, f.P95.Pressure)
 	}

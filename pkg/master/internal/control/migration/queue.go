@@ -34,6 +34,8 @@ type Request struct {
 	Plan        string // the rebalancing plan that asks for it
 	Priority    cluster.Priority
 	Job         string // ID of the job that asks for it
+	// CloseSessions needs store format 4.
+	CloseSessions bool
 }
 
 // Check returns the migration that r would create, with its target and estimate, or a [rpcerr.Refusal]. It writes nothing.
@@ -58,11 +60,13 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		CTID: c.CTID, Source: c.Node, Target: target.Name, Epoch: c.Epoch, SourceBoot: source.BootID, TargetBoot: target.BootID,
 		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: q.Downtime, Throttle: r.Throttle, Plan: r.Plan,
 		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
-		Phase:    cluster.PhasePending, Reserved: c.Spec.Resources, Predicted: q.estimate(tx, c, target.Name, now),
+		Phase:    cluster.PhasePending, Reserved: c.Spec.Resources, Predicted: q.Estimate(tx, c, target.Name, now),
 		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now,
 	}
 	if tx.State().FormatInForce() >= cluster.Format4 {
-		m.Priority, m.Job = r.Priority, r.Job
+		m.Priority, m.Job, m.CloseSessions = r.Priority, r.Job, r.CloseSessions
+	} else if r.CloseSessions {
+		return m, record.RequireFormat(tx.State(), cluster.Format4, "--close-sessions")
 	}
 	return m, nil
 }
@@ -129,8 +133,8 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 // assumedTasks is the number of processes and threads of a container whose node has not reported it yet.
 const assumedTasks = 8
 
-// estimate predicts the cost of a move from past migrations.
-func (q *Queue) estimate(tx *placement.Txn, c cluster.Container, to string, now time.Time) cluster.Prediction {
+// Estimate predicts the cost of a move from past migrations.
+func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, now time.Time) cluster.Prediction {
 	past := slices.Collect(tx.State().Migrations().Where(func(m *cluster.Migration) bool { return m.Phase.Decided() }))
 	h := balance.Remember(past, cluster.DefaultRebalance, now)
 	cost := balance.Cost(h)

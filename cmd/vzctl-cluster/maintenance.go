@@ -1,0 +1,229 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// maintenanceDoc is an evacuation or a restore in JSON.
+type maintenanceDoc struct {
+	cluster.MaintenanceStatus
+	Op string `json:"op,omitempty"`
+}
+
+// maintenancePoll is how often a monitor asks for a job's progress.
+const maintenancePoll = 250 * time.Millisecond
+
+// maintenanceFlags adds the options that evacuate, restore and rolling share.
+func maintenanceFlags(f *pflag.FlagSet, defaultFallback cluster.Fallback) *vzpb.MaintenanceOptions {
+	o := &vzpb.MaintenanceOptions{Overrides: map[string]string{}}
+	f.Var(&param{typ: "[CTID=]POLICY", set: func(v string) error {
+		name, policy, override := strings.Cut(v, "=")
+		if override {
+			o.Overrides[name] = policy
+		} else {
+			o.Fallback, policy = v, v
+		}
+		return cmp.Or(nonempty(name), nonempty(policy), cluster.Fallback(policy).Validate())
+	}}, "fallback", "refuse, leave, restart or stop what cannot move live; can be repeated for single containers (default "+string(defaultFallback)+")")
+	f.Var(nanoseconds(&o.MaxDowntimeNs), "max-downtime", "do not freeze a container whose downtime is expected to be longer")
+	f.Var(&param{typ: "SIZE", set: func(v string) (err error) { o.Bwlimit, err = cli.ParseSize(v, cli.Byte); return err }}, "bwlimit",
+		"bytes per second for all moves together")
+	f.Int32Var(&o.Parallel, "parallel", 0, "at most `N` moves at a time (default: as many as the cluster's migration limits allow)")
+	f.Var(nanoseconds(&o.DeadlineNs), "deadline", "cancel the moves that have not finished after this time")
+	f.BoolVar(&o.KeepSessions, "keep-sessions", false, "treat open exec and enter sessions as blockers instead of closing them")
+	f.StringVarP(&o.Reason, "reason", "m", "", "why, for others to read, `TEXT`")
+	return o
+}
+
+func nanoseconds(to *int64) *param {
+	return &param{typ: "DURATION", set: func(v string) error {
+		d, err := parseDuration(v)
+		*to = int64(d)
+		return err
+	}}
+}
+
+// maintenanceActions are the flags that act on a node's existing job.
+var maintenanceActions = [][2]string{
+	{"monitor", "follow the node's latest job"},
+	{"pause", "start no more moves; those in flight finish"},
+	{"resume", "continue a paused job"},
+	{"cancel", "end the job and abort the moves that are not committed"},
+}
+
+func registerMaintenanceActions(f *pflag.FlagSet) {
+	for _, action := range maintenanceActions {
+		f.Bool(action[0], false, action[1])
+	}
+}
+
+// maintenanceAction returns the action that was asked for, or "".
+func maintenanceAction(cmd *cobra.Command) string {
+	for _, action := range maintenanceActions {
+		if on, _ := cmd.Flags().GetBool(action[0]); on {
+			return action[0]
+		}
+	}
+	return ""
+}
+
+// onlyWith refuses the command's own flags that would have no effect beside the named one.
+func onlyWith(cmd *cobra.Command, flag string, allowed ...string) (err error) {
+	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+		if f.Changed && f.Name != flag && f.Name != "op-key" && !slices.Contains(allowed, f.Name) {
+			err = hinted(cmd, fmt.Sprintf("--%s cannot be combined with --%s", f.Name, flag))
+		}
+	})
+	return err
+}
+
+// controlMaintenance carries out an action on a node's latest job.
+func (a *app) controlMaintenance(cmd *cobra.Command, o *order, node, action string) error {
+	ctx := cmd.Context()
+	if err := onlyWith(cmd, action, "detach", "wait"); err != nil {
+		return err
+	}
+	if action == "monitor" {
+		d, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Node: node})
+		if err != nil {
+			return err
+		}
+		return a.awaitMaintenance(ctx, o, d)
+	}
+	d := maintenanceDoc{Op: o.key()}
+	req := &vzpb.ControlMaintenanceRequest{OpKey: o.key(), Node: node, Action: action}
+	if err := a.mutate(ctx, o.key(), decodingCall(vzpb.ClusterClient.ControlMaintenance, req, &d)); err != nil {
+		return err
+	}
+	switch {
+	case action == "pause":
+		return a.result(d, "%s is paused; moves in flight finish", d.Summary())
+	case action == "resume" || o.detach:
+		return a.awaitMaintenance(ctx, o, d)
+	}
+	d, err := a.followMaintenance(ctx, o, d)
+	if err != nil {
+		return err
+	}
+	return a.printMaintenance(d)
+}
+
+// decodingCall calls a method and decodes the record in its answer into doc.
+func decodingCall[Req any, Resp interface{ GetJson() []byte }](m method[Req, Resp], req Req, doc any) cli.Call {
+	return func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) error {
+		resp, err := m(stub, ctx, req, opts...)
+		if err != nil {
+			return err
+		}
+		return decode(resp.GetJson(), doc)
+	}
+}
+
+// readPatiently is a read that outlasts an election.
+func (a *app) readPatiently(ctx context.Context, call cli.Call) error {
+	c, err := a.cluster()
+	if err != nil {
+		return err
+	}
+	return c.Read(ctx, a.window(mutateTimeout), call)
+}
+
+func (a *app) maintenance(ctx context.Context, req *vzpb.GetMaintenanceRequest) (d maintenanceDoc, err error) {
+	err = a.readPatiently(ctx, decodingCall(vzpb.ClusterClient.GetMaintenance, req, &d))
+	return d, err
+}
+
+// submitMaintenance makes the call that creates the job d, and waits as o says. The call has no time limit, since the agents check
+// every container first.
+func (a *app) submitMaintenance(ctx context.Context, o *order, d *maintenanceDoc, call cli.Call) error {
+	if a.stale {
+		return cli.Errorf(cli.Usage, "--stale is for questions; a change needs the leader")
+	}
+	c, err := a.cluster()
+	if err != nil {
+		return err
+	}
+	if err := c.Upload(ctx, a.window(mutateTimeout), o.key(), call); err != nil {
+		return err
+	}
+	d.Op = o.key()
+	return a.awaitMaintenance(ctx, o, *d)
+}
+
+// awaitMaintenance follows a job unless o detaches, prints it, and turns its outcome into the exit code.
+func (a *app) awaitMaintenance(ctx context.Context, o *order, d maintenanceDoc) error {
+	for _, w := range d.Warnings {
+		fmt.Fprintln(a.err, "warning:", cli.Line(w))
+	}
+	if o.detach && d.State.Open() {
+		return a.result(d, "job maintenance/%s is running; follow it with 'vzctl-cluster %s --monitor'", d.ID, d.Summary())
+	}
+	d, err := a.followMaintenance(ctx, o, d)
+	if err != nil {
+		return err
+	}
+	failure := maintenanceOutcome(d)
+	if failure != nil && a.json {
+		return failure
+	}
+	return cmp.Or(a.printMaintenance(d), failure)
+}
+
+// followMaintenance shows a job's progress until it has ended.
+func (a *app) followMaintenance(ctx context.Context, o *order, d maintenanceDoc) (maintenanceDoc, error) {
+	if !d.State.Open() {
+		return d, nil
+	}
+	ctx, cancel := o.limit(ctx)
+	defer cancel()
+	show := a.newMonitor()
+	defer show.close()
+	for show.update(d.MaintenanceStatus); d.State.Open(); show.update(d.MaintenanceStatus) {
+		select {
+		case <-ctx.Done():
+		case <-time.After(maintenancePoll):
+		}
+		next, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Id: d.ID})
+		if err != nil {
+			return d, detachedFrom(ctx, err, d.Op, fmt.Sprintf("the job goes on; follow it with 'vzctl-cluster %s --monitor'", d.Summary()))
+		}
+		d.MaintenanceStatus = next.MaintenanceStatus
+	}
+	return d, nil
+}
+
+// detachedFrom is the error of a client that no longer follows a job.
+func detachedFrom(ctx context.Context, cause error, op, advice string) error {
+	why := "detached"
+	if ctx.Err() == nil {
+		why += " (" + cause.Error() + ")"
+	}
+	return &cli.Error{Code: cli.UnknownOutcome, Op: op, Retryable: true, Message: why + ": " + advice}
+}
+
+// maintenanceOutcome is nil for a job that has succeeded and for a plan that can be applied.
+func maintenanceOutcome(d maintenanceDoc) error {
+	if d.Reason == "" {
+		return nil
+	}
+	e := cli.Errorf(cli.Conflict, "%s: %s", d.Summary(), d.Reason)
+	uncordoned := d.Kind == cluster.Restoration && d.State != cluster.JobPlanned
+	if uncordoned || slices.ContainsFunc(d.Moves, func(mv cluster.PlannedMove) bool { return mv.Committed || mv.StopGen != 0 }) {
+		e.Code = cli.Partial
+	}
+	e.Op, e.Details = d.Op, d
+	return e
+}

@@ -1,0 +1,109 @@
+package main
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// printMaintenance prints a plan, or the result of a job.
+func (a *app) printMaintenance(d maintenanceDoc) error {
+	if a.json {
+		return a.document(d)
+	}
+	planned := d.State == cluster.JobPlanned
+	if len(d.Moves) > 0 {
+		if err := cli.Render(a.out, moveColumns(planned), d.Moves, true); err != nil {
+			return err
+		}
+	}
+	footer := resultFooter(d)
+	if planned {
+		footer = planFooter(d)
+	}
+	_, err := fmt.Fprintln(a.out, strings.Join(footer, "\n"))
+	return err
+}
+
+func moveColumns(planned bool) []cli.Column[cluster.PlannedMove] {
+	type move = cluster.PlannedMove
+	prefix, cost := "", func(mv move) cluster.MoveCost { return mv.Actual }
+	if planned {
+		prefix, cost = "EST_", func(mv move) cluster.MoveCost { return mv.Estimate }
+	}
+	when := func(known bool, text string) string {
+		if known {
+			return text
+		}
+		return ""
+	}
+	cols := []cli.Column[move]{
+		{Title: "CTID", Right: true, Value: func(mv move) any { return mv.CTID }},
+		{Title: "NAME", Value: func(mv move) any { return mv.Name }},
+		{Title: "FROM", Value: func(mv move) any { return mv.From }},
+		{Title: "TO", Value: func(mv move) any { return when(planned || mv.Committed, mv.To) }},
+		{Title: "MODE", Value: func(mv move) any { return cmp.Or(moveMode(mv), when(planned, string(mv.State))) }},
+		{Title: prefix + "BYTES", Right: true, Value: func(mv move) any { return when(cost(mv).Bytes > 0, cli.HumanSize(cost(mv).Bytes)) }},
+		{Title: prefix + "DOWNTIME", Right: true, Value: func(mv move) any { return moveDowntime(mv, cost(mv)) }},
+	}
+	if !planned {
+		cols = append(cols, cli.Column[move]{Title: "RESULT", Value: func(mv move) any { return string(mv.State) }})
+	}
+	return append(cols, cli.Column[move]{Title: "NOTE", Value: func(mv move) any { return mv.Reason }})
+}
+
+func moveMode(mv cluster.PlannedMove) string {
+	if mv.Mode == cluster.ModeAuto {
+		return "live"
+	}
+	return cmp.Or(string(mv.Fallback), mv.Mode)
+}
+
+func moveDowntime(mv cluster.PlannedMove, cost cluster.MoveCost) string {
+	if cost.Downtime == 0 || mv.Mode == cluster.ModeCold {
+		return ""
+	}
+	return cost.Downtime.Round(time.Millisecond).String()
+}
+
+func planFooter(d maintenanceDoc) []string {
+	var bytes uint64
+	for _, mv := range d.Moves {
+		bytes += mv.Estimate.Bytes
+	}
+	out := []string{fmt.Sprintf("%d of %d containers planned, %s before compression; nothing was moved", d.Count(cluster.MovePending), len(d.Moves), cli.HumanSize(bytes))}
+	for _, s := range d.Starts {
+		out = append(out, "container "+s.CTID+" would be started")
+	}
+	if d.ID != "" && d.Reason == "" {
+		out = append(out, fmt.Sprintf("run this plan with 'vzctl-cluster evacuate --apply %s'", d.ID))
+	}
+	return out
+}
+
+func resultFooter(d maintenanceDoc) (out []string) {
+	if len(d.Moves) > 0 && !d.Started.IsZero() {
+		out = append(out, fmt.Sprintf("%d moved, %d fell back, %d failed, %d left in %v", d.Count(cluster.MoveDone), d.Count(cluster.MoveFellBack),
+			d.Count(cluster.MoveFailed), d.Count(cluster.MoveLeft), d.Changed.Sub(d.Started).Round(100*time.Millisecond)))
+	}
+	for _, s := range d.Starts {
+		if s.State == cluster.JobDone {
+			out = append(out, "container "+s.CTID+" was started")
+		}
+	}
+	for _, node := range d.Nodes {
+		switch state := d.NodeStates[node]; state {
+		case cluster.NodeDrained:
+			out = append(out, "node "+node+" is drained: safe to power off")
+		case cluster.NodeIncomplete:
+			out = append(out, "node "+node+" is NOT drained and stays cordoned: evacuate it again, or restore it")
+		default:
+			out = append(out, "node "+node+" is "+cmp.Or(string(state), "in service"))
+		}
+	}
+	return out
+}

@@ -1,0 +1,45 @@
+package main
+
+import (
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func (a *app) restoreNodeCommand() *cobra.Command {
+	var o order
+	req := &vzpb.RestoreNodeRequest{}
+	modes := []string{cluster.RestoreToOrigin, cluster.RestoreRebalance, cluster.RestoreSkip}
+	cmd := &cobra.Command{
+		Use:   "restore NODE",
+		Short: "return an evacuated node to service",
+		Long: `uncordon an evacuated node, move containers to it, and start those that the evacuation has stopped.
+Exit code 8: the node is in service, but some containers did not return; the command can be repeated.`,
+		Example: "  vzctl-cluster restore n1 --to-origin",
+		Args:    operands("NODE"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if action := maintenanceAction(cmd); action != "" {
+				return a.controlMaintenance(cmd, &o, args[0], action)
+			}
+			for _, mode := range modes {
+				if on, _ := cmd.Flags().GetBool(mode); on {
+					req.Mode = mode
+				}
+			}
+			var d maintenanceDoc
+			req.OpKey, req.Node, req.DryRun = o.key(), args[0], o.dryRun
+			return a.submitMaintenance(cmd.Context(), &o, &d, decodingCall(vzpb.ClusterClient.RestoreNode, req, &d))
+		}),
+		ValidArgsFunction: a.completeNode,
+	}
+	f := cmd.Flags()
+	f.Bool(cluster.RestoreToOrigin, false, "bring back the containers that were evacuated (the default)")
+	f.Bool(cluster.RestoreRebalance, false, "bring the containers that even out the load best")
+	f.Bool(cluster.RestoreSkip, false, "move nothing")
+	cmd.MarkFlagsMutuallyExclusive(modes...)
+	req.Options = maintenanceFlags(f, cluster.FallbackLeave)
+	registerMaintenanceActions(f)
+	o.registerWait(f, 0)
+	return cmd
+}

@@ -1,0 +1,207 @@
+package maintenance
+
+import (
+	"cmp"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// refusalTimeout is how long a move waits for room, for a node to return or for its container to settle.
+const refusalTimeout = 3 * time.Minute
+
+// perNode is how many of a job's moves the migration queue runs at a time for each of the job's nodes.
+func perNode(st *store.State, job *cluster.Maintenance) int {
+	limits := migration.Limits(st.Settings())
+	if job.Kind == cluster.Restoration {
+		return limits.Inbound
+	}
+	return limits.Outbound
+}
+
+// budget is what a job may still put in flight. It queues no more than can run, so a pause takes effect at once.
+type budget struct {
+	slots     int
+	byNode    map[string]int
+	bandwidth uint64
+}
+
+func (b *budget) take(m cluster.Migration) {
+	b.slots--
+	b.byNode[m.Source]--
+	b.byNode[m.Target]--
+	b.bandwidth -= min(b.bandwidth, m.BWLimit)
+}
+
+func (r *run) budget() budget {
+	each, o := perNode(r.st, r.job), r.job.Options
+	b := budget{min(cmp.Or(o.Parallel, cluster.MaxMigrationLimit), each*len(r.job.Nodes)), map[string]int{}, o.BWLimit}
+	for _, node := range r.job.Nodes {
+		b.byNode[node] = each
+	}
+	for _, mv := range r.job.Moves {
+		if mv.State != cluster.MoveRunning {
+			continue
+		}
+		m, _ := r.st.Migrations().Get(mv.Migration)
+		if target, _ := r.st.Nodes().Get(m.Target); !m.Phase.Decided() || m.Phase == cluster.PhaseCommitted && target.State == cluster.NodeOnline {
+			b.take(m)
+		}
+	}
+	return b
+}
+
+// dispatch starts the pending moves that are due, as far as the budget allows.
+func (r *run) dispatch() error {
+	r.retarget()
+	b, pending := r.budget(), r.job.Count(cluster.MovePending)
+	for i := range r.job.Moves {
+		if b.slots <= 0 || r.job.Options.BWLimit > 0 && b.bandwidth < uint64(b.slots) {
+			break
+		}
+		mv := &r.job.Moves[i]
+		if mv.State != cluster.MovePending || max(b.byNode[mv.From], b.byNode[mv.To]) <= 0 || !cluster.Come(mv.RetryAt, r.now, maxBackoff) {
+			continue
+		}
+		c, _ := r.st.Containers().Get(mv.CTID)
+		if other := record.OpenMigration(r.st.Migrations(), c); other != nil && !r.stalled(*other) {
+			continue
+		}
+		if !r.spend() {
+			break
+		}
+		m, err := r.begin(mv, b.bandwidth/uint64(min(b.slots, pending)))
+		switch {
+		case rpcerr.Refused(err) || status.Code(err) == codes.NotFound:
+			r.postpone(mv, c, err)
+		case err != nil:
+			return err
+		case mv.State == cluster.MoveRunning:
+			b.take(m)
+			pending--
+		}
+	}
+	return nil
+}
+
+// retarget moves the reservations off targets that have failed or were cordoned. All are lifted first, since one would hold the rest
+// of its affinity group there.
+func (r *run) retarget() {
+	if r.job.Kind != cluster.Evacuation {
+		return
+	}
+	var lost []*cluster.PlannedMove
+	for i := range r.job.Moves {
+		mv := &r.job.Moves[i]
+		if mv.State != cluster.MovePending || mv.To == "" {
+			continue
+		}
+		if n, _ := r.st.Nodes().Get(mv.To); !schedulable(&n) {
+			r.tx.Unplan(mv.CTID)
+			lost = append(lost, mv)
+		}
+	}
+	for _, mv := range lost {
+		c, _ := r.st.Containers().Get(mv.CTID)
+		if to, err := r.target(c, mv.Mode, nil); err == nil {
+			mv.To = to
+			r.tx.Plan(c, to)
+		}
+	}
+}
+
+// begin takes the next step of a pending move: the stop that its fallback asks for, or its migration.
+func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migration, err error) {
+	c, _ := r.tx.Containers().Get(mv.CTID)
+	if c.State == cluster.ContainerDestroying {
+		return m, rpcerr.RefuseForNow("it is being destroyed")
+	}
+	if mv.Fallback == cluster.FallbackStop && !stopped(c) {
+		return m, r.stop(mv, c)
+	}
+	if mv.Fallback == cluster.FallbackStop && mv.To == "" {
+		mv.State = cluster.MoveFellBack
+		return m, nil
+	}
+	o := r.job.Options
+	req := migration.Request{Mode: cluster.ModeAuto, BWLimit: bandwidth, Job: JobID(r.job.ID), CloseSessions: !o.KeepSessions}
+	switch {
+	case stopped(c):
+		req.Mode = cluster.ModeCold
+	case mv.Fallback == cluster.FallbackRestart:
+		req.Mode = cluster.ModeRestart
+	default:
+		req.MaxDowntime = o.MaxDowntime
+	}
+	r.tx.Unplan(c.CTID)
+	if req.Target = mv.To; r.job.Kind == cluster.Evacuation {
+		req.Priority = cluster.PriorityEvacuation
+		if req.Target, err = r.nextTarget(mv, c, req.Mode); err != nil {
+			return m, err
+		}
+	}
+	if m, err = r.ctl.Mover.Enqueue(r.tx, c, req, r.now); err != nil {
+		return m, err
+	}
+	mv.State, mv.To, mv.Mode, mv.Migration = cluster.MoveRunning, m.Target, m.Mode, m.ID
+	mv.RetryAt, mv.RefusedSince = time.Time{}, time.Time{}
+	return m, nil
+}
+
+// nextTarget keeps the planned target while that is eligible and untried. Otherwise it avoids as many of the latest failures as it can.
+func (r *run) nextTarget(mv *cluster.PlannedMove, c cluster.Container, mode string) (string, error) {
+	if len(mv.Tried) == 0 && mv.To != "" {
+		if _, err := r.tx.Choose(placement.Request{Container: c, Arrival: arrival(mode), Node: mv.To}); err == nil {
+			return mv.To, nil
+		}
+	}
+	for tried := mv.Tried; ; tried = tried[1:] {
+		exclude := map[string]string{}
+		for _, node := range tried {
+			exclude[node] = "an attempt has failed there"
+		}
+		if to, err := r.target(c, mode, exclude); err == nil || len(tried) == 0 {
+			return to, err
+		}
+	}
+}
+
+// stop orders c to stop. It returns a refusal for as long as the move has to wait.
+func (r *run) stop(mv *cluster.PlannedMove, c cluster.Container) error {
+	if err := cmp.Or(record.Unlocked(r.tx.Tx, c), record.Usable(c)); err != nil {
+		return err
+	}
+	if c.Want == cluster.WantRunning {
+		record.OrderStop(&c, false, record.DefaultStopTimeout)
+		c.Changed, mv.StopGen = r.now, c.RunGen
+		r.tx.PutContainer(c)
+	}
+	return rpcerr.RefuseForNow("it has not stopped")
+}
+
+// postpone handles a move that could not start. It keeps its reservation and is tried again, ever less often.
+func (r *run) postpone(mv *cluster.PlannedMove, c cluster.Container, refusal error) {
+	if mv.RefusedSince.IsZero() {
+		mv.RefusedSince = r.now
+	}
+	why := clip(rpcerr.Message(refusal))
+	if !rpcerr.Retryable(refusal) || cluster.Come(mv.RefusedSince.Add(refusalTimeout), r.now, refusalTimeout) {
+		mv.State, mv.Reason = cluster.MoveFailed, why
+		return
+	}
+	if mv.Fallback == "" {
+		mv.Reason = why
+	}
+	mv.RetryAt = r.now.Add(max(tick, r.now.Sub(mv.RefusedSince)/8))
+	if mv.To != "" {
+		r.tx.Plan(c, mv.To)
+	}
+}

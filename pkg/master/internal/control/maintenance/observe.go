@@ -1,0 +1,89 @@
+package maintenance
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+)
+
+const (
+	// maxAttempts is how many migrations may fail before the fallback applies, and again before that fails too.
+	maxAttempts  = 4
+	firstBackoff = 2 * time.Second // doubles with each failure
+	maxBackoff   = firstBackoff << maxAttempts
+)
+
+// observe updates a move from the records of its container and its migration.
+func (r *run) observe(mv *cluster.PlannedMove) {
+	if !mv.State.Open() {
+		return
+	}
+	c, exists := r.st.Containers().Get(mv.CTID)
+	if mv.State == cluster.MoveRunning {
+		r.observeMigration(mv, c)
+	}
+	if mv.State != cluster.MovePending {
+		return
+	}
+	switch inside := slices.Contains(r.job.Nodes, c.Node); {
+	case !exists:
+		mv.State, mv.Reason = cluster.MoveGone, ""
+	case inside == (r.job.Kind == cluster.Restoration):
+		mv.State, mv.To, mv.Committed, mv.Reason = cluster.MoveDone, c.Node, true, "by another migration or a failover"
+	default:
+		mv.From = c.Node
+	}
+}
+
+func (r *run) observeMigration(mv *cluster.PlannedMove, c cluster.Container) {
+	m, ok := r.st.Migrations().Get(mv.Migration)
+	if !ok {
+		mv.State = cluster.MovePending
+		return
+	}
+	if !m.Closed && !r.stalled(m) && r.job.Abort.State == "" {
+		return
+	}
+	mv.Committed = m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone
+	mv.Actual = cluster.MoveCost{Bytes: m.Stats.Moved(), Downtime: m.Stats.Frozen}
+	switch {
+	case r.stalled(m) || m.Lost():
+		mv.State, mv.Reason = cluster.MoveFailed, clip(cmp.Or(m.Stats.Lost, m.Reason))
+	case !m.Closed:
+	case mv.Committed && mv.Fallback != "":
+		mv.State = cluster.MoveFellBack
+	case mv.Committed:
+		mv.State, mv.Reason = cluster.MoveDone, ""
+	case migration.Cancelled(m):
+		mv.State, mv.Reason = cluster.MoveLeft, clip(cmp.Or(r.job.Reason, m.Reason))
+	default:
+		r.retry(mv, c, m)
+	}
+}
+
+// stalled reports whether m is committed to a target that has failed. It stays open until that returns, so no job waits for it.
+func (r *run) stalled(m cluster.Migration) bool {
+	if m.Phase != cluster.PhaseCommitted || m.Reason == "" {
+		return false
+	}
+	target, _ := r.st.Nodes().Get(m.Target)
+	return target.State != cluster.NodeOnline || m.To.Error != ""
+}
+
+// retry schedules the next attempt after m has failed, falls back, or gives up.
+func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migration) {
+	mv.RetryAt = r.now.Add(firstBackoff << (len(mv.Tried) % maxAttempts))
+	mv.State, mv.Reason, mv.Tried = cluster.MovePending, clip(m.Reason), append(mv.Tried, m.Target)
+	switch {
+	case len(mv.Tried)%maxAttempts != 0:
+	case cluster.Live(m.Mode) && r.fallBack(c, mv, m.Reason):
+		mv.RetryAt = time.Time{}
+	default:
+		mv.State = cluster.MoveFailed
+		return
+	}
+	r.tx.Plan(c, mv.To)
+}

@@ -1,0 +1,139 @@
+package maintenance
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/balance"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// CheckRestore refuses a node that cannot return to service now.
+func CheckRestore(st *store.State, name string) (cluster.Node, error) {
+	n, ok := st.Nodes().Get(name)
+	switch {
+	case !ok:
+		return n, rpcerr.UnknownNode(name)
+	case n.Maintenance.Job == "" || n.Cordoned && n.Maintenance.State == "":
+		return n, rpcerr.Refuse("node %s was not evacuated; 'node uncordon' lifts a cordon, and 'rebalance' fills a node", name)
+	case n.State != cluster.NodeOnline:
+		return n, rpcerr.RefuseForNow("node %s is %s; restore it when it is online", name, n.State)
+	}
+	for r := range st.Rollings().Where(rolling) {
+		if slices.Contains(r.At(cluster.RollingExecuting), name) {
+			return n, rpcerr.RefuseForNow("job rolling/%s is running its command for node %s; wait, or end it with 'rolling --cancel'", r.ID, name)
+		}
+	}
+	return n, idle(st, name)
+}
+
+// Origins returns the containers that were evacuated from n and are still elsewhere.
+func Origins(st *store.State, n cluster.Node) (containers []cluster.Container) {
+	for _, mv := range evacuated(st, n) {
+		if c, ok := st.Containers().Get(mv.CTID); ok && mv.Committed && !mv.Displaced && c.Node != n.Name {
+			containers = append(containers, c)
+		}
+	}
+	return containers
+}
+
+// Balancing returns the containers that the scheduler would move to n once it is uncordoned.
+func Balancing(st *store.State, n cluster.Node, v balance.View) (containers []cluster.Container) {
+	for i := range v.Snapshot.Nodes {
+		if v.Snapshot.Nodes[i].Name == n.Name {
+			v.Snapshot.Nodes[i].Cordoned = false
+		}
+	}
+	plan := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, balance.Profile(v.Settings)),
+		scheduler.Options{Seed: v.Seed, Stop: v.Stop, MaxMoves: cluster.MaxMaintenanceMoves, Cost: balance.Cost(v.History)})
+	for _, mv := range plan.Moves {
+		if c, ok := st.Containers().Get(mv.Container); ok && mv.To == n.Name {
+			containers = append(containers, c)
+		}
+	}
+	return containers
+}
+
+// PlanRestore plans the return of a node to service with the given containers, and writes nothing.
+func (ctl *Controller) PlanRestore(tx *placement.Txn, node string, containers []cluster.Container, o cluster.MaintenanceOptions, s Survey, now time.Time) (cluster.Maintenance, error) {
+	st := tx.State()
+	job := cluster.Maintenance{Kind: cluster.Restoration, Nodes: []string{node}, Options: o, State: cluster.JobPlanned, Created: now, Changed: now}
+	n, err := CheckRestore(st, node)
+	if err != nil {
+		return job, err
+	}
+	if err := unclaimed(st, containers); err != nil {
+		return job, err
+	}
+	n.Cordoned = false
+	tx.AssumeNode(n)
+	p := ctl.newPlanner(tx, &job, now)
+	p.survey, p.pinned = s, map[string]string{}
+	var moves []cluster.PlannedMove
+	for _, group := range affinityGroups(containers) {
+		// A member may leave its group only for a node that the others are bound for.
+		for _, c := range group {
+			p.pinned[c.CTID] = node
+			tx.Plan(c, node)
+		}
+		moves = append(moves, p.placeGroup(group)...)
+	}
+	p.finish(moves)
+	for _, mv := range evacuated(st, n) {
+		if c, ok := st.Containers().Get(mv.CTID); ok && mv.StopGen != 0 && c.RunGen == mv.StopGen {
+			job.Starts = append(job.Starts, cluster.PlannedStart{CTID: c.CTID, State: cluster.JobQueued})
+		}
+	}
+	return job, nil
+}
+
+// unclaimed refuses containers that another job is about to move.
+func unclaimed(st *store.State, containers []cluster.Container) error {
+	for job := range st.Maintenance().Where(running) {
+		for _, mv := range job.Moves {
+			if mv.State.Open() && slices.ContainsFunc(containers, func(c cluster.Container) bool { return c.CTID == mv.CTID }) {
+				return rpcerr.RefuseForNow("job %s (%s) is moving container %s; wait for its end", JobID(job.ID), job.Summary(), label(mv))
+			}
+		}
+	}
+	return nil
+}
+
+// startStopped starts what the evacuation has stopped, and reports whether every start has ended.
+func (r *run) startStopped() (ended bool) {
+	ended = true
+	for i := range r.job.Starts {
+		s := &r.job.Starts[i]
+		if s.State.Open() {
+			r.start(s)
+		}
+		ended = ended && !s.State.Open()
+	}
+	return ended
+}
+
+func (r *run) start(s *cluster.PlannedStart) {
+	c, exists := r.st.Containers().Get(s.CTID)
+	n, _ := r.st.Nodes().Get(c.Node)
+	switch {
+	case !exists || record.Usable(c) != nil:
+		s.State = cluster.JobCancelled
+	case c.State == cluster.ContainerRunning && c.Want == cluster.WantRunning:
+		s.State = cluster.JobDone
+	case n.State == cluster.NodeOffline || n.Maintenance.State.OutOfService():
+		s.State, s.Reason = cluster.JobFailed, "its node "+c.Node+" is out of service"
+	case s.State == cluster.JobRunning && (c.Failed == c.RunGen || c.Want == cluster.WantStopped):
+		s.State, s.Reason = cluster.JobFailed, clip(cmp.Or(c.Reason, "it has stopped again"))
+	case s.State == cluster.JobQueued && c.Migration == "" && !c.Adopt && !r.job.Paused && r.spend():
+		c, _ = r.tx.Containers().Get(s.CTID)
+		record.OrderStart(&c, n)
+		c.Changed, s.State = r.now, cluster.JobRunning
+		r.tx.PutContainer(c)
+	}
+}

@@ -1,0 +1,225 @@
+package maintenance
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+func rolling(r *cluster.Rolling) bool { return r.State.Open() }
+
+// inBatch are the stages of a node that a rolling job has taken out of service.
+var inBatch = []cluster.RollingStage{cluster.RollingEvacuating, cluster.RollingReady, cluster.RollingExecuting, cluster.RollingChecking, cluster.RollingRestoring}
+
+// Rollings is the reconciler of rolling maintenance. It asks masters and agents, so it runs by the clock and not after each change.
+func (ctl *Controller) Rollings(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+	for job := range st.Rollings().Where(rolling) {
+		p := rollingPass{ctl: ctl, seen: seen, now: now.UTC()}
+		p.survey.Masters = ctl.Masters.List(ctl.Context, st)
+		if p.batch, p.waiting = ctl.nextBatch(st, job, p.survey.Masters, now); len(p.batch) > 0 {
+			p.survey, p.surveyErr = ctl.Survey(ctl.Context, st, ContainersOn(st, p.batch))
+		}
+		steps = append(steps, reconcile.Step{What: "rolling " + job.ID, Reserve: func(tx *placement.Txn) (func(), error) {
+			return nil, p.advance(tx, job.ID)
+		}})
+	}
+	return steps, now.Add(tick)
+}
+
+// gate says why nodes may not be taken down now, or "".
+func (ctl *Controller) gate(st *store.State, job cluster.Rolling, masters []cluster.MasterInfo, now time.Time, nodes ...cluster.Node) string {
+	if !job.Window.Contains(now) {
+		return "waiting for the window " + job.Window.String()
+	}
+	if risk := ctl.quorumRisk(st, masters, nodes...); risk != "" {
+		return "waiting for the masters: " + risk
+	}
+	return ""
+}
+
+// nextBatch returns the nodes to evacuate now, or what the job waits for. A batch starts when the one before it is back in service.
+func (ctl *Controller) nextBatch(st *store.State, job cluster.Rolling, masters []cluster.MasterInfo, now time.Time) (batch []string, waiting string) {
+	if len(job.At(inBatch...)) > 0 {
+		return nil, ""
+	}
+	var down []string
+	for _, rn := range job.Nodes {
+		if n, ok := st.Nodes().Get(rn.Name); ok && n.State != cluster.NodeOnline {
+			down = append(down, n.Name)
+		}
+	}
+	var nodes []cluster.Node
+	for _, name := range job.At(cluster.RollingPending) {
+		n, _ := st.Nodes().Get(name)
+		nodes = append(nodes, n)
+		if len(nodes)+len(down) > job.MaxUnavailable || slices.Contains(down, name) {
+			waiting = "waiting for unavailable nodes: " + brief(down)
+		} else if err := idle(st, name); err != nil {
+			waiting = "waiting: " + err.Error()
+		} else {
+			waiting = ctl.gate(st, job, masters, now, nodes...)
+		}
+		if waiting != "" {
+			break
+		}
+		batch = append(batch, name)
+	}
+	if len(batch) > 0 {
+		return batch, ""
+	}
+	return nil, waiting
+}
+
+// rollingPass is one pass over a rolling job, with what was found out before its transaction.
+type rollingPass struct {
+	ctl       *Controller
+	seen      session.Snapshot
+	now       time.Time
+	batch     []string
+	waiting   string
+	survey    Survey
+	surveyErr error
+}
+
+func (p rollingPass) advance(tx *placement.Txn, id string) error {
+	job, _ := tx.Rollings().Get(id)
+	if !job.State.Open() {
+		return nil
+	}
+	was := job.Clone()
+	job.Reason = p.waiting
+	var err error
+	if len(p.batch) > 0 && len(job.At(inBatch...)) == 0 {
+		if err = p.surveyErr; err == nil {
+			err = p.ctl.evacuateBatch(tx, &job, p.batch, p.survey, p.now)
+		}
+	} else {
+		for i := 0; i < len(job.Nodes) && err == nil; i++ {
+			err = p.advanceNode(tx, &job, &job.Nodes[i])
+		}
+	}
+	switch {
+	case p.ctl.Context.Err() != nil:
+		return p.ctl.Context.Err() // the survey was cut short
+	case err != nil:
+		job.State, job.Reason = cluster.JobFailed, rpcerr.Message(err)
+	case len(job.At(cluster.RollingDone)) == len(job.Nodes):
+		job.State = cluster.JobDone
+	}
+	if !reflect.DeepEqual(was, job) {
+		job.Changed = p.now
+		tx.Rollings().Put(job)
+	}
+	return nil
+}
+
+// evacuateBatch starts one evacuation for as many of the nodes as the others have room for.
+func (ctl *Controller) evacuateBatch(tx *placement.Txn, job *cluster.Rolling, batch []string, s Survey, now time.Time) error {
+	plan, err := ctl.PlanEvacuation(tx, cluster.Maintenance{Nodes: batch, Options: job.Options, Rolling: job.ID}, s, now)
+	if err != nil {
+		return err
+	}
+	if last := len(batch) - 1; last > 0 && unplaced(plan.Moves) > 0 {
+		for _, mv := range plan.Moves {
+			tx.Unplan(mv.CTID)
+		}
+		n, _ := tx.Nodes().Get(batch[last])
+		tx.AssumeNode(n)
+		return ctl.evacuateBatch(tx, job, batch[:last], s, now)
+	}
+	id, err := Start(tx.Tx, plan, now)
+	if err != nil {
+		return err
+	}
+	for i := range job.Nodes {
+		if rn := &job.Nodes[i]; slices.Contains(batch, rn.Name) {
+			rn.Stage, rn.Evacuation = cluster.RollingEvacuating, id
+		}
+	}
+	return nil
+}
+
+// advanceNode moves one node of the batch to its next stage. An error stops the job.
+func (p rollingPass) advanceNode(tx *placement.Txn, job *cluster.Rolling, rn *cluster.RollingNode) error {
+	if !slices.Contains(inBatch, rn.Stage) {
+		return nil
+	}
+	st := tx.State()
+	n, ok := st.Nodes().Get(rn.Name)
+	if !ok {
+		return rpcerr.UnknownNode(rn.Name)
+	}
+	latest, _ := st.Maintenance().Get(n.Maintenance.Job)
+	if latest.State.Open() {
+		return nil
+	}
+	switch rn.Stage {
+	case cluster.RollingEvacuating, cluster.RollingReady:
+		if n.Maintenance.State != cluster.NodeDrained || latest.Count(cluster.MoveFailed) > 0 {
+			rn.Stage = cluster.RollingPending
+			return rpcerr.Refuse("the evacuation of %s did not succeed: %s", n.Name, cmp.Or(latest.Reason, "the node is in use again"))
+		}
+		rn.Stage = cluster.RollingReady
+		if why := p.ctl.gate(st, *job, p.survey.Masters, p.now, n); why != "" {
+			rn.Stage, job.Reason = cluster.RollingEvacuating, why
+		}
+	case cluster.RollingChecking:
+		return p.check(tx, job, rn, n)
+	case cluster.RollingRestoring:
+		if rn.Stage = cluster.RollingDone; latest.State != cluster.JobDone {
+			return rpcerr.Refuse("%s: %s", latest.Summary(), latest.Reason)
+		}
+	}
+	return nil
+}
+
+// check returns a node to service once it has been healthy for long enough.
+func (p rollingPass) check(tx *placement.Txn, job *cluster.Rolling, rn *cluster.RollingNode, n cluster.Node) error {
+	if why := p.unhealthy(*job, *rn, n); why != "" {
+		if p.now.Sub(rn.Executed) >= job.HealthTimeout {
+			return rpcerr.Refuse("node %s is not healthy after %v: %s", n.Name, job.HealthTimeout, why)
+		}
+		rn.HealthySince, job.Reason = time.Time{}, "waiting for "+n.Name+": "+why
+		return nil
+	}
+	if rn.HealthySince.IsZero() || rn.HealthySince.After(p.now) {
+		rn.HealthySince = p.now
+	}
+	// By the time of its last report: a host that has just gone down is online for a few more seconds.
+	if p.seen.Nodes[n.Name].At.Sub(rn.HealthySince) < job.MinHealthy {
+		return nil
+	}
+	plan, err := p.ctl.PlanRestore(tx, n.Name, nil, cluster.MaintenanceOptions{}, Survey{}, p.now)
+	if err != nil {
+		return err
+	}
+	plan.Rolling, rn.Stage = job.ID, cluster.RollingRestoring
+	_, err = Start(tx.Tx, plan, p.now)
+	return err
+}
+
+// unhealthy says why n cannot return to service yet, or "".
+func (p rollingPass) unhealthy(job cluster.Rolling, rn cluster.RollingNode, n cluster.Node) string {
+	switch report := p.seen.Nodes[n.Name]; {
+	case n.State != cluster.NodeOnline || report == nil || report.BootID != n.BootID:
+		return "its agent does not report"
+	case job.WaitReboot && n.BootID == rn.BootID:
+		return "it has not rebooted"
+	case rn.WasLive && n.Info.Features.CRIU == "":
+		return "it can no longer migrate live: " + cmp.Or(n.Info.Features.NotLive, "no usable CRIU")
+	}
+	for _, m := range p.survey.Masters {
+		if hostedOn(m.Master, []cluster.Node{n}) && !available(m) {
+			return "its master " + m.ID + " has not rejoined"
+		}
+	}
+	return ""
+}

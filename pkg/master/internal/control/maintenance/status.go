@@ -1,0 +1,80 @@
+package maintenance
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// Find returns the job with an ID, or else the latest one of a node. If both are given they must agree.
+func Find(st *store.State, id, node string) (cluster.Maintenance, error) {
+	if id == "" {
+		n, ok := st.Nodes().Get(node)
+		if !ok {
+			return cluster.Maintenance{}, rpcerr.UnknownNode(node)
+		}
+		if id = n.Maintenance.Job; id == "" {
+			return cluster.Maintenance{}, rpcerr.NotFound("node %s has not been evacuated", node)
+		}
+	}
+	job, ok := st.Maintenance().Get(strings.TrimPrefix(id, JobID("")))
+	if !ok || node != "" && !slices.Contains(job.Nodes, node) {
+		return cluster.Maintenance{}, rpcerr.NotFound("maintenance job %.40q: unknown; 'job list -a' shows the jobs", id)
+	}
+	return job, nil
+}
+
+// moveOverhead weighs the fixed cost of a move, in bytes.
+const moveOverhead = 32 << 20
+
+// Status adds the live progress to a job.
+func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now time.Time) cluster.MaintenanceStatus {
+	s := cluster.MaintenanceStatus{Maintenance: job, NodeStates: map[string]cluster.DrainState{}}
+	for _, name := range job.Nodes {
+		n, _ := st.Nodes().Get(name)
+		s.NodeStates[name] = n.Maintenance.State
+	}
+	var done, total float64
+	for _, mv := range job.Moves {
+		if mv.To == "" {
+			continue
+		}
+		weight := float64(mv.Estimate.Bytes + moveOverhead)
+		total += weight
+		if mv.Committed {
+			done += weight
+		} else if m, ok := st.Migrations().Get(mv.Migration); ok && mv.State == cluster.MoveRunning {
+			p := progressOf(m, seen)
+			s.InFlight = append(s.InFlight, p)
+			if m.Phase == cluster.PhaseSwitch || m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone {
+				p.DoneBytes = mv.Estimate.Bytes
+			}
+			done += float64(min(p.DoneBytes, mv.Estimate.Bytes))
+		} else if !mv.State.Open() && job.State.Open() {
+			total -= weight
+		}
+	}
+	switch {
+	case job.State == cluster.JobDone:
+		s.Progress = 1
+	case done > 0:
+		s.Progress = done / total
+	}
+	if job.State.Open() && !job.Paused && s.Progress >= 0.01 {
+		s.ETA = time.Duration(float64(max(now.Sub(job.Started), 0)) * (1 - s.Progress) / s.Progress)
+	}
+	return s
+}
+
+func progressOf(m cluster.Migration, seen session.Snapshot) cluster.MoveProgress {
+	side, _ := session.SideOf(seen.Nodes[m.Source], m.ID, session.RoleSource)
+	p := side.Progress
+	return cluster.MoveProgress{CTID: m.CTID, From: m.Source, To: m.Target, Phase: m.Phase, What: cmp.Or(m.CleanupError(), m.Reason, p.GetWhat()),
+		DoneBytes: p.GetDoneBytes(), TotalBytes: p.GetTotalBytes(), RateBPS: p.GetRateBps()}
+}

@@ -1,0 +1,71 @@
+package placement
+
+import (
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// planned tracks what maintenance jobs reserve for moves that have no migration yet.
+type planned struct {
+	ctids   map[string]bool
+	touched bool                    // a transaction has changed the reservations
+	nodes   map[string]cluster.Node // changed by [Txn.AssumeNode]
+}
+
+func plannedID(ctid string) string { return ctid + "+planned" }
+
+// Plan reserves capacity for c on a node for the rest of the transaction. The reservation lasts beyond it if a running
+// [cluster.Maintenance] is stored with that pending move.
+func (tx *Txn) Plan(c cluster.Container, node string) {
+	tx.a.plan(c, node)
+	tx.a.planned.touched = true
+}
+
+// Unplan lifts a container's reservation for the rest of the transaction.
+func (tx *Txn) Unplan(ctid string) {
+	tx.a.model.RemoveContainer(plannedID(ctid))
+	tx.a.planned.touched = true
+}
+
+// AssumeNode makes the scheduler see n for the rest of the transaction without writing it.
+func (tx *Txn) AssumeNode(n cluster.Node) {
+	tx.a.model.SetNode(tx.a.node(n))
+	if tx.a.planned.nodes == nil {
+		tx.a.planned.nodes = map[string]cluster.Node{}
+	}
+	tx.a.planned.nodes[n.Name] = n
+}
+
+func (a *Allocator) plan(c cluster.Container, node string) {
+	r := a.container(c)
+	r.ID, r.Node, r.Fixed = plannedID(c.CTID), node, "is reserved by a maintenance job"
+	a.model.SetContainer(r)
+	if a.planned.ctids == nil {
+		a.planned.ctids = map[string]bool{}
+	}
+	a.planned.ctids[c.CTID] = true
+}
+
+// syncPlanned drops the last transaction's assumptions and counts the pending moves in st.
+func (a *Allocator) syncPlanned(st *store.State) {
+	for name := range a.planned.nodes {
+		if n, ok := a.at.Nodes().Get(name); ok {
+			a.model.SetNode(a.node(n))
+		}
+	}
+	a.planned.nodes = nil
+	if changed, _ := st.Maintenance().Since(a.at.Maintenance()); len(changed) == 0 && !a.planned.touched {
+		return
+	}
+	for ctid := range a.planned.ctids {
+		a.model.RemoveContainer(plannedID(ctid))
+	}
+	a.planned = planned{}
+	for job := range st.Maintenance().Where(func(j *cluster.Maintenance) bool { return j.State.Open() }) {
+		for _, mv := range job.Moves {
+			if c, ok := st.Containers().Get(mv.CTID); ok && mv.State == cluster.MovePending && mv.To != "" {
+				a.plan(c, mv.To)
+			}
+		}
+	}
+}
