@@ -194,7 +194,8 @@ CASE(next_pid)
 {
 	CHECK(system("echo 20000 >/proc/sys/kernel/ns_last_pid") == 0);
 	migration();
-	CHECK(CHILD() > 20000);
+	for (int i = 0; CHILD() <= 20000; usleep(100000))
+		CHECK(++i < 100);
 }
 
 FIXTURE(write_lease)

@@ -4,7 +4,6 @@ package lastpid
 
 import (
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"strconv"
@@ -14,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -30,49 +28,44 @@ type Unit struct{ Last int }
 // Name implements [carry.Unit].
 func (*Unit) Name() string { return "last-pid" }
 
-// Arm reads the counter, which takes a new process: too slow for the downtime.
+// Arm reads the counter. That takes a new process, which is too slow for the downtime.
 func (u *Unit) Arm(g *carry.Guest) error {
 	ns, err := os.Open(g.Proc("ns/pid"))
 	if err != nil {
 		return err
 	}
+	out, err := run(ns, "cat", "")
+	if err == nil {
+		u.Last, err = strconv.Atoi(strings.TrimSpace(string(out)))
+	}
+	return err
+}
+
+// Restore sets it just after the downtime, for the same reason.
+func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage != carry.Released {
+		return nil
+	}
+	ns, err := os.Open(g.Proc("ns/pid"))
+	if err == nil {
+		go func() { _, _ = run(ns, "tee", strconv.Itoa(u.Last+margin)) }() // fails beyond pid_max, where the counter wraps anyway
+	}
+	return err
+}
+
+// run applies a program of the host to the counter of a pid namespace, and closes ns.
+func run(ns *os.File, program, input string) (out []byte, err error) {
 	defer ns.Close()
 	ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)
 	defer cancel()
-	return thread.Do(func() error {
+	cmd := exec.CommandContext(ctx, program, counter)
+	cmd.Env, cmd.Stdin = []string{}, strings.NewReader(input)
+	err = thread.Do(func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWPID); err != nil {
 			return os.NewSyscallError("setns", err)
 		}
-		cat := exec.CommandContext(ctx, "/bin/cat", counter)
-		cat.Env = []string{}
-		out, err := cat.Output()
-		if err == nil {
-			u.Last, err = strconv.Atoi(strings.TrimSpace(string(out)))
-		}
+		out, err = cmd.Output()
 		return err
 	})
-}
-
-// Restore implements [carry.Restorer].
-func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
-	if stage != carry.Restored {
-		return nil
-	}
-	fd, err := unix.Open(counter, unix.O_WRONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return &os.PathError{Op: "open", Path: counter, Err: err}
-	}
-	defer unix.Close(fd)
-	return inject.Run(g, func(s *inject.Session) error {
-		init, err := s.Task(1)
-		if err != nil {
-			return err
-		}
-		text := []byte(strconv.Itoa(u.Last + margin))
-		err = init.Lend(fd, func(fd int) error { return init.Do(unix.SYS_WRITE, fd, text, len(text)) })
-		if errors.Is(err, unix.EINVAL) { // beyond pid_max, where it wraps anyway
-			return nil
-		}
-		return err
-	})
+	return out, err
 }

@@ -3,7 +3,6 @@ package netstate
 import (
 	"errors"
 	"fmt"
-	"net"
 	"net/netip"
 	"slices"
 
@@ -72,7 +71,7 @@ func madeInside(m nlmsg.Message, record cluster.Network) bool {
 		recorded := func(s string) bool { p, _ := netip.ParsePrefix(s); return p.Addr() == addr }
 		return m.Header[3] == unix.RT_SCOPE_UNIVERSE && !slices.ContainsFunc(record.Addresses, recorded)
 	case unix.RTM_NEWROUTE:
-		recorded := m.Header[1] == 0 && net.ParseIP(record.Gateway).Equal(net.IP(m.Attrs.Get(unix.RTA_GATEWAY)))
+		recorded := m.Header[1] == 0 && native.Uint32(m.Header[8:]) == unix.RTNH_F_ONLINK // the agent's default route
 		return m.Header[5] != unix.RTPROT_KERNEL && !recorded
 	case unix.RTM_NEWRULE:
 		return m.Attrs.BigEndian(unix.FRA_PROTOCOL) != unix.RTPROT_KERNEL

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -28,6 +29,7 @@ type Sysctls struct {
 
 	files    []sysctlFile
 	defaults map[string]string
+	changed  bool
 }
 
 type setting struct {
@@ -43,8 +45,8 @@ type sysctlFile struct {
 // Name implements [carry.Unit].
 func (*Sysctls) Name() string { return "sysctls" }
 
-// skipped are deprecated aliases, and settings of the whole host that every namespace shows.
-var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max"}
+// skipped are deprecated aliases, and settings that belong to the host.
+var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max", "tcp_child_ehash_entries"}
 
 // openSysctls opens the writable settings of the calling thread's namespace.
 func openSysctls() (files []sysctlFile, err error) {
@@ -105,6 +107,7 @@ func (u *Sysctls) Prepare() error {
 		values := map[string]string{}
 		toDevice := strings.NewReplacer("/conf/default/", "/conf/"+device+"/", "/neigh/lo/", "/neigh/"+device+"/")
 		err := thread.Do(func() error {
+			_ = network.OwnTable() // as for a container, where possible: some defaults follow from the size of that table
 			if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 				return os.NewSyscallError("unshare", err)
 			}
@@ -165,10 +168,13 @@ func (s setting) stage() carry.Stage {
 // Restore implements [carry.Restorer].
 func (u *Sysctls) Restore(g *carry.Guest, stage carry.Stage) error {
 	var todo []setting
-	// Writing one value can change others, so beside a changed one all are compared.
-	if !slices.ContainsFunc(u.Values, u.differs) {
+	if stage == carry.Network {
+		u.changed = slices.ContainsFunc(u.Values, u.differs)
+	}
+	if !u.changed {
 		return nil
 	}
+	// Writing a value in conf can change others there, so then all of them are compared.
 	spreads := slices.ContainsFunc(u.Values, func(s setting) bool { return strings.Contains(s.Name, "/conf/") && u.differs(s) && s.stage() == stage })
 	for _, s := range u.Values {
 		switch {
@@ -177,6 +183,9 @@ func (u *Sysctls) Restore(g *carry.Guest, stage carry.Stage) error {
 		case s.stage() == stage && (u.differs(s) || stage == carry.Released || spreads && strings.Contains(s.Name, "/conf/")):
 			todo = append(todo, s)
 		}
+	}
+	if len(todo) == 0 {
+		return nil
 	}
 	return g.Inside(func() (err error) {
 		for range 2 { // a value may be valid only after another one, as with a pair of limits
