@@ -1,11 +1,19 @@
 package fidelity
 
 import (
+	"context"
+	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
 // createArgs has, by group, more arguments for its container.
@@ -74,6 +82,12 @@ var shellCases = []struct{ name, setup, show string }{
 		"nft -a list table inet t | sed 's/expires [0-9a-z]*//; /@banned\\|^table/s/#.*//'; nft list table netdev early",
 	},
 	{
+		"nftables with high handles", `nft 'table old { chain c { }; }'
+		for i in $(seq 11); do { yes add rule old c drop | head -500; echo flush chain old c; } >/rules; nft -f /rules; done
+		nft 'add rule old c udp dport { 1, 2 } drop; insert rule old c udp dport 3 accept'`,
+		"nft list table old",
+	},
+	{
 		"ipset", `ipset create gap hash:ip; ipset create nets hash:net comment; ipset create both list:set; ipset destroy gap
 		ipset add nets 192.0.2.0/24 comment test; ipset add both nets; iptables-nft -A FORWARD -m set --match-set nets src -j DROP`,
 		"ipset save",
@@ -126,6 +140,32 @@ func TestCarriedPrivileged(t *testing.T) {
 	g := newGuest(t, "--privileged")
 	g.start(cases...)
 	g.migrate()
+	g.finish(cases...)
+}
+
+// The table that stops TCP must go with the agent.
+func TestSourceAgentDies(t *testing.T) {
+	cases := []string{"shut_unsent", "closed_unsent_ipv4", "message_queue"}
+	g := newGuest(t)
+	g.start(cases...)
+	trap := g.trap(g.node, failpoint.Journal("source", "shipped").Before(), failpoint.Hold)
+	g.must("migrate", g.name, "--to", g.destination, "--detach")
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	err := trap.Wait(ctx)
+	if err := errors.Join(err, c.Lab.Kill(g.node, lab.RoleNode, syscall.SIGKILL), trap.Release(), c.Lab.Start(g.node)); err != nil {
+		t.Fatal(err)
+	}
+	err = harness.Poll(ctx, "thaw", time.Minute, func() error {
+		if record, err := c.Container(ctx, g.name); err != nil || record.Migration != "" {
+			return errors.Join(err, errors.New("the migration is open"))
+		}
+		_, err := c.Must(ctx, "exec", g.name, "--", "true")
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
 	g.finish(cases...)
 }
 

@@ -106,17 +106,23 @@ func (g *guest) migrate(args ...string) {
 	g.node, g.destination = g.destination, g.node
 }
 
+func (g *guest) trap(node string, at failpoint.Point, action string) *failpoint.Trap {
+	g.t.Helper()
+	dir, err := c.Lab.RunPath(node, trapDir)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	trap, err := failpoint.Dir(dir).Arm(at, "", 1, action)
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	return trap
+}
+
 // abort has a migration fail at the last moment, after the restore.
 func (g *guest) abort() {
 	g.t.Helper()
-	dir, err := c.Lab.RunPath(g.destination, trapDir)
-	if err != nil {
-		g.t.Fatal(err)
-	}
-	trap, err := failpoint.Dir(dir).Arm(failpoint.TargetRestore.After(), "", 1, failpoint.Fail)
-	if err != nil {
-		g.t.Fatal(err)
-	}
+	trap := g.trap(g.destination, failpoint.TargetRestore.After(), failpoint.Fail)
 	out := g.fails("migrate", g.name, "--to", g.destination)
 	reached := trap.Reached()
 	if err := trap.Release(); err != nil || !reached {

@@ -101,6 +101,9 @@ func (g *Agent) do(ctx context.Context, o Order, reply *Reply) (err error) {
 		var b []byte
 		b, err = r.ConsoleTail(o.A.Container.CTID, 1<<20)
 		reply.Text = string(b)
+	case "old target":
+		r.TargetCarries(o.A, nil)
+		return nil
 	case "preflight":
 		return r.Preflight(ctx, o.A)
 	case "memory":
