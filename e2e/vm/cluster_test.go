@@ -66,7 +66,7 @@ func (l *lab) seed(create func(), templates ...string) {
 		"--data-dir", n1.root+"/vz", "--run-dir", l.path("disks", "run"), "--cgroup-parent=vzvm-seed")
 	n1.waitAgent(t, 0)
 	for _, name := range templates {
-		run(t, l.ctl, "template", "import", name, filepath.Join(cacheDir, "templates", name+".tar"))
+		run(t, l.ctl, "template", "import", name, l.trimmedTemplate(name))
 	}
 	create()
 	agent.stop(syscall.SIGTERM)

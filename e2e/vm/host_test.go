@@ -38,6 +38,7 @@ func (l *lab) addHost(release string) *host {
 	}
 	h.install(l.path("key.pub"), "/root/.ssh/authorized_keys")
 	h.put("/etc/hostname", h.name+"\n")
+	h.put("/etc/systemd/system-generators/systemd-ssh-generator", "") // masked: there is no vsock
 	h.put("/etc/machine-id", fmt.Sprintf("%032d\n", n))
 	h.put("/etc/ssh/sshd_config.d/lab.conf", "UsePAM no\n")
 	h.put("/etc/fstab", "shared /mnt 9p trans=virtio,msize=512000,_netdev 0 0\n")

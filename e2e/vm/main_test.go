@@ -70,7 +70,18 @@ func check(t *testing.T, name string, f func(t *testing.T)) {
 }
 
 // try runs a program outside the VMs and returns its trimmed stdout. An error includes all output.
+// On a busy machine an emulated host can miss the deadline of a TLS handshake. The command has had no effect then, and is repeated.
 func try(argv ...string) (string, error) {
+	for attempt := 1; ; attempt++ {
+		out, err := tryOnce(argv)
+		if err == nil || attempt == 10 || !strings.Contains(err.Error(), "handshake failed: context deadline exceeded") {
+			return out, err
+		}
+		time.Sleep(3 * time.Second)
+	}
+}
+
+func tryOnce(argv []string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), stepLimit)
 	defer cancel()
 	var stderr bytes.Buffer
@@ -151,6 +162,7 @@ func spawn(t *testing.T, log string, argv ...string) *process {
 	defer out.Close()
 	p := &process{exec.Command(argv[0], argv[1:]...), log, make(chan struct{})}
 	p.Stdout, p.Stderr = out, out
+	p.SysProcAttr = &syscall.SysProcAttr{Setsid: true} // the scheduler shares CPU time by session
 	must(t, p.Start())
 	go func() {
 		_ = p.Wait() // see ProcessState
