@@ -1,6 +1,7 @@
 package files
 
 import (
+	"errors"
 	"fmt"
 
 	"golang.org/x/sys/unix"
@@ -23,7 +24,7 @@ func (u *Inotify) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	err = g.EachFile(inotifyLink, func(f carry.File) error {
 		u.Used = true
 		return f.With(func(fd int) error {
-			if carry.Poll(fd, 0)&unix.POLLIN != 0 {
+			if carry.Poll(fd, 0)&unix.POLLIN != 0 && cgroupWatches(fd) == nil {
 				reason := fmt.Sprintf("has unread inotify events (descriptor %d)", f.FD)
 				found = append(found, f.Process.Blocker("inotify", reason, "try again when it has read them, or "+carry.RestartRemedy))
 			}
@@ -44,7 +45,7 @@ func (u *Inotify) Restore(g *carry.Guest, stage carry.Stage) error {
 			for err == nil && carry.Poll(fd, 0)&unix.POLLIN != 0 {
 				_, err = unix.Read(fd, buf)
 			}
-			return err
+			return errors.Join(err, notifyModified(cgroupWatches(fd)))
 		})
 	})
 }
