@@ -43,6 +43,7 @@ func (r *Runtime) units() []carry.Unit {
 		&files.Locks{},
 		&files.Unlinked{},
 		&files.Tmpfs{},
+		&files.LinkWatches{},
 		&files.Inotify{},
 	)
 }

@@ -1,11 +1,9 @@
 package files
 
 import (
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"golang.org/x/sys/unix"
 )
@@ -21,21 +19,11 @@ func cgroupWatches(fd int) (watched []unix.FileHandle) {
 		return nil
 	}
 	info, _ := os.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd)) // if unreadable, it is treated like any other
-	for line := range strings.Lines(string(info)) {
-		if !strings.HasPrefix(line, "inotify ") {
-			continue
-		}
-		var skip uint64
-		var dev, mask uint32
-		var kind int32
-		var text string
-		_, err := fmt.Sscanf(line, "inotify wd:%x ino:%x sdev:%x mask:%x ignored_mask:%x fhandle-bytes:%x fhandle-type:%x f_handle:%s",
-			&skip, &skip, &dev, &mask, &skip, &skip, &kind, &text)
-		handle, herr := hex.DecodeString(text)
-		if err != nil || herr != nil || mask != unix.IN_MODIFY || dev != unix.Major(root.Dev)<<20|unix.Minor(root.Dev) {
+	for _, w := range parseWatches(string(info)) {
+		if w.mask != unix.IN_MODIFY || w.dev != unix.Major(root.Dev)<<20|unix.Minor(root.Dev) {
 			return nil
 		}
-		watched = append(watched, unix.NewFileHandle(kind, handle))
+		watched = append(watched, w.handle)
 	}
 	return watched
 }
