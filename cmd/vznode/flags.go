@@ -27,6 +27,7 @@ type flags struct {
 	verbose   bool
 	points    bool
 	enroll    enroll.Options
+	shutdown  shutdownFlags
 }
 
 func (f *flags) register(fs *pflag.FlagSet) {
@@ -51,6 +52,7 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	fs.Uint64Var(&f.container.Capacity.MemoryBytes, "capacity-memory", 0, "bytes of memory that containers may be promised (default: probed)")
 	fs.Uint64Var(&f.container.Capacity.DiskBytes, "capacity-disk", 0, "bytes of disk that containers may be promised (default: probed)")
 	fs.BoolVar(&f.node.SharedHost, "shared-host", false, "other nodes run on this machine too (a lab): only what this node's containers use is its load")
+	f.shutdown.register(fs)
 	f.enroll.Flags(fs, "")
 	fs.Lookup("identity-dir").Usage += " (default: lib/identity in --data-dir)"
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "log more")
@@ -72,6 +74,9 @@ func (f *flags) run(ctx context.Context) error {
 		level = slog.LevelDebug
 	}
 	slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: level})))
+	if err := f.shutdown.apply(&f.node); err != nil {
+		return err
+	}
 	ctx, hostShutdown, stop := watchShutdown(ctx)
 	defer stop()
 	f.node.HostShutdown, f.node.Watchdog = hostShutdown, f.container.Watchdog != ""

@@ -49,7 +49,7 @@ func adoption(t *testing.T, g *guest, h *host) {
 	h.restartAgent(t)
 	old := "/sys/fs/cgroup/vzcluster/" + g.ctid
 	g.do(t, "set", "--numproc=41")
-	equal(t, "pids.max", h.sh(t, "cat "+old+"/pids.max"), "41")
+	eventually(t, "the limit is applied", func() bool { return h.sh(t, "cat "+old+"/pids.max") == "41" })
 	g.move(t)
 	c.alive(t)
 	equal(t, "pids.max", g.cgroupFile(t, "pids.max"), "41")
@@ -74,8 +74,7 @@ func cleanReboot(t *testing.T, g *guest) {
 // guardFences pauses the agent, so that only the guard can stop the container.
 func guardFences(t *testing.T, l *lab, n1, n2 *host) {
 	for _, h := range l.hosts {
-		h.sh(t, "sed -i '/^VZNODE_OPTS/s|$| --shared-storage shared=/mnt|' /etc/vzcluster/vznode.conf")
-		h.restartAgent(t)
+		h.addFlags(t, "--shared-storage shared=/mnt")
 	}
 	g := l.create(t, "102", "busybox", "--ram=64M", "--storage=shared", "--ha=yes", "--start")
 	g.sh(t, "echo before >/note")
@@ -85,4 +84,15 @@ func guardFences(t *testing.T, l *lab, n1, n2 *host) {
 	eventually(t, "it runs", func() bool { return g.record(t).State == cluster.ContainerRunning })
 	equal(t, "its file", g.sh(t, "cat /note"), "before")
 	eventually(t, "n1 drops its copy", func() bool { return n1.succeeds("test ! -e " + g.cgroup()) })
+	g.do(t, "destroy", "--force")
+}
+
+func evacuateAtShutdown(t *testing.T, g *guest) {
+	from, to := g.hosts(t)
+	c := g.connect(t)
+	from.addFlags(t, "--shutdown-action evacuate")
+	from.shutDown(t)
+	equal(t, "node", g.record(t).Node, to.name)
+	equal(t, "state", from.node().Maintenance.State, cluster.NodeDrained)
+	c.alive(t)
 }

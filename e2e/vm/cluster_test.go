@@ -47,16 +47,18 @@ func (l *lab) addNode(release string) *host {
 	}
 	run(l.t, "chroot", h.root, "systemctl", "enable", "vznode")
 	h.install(l.path(h.name+".token"), "/root/token")
-	h.configure("")
+	h.put("/etc/vzcluster/vznode.conf", "VZ_FAILPOINTS="+failpoints+"\nVZNODE_OPTS=--token-file /root/token --masters "+masters+"\n")
 	h.put("/etc/systemd/network/vzbr0.netdev", "[NetDev]\nName=vzbr0\nKind=bridge\nMACAddress="+h.mac()+"\n")
 	h.put("/etc/systemd/network/eth0.network", "[Match]\nName=eth0\n[Network]\nBridge=vzbr0\n")
 	h.put("/etc/systemd/network/vzbr0.network", "[Match]\nName=vzbr0\n[Network]\nLinkLocalAddressing=no\nAddress="+h.ip+"/24\n")
 	return h
 }
 
-// configure sets further flags of the agent before the first boot.
-func (h *host) configure(flags string) {
-	h.put("/etc/vzcluster/vznode.conf", fmt.Sprintf("VZ_FAILPOINTS=%s\nVZNODE_OPTS=--masters %s --token-file /root/token %s\n", failpoints, masters, flags))
+// addFlags restarts the agent with more flags.
+func (h *host) addFlags(t *testing.T, flags string) {
+	t.Helper()
+	h.sh(t, "sed -i '/^VZNODE_OPTS/s|$| "+flags+"|' /etc/vzcluster/vznode.conf")
+	h.restartAgent(t)
 }
 
 // seed imports templates and calls create, while n1's agent runs natively on the files of its future disk.

@@ -1,13 +1,14 @@
 package vm
 
 import (
+	"os"
 	"testing"
 )
 
 // TestKernelUpgrade takes two Debian 12 hosts from Linux 6.1 to 6.12 under a Debian 12 guest.
 func TestKernelUpgrade(t *testing.T) {
 	skipIfShort(t)
-	l, n1, n2 := newCluster(t, debian12)
+	l, _, n2 := newCluster(t, debian12)
 	defer l.finish()
 	var g *guest
 	l.seed(func() { g = l.createSystemd(debian12) }, debian12+"-systemd")
@@ -15,17 +16,28 @@ func TestKernelUpgrade(t *testing.T) {
 	g.do(t, "start")
 	g.systemRunning(t)
 	c := g.connect(t)
-	check(t, "the systemd guest moves between hosts with Linux 6.1", func(t *testing.T) {
-		g.move(t)
+	check(t, "a rolling upgrade from Linux 6.1 to 6.12 keeps the systemd guest's connection", func(t *testing.T) {
+		// The command asks this test for the reboot, because only QEMU can change the kernel.
+		rolling := spawn(t, l.path("rolling.log"), l.ctl, "rolling", "--nodes=n1,n2", "--wait-reboot", "--min-healthy=1s", "--max-downtime=4m",
+			"--exec", "touch "+l.dir+"/$VZ_NODE.ready")
+		for _, h := range l.hosts {
+			eventually(t, h.name+" is drained", func() bool {
+				if rolling.exited() {
+					t.Fatal(rolling.output())
+				}
+				_, err := os.Stat(l.path(h.name + ".ready"))
+				return err == nil
+			})
+			c.alive(t)
+			equal(t, "old kernel", h.sh(t, "uname -r | cut -d. -f1,2"), "6.1")
+			if h == n2 {
+				equal(t, "the guest's kernel", g.sh(t, "uname -r | cut -d. -f1,2"), "6.12")
+			}
+			h.reboot(t, debian13)
+		}
+		eventually(t, "the upgrade ends", rolling.exited)
+		equal(t, "exit code after "+rolling.output(), rolling.ProcessState.ExitCode(), 0)
 		c.alive(t)
 	})
-	check(t, "it moves from Linux 6.1 to 6.12, and is refused the way back", func(t *testing.T) {
-		starts := n1.node().AgentStarts
-		n1.reboot(t, debian13)
-		n1.waitAgent(t, starts)
-		g.move(t)
-		c.alive(t)
-		g.systemdWorks(t)
-		refused(t, "is older", l.ctl, "migrate", g.ctid, "--to", n2.name)
-	})
+	check(t, "the systemd guest works after its move from Linux 6.1 to 6.12", g.systemdWorks)
 }

@@ -54,4 +54,5 @@ func TestCgroupV2(t *testing.T) {
 	check(t, "containers outside the delegated cgroup are adopted", func(t *testing.T) { adoption(t, g, n1) })
 	check(t, "a host reboot stops containers cleanly and starts them again", func(t *testing.T) { cleanReboot(t, g) })
 	check(t, "the guard freezes and kills a container before its failover", func(t *testing.T) { guardFences(t, l, n1, n2) })
+	check(t, "--shutdown-action evacuate empties a host that shuts down", func(t *testing.T) { evacuateAtShutdown(t, g) })
 }

@@ -46,6 +46,8 @@ type Config struct {
 	Watchdog bool
 	// HostShutdown is asked when Run's context ends. If the host is going down, the containers are stopped before Run returns. nil: they always keep running.
 	HostShutdown func() bool
+	// EvacuateDeadline is how long a host shutdown may spend on evacuating the node first; 0: it does not evacuate.
+	EvacuateDeadline time.Duration
 
 	// Listener takes the place of Listen.
 	Listener net.Listener

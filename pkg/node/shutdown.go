@@ -26,8 +26,20 @@ func (a *Agent) prepareExit(ctx context.Context) {
 		a.takeLeave()
 		return
 	}
+	if d := a.cfg.EvacuateDeadline; d > 0 && a.hasCopies() {
+		a.log.Info("host shutdown: evacuating", "deadline", d)
+		if err := a.evacuate(ctx, d); err != nil {
+			a.log.Error("host shutdown: the node was not emptied", "err", err)
+		}
+	}
 	// The node is not parked: if the host stays down, its containers with high availability fail over.
 	a.stopContainers(ctx, rt)
+}
+
+func (a *Agent) hasCopies() bool {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return len(a.copies) > 0
 }
 
 // stopContainers stops all containers in parallel. The masters are not told: they would take it for a poweroff from inside, and not start the containers
