@@ -50,7 +50,7 @@ func build(t *testing.T, all []service) (server, client *guest) {
 func (g *guest) load(t *testing.T, ip string, s service) {
 	dir := "/run/load/" + s.name
 	must(t, "exec", g.name, "--", "sh", "-c", `mkdir -p $0; printf 'IP=%s\n%s\n' "$1" "$2" >$0/request`, dir, ip, s.request)
-	g.until(t, "bash -e "+dir+"/request")
+	g.sh(t, "for i in $(seq 30); do bash -e "+dir+"/request && break; sleep 1; done") // it may still be starting
 	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run -u load-"+s.name+` --same-dir sh -c \
 		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; done'`)
 }

@@ -23,7 +23,7 @@ var services = []service{
 		"postgresql", "postgresql", "postgresql",
 		`cd /etc/postgresql/*/main; echo "listen_addresses = '*'" >>postgresql.conf; echo 'host all all samenet trust' >>pg_hba.conf
 		systemctl start postgresql; runuser -u postgres -- pgbench -iq`,
-		`pgbench -h $IP -U postgres -nC -t 10`,
+		`pgbench -h $IP -U postgres -nC -t 10 postgres`,
 	},
 	{
 		"mariadb", "mariadb-server", "mariadb",
