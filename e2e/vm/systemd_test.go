@@ -30,6 +30,11 @@ func (g *guest) systemdWorks(t *testing.T) {
 	g.systemRunning(t)
 }
 
+func serviceLimits(t *testing.T, g *guest) {
+	t.Helper()
+	equal(t, "limits of Redis", g.cgroupFile(t, "system.slice/redis-server.service/{memory.max,pids.max}"), "134217728\n77")
+}
+
 // TestSystemdGuest moves a Debian 13 guest between Debian 13 hosts.
 func TestSystemdGuest(t *testing.T) {
 	skipIfShort(t)
@@ -40,7 +45,9 @@ func TestSystemdGuest(t *testing.T) {
 	l.boot(debian13)
 	check(t, "a stock systemd guest boots to running", func(t *testing.T) {
 		g.do(t, "start")
-		g.systemRunning(t)
+		g.systemRunning(t) // an exec that lasts for the whole boot
+		g.sh(t, "systemctl set-property --runtime redis-server MemoryMax=128M TasksMax=77")
+		serviceLimits(t, g)
 	})
 	const bootID = "cat /proc/sys/kernel/random/boot_id"
 	c, boot := g.connect(t), g.sh(t, bootID)
@@ -48,6 +55,7 @@ func TestSystemdGuest(t *testing.T) {
 		check(t, "the systemd guest moves "+where+" with its connection, and works", func(t *testing.T) {
 			g.move(t)
 			c.alive(t)
+			serviceLimits(t, g)
 			g.systemdWorks(t)
 			equal(t, "boot_id", g.sh(t, bootID), boot)
 		})

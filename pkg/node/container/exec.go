@@ -75,7 +75,7 @@ func (r *Runtime) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, 
 	default:
 		return 0, ErrNotRunning
 	}
-	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd}
+	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd, SubCgroupPaths: execCgroup(lc)}
 	if p.Cwd == "" {
 		p.Cwd = "/root"
 		if e.Argv[0] == "" || !r.hasDir(ctid, "root") {

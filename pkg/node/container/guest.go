@@ -69,6 +69,9 @@ func (r *Runtime) setUpGuest(ctx context.Context, c cluster.Container, systemd *
 		if err := cgtree.Delegate(cgroup, int(c.IDBase)); err != nil {
 			return err
 		}
+		if err := makeInitScope(cgroup, int(c.IDBase)); err != nil {
+			return err
+		}
 		binds = append(binds, guest.Bind{Source: cgroup, Target: guest.CgroupMount})
 	}
 	if err := systemd.Setup(pid, int(c.IDBase), binds); err != nil {
