@@ -119,7 +119,7 @@ func (a *app) awaitJob(ctx context.Context, o *order, ref string) (cluster.Job, 
 		case wctx.Err() != nil:
 			return job, o.lost(ctx, wctx.Err(), "job "+ref)
 		case err == nil:
-			if job.Reason != "" && job.Reason != said {
+			if job.Total > 1 && job.Reason != "" && job.Reason != said {
 				fmt.Fprintln(a.err, cli.Line(jobLine(job)))
 			}
 			said, heard = job.Reason, time.Now()
