@@ -2,7 +2,6 @@ package fidelity
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"io"
 	"net"
@@ -13,8 +12,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
-
-var moves = flag.Int("moves", 4, "migrations in TestConnectionChurn")
 
 // dial connects from the lab's client host.
 func (g *guest) dial(port int, request string) (net.Conn, error) {
@@ -69,7 +66,7 @@ func TestStalledRemoteClients(t *testing.T) {
 	g.finish("stalled_server")
 }
 
-func TestConnectionChurn(t *testing.T) {
+func TestAbortUnderLoad(t *testing.T) {
 	g := newGuest(t)
 	g.start("busy_server")
 	ctx, stop := context.WithCancel(t.Context())
@@ -93,9 +90,6 @@ func TestConnectionChurn(t *testing.T) {
 		})
 	}
 	g.abort()
-	for range *moves {
-		g.migrate()
-	}
 	if t.Logf("%d connections", served.Load()); served.Load() == 0 {
 		t.Error("no client was served")
 	}

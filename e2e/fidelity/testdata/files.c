@@ -39,6 +39,32 @@ CASE(locks_on_mapped_file)
 	}
 }
 
+CASE(lock_held_by_mapping)
+{
+	int fd = create("file");
+
+	put(fd, "ab"), SYS(flock(fd, LOCK_EX));
+	char *text = (char *)SYS(mmap(NULL, 2, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0));
+	close(fd), text[0] = 'x';
+	migration();
+	fd = create("file"), text[1] = 'y';
+	CHECK(flock(fd, LOCK_SH | LOCK_NB) == -1 && got(fd, "xy"));
+	munmap(text, 2), SYS(flock(fd, LOCK_EX | LOCK_NB));
+}
+
+CASE(watched_symlink)
+{
+	int fd = SYS(inotify_init1(IN_NONBLOCK));
+	struct inotify_event event;
+
+	SYS(symlink("nowhere", "link"));
+	int watch = SYS(inotify_add_watch(fd, "link", IN_ATTRIB | IN_DONT_FOLLOW));
+	migration();
+	CHECK(read(fd, &event, sizeof event) == -1 && errno == EAGAIN);
+	SYS(lchown("link", 1, 1));
+	CHECK(read(fd, &event, sizeof event) == sizeof event && event.wd == watch);
+}
+
 CASE(lock_waiter)
 {
 	struct flock all = { F_WRLCK };
@@ -220,7 +246,7 @@ FIXTURE(lock_without_descriptor)
 {
 	int fd = create("file");
 
-	SYS(flock(fd, LOCK_EX)), SYS(mmap(NULL, 1, PROT_READ, MAP_SHARED, fd, 0)), close(fd);
+	SYS(flock(fd, LOCK_EX)), SYS(mmap(NULL, 1, PROT_READ, MAP_PRIVATE, fd, 0)), close(fd);
 	migration();
 }
 

@@ -40,6 +40,7 @@ func (r *Runtime) units() []carry.Unit {
 		&ipc.Modes{},
 		&lastpid.Unit{},
 		&files.Inodes{},
+		&files.MappedLocks{},
 		&files.Locks{},
 		&files.Unlinked{},
 		&files.Tmpfs{},

@@ -24,7 +24,8 @@ type lock struct {
 	Mode       string // READ or WRITE; UNLCK for a lease that is being broken
 	Start, Len int64
 
-	file string // device and inode on this host
+	file  string // device and inode on this host
+	owner string // pid on this host
 }
 
 // Name implements [carry.Unit].
@@ -34,7 +35,7 @@ func (*Locks) Name() string { return "locks" }
 func parseLocks(ref carry.Ref, fdinfo string) (all []lock) {
 	for line := range strings.Lines(fdinfo) {
 		if f := strings.Fields(line); len(f) == 9 && f[0] == "lock:" {
-			l := lock{Ref: ref, Kind: f[2], Mode: f[4], file: f[6]}
+			l := lock{Ref: ref, Kind: f[2], Mode: f[4], owner: f[5], file: f[6]}
 			l.Start, _ = strconv.ParseInt(f[7], 10, 64)
 			if last, err := strconv.ParseInt(f[8], 10, 64); err == nil {
 				l.Len = last - l.Start + 1
@@ -69,38 +70,6 @@ func (*Locks) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			found = append(found, f.Process.Blocker("lock", reason, "have it release the lease, or stop the container first"))
 		}
 	}
-	if err != nil {
-		return nil, err
-	}
-	mapped, err := heldByMappings(g, all)
-	return append(found, mapped...), err
-}
-
-// heldByMappings finds locks whose descriptor was closed, and that a mapping of the file keeps alive.
-func heldByMappings(g *carry.Guest, known []lock) (found []cluster.Blocker, err error) {
-	table, err := carry.ReadFile("/proc/locks")
-	unexplained := map[string]bool{} // by device and inode, as the kernel prints them
-	for line := range strings.Lines(table) {
-		if f := strings.Fields(line); len(f) == 8 && (f[1] == "FLOCK" || f[1] == "OFDLCK") {
-			unexplained[f[5]] = true
-		}
-	}
-	for _, l := range known {
-		delete(unexplained, l.file)
-	}
-	if err != nil || len(unexplained) == 0 {
-		return nil, err
-	}
-	all, err := g.Processes()
-	for _, p := range all {
-		maps, _ := carry.ReadFile(p.Proc("maps")) // none if it has exited
-		for line := range strings.Lines(maps) {
-			if f := strings.Fields(line); len(f) > 5 && unexplained[f[3]+":"+f[4]] {
-				reason := fmt.Sprintf("maps %q, which is locked without an open descriptor", strings.Join(f[5:], " "))
-				found = append(found, p.Blocker("lock", reason, "end it, or "+carry.RestartRemedy))
-			}
-		}
-	}
 	return found, err
 }
 
@@ -133,7 +102,7 @@ func (u *Locks) Restore(g *carry.Guest, stage carry.Stage) error {
 	}
 	have, err := u.current(g)
 	for i := range have {
-		have[i].file = ""
+		have[i].file, have[i].owner = "", ""
 	}
 	lost := slices.DeleteFunc(slices.Clone(u.Held), func(l lock) bool { return l.Kind != "POSIX" || slices.Contains(have, l) })
 	if err != nil || len(lost) == 0 {

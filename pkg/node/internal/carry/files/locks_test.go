@@ -10,7 +10,7 @@ import (
 
 func FuzzParseLocks(f *testing.F) {
 	const info = "pos:\t0\nlock:\t1: POSIX  ADVISORY  WRITE 38 fe:00:12 10 14\nlock:\t2: LEASE  ACTIVE    READ 38 fe:00:12 0 EOF\n"
-	want := []lock{{Kind: "POSIX", Mode: "WRITE", Start: 10, Len: 5, file: "fe:00:12"}, {Kind: "LEASE", Mode: "READ", file: "fe:00:12"}}
+	want := []lock{{Kind: "POSIX", Mode: "WRITE", Start: 10, Len: 5, owner: "38", file: "fe:00:12"}, {Kind: "LEASE", Mode: "READ", owner: "38", file: "fe:00:12"}}
 	if got := parseLocks(carry.Ref{}, info); !slices.Equal(got, want) {
 		f.Errorf("got %v, want %v", got, want)
 	}

@@ -1,0 +1,192 @@
+package files
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
+)
+
+// MappedLocks is the unit for a flock whose descriptor was closed, and that a mapping keeps alive. Every JVM has one, on its
+// performance counters. The target locks the file and maps it again, through the locked descriptor.
+type MappedLocks struct {
+	Locks []mappedLock
+
+	checked map[int]bool // the processes that Detect has seen
+}
+
+type mappedLock struct {
+	Exclusive bool
+	Mappings  []mapping
+}
+
+type mapping struct {
+	PID                int
+	Start, End, Offset int
+	Permissions        string
+
+	process *carry.Process
+	path    string
+}
+
+func (m mapping) link(p *carry.Process) string {
+	return p.Proc(fmt.Sprintf("map_files/%x-%x", m.Start, m.End))
+}
+
+// Name implements [carry.Unit].
+func (*MappedLocks) Name() string { return "mapped-locks" }
+
+// withoutDescriptor returns the host's locks on files that no descriptor of the container has a lock on.
+func withoutDescriptor(g *carry.Guest) ([]lock, error) {
+	table, err := carry.ReadFile("/proc/locks")
+	if err != nil {
+		return nil, err
+	}
+	known, err := readLocks(g, lockable)
+	explained := map[string]bool{}
+	for _, l := range known {
+		explained[l.Kind+l.file] = true
+	}
+	all := parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: "))
+	return slices.DeleteFunc(all, func(l lock) bool { return l.Kind != "FLOCK" && l.Kind != "OFDLCK" || explained[l.Kind+l.file] }), err
+}
+
+// mappingsOf returns the mappings of locked files, by device and inode.
+func mappingsOf(processes []*carry.Process, locks []lock) map[string][]mapping {
+	all := map[string][]mapping{}
+	for _, l := range locks {
+		all[l.file] = nil
+	}
+	for _, p := range processes {
+		maps, _ := carry.ReadFile(p.Proc("maps")) // none if it has exited
+		for line := range strings.Lines(maps) {
+			f := strings.Fields(line)
+			if len(f) < 6 {
+				continue
+			}
+			file := f[3] + ":" + f[4]
+			if others, locked := all[file]; locked {
+				m := mapping{PID: p.PID, process: p, path: strings.Join(f[5:], " ")}
+				_, _ = fmt.Sscanf(line, "%x-%x %s %x", &m.Start, &m.End, &m.Permissions, &m.Offset)
+				all[file] = append(others, m)
+			}
+		}
+	}
+	return all
+}
+
+// Detect also collects the locks that can be carried.
+func (u *MappedLocks) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
+	u.Locks, u.checked = nil, map[int]bool{}
+	processes, err := g.Processes()
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range processes {
+		u.checked[p.Host] = true
+	}
+	locks, err := withoutDescriptor(g)
+	if err != nil || len(locks) == 0 {
+		return nil, err
+	}
+	byFile := mappingsOf(processes, locks)
+	for _, l := range locks {
+		// Nothing tells which mapping has the lock: those of the process that took it, or else of its heirs.
+		all := slices.DeleteFunc(slices.Clone(byFile[l.file]), func(m mapping) bool { return strconv.Itoa(m.process.Host) != l.owner })
+		if len(all) == 0 {
+			all = byFile[l.file]
+		}
+		if len(all) == 0 {
+			continue
+		}
+		shared := slices.DeleteFunc(slices.Clone(all), func(m mapping) bool { return !strings.HasSuffix(m.Permissions, "s") })
+		if m := all[0]; l.Kind != "FLOCK" || len(shared) == 0 || onSharedStorage(g, m) {
+			reason := fmt.Sprintf("maps %q, which is locked without an open descriptor", m.path)
+			found = append(found, m.process.Blocker("lock", reason, "end it, or "+carry.RestartRemedy))
+		} else {
+			u.Locks = append(u.Locks, mappedLock{l.Mode == "WRITE", shared})
+		}
+	}
+	return found, nil
+}
+
+// onSharedStorage tells whether the frozen source would keep the target from taking the lock.
+func onSharedStorage(g *carry.Guest, m mapping) bool {
+	var root, file unix.Stat_t
+	return g.Container.Spec.Storage != "" && unix.Stat(g.Proc("root"), &root) == nil && unix.Stat(m.link(m.process), &file) == nil && root.Dev == file.Dev
+}
+
+// Save looks again only if there is a reason to, because /proc/locks is slow.
+func (u *MappedLocks) Save(g *carry.Guest) error {
+	processes, err := g.Processes()
+	suspect := func(p *carry.Process) bool {
+		if u.checked[p.Host] {
+			return false
+		}
+		maps, _ := carry.ReadFile(p.Proc("maps"))
+		return strings.Contains(maps, " rw-s ")
+	}
+	if err != nil || len(u.Locks) == 0 && !slices.ContainsFunc(processes, suspect) {
+		return err
+	}
+	if err = carry.Refuse(u.Detect(g)); len(u.Locks) > 0 {
+		g.Require(u, "locks on mapped files")
+	}
+	return err
+}
+
+// Restore must precede [Locks]: closing the descriptor releases the process's POSIX locks on the file.
+func (u *MappedLocks) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage != carry.Restored || len(u.Locks) == 0 {
+		return nil
+	}
+	return inject.Run(g, func(s *inject.Session) (err error) {
+		for _, l := range u.Locks {
+			err = errors.Join(err, l.restore(s))
+		}
+		return err
+	})
+}
+
+func (l mappedLock) restore(s *inject.Session) error {
+	operation, access, link := unix.LOCK_SH, unix.O_RDONLY, ""
+	if l.Exclusive {
+		operation = unix.LOCK_EX
+	}
+	var tasks []*inject.Task
+	for _, m := range l.Mappings {
+		t, err := s.Task(m.PID)
+		if err != nil {
+			return err
+		}
+		tasks, link = append(tasks, t), m.link(t.Process)
+		var st unix.Stat_t
+		if unix.Lstat(link, &st) == nil && st.Mode&unix.S_IWUSR != 0 { // the link's mode shows how the file was opened
+			access = unix.O_RDWR
+		}
+	}
+	fd, err := unix.Open(link, access|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return fmt.Errorf("open %s: %w", link, err)
+	}
+	defer unix.Close(fd)
+	for i, m := range l.Mappings {
+		t, protection := tasks[i], 0
+		for _, letter := range m.Permissions {
+			protection |= map[rune]int{'r': unix.PROT_READ, 'w': unix.PROT_WRITE, 'x': unix.PROT_EXEC}[letter]
+		}
+		err = errors.Join(err, t.Lend(fd, func(fd int) error {
+			return errors.Join(
+				t.Do(unix.SYS_FLOCK, fd, operation|unix.LOCK_NB),
+				t.Do(unix.SYS_MMAP, m.Start, m.End-m.Start, protection, unix.MAP_SHARED|unix.MAP_FIXED, fd, m.Offset))
+		}))
+	}
+	return err
+}
