@@ -10,10 +10,13 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 var (
@@ -40,15 +43,29 @@ func TestMain(m *testing.M) {
 	if !*enabled || os.Getenv(netnsEnv) != "" {
 		os.Exit(m.Run())
 	}
-	runtime.LockOSThread() // Pdeathsig follows the thread
-	const script = `read -r pid _ </proc/self/stat && mount --make-rprivate / && mount -t proc proc /proc && ` + netnsEnv + `=/proc/$pid/ns/net exec "$@"`
-	cmd := exec.Command("sh", append([]string{"-c", script, "sh"}, os.Args...)...)
-	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
-	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Run(); err != nil {
+	lanes := [][]string{nil}
+	if !testing.Short() && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == "" {
+		// A lab mostly keeps one core busy, so two run at a time.
+		const half = "TestSystemdGuest|TestKernelUpgrade|TestPackages"
+		lanes = [][]string{{"-test.run", half}, {"-test.skip", half}}
+	}
+	var g errgroup.Group
+	for _, args := range lanes {
+		g.Go(func() error { return rerun(args) })
+	}
+	if err := g.Wait(); err != nil {
 		fmt.Fprintln(os.Stderr, "VM lab:", err)
 		os.Exit(1)
 	}
+}
+
+func rerun(args []string) error {
+	runtime.LockOSThread() // Pdeathsig follows the thread
+	const script = `read -r pid _ </proc/self/stat && mount --make-rprivate / && mount -t proc proc /proc && ` + netnsEnv + `=/proc/$pid/ns/net exec "$@"`
+	cmd := exec.Command("sh", slices.Concat([]string{"-c", script, "sh"}, os.Args, args)...)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
+	return cmd.Run()
 }
 
 // check runs a subtest and prints a line for it. Checks build on each other, so the first failure ends the test.

@@ -19,6 +19,10 @@ func TestCgroupV2(t *testing.T) {
 	if *oldAgent != "" {
 		n1.install(*oldAgent, "/root/old-agent")
 	}
+	if !testing.Short() {
+		run(t, "install", "-Dt", n1.root+"/opt/lab", "testdata/vzlab.sh", cacheDir+"/templates/busybox.tar",
+			binDir+"/vzlab", binDir+"/vzmaster", binDir+"/vznode", binDir+"/vzctl-cluster")
+	}
 	l.boot(debian13)
 	g.do(t, "start")
 	c := g.connect(t)
@@ -54,5 +58,6 @@ func TestCgroupV2(t *testing.T) {
 	check(t, "containers outside the delegated cgroup are adopted", func(t *testing.T) { adoption(t, g, n1) })
 	check(t, "a host reboot stops containers cleanly and starts them again", func(t *testing.T) { cleanReboot(t, g) })
 	check(t, "the guard freezes and kills a container before its failover", func(t *testing.T) { guardFences(t, l, n1, n2) })
+	check(t, "vzlab migrates on a cgroup v2 machine and leaves nothing behind", func(t *testing.T) { n1.sh(t, "/opt/lab/vzlab.sh") })
 	check(t, "--shutdown-action evacuate empties a host that shuts down", func(t *testing.T) { evacuateAtShutdown(t, g) })
 }
