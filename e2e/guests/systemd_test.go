@@ -124,6 +124,18 @@ func TestConsoleWithoutGetty(t *testing.T) {
 		}
 		return nil
 	})
+
+	// The lab's host has its own pid namespace, so this finds only its keeper.
+	if _, err := c.Lab.Exec(t.Context(), g.node, "sh", "-c", "kill -KILL $(pgrep -f 'console-keepe[r] --socket')"); err != nil {
+		t.Fatal(err)
+	}
+	poll(t, "a new console", func() error {
+		g.sh(t, "echo new-console >/dev/console || true")
+		if out := must(t, "console", g.name); !strings.Contains(out, "new-console") {
+			return fmt.Errorf("%q", out)
+		}
+		return nil
+	})
 }
 
 func TestFullSandbox(t *testing.T) {
@@ -155,4 +167,9 @@ func TestTargetMasksWhatSourceLacked(t *testing.T) {
 	g.migrate(t)
 	g.sh(t, "test -c /proc/interrupts")
 	g.migrate(t)
+}
+
+func TestPrivilegedSystemd(t *testing.T) {
+	g := create(t, releases[1], "n1", "--privileged")
+	g.booted(t)
 }
