@@ -32,7 +32,7 @@ drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was m
 			case slices.Contains(req.Nodes, "") || len(args) == 0 && (req.Apply == "" || action != ""):
 				return hinted(cmd, "NODE missing")
 			case action != "":
-				return a.controlMaintenance(cmd, &o, req.Nodes[0], action)
+				return a.controlMaintenance(cmd, &o, req.Nodes, action)
 			}
 			var d maintenanceDoc
 			req.OpKey, req.DryRun = o.key(), o.dryRun

@@ -91,20 +91,22 @@ func onlyWith(cmd *cobra.Command, flag string, allowed ...string) (err error) {
 }
 
 // controlMaintenance carries out an action on a node's latest job.
-func (a *app) controlMaintenance(cmd *cobra.Command, o *order, node, action string) error {
+func (a *app) controlMaintenance(cmd *cobra.Command, o *order, nodes []string, action string) error {
 	ctx := cmd.Context()
 	if err := onlyWith(cmd, action, "detach", "wait"); err != nil {
 		return err
 	}
-	if action == "monitor" {
-		d, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Node: node})
-		if err != nil {
-			return err
-		}
-		return a.awaitMaintenance(ctx, o, d)
+	latest, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Node: nodes[0]})
+	switch {
+	case err != nil:
+		return err
+	case string(latest.Kind) != cmd.Name() || slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(latest.Nodes, n) }):
+		return cli.Errorf(cli.Conflict, "the latest job of %s is another one; use '%s --%s' for it", nodes[0], latest.Summary(), action)
+	case action == "monitor":
+		return a.awaitMaintenance(ctx, o, latest)
 	}
 	d := maintenanceDoc{Op: o.key()}
-	req := &vzpb.ControlMaintenanceRequest{OpKey: o.key(), Node: node, Action: action}
+	req := &vzpb.ControlMaintenanceRequest{OpKey: o.key(), Id: latest.ID, Node: nodes[0], Action: action}
 	if err := a.mutate(ctx, o.key(), decodingCall(vzpb.ClusterClient.ControlMaintenance, req, &d)); err != nil {
 		return err
 	}
@@ -114,8 +116,7 @@ func (a *app) controlMaintenance(cmd *cobra.Command, o *order, node, action stri
 	case action == "resume" || o.detach:
 		return a.awaitMaintenance(ctx, o, d)
 	}
-	d, err := a.followMaintenance(ctx, o, d)
-	if err != nil {
+	if d, err = a.followMaintenance(ctx, o, d); err != nil {
 		return err
 	}
 	return a.printMaintenance(d)

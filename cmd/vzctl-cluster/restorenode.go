@@ -20,7 +20,7 @@ Exit code 8: the node is in service, but some containers did not return; the com
 		Args:    operands("NODE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if action := maintenanceAction(cmd); action != "" {
-				return a.controlMaintenance(cmd, &o, args[0], action)
+				return a.controlMaintenance(cmd, &o, args, action)
 			}
 			for _, mode := range modes {
 				if on, _ := cmd.Flags().GetBool(mode); on {

@@ -8,6 +8,9 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
+// maxFirstFit bounds the eligibility checks of a first-fit pass, during which nothing else is placed.
+const maxFirstFit = 50_000
+
 // placeAll plans a set of containers, the largest first. It spreads them by the scheduler's score. If that leaves some without a
 // target it also tries first-fit, which packs tighter, and keeps the better plan.
 func (p *planner) placeAll(containers []cluster.Container) []cluster.PlannedMove {
@@ -27,6 +30,9 @@ func (p *planner) placeAll(containers []cluster.Container) []cluster.PlannedMove
 	var targets []string
 	for n := range p.tx.State().Nodes().Where(schedulable) {
 		targets = append(targets, n.Name)
+	}
+	if len(targets)*len(containers) > maxFirstFit {
+		return spread
 	}
 	if packed := pass(targets); unplaced(packed) < unplaced(spread) {
 		return packed
