@@ -249,6 +249,7 @@ func TestRestoreModes(t *testing.T) {
 		o.succeeds(o.evacuate("n1", nil))
 		o.succeeds(o.evacuate("n2", nil))
 		o.do("power-off n1; wait 30s")
+		o.ok(o.verify()) // a drained node may be off
 		o.succeeds(o.evacuate("n1", nil))
 		o.refusal("offline")(o.restore("n1", ""))
 		o.do("boot n1; settle")

@@ -71,6 +71,11 @@ func nodesDown(s *Snapshot, f found) {
 		if n.State != cluster.NodeOffline {
 			continue
 		}
+		if n.Maintenance.State == cluster.NodeDrained {
+			f(cluster.Finding{Code: "node-offline", Severity: cluster.Note, Object: "node " + n.Name, Text: "it is drained for maintenance",
+				Do: "when it is back: vzctl-cluster restore " + n.Name})
+			continue
+		}
 		var held []string
 		for _, c := range s.Containers {
 			if c.Node == n.Name {

@@ -51,7 +51,7 @@ func (tx *Txn) Choose(r Request) (cluster.Node, error) {
 	if err != nil {
 		return cluster.Node{}, refusal(err)
 	}
-	n, _ := tx.Nodes().Get(r.Node)
+	n, _ := tx.State().Nodes().Get(r.Node) // covered by Watch; a plan may have more targets than a transaction has preconditions
 	return n, nil
 }
 

@@ -160,12 +160,15 @@ func (p *planner) estimate(mv *cluster.PlannedMove) {
 	if !ok || mv.To == "" {
 		return
 	}
+	used := cmp.Or(p.ctl.Usage(c), &cluster.Usage{})
 	if cluster.Live(mv.Mode) {
+		// Until it has load figures, the cost model assumes that the whole limit is in use.
+		c.Spec.Resources.MemoryBytes = cmp.Or(used.MemoryBytes, c.Spec.Resources.MemoryBytes)
 		predicted := p.ctl.Mover.Estimate(p.tx, c, mv.To, p.now)
 		mv.Estimate = cluster.MoveCost{Bytes: predicted.Bytes, Downtime: predicted.Frozen}
 	}
-	if u := p.ctl.Usage(c); u != nil && c.Spec.Storage == "" {
-		mv.Estimate.Bytes += u.DiskBytes
+	if c.Spec.Storage == "" {
+		mv.Estimate.Bytes += used.DiskBytes
 	}
 }
 
