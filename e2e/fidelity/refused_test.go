@@ -28,6 +28,7 @@ var refusals = []struct{ fixture, shell, code, reason string }{
 	{fixture: "netlink_unbound", code: "socket", reason: "unbound"},
 	{fixture: "sqlite", code: "inode", reason: "sqlite/db"},
 	{fixture: "unlinked_beyond_ram", code: "deleted-file", reason: "RAM"},
+	{shell: "setsid sh -c 'ulimit -n 3; exec sleep 999' </dev/null >/dev/null 2>&1 &", code: "limits", reason: "open files"},
 	{shell: "mkdir /ram; mount -t ramfs none /ram", code: "mount", reason: "ramfs"},
 	{shell: "mkdir /mq; mount -t mqueue none /mq", code: "mqueue", reason: `"/mq" mounted`},
 	{shell: "ip link add own type veth", code: "network", reason: `"own"`},

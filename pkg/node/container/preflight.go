@@ -109,6 +109,23 @@ func (*dumpable) Inventory(g *carry.Guest) (lines []string, err error) {
 	return lines, err
 }
 
+// Busy finds processes whose limits leave no room for the code that CRIU injects, which takes a memfd and a few descriptors.
+// sshd sets such limits until a client has logged in.
+func (*dumpable) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
+	const spareDescriptors, memfdSize = 4, 256 << 10
+	all, err := g.Processes()
+	for _, p := range all {
+		var files, size unix.Rlimit
+		if unix.Prlimit(p.Host, unix.RLIMIT_NOFILE, nil, &files) != nil || unix.Prlimit(p.Host, unix.RLIMIT_FSIZE, nil, &size) != nil {
+			continue // it has exited, or Detect reports it
+		}
+		if files.Cur < uint64(len(p.Files)+spareDescriptors) || size.Cur < memfdSize {
+			found = append(found, p.Blocker("limits", "has a limit on open files or file size that is too low for a dump", "try again later, or raise the limit"))
+		}
+	}
+	return found, err
+}
+
 func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	ctid := g.Container.CTID
 	u.r.mu.Lock()

@@ -75,7 +75,7 @@ func save(g *Guest, units []Unit) error {
 }
 
 // drainLimit is how long new connections are held back while transient conditions pass.
-const drainLimit = 3 * time.Second
+const drainLimit = 5 * time.Second
 
 // patience is how long [Guest.Patient] lasts.
 const patience = 50 * time.Millisecond
@@ -107,7 +107,7 @@ func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
 			if time.Since(start) > drainLimit {
 				return found
 			}
-			if err := sleep(ctx, time.Millisecond); err != nil {
+			if err := sleep(ctx, time.Millisecond+time.Since(start)/20); err != nil {
 				return err
 			}
 			if found, err = look(); err != nil {
