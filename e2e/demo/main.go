@@ -1,5 +1,5 @@
-// Command vzdemo is the tour that `make demo` runs: a cluster of three masters and three nodes on this machine, a Redis container that
-// moves live to another node and back under one open client connection, and a verdict on each promise. It exits non-zero if any
+// Command vzdemo is the tour that `make demo` runs: a cluster of three masters and three nodes on this machine, a Debian container
+// with systemd and Redis that migrates, is evacuated and is restored under one open client connection, and a verdict on each promise. It exits non-zero if any
 // promise is broken, and takes everything down again. With --store etcd the masters keep the cluster's state in an etcd of three members.
 package main
 

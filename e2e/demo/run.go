@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
@@ -14,9 +16,10 @@ import (
 )
 
 const (
-	name    = "web1"
-	address = "10.77.1.1"
-	dataMiB = 100
+	name     = "web1"
+	address  = "10.77.1.1"
+	dataMiB  = 100
+	template = "debian-12-systemd"
 )
 
 // run is the whole tour; it returns an error if a step fails or a promise is broken.
@@ -48,15 +51,18 @@ func tour(ctx context.Context, c *harness.Cluster, v *verdict) error {
 	steps := [][]string{
 		{"status"},
 		{"node", "list"},
-		{"template", "import", "debian-redis", filepath.Join(harness.TemplateDir(), "debian-redis.tar")},
+		{"template", "import", template, filepath.Join(harness.TemplateDir(), template+".tar")},
 	}
 	for _, args := range steps {
 		if _, err := c.Must(ctx, args...); err != nil {
 			return err
 		}
 	}
-	r, err := c.Redis(ctx, name, address, "", dataMiB) // placed by the scheduler
+	r, err := c.RedisFrom(ctx, template, name, address, "", dataMiB) // placed by the scheduler
 	if err != nil {
+		return err
+	}
+	if v.serviceBefore, err = service(ctx, c); err != nil {
 		return err
 	}
 	if _, err := c.Must(ctx, "list"); err != nil {
@@ -75,14 +81,20 @@ func tour(ctx context.Context, c *harness.Cluster, v *verdict) error {
 		return err
 	}
 	defer p.Kill()
-	away, err := otherNode(ctx, c, home)
+	others, err := otherNodes(ctx, c, home)
 	if err != nil {
 		return err
 	}
-	for _, to := range []string{away, home} {
-		if err := move(ctx, c, v, to); err != nil {
+	for _, to := range []string{others[0], home} {
+		if err := move(ctx, c, v, []string{to}, "migrate", name, "--to", to); err != nil {
 			return err
 		}
+	}
+	if err := maintain(ctx, c, v, home, others); err != nil {
+		return err
+	}
+	if v.serviceAfter, err = service(ctx, c); err != nil {
+		return err
 	}
 	v.client, v.clientErr = p.Stop()
 	if v.after, err = r.DigestWithoutCounter(ctx); err != nil {
@@ -95,29 +107,55 @@ func tour(ctx context.Context, c *harness.Cluster, v *verdict) error {
 	return err
 }
 
-// otherNode picks a node to move to.
-func otherNode(ctx context.Context, c *harness.Cluster, not string) (string, error) {
+// service waits until the guest has booted, and returns the ID that systemd gave to this run of Redis.
+func service(ctx context.Context, c *harness.Cluster) (string, error) {
+	if _, err := c.Must(ctx, "exec", name, "--", "systemctl", "is-system-running", "--wait"); err != nil {
+		return "", err
+	}
+	id, err := c.Must(ctx, "exec", name, "--", "systemctl", "show", "--value", "-p", "InvocationID", "redis-server")
+	return strings.TrimSpace(id), err
+}
+
+// maintain evacuates the container's node and restores it.
+func maintain(ctx context.Context, c *harness.Cluster, v *verdict, home string, others []string) error {
+	if _, err := c.Must(ctx, "evacuate", home, "--plan"); err != nil {
+		return err
+	}
+	if err := move(ctx, c, v, others, "evacuate", home); err != nil {
+		return err
+	}
+	if _, err := c.Must(ctx, "node", "list", "-o", "name,status,running,maintenance"); err != nil {
+		return err
+	}
+	return move(ctx, c, v, []string{home}, "restore", home, "--to-origin")
+}
+
+// otherNodes lists the nodes to move to.
+func otherNodes(ctx context.Context, c *harness.Cluster, not string) (names []string, err error) {
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	for _, n := range nodes {
 		if n.Name != not && n.State == cluster.NodeOnline {
-			return n.Name, nil
+			names = append(names, n.Name)
 		}
 	}
-	return "", fmt.Errorf("no other node than %s is online", not)
+	if len(names) == 0 {
+		return nil, fmt.Errorf("no other node than %s is online", not)
+	}
+	return names, nil
 }
 
-// move migrates the container and notes what came of it.
-func move(ctx context.Context, c *harness.Cluster, v *verdict, to string) error {
-	if _, err := c.Must(ctx, "migrate", name, "--to", to); err != nil {
+// move runs a command that is to take the container to one of the given nodes, and notes the result.
+func move(ctx context.Context, c *harness.Cluster, v *verdict, to []string, command ...string) error {
+	if _, err := c.Must(ctx, command...); err != nil {
 		return err
 	}
 	node, err := c.OneCopy(ctx, name, 10*time.Second)
 	if err != nil {
 		v.copies = append(v.copies, err.Error())
-	} else if node != to {
+	} else if !slices.Contains(to, node) {
 		v.copies = append(v.copies, fmt.Sprintf("it runs on %s, not on %s", node, to))
 	}
 	var all []cluster.Migration

@@ -20,6 +20,8 @@ type verdict struct {
 	before, after string   // DEBUG DIGEST
 	copies        []string // what was wrong with the number of copies
 	moves         []cluster.Migration
+
+	serviceBefore, serviceAfter string // systemd's invocation ID of Redis
 }
 
 // print writes a line for each promise and returns an error that names the broken ones.
@@ -43,12 +45,13 @@ func (v *verdict) print(out io.Writer) error {
 		fmt.Sprintf("%d lost, %d repeated", v.client.Lost, v.client.Repeated))
 	line(len(v.client.Gaps) > 0, "longest gaps that the client saw", gaps(v.client))
 	line(v.before != "" && v.before == v.after, "DEBUG DIGEST equal before and after", short(v.before)+" / "+short(v.after))
+	line(v.serviceBefore != "" && v.serviceBefore == v.serviceAfter, "redis-server.service was never restarted", short(v.serviceBefore)+" / "+short(v.serviceAfter))
 	line(len(v.copies) == 0, "exactly one copy in the cluster", strings.Join(v.copies, "; "))
 	for _, m := range v.moves {
 		line(m.Phase == cluster.PhaseDone, fmt.Sprintf("%s -> %s: %s", m.Source, m.Target, m.Phase),
 			fmt.Sprintf("frozen %s (%s)", m.Stats.Frozen.Round(100*time.Microsecond), stages(m)))
 	}
-	line(len(v.moves) == 2, "there and back", "")
+	line(len(v.moves) == 4, "there and back, evacuated and restored", "")
 	if len(broken) > 0 {
 		return errors.New("broken promises: " + strings.Join(broken, "; "))
 	}
@@ -57,10 +60,10 @@ func (v *verdict) print(out io.Writer) error {
 
 func gaps(s redisprobe.Summary) string {
 	var out []string
-	for _, g := range s.Gaps[:min(2, len(s.Gaps))] {
+	for _, g := range s.Gaps[:min(4, len(s.Gaps))] {
 		out = append(out, fmt.Sprintf("%.0f ms", g.MS))
 	}
-	return strings.Join(out, " and ")
+	return strings.Join(out, ", ")
 }
 
 func short(digest string) string { return digest[:min(len(digest), 12)] }

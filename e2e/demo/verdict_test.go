@@ -15,7 +15,7 @@ func TestVerdict(t *testing.T) {
 		done := cluster.Migration{Phase: cluster.PhaseDone}
 		return &verdict{
 			client: redisprobe.Summary{Count: 10, First: 1, Last: 10, Gaps: []redisprobe.Gap{{MS: 50}}},
-			before: "d", after: "d", moves: []cluster.Migration{done, done},
+			before: "d", after: "d", moves: []cluster.Migration{done, done, done, done}, serviceBefore: "s", serviceAfter: "s",
 		}
 	}
 	for name, breakIt := range map[string]func(*verdict){
@@ -25,6 +25,7 @@ func TestVerdict(t *testing.T) {
 		"no increment lost": func(v *verdict) { v.client.Repeated = 1 },
 		"DEBUG DIGEST":      func(v *verdict) { v.after = "e" },
 		"exactly one copy":  func(v *verdict) { v.copies = []string{"two"} },
+		"never restarted":   func(v *verdict) { v.serviceAfter = "t" },
 		"failed":            func(v *verdict) { v.moves[1].Phase = cluster.PhaseFailed },
 		"there and back":    func(v *verdict) { v.moves = v.moves[:1] },
 	} {
