@@ -1,4 +1,4 @@
-// Command vzsoak lets a real cluster suffer for as long as one likes: containers are moved about at random while agents are killed and paused,
+// Command vzsoak lets a real cluster suffer for as long as one likes: containers are migrated and nodes evacuated at random while agents are killed and paused,
 // hosts lose their power with all that they had not synced, links are cut, and leading masters die. It then says what was done, how long a
 // client had to wait at most, and whether a promise was broken.
 //

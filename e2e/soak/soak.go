@@ -107,6 +107,7 @@ func (s *soak) suffer(ctx context.Context) error {
 			all.Go(func() error { return s.move(harm) })
 		}
 		all.Go(func() error { return s.torment(harm) })
+		all.Go(func() error { return s.maintain(ctx, harm) })
 		err := all.Wait()
 		cancel()
 		if err == nil {
