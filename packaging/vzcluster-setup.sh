@@ -114,7 +114,7 @@ start_node() {
 	[[ -v opt[bridge] ]] || systemctl --quiet enable --now vzcluster-network
 	echo "VZNODE_OPTS=${flags[*]}${opt[gateway]:+ --gateway ${opt[gateway]}}${dns:+ --nameserver $dns}" >"$etc/vznode.conf"
 	systemctl --quiet enable --now vznode
-	vznode check
+	vznode check || echo "The node is set up all the same. Run 'vznode check' again after applying the remedies." >&2
 }
 
 new_token() { vzctl-cluster --masters "${opt[master]}:7700" --timeout 3m node token; }

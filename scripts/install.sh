@@ -52,6 +52,7 @@ for part; do
 			sed -E "s|^(Exec[A-Za-z]+=)vz|\1$prefix/sbin/vz|" "$unit" | put "lib/systemd/system/${unit##*/}"
 		done
 		install -D -m 0644 -t "$to/share/doc/vzcluster" docs/*.md
+		install -D -m 0644 -t "$to/share/doc/vzcluster/design" docs/design/*.md
 		;;
 	*) die "unknown part '$part': choose cli or daemons" ;;
 	esac

@@ -30,6 +30,7 @@ func TestPackages(t *testing.T) {
 		join := out[strings.LastIndex(out, "\n")+1:]
 		refused(t, "token", n2.ssh, join+" --token wrong")
 		n2.sh(t, "test ! -e /etc/vzcluster/setup.conf; "+join)
+		n1.waitAgent(t, 0)
 		n2.waitAgent(t, 0)
 		refused(t, "already a node", n2.ssh, join)
 	})
