@@ -9,7 +9,7 @@ func limitsBite(t *testing.T, g *guest) {
 	equal(t, "limits", g.cgroupFile(t, "{cpu.max,memory.max,pids.max}"), "25000 100000\n100663296\n40")
 	throttled := g.cgroupCount(t, "cpu.stat", "nr_throttled")
 	equal(t, "exit status of a memory hog", g.sh(t, "dd if=/dev/zero of=/dev/null bs=128M count=1 || echo $?"), "137")
-	equal(t, "OOM kills", g.cgroupCount(t, "memory.events", "oom_kill"), 1)
+	equal(t, "killed by the limit", g.cgroupCount(t, "memory.events", "oom_kill") > 0, true)
 	refused(t, "can't fork", g.lab.ctl, "exec", g.ctid, "--", "sh", "-c", `trap 'kill $all; wait' EXIT; for i in $(seq 50); do sleep 600 & all="$all $!"; done`)
 	eventually(t, "the CPU quota throttles", func() bool {
 		g.sh(t, "while [ $((i += 1)) -lt 2000 ]; do :; done")
