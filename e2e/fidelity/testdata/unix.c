@@ -1,6 +1,9 @@
 #include "case.h"
 #include <grp.h>
+#include <sched.h>
 #include <sys/epoll.h>
+#include <sys/mount.h>
+#include <sys/statvfs.h>
 
 static void become(int id)
 {
@@ -98,6 +101,20 @@ CASE(renamed_socket)
 	migration();
 	connected(SOCK_STREAM, "/run/after", 0), accepted(listener);
 	CHECK(access("/run/before", F_OK) == -1);
+}
+
+CASE(mounted_socket)
+{
+	struct statvfs fs;
+
+	mkdir("run", 0755), SYS(mount("none", "run", "tmpfs", 0, NULL));
+	int server = bound(SOCK_DGRAM, "run/log", 0);
+	SYS(unshare(CLONE_NEWNS));
+	close(creat("log", 0600)), SYS(mount("run/log", "log", NULL, MS_BIND, NULL));
+	SYS(mount(NULL, "log", NULL, MS_REMOUNT | MS_BIND | MS_RDONLY, NULL));
+	migration();
+	put(connected(SOCK_DGRAM, "log", 0), "line"), CHECK(got(server, "line"));
+	CHECK(statvfs("log", &fs) == 0 && fs.f_flag & ST_RDONLY);
 }
 
 FIXTURE(unix_unaccepted)

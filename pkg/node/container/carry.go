@@ -28,6 +28,7 @@ func (r *Runtime) units() []carry.Unit {
 		&netstate.Routing{},
 		&sockets.NonLocal{},
 		&sockets.Names{},
+		&sockets.Binds{},
 		&sockets.Peers{},
 		&sockets.Options{}, // after Peers, which replaces sockets, and before connections inherit from their listeners
 		&sockets.Queues{},
