@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/guard"
 	"github.com/vzcluster/vzcluster/pkg/node/nodetest"
 )
 
@@ -51,7 +52,7 @@ type slowStop struct {
 }
 
 func (r *slowStop) Copies(context.Context) ([]node.Copy, error) {
-	c := node.Copy{CTID: "101", Epoch: 1, State: cluster.CopyRunning}
+	c := node.Copy{CTID: "101", Epoch: 1, State: cluster.CopyRunning, Guarded: true}
 	if r.stopped.Load() {
 		c.State = cluster.CopyStopped
 	}
@@ -64,12 +65,20 @@ func (r *slowStop) Shutdown(context.Context, string) error {
 	return nil
 }
 
+type idleGuard struct{}
+
+func (idleGuard) Renew(_, _ time.Duration) bool                    { return true }
+func (idleGuard) Park()                                            {}
+func (idleGuard) Parked() bool                                     { return false }
+func (idleGuard) Lapsed() bool                                     { return false }
+func (idleGuard) Order(context.Context, string, guard.Order) error { return nil }
+
 func TestOnlyHostShutdownStopsContainers(t *testing.T) {
 	for _, shutdown := range []bool{false, true} {
 		inWorld(t, func(w *world) {
 			l, rt := newLeader(w, "m1:7700"), &slowStop{Runtime: nodetest.New("n1", t.TempDir())}
 			a, err := node.New(node.Config{Name: "n1", Masters: []string{"m1:7700"}, Listener: w.listen("n1:7710"), DataDir: t.TempDir(), RunDir: t.TempDir(),
-				Identity: identitytest.Node("n1"), Runtime: rt, Dial: w.dial, HostShutdown: func() bool { return shutdown }})
+				Identity: identitytest.Node("n1"), Runtime: rt, Guard: idleGuard{}, Dial: w.dial, HostShutdown: func() bool { return shutdown }})
 			if err != nil {
 				w.t.Fatal(err)
 			}
@@ -77,6 +86,9 @@ func TestOnlyHostShutdownStopsContainers(t *testing.T) {
 			defer cancel()
 			if err := a.Run(ctx); err != nil || rt.stopped.Load() != shutdown {
 				t.Errorf("host shutdown %v: stopped = %v, err = %v", shutdown, rt.stopped.Load(), err)
+			}
+			if !l.last().Parked {
+				t.Errorf("host shutdown %v: the node did not ask to be parked, so its containers would fail over", shutdown)
 			}
 			if state := copyOf(l.last(), "101").State; state != "running" {
 				t.Errorf("reported as %q: the masters would not start it after the boot", state)

@@ -32,7 +32,7 @@ func (a *Agent) prepareExit(ctx context.Context) {
 			a.log.Error("host shutdown: the node was not emptied", "err", err)
 		}
 	}
-	// The node is not parked: if the host stays down, its containers with high availability fail over.
+	a.takeLeave() // an orderly shutdown causes no failover
 	a.stopContainers(ctx, rt)
 }
 
