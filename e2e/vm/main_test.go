@@ -87,11 +87,11 @@ func check(t *testing.T, name string, f func(t *testing.T)) {
 }
 
 // try runs a program outside the VMs and returns its trimmed stdout. An error includes all output.
-// On a busy machine an emulated host can miss the deadline of a TLS handshake. The command has had no effect then, and is repeated.
+// On a busy machine an emulated host can miss the deadline for accepting a gRPC connection. The command has had no effect then, and is repeated.
 func try(argv ...string) (string, error) {
 	for attempt := 1; ; attempt++ {
 		out, err := tryOnce(argv)
-		if err == nil || attempt == 10 || !strings.Contains(err.Error(), "handshake failed: context deadline exceeded") {
+		if err == nil || attempt == 10 || !strings.Contains(err.Error(), "connection error: desc") {
 			return out, err
 		}
 		time.Sleep(3 * time.Second)
