@@ -40,7 +40,7 @@ func (s *Source) expected() time.Duration {
 	return forecast(s.base(s.latest.Migration), s.mem.rounds)
 }
 
-// Bytes per second under the freeze, measured on two processors where page faults are slow (docs/migration.md).
+// Bytes per second under the freeze, measured on two processors where page faults are slow (docs/benchmarks.md).
 const (
 	placeRate   = 700 << 20  // the target puts files into a tmpfs, and fills shared memory
 	dumpRate    = 3000 << 20 // CRIU reads memory, which is then compared with what was sent

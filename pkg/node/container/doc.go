@@ -31,6 +31,6 @@
 //
 // # Life of a process tree
 //
-// init is a child of the agent that started it and of the host's init after that agent died. [Runtime.Run] watches every init through a
-// pidfd, so that an exit is noticed either way, and cleans up after it: cgroups, network device, mounts.
+// init is a child of its monitor, which outlives the agent and records how init ends. [Runtime.Run] watches every init through a
+// pidfd, and cleans up after it: cgroups, network device, mounts.
 package container

@@ -60,14 +60,6 @@ func findInit(all []int) int {
 	return 0
 }
 
-func parentOf(pid int) (int, error) {
-	v, err := statusField(pid, "PPid")
-	if err != nil {
-		return 0, err
-	}
-	return strconv.Atoi(v)
-}
-
 // processAlive tells whether a process is there and not about to end: one with much memory takes a while for that.
 func processAlive(pid int) bool {
 	for _, pending := range []string{"SigPnd", "ShdPnd"} {
