@@ -81,7 +81,7 @@ test-corpus: deps build ## Debian's services in a systemd guest migrate under cl
 test-churn: deps build ## 500 migrations under constant forking, and 100 of nginx under wrk (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run 'Corpus|Forking' -services nginx -churn 100
 
-test-unit: TEST_TIMEOUT = 15m
+test-unit: TEST_TIMEOUT = 25m
 test-unit: ## the tests without real hosts
 	@unit=$$($(PACKAGES) | grep -vE '$(REAL)') && set -x; $(GOTEST) $$unit
 

@@ -71,7 +71,7 @@ const intro = `# vzctl-cluster: reference
 
 <!-- Written by cmd/vzctl-cluster/docs_test.go from the commands themselves: change those, then run the test with -update. -->
 
-` + "`vzctl-cluster VERB CTID|NAME|NODE --param value`" + `, with the parameter names of ` + "`vzctl`" + ` and the list grammar of ` + "`vzlist`" + `.
+` + "`vzctl-cluster VERB CTID|NAME|NODE --param value`" + `, with the parameter names of ` + "`vzctl`" + ` and list options after ` + "`vzlist`" + `.
 
 ## Contexts: which cluster, and who you are
 

@@ -13,5 +13,5 @@
 //	target, staged     the images are verified: it restores them again and votes again, or after the commit releases them
 //	target, releasing  something may have run: images are never restored again (R9); tasks that are gone mean a cold start (R11)
 //
-// The numbers R1 to R16 in comments are the rules of docs/design/migration.md on reliability; each comment says what the rule demands at that place.
+// The numbers R1 to R16 in comments are the rules of docs/design/migration.md; each comment says what the rule demands at that place.
 package migrate

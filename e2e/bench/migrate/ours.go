@@ -54,6 +54,9 @@ func (o *ours) move(ctx context.Context, to string, limit time.Duration) (Move, 
 		if limit > 0 && strings.Contains(err.Error(), "is the limit") { // see migrate.TooLongError
 			return Move{Refused: true}, nil
 		}
+		if limit > 0 && strings.Contains(err.Error(), "reached its limit") {
+			return Move{Refused: true, Overran: true}, nil
+		}
 		return Move{}, err
 	}
 	o.moved = true

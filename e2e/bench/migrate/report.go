@@ -84,7 +84,7 @@ func (r Result) write(w io.Writer) error {
 	}
 	if r.Limit > 0 {
 		kept, broken := kept(r.Moves[oursName], r.Limit)
-		fmt.Fprintf(w, "limit of %v: %d of %d moves kept it, %d more were refused\n", r.Limit, kept, kept+broken, r.Ours.Refused)
+		fmt.Fprintf(w, "limit of %v: %d of %d moves kept it, %d were refused or aborted\n", r.Limit, kept, kept+broken, r.Ours.Refused)
 	}
 	if err := writeStages(w, "vzcluster", r.Ours); err != nil {
 		return err

@@ -30,7 +30,9 @@ type Move struct {
 	Stages  []Stage           `json:"stages,omitempty"`
 	Lost    int64             `json:"lost"` // increments lost, or, if negative, repeated
 	// Refused: the container would have stood still for longer than was allowed, and was not moved.
-	Refused bool   `json:"refused,omitempty"`
+	Refused bool `json:"refused,omitempty"`
+	// Overran: that was found only at the deadline, so the limit was not kept.
+	Overran bool   `json:"overran,omitempty"`
 	Err     string `json:"error,omitempty"`
 }
 
@@ -41,6 +43,8 @@ func (m Move) good() bool { return m.Err == "" && m.Lost == 0 }
 func kept(moves []Move, limit time.Duration) (kept, broken int) {
 	for _, m := range moves {
 		switch {
+		case m.Overran:
+			broken++
 		case !m.good() || m.Refused:
 		case m.Frozen <= limit:
 			kept++
