@@ -18,7 +18,7 @@ import (
 var suites = map[string]string{"debian-12": "bookworm", "debian-13": "trixie"}
 
 // base is installed in every root.
-var base = []string{"systemd", "systemd-sysv", "libpam-systemd", "dbus", "cron", "openssh-server", "iproute2", "procps", "ca-certificates"}
+var base = []string{"systemd", "systemd-sysv", "libpam-systemd", "dbus", "cron", "openssh-server", "netbase", "iproute2", "procps", "ca-certificates"}
 
 // packageName follows Debian Policy 5.6.1, with an optional version.
 var packageName = regexp.MustCompile(`^[a-z0-9][a-z0-9+.-]+(=[A-Za-z0-9.+:~-]+)?$`)
