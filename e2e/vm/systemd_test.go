@@ -61,6 +61,7 @@ func TestSystemdGuest(t *testing.T) {
 		})
 	}
 	check(t, "the limits of the guest and of its services bite after the move", func(t *testing.T) {
+		equal(t, "oom_score_adj", g.sh(t, "cat /proc/1/oom_score_adj"), "0")
 		g.sh(t, "! systemd-run --wait --collect -p MemoryMax=16M dd if=/dev/zero of=/dev/null bs=32M count=1")
 		equal(t, "OOM kills", g.cgroupCount(t, "memory.events", "oom_kill"), 1)
 		g.sh(t, "! systemd-run --wait --collect dd if=/dev/zero of=/dev/null bs=300M count=1")

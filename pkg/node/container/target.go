@@ -264,6 +264,13 @@ func (r *Runtime) startRestorer(ctx context.Context, a migrate.Attempt, t *targe
 		cfg.Inherit = r.inheritFile(a)
 	}
 	t.worker, err = r.worker(ctx, a.ID, roleTarget, cfg)
+	if err != nil || oomScoreAdj() == nil {
+		return err
+	}
+	// CRIU does not restore a value of 0, so the tasks would inherit the agent's protection from the OOM killer.
+	if err = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", t.worker.Pid()), []byte("0"), 0); err != nil {
+		t.worker.Kill()
+	}
 	return err
 }
 
