@@ -3,7 +3,7 @@
 # Says which one did. The exit code is 1 if a bug was not found. Works in a copy.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
-tags=${GOTAGS:?run it by: make mutants}
+tags=${GOTAGS:?run it by: make mutants},failpoints # some of the tests skip without it
 root=$PWD
 copy=$(mktemp -d)
 trap 'rm -rf "$copy"' EXIT
