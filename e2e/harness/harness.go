@@ -176,6 +176,11 @@ func (c *Cluster) Container(ctx context.Context, name string) (cluster.Container
 	return r, c.JSON(ctx, &r, "show", name)
 }
 
+// BootOf identifies the current boot of a container. Init's start time alone does not: it counts from the container's own boot.
+func (c *Cluster) BootOf(ctx context.Context, name string) (string, error) {
+	return c.Must(ctx, "exec", name, "--", "sh", "-c", "cat /proc/sys/kernel/random/boot_id && cut -d' ' -f22 /proc/1/stat")
+}
+
 // Node is a node as `node list -j` shows it.
 type Node struct {
 	cluster.Node

@@ -79,7 +79,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	must("migrate", "ct-2", "--to", "n2")
 	snapshot := filepath.Join(t.TempDir(), "cluster.snap")
 	must("store", "snapshot", "save", snapshot)
-	// state is what must survive: the records, and the running container's init, known by its start time.
+	// state is what must survive: the records, and the running container's init.
 	state := func() (string, error) {
 		var list []struct {
 			CTID, Name, Node, State string
@@ -87,7 +87,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 			Spec                    cluster.Spec
 		}
 		history, err := c.Must(ctx, "history", "ct-2", "-j")
-		started, err2 := c.Must(ctx, "exec", "ct-1", "--", "cut", "-d ", "-f22", "/proc/1/stat")
+		started, err2 := c.BootOf(ctx, "ct-1")
 		err = errors.Join(err, err2, c.JSON(ctx, &list, "list", "-a"))
 		return fmt.Sprintf("%+v %s %s", list, history, started), err
 	}

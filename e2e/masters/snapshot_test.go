@@ -43,7 +43,11 @@ func TestSnapshotRestore(t *testing.T) {
 		}
 	})
 	init := func(name string) string {
-		return must("exec", name, "--", "cut", "-d ", "-f22", "/proc/1/stat")
+		boot, err := c.BootOf(ctx, name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return boot
 	}
 	file := filepath.Join(t.TempDir(), "cluster.snap")
 	must("store", "snapshot", "save", file)

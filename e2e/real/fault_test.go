@@ -13,10 +13,14 @@ import (
 
 func contains(s, part string) bool { return strings.Contains(s, part) }
 
-// initOf names a container's init beyond doubt: pid and start time.
+// initOf names a container's init beyond doubt.
 func initOf(t *testing.T, ctx context.Context, name string) string {
 	t.Helper()
-	return must(t, ctx, "exec", name, "--", "cut", "-d ", "-f22", "/proc/1/stat")
+	boot, err := c.BootOf(ctx, name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return boot
 }
 
 // TestAgentKilled: containers do not need their agent. The restarted one manages them on, and they can move.

@@ -84,6 +84,10 @@ func TestMigrateRound(t *testing.T) {
 		}
 		if tries == 30 {
 			t.Errorf("moves leave something behind:%s", more)
+			for _, n := range []string{"n1", "n2", "n3"} {
+				ps, _ := c.Lab.Exec(ctx, n, "ps", "-eo", "pid,ppid,stat,etime,args")
+				t.Logf("%s:\n%s", n, ps)
+			}
 			break
 		}
 		time.Sleep(time.Second)
@@ -95,7 +99,7 @@ func TestMigrateRound(t *testing.T) {
 const survey = `agents=$(pgrep -x vznode)
 echo descriptors $(for p in $agents; do ls /proc/$p/fd; done | wc -l)
 echo MiB $(for p in $agents; do grep RssAnon /proc/$p/status; done | awk '{s += $2} END {print int(s / 1024)}')
-echo processes $(ls /proc | grep -c '^[0-9]')
+set -- /proc/[0-9]*; echo processes $# # no pipeline: its members would be counted or not, as they race
 echo mounts $(wc -l </proc/self/mounts)
 echo links $(ip -o link | wc -l)
 echo files $(find /run/vzcluster /vz/lib | wc -l)`
