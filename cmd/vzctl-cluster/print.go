@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -20,6 +21,11 @@ func (a *app) pairs(rows [][2]string) error {
 		{Name: "name", Value: func(r [2]string) any { return r[0] }},
 		{Name: "value", Value: func(r [2]string) any { return r[1] }},
 	}, shown, false)
+}
+
+// warn prints one line on stderr.
+func (a *app) warn(format string, args ...any) {
+	fmt.Fprintln(a.err, "warning:", cli.Line(fmt.Sprintf(format, args...)))
 }
 
 // listFlags are vzlist's flags, which every list has.

@@ -24,7 +24,7 @@ import (
 type simulation struct {
 	a                  *app
 	file, format, util string
-	profile            string
+	profile, group     string
 	evacuate           []string
 	maxMoves           uint64
 	maxBytes, seed     uint64
@@ -76,6 +76,7 @@ With --format ganeti the file is in the text format of Ganeti's htools, and scor
 	f.StringVarP(&s.file, "file", "f", "", "the `FILE`; -: standard input")
 	f.StringVar(&s.format, "format", "text", "`text|ganeti`")
 	f.StringVar(&s.util, "util", "", "with --format ganeti: the `FILE` with what each instance uses (hbal -U); without it loads don't count")
+	f.StringVar(&s.group, "group", "", "with --format ganeti: only the node group `NAME` (hbal -G)")
 	f.StringVar(&s.profile, "profile", "", "what a good cluster is, `default|hbal` (default: hbal for the format ganeti)")
 	f.Var(&param{typ: "N", set: func(v string) (err error) { s.maxMoves, err = cli.ParseCount(v); return err }}, "max-moves", "at most so many migrations")
 	f.Var(&param{typ: "SIZE", set: func(v string) (err error) { s.maxBytes, err = cli.ParseSize(v, cli.Byte); return err }}, "max-bytes",
@@ -144,19 +145,25 @@ func (s *simulation) model() (*scheduler.Model, error) {
 	defer in.Close()
 	var snap scheduler.Snapshot
 	switch {
-	case s.format == "text" && s.util == "":
+	case s.format == "text" && s.util == "" && s.group == "":
 		snap, err = textfmt.Read(in)
-	case s.format == "ganeti" && s.util == "":
-		snap, err = ganeti.Read(in, nil)
 	case s.format == "ganeti":
-		var util io.ReadCloser
-		if util, err = s.open(s.util); err != nil {
-			return nil, err
+		var util io.Reader
+		if s.util != "" {
+			f, err := s.open(s.util)
+			if err != nil {
+				return nil, err
+			}
+			defer f.Close()
+			util = f
 		}
-		defer util.Close()
-		snap, err = ganeti.Read(in, util)
+		var warnings []string
+		snap, warnings, err = ganeti.ReadGroup(in, util, s.group)
+		for _, w := range warnings {
+			s.a.warn("%s: %s", s.file, w)
+		}
 	case s.format == "text":
-		return nil, cli.Errorf(cli.Usage, "--util goes with --format ganeti; in a text the loads are in the file")
+		return nil, cli.Errorf(cli.Usage, "--util and --group go with --format ganeti; in a text the loads are in the file")
 	default:
 		return nil, cli.Errorf(cli.Usage, "--format %q: there are text and ganeti", s.format)
 	}

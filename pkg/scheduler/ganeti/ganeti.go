@@ -1,8 +1,7 @@
 // Package ganeti reads the text format of Ganeti's htools, so that a plan can be compared with hbal's on the same file.
 //
-// A file has sections that an empty line ends: groups, nodes, instances, cluster tags, policies; columns are separated by '|'. Only what
-// bears on clusters with shared storage is taken over: an instance that is mirrored (drbd) has a second node that this scheduler knows
-// nothing of, and is refused.
+// A file has sections that an empty line ends: groups, nodes, instances, cluster tags, policies; columns are separated by '|'. Only
+// instances on shared storage can move. A mirrored one (drbd) has a second node that this scheduler knows nothing of, and stays in place.
 package ganeti
 
 import (
@@ -10,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -27,44 +27,56 @@ const (
 // Read returns the cluster of an htools text file. util, if not nil, holds a line "instance cpu memory disk network" for each instance
 // with a measured load; without it nobody has any.
 func Read(data, util io.Reader) (scheduler.Snapshot, error) {
-	r := reader{loads: map[string]scheduler.Load{}, nodes: map[string]int{}}
+	s, _, err := ReadGroup(data, util, "")
+	return s, err
+}
+
+// ReadGroup is [Read] for one node group, by name or UUID. With an empty name it reads all, and instances keep to their groups.
+// The warnings say where a plan differs from hbal's.
+func ReadGroup(data, util io.Reader, name string) (s scheduler.Snapshot, warnings []string, err error) {
+	r := reader{loads: map[string]scheduler.Load{}, nodes: map[string]int{}, groupOf: map[string]*group{}, ratio: defaultRatio}
 	if util != nil {
 		if err := r.util(util); err != nil {
-			return r.s, fmt.Errorf("utilisation: %w", err)
+			return r.s, nil, fmt.Errorf("utilisation: %w", err)
 		}
 	}
 	sections, err := split(data)
 	if err != nil {
-		return r.s, err
+		return r.s, nil, err
 	}
-	if len(sections) < 3 {
-		return r.s, fmt.Errorf("%d sections, want at least groups, nodes and instances, with an empty line after each", len(sections))
-	}
-	if n := len(sections[0]); n != 1 {
-		return r.s, fmt.Errorf("%d node groups: only one can be planned at a time", n)
+	if len(sections) < 3 || len(sections[0]) == 0 {
+		return r.s, nil, fmt.Errorf("%d sections, want at least groups, nodes and instances, with an empty line after each", len(sections))
 	}
 	for len(sections) < 5 {
 		sections = append(sections, nil)
 	}
-	r.s.CPUOvercommit = defaultRatio
-	group, _, _ := strings.Cut(sections[0][0].text, "|")
+	if err := r.readGroups(sections[0], name); err != nil {
+		return r.s, nil, err
+	}
 	for _, part := range []struct {
 		lines []line
 		read  func(fields) error
 	}{
 		{sections[3], r.tag},
-		{sections[4], func(f fields) error { return r.policy(f, group) }},
+		{sections[4], r.policy},
 		{sections[1], r.node},
 		{sections[2], r.instance},
 	} {
 		for _, l := range part.lines {
 			if err := part.read(strings.Split(l.text, "|")); err != nil {
-				return r.s, fmt.Errorf("line %d: %w", l.number, err)
+				return r.s, nil, fmt.Errorf("line %d: %w", l.number, err)
 			}
 		}
 	}
+	r.s.CPUOvercommit = r.lowestRatio()
 	r.missing()
-	return r.s, nil
+	if len(r.chosen) > 1 {
+		warnings = append(warnings, fmt.Sprintf("%d node groups are scored together, with the lowest vcpu ratio, and instances keep to theirs; hbal scores one at a time", len(r.chosen)))
+	}
+	if r.mirrored > 0 {
+		warnings = append(warnings, fmt.Sprintf("%d DRBD instances are kept in place, and their secondary nodes reserve nothing for them", r.mirrored))
+	}
+	return r.s, warnings, nil
 }
 
 type line struct {
@@ -79,7 +91,7 @@ func split(data io.Reader) ([][]line, error) {
 	n := 0
 	for in.Scan() {
 		n++
-		if text := strings.TrimSuffix(in.Text(), "\r"); text != "" {
+		if text := strings.TrimSpace(strings.TrimPrefix(in.Text(), "\ufeff")); text != "" {
 			last := len(sections) - 1
 			sections[last] = append(sections[last], line{n, text})
 			continue
@@ -123,6 +135,11 @@ type reader struct {
 	used   []float64 // by instances, MiB
 	loads  map[string]scheduler.Load
 	prefix []string
+
+	groups, chosen []*group
+	groupOf        map[string]*group // by node
+	ratio          float64           // of the cluster's policy
+	mirrored       int
 }
 
 func (r *reader) util(in io.Reader) error {
@@ -152,25 +169,26 @@ func (r *reader) tag(f fields) error {
 	return nil
 }
 
-func (r *reader) policy(f fields, group string) error {
-	if f.text(0) != "" && f.text(0) != group {
+func (r *reader) node(f fields) error {
+	if r.groupOf[f[0]] != nil {
+		return fmt.Errorf("node %s is there twice", f[0])
+	}
+	g, err := r.findGroup(f.text(8))
+	if err != nil {
+		return fmt.Errorf("node %s: %w", f[0], err)
+	}
+	if r.groupOf[f[0]] = g; !slices.Contains(r.chosen, g) {
 		return nil
 	}
-	ratio, err := f.or(4, "vcpu ratio", defaultRatio)
-	if err == nil && (f.text(0) == group || r.s.CPUOvercommit == defaultRatio) {
-		r.s.CPUOvercommit = ratio
+	if slices.Contains(f[1:min(len(f), 7)], "?") { // an offline node, whose figures are unknown
+		f = fields{0: f[0], 7: "Y", 13: "0"}
 	}
-	return err
-}
-
-func (r *reader) node(f fields) error {
 	var v [7]float64
 	for k, c := range []struct {
 		column  int
 		what    string
 		missing float64
 	}{{1, "total memory", 0}, {2, "node memory", 0}, {3, "free memory", 0}, {6, "cores", 0}, {13, "node vcpus", 1}, {4, "total disk", 0}, {5, "free disk", 0}} {
-		var err error
 		if v[k], err = f.or(c.column, c.what, c.missing); err != nil {
 			return err
 		}
@@ -179,14 +197,14 @@ func (r *reader) node(f fields) error {
 	if err != nil {
 		return err
 	}
-	if _, twice := r.nodes[f[0]]; twice {
-		return fmt.Errorf("node %s is there twice", f[0])
-	}
 	n := scheduler.Node{Name: f[0], State: cluster.NodeOnline, Draining: f.text(7) == "Y", Speed: speed,
 		Capacity: cluster.Resources{CPUMilli: uint64(v[3] * 1000), MemoryBytes: uint64(v[0]) * mib, DiskBytes: uint64(v[5]) * mib},
 		System:   cluster.Resources{CPUMilli: uint64(v[4] * 1000), MemoryBytes: uint64(v[1]) * mib, DiskBytes: uint64(max(0, v[5]-v[6])) * mib},
 		Reserve:  cluster.Resources{MemoryBytes: 1}, // htools leaves no node without any free memory
 		Full:     scheduler.Load{CPU: 1, Memory: 1, Disk: 1, Net: 1}}
+	if len(r.chosen) > 1 {
+		n.Labels = map[string]string{groupLabel: g.label}
+	}
 	r.nodes[n.Name] = len(r.s.Nodes)
 	r.s.Nodes = append(r.s.Nodes, n)
 	r.free, r.used = append(r.free, v[2]), append(r.used, 0)
@@ -202,25 +220,37 @@ func (r *reader) instance(f fields) error {
 	if err != nil {
 		return err
 	}
-	node, ok := r.nodes[f.text(6)]
-	if !ok {
-		return fmt.Errorf("instance %s is on node %q, which is not listed", f[0], f.text(6))
+	primary, secondary := f.text(6), f.text(7)
+	switch {
+	case r.groupOf[primary] == nil:
+		return fmt.Errorf("instance %s is on node %q, which is not listed", f[0], primary)
+	case secondary != "" && (r.groupOf[secondary] == nil || secondary == primary):
+		return fmt.Errorf("instance %s has the secondary node %q, which is its primary one or is not listed", f[0], secondary)
 	}
-	if f.text(7) != "" {
-		return fmt.Errorf("instance %s has a secondary node: only shared storage can be planned", f[0])
+	node, chosen := r.nodes[primary]
+	if !chosen {
+		return nil
 	}
-	c := scheduler.Container{ID: f[0], Node: f.text(6), Load: r.loads[f[0]]}
-	if f.text(4) != "ADMIN_offline" { // the only state in which htools counts nothing
-		c.Need = cluster.Resources{CPUMilli: uint64(vcpus * 1000), MemoryBytes: uint64(memory) * mib}
-		r.used[node] += memory
-	}
-	switch f.text(8) {
-	case "blockdev", "sharedfile", "gluster", "rbd", "ext":
-		if f.text(5) != "Y" {
-			c.Fixed = "is not to be balanced"
+	c := scheduler.Container{ID: f[0], Node: primary, Load: r.loads[f[0]]}
+	// htools counts no vcpus of an offline or forthcoming instance, and no memory of one that is down either.
+	if state := f.text(4); state != "ADMIN_offline" && f.text(12) != "Y" {
+		c.Need.CPUMilli = uint64(vcpus * 1000)
+		if !strings.HasSuffix(state, "_down") {
+			c.Need.MemoryBytes = uint64(memory) * mib
+			r.used[node] += memory
 		}
-	default:
+	}
+	switch {
+	case secondary != "":
+		c.Fixed = "is mirrored with DRBD"
+		r.mirrored++
+	case !slices.Contains([]string{"blockdev", "sharedfile", "gluster", "rbd", "ext"}, f.text(8)):
 		c.Fixed = "has its disk on its node"
+	case f.text(5) != "Y":
+		c.Fixed = "is not to be balanced"
+	}
+	if len(r.chosen) > 1 {
+		c.Rules.Constraints = []string{groupLabel + "=" + r.groupOf[primary].label}
 	}
 	for t := range strings.SplitSeq(f.text(9), ",") {
 		for _, p := range r.prefix {
