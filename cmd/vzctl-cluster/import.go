@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/vbauerster/mpb/v8/decor"
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -21,12 +21,18 @@ import (
 // importChunk is the size of one message of data.
 const importChunk = 256 << 10
 
+// maxTemplate is the size in bytes up to which nodes take a template.
+const maxTemplate = 16 << 30
+
 func (a *app) templateImportCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
-		Use:   "import NAME FILE",
-		Short: "make a template of a tar with a root file system",
-		Args:  operands("NAME", "FILE"),
+		Use:   "import NAME FILE|DIRECTORY|-",
+		Short: "make a template of a root file system",
+		Long: `make a template of a root file system: a tar in any usual compression, a zip or squashfs file, a directory, an OCI layout or a docker archive.
+The root may be in a folder or an archive inside. - reads standard input. It may hold 16 GiB; temporary files go to TMPDIR or /var/tmp.`,
+		Example: "  vzctl-cluster template import debian rootfs.tar.xz\n  docker save debian:13 | vzctl-cluster template import debian -",
+		Args:    operands("NAME", "FILE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if err := cluster.ValidateTemplateName(args[0]); err != nil {
 				return usage(err)
@@ -38,22 +44,52 @@ func (a *app) templateImportCommand() *cobra.Command {
 	return cmd
 }
 
-func (a *app) templateImport(ctx context.Context, o *order, name, file string) error {
+func (a *app) templateImport(ctx context.Context, o *order, name, source string) error {
+	root, err := a.openRoot(ctx, source, maxTemplate)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	d, err := a.uploadRoot(ctx, o, name, root)
+	if err != nil {
+		return err
+	}
+	if !root.HasInit() {
+		a.warn("template %s has no /sbin/init; create its containers with --init", name)
+	}
+	return a.result(d, "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+}
+
+// openRoot finds the root file system in what the user has named.
+func (a *app) openRoot(ctx context.Context, source string, limit int64) (*rootfs.Root, error) {
+	root, err := rootfs.Open(ctx, source, a.in, limit)
+	if ctx.Err() != nil && err != nil {
+		return nil, cli.Errorf(cli.Interrupted, "interrupted; nothing was changed")
+	}
+	if err != nil {
+		return nil, cli.Errorf(cli.Usage, "%s: %v", source, err)
+	}
+	return root, nil
+}
+
+// uploadRoot stores a root as a template.
+func (a *app) uploadRoot(ctx context.Context, o *order, name string, root *rootfs.Root) (d templateDoc, err error) {
+	file, err := root.Template()
+	if err != nil {
+		return d, cli.Errorf(cli.Usage, "convert the root: %v", err)
+	}
 	f, err := os.Open(file)
 	if err != nil {
-		return cli.Errorf(cli.Usage, "%v", err)
+		return d, err
 	}
 	defer f.Close()
 	st, err := f.Stat()
 	if err != nil {
-		return fmt.Errorf("import: %w", err)
-	}
-	if !st.Mode().IsRegular() {
-		return cli.Errorf(cli.Usage, "%s is not a regular file", file)
+		return d, err
 	}
 	c, err := a.cluster()
 	if err != nil {
-		return err
+		return d, err
 	}
 	var resp *vzpb.TemplateResponse
 	err = c.Upload(ctx, a.window(mutateTimeout), o.key(), func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
@@ -61,13 +97,10 @@ func (a *app) templateImport(ctx context.Context, o *order, name, file string) e
 		return err
 	})
 	if err != nil {
-		return err
+		return d, err
 	}
-	d := templateDoc{Op: o.key()}
-	if err := decode(resp.GetJson(), &d.Template); err != nil {
-		return err
-	}
-	return a.result(d, "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+	d.Op = o.key()
+	return d, decode(resp.GetJson(), &d.Template)
 }
 
 // upload sends the whole file to one master.

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"archive/tar"
+	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -268,7 +271,11 @@ func TestTemplates(t *testing.T) {
 		t.Errorf("%q", r.out)
 	}
 	file := filepath.Join(t.TempDir(), "t.tar")
-	if err := os.WriteFile(file, make([]byte, importChunk*2+7), 0o600); err != nil {
+	var root bytes.Buffer
+	tw := tar.NewWriter(&root)
+	_ = tw.WriteHeader(&tar.Header{Name: "sbin/init", Size: importChunk*2 + 7})
+	_, _ = tw.Write(make([]byte, importChunk*2+7))
+	if err := errors.Join(tw.Close(), os.WriteFile(file, root.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	f := newFake(t).says("ImportTemplate", &vzpb.TemplateResponse{Json: mustJSON(cluster.Template{Name: "debian", Digest: "abc"})}, nil)
@@ -276,7 +283,7 @@ func TestTemplates(t *testing.T) {
 		t.Errorf("%v", d)
 	}
 	req, _ := last[*vzpb.ImportTemplateRequest](f)
-	if h := req.GetHeader(); h.GetSize() != importChunk*2+7 || h.GetName() != "debian" || h.GetOpKey() == "" {
+	if h := req.GetHeader(); h.GetSize() != uint64(root.Len()) || h.GetName() != "debian" || h.GetOpKey() == "" {
 		t.Errorf("%v", h)
 	}
 	newFake(t).says("ImportTemplate", nil, status.Error(codes.InvalidArgument, "not a tar")).run(t, "template", "import", "debian", file).fails(t, 2, "USAGE", "not a tar")

@@ -53,7 +53,7 @@ func TestUsage(t *testing.T) {
 		{[]string{"migrate", "101", "--to", "n2", "--mode", "teleport"}, "stopcopy"}, {[]string{"migrate", "101", "--to", "n2", "--bwlimit", "fast"}, "not a size"},
 		{[]string{"history", "1", "2"}, "unexpected"}, {[]string{"migrations", "1", "2"}, "unexpected"}, {[]string{"job", "show"}, "KEY missing"},
 		{[]string{"job", "show", "a b"}, "operation key"}, {[]string{"template", "import", "../x", "f"}, "template"},
-		{[]string{"template", "import", "x", "/does/not/exist"}, "no such file"}, {[]string{"template", "import", "x", "/"}, "regular"},
+		{[]string{"template", "import", "x", "/does/not/exist"}, "no such file"}, {[]string{"template", "import", "x", "/dev/null"}, "regular"},
 		{[]string{"console", "101", "--tail", "-1"}, "not a size"}, {[]string{"status", "--masters", "a:b:c"}, "HOST:PORT"},
 	} {
 		f := newFake(t)

@@ -1,0 +1,249 @@
+package rootfs
+
+import (
+	"archive/tar"
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+
+	"github.com/mholt/archives"
+	"github.com/ulikunitz/xz/lzma"
+)
+
+// headSize is how much of a file identifies its format.
+const headSize = 40 << 10
+
+type decompressor func(io.Reader) (io.ReadCloser, error)
+
+func plain(in io.Reader) (io.ReadCloser, error) { return io.NopCloser(in), nil }
+
+// signature is a format that is known by its magic number.
+type signature struct {
+	offset  int
+	magic   string
+	what    string
+	convert []string // the command that converts it; the file's name is appended. nil: it is refused
+	pkg     string   // the Debian package of that command
+}
+
+var signatures = []signature{
+	{0, "hsqs", "a squashfs image", []string{"sqfs2tar", "--"}, "squashfs-tools-ng"},
+	{0, "\x89LZO\x00\r\n\x1a\n", "compressed with lzop", []string{"lzop", "-dc", "--"}, "lzop"},
+	{magic: "QFI\xfb", what: "a qcow2 disk image"},
+	{magic: "KDMV", what: "a VMDK disk image"},
+	{magic: "WithoutFreeSpace", what: "a ploop disk image"},
+	{magic: "WithouFreSpacExt", what: "a ploop disk image"},
+	{offset: 510, magic: "\x55\xaa", what: "a disk image"},
+	{offset: 1080, magic: "\x53\xef", what: "an ext4 image"},
+	{offset: 32769, magic: "CD001", what: "an ISO image"},
+}
+
+// identify sets r.walk for a directory or an archive. Of anything else it removes one layer, and returns the resulting file.
+func (r *Root) identify(source string) (inner string, err error) {
+	f, err := os.Open(source)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	if st, err := f.Stat(); err != nil || st.IsDir() {
+		r.walk = dirWalker(source, r.temp)
+		return "", err
+	}
+	if isTar(source, plain) {
+		r.walk, r.native = tarWalker(source, plain), source
+		return "", nil
+	}
+	in := bufio.NewReaderSize(f, headSize)
+	head, _ := in.Peek(headSize) // most files are longer, some are not
+	matches := func(format archives.Format) bool {
+		m, err := format.Match(r.ctx, "", bytes.NewReader(head))
+		return err == nil && m.ByStream
+	}
+	for _, c := range []archives.Compression{archives.Gz{}, archives.Zstd{}} { // nodes read these
+		if matches(c) && isTar(source, c.OpenReader) {
+			r.walk, r.native = tarWalker(source, c.OpenReader), source
+			return "", nil
+		}
+	}
+	for _, c := range []archives.Compression{archives.Gz{}, archives.Zstd{}, archives.Xz{}, archives.Bz2{}, archives.Lz4{}, archives.Lzip{}, archives.Sz{}} {
+		if matches(c) {
+			return r.decompress(in, c.OpenReader)
+		}
+	}
+	if bytes.HasPrefix(head, []byte("\x5d\x00\x00")) {
+		return r.decompress(in, func(in io.Reader) (io.ReadCloser, error) {
+			out, err := lzma.NewReader(in)
+			return io.NopCloser(out), err
+		})
+	}
+	for _, a := range []archives.Extraction{archives.Zip{}, archives.SevenZip{}} {
+		if matches(a) {
+			r.walk = archiveWalker(r.ctx, source, a)
+			return "", nil
+		}
+	}
+	for _, s := range signatures {
+		if len(head) > s.offset && bytes.HasPrefix(head[s.offset:], []byte(s.magic)) {
+			return r.convert(s, source)
+		}
+	}
+	return "", errors.New("not a tar archive, nor another known form of a root file system (a directory, zip, squashfs, an OCI or docker image)")
+}
+
+func (r *Root) decompress(in io.Reader, open decompressor) (string, error) {
+	out, err := open(in)
+	if err != nil {
+		return "", damaged(err)
+	}
+	defer out.Close()
+	return r.spool(damagedReader{out})
+}
+
+// convert runs the program that reads a format.
+func (r *Root) convert(s signature, source string) (string, error) {
+	if s.convert == nil {
+		return "", fmt.Errorf("it is %s; mount its root file system and give that directory", s.what)
+	}
+	ctx, cancel := context.WithCancel(r.ctx)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, s.convert[0], slices.Concat(s.convert[1:], []string{source})...)
+	var stderr strings.Builder
+	cmd.Stderr = &stderr
+	out, err := cmd.StdoutPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return "", fmt.Errorf("it is %s, which needs %s (Debian package %s): %w", s.what, s.convert[0], s.pkg, err)
+	}
+	file, err := r.spool(out)
+	if err != nil {
+		cancel()
+	}
+	if failed := cmd.Wait(); err == nil && failed != nil {
+		err = damaged(fmt.Errorf("%s: %w: %.300s", s.convert[0], failed, stderr.String()))
+	}
+	return file, err
+}
+
+func damaged(err error) error {
+	return fmt.Errorf("it is damaged or incomplete (%w); download or create it again", err)
+}
+
+// damagedReader blames the input for errors of reading.
+type damagedReader struct{ io.Reader }
+
+func (d damagedReader) Read(p []byte) (int, error) {
+	n, err := d.Reader.Read(p)
+	if err != nil && err != io.EOF {
+		err = damaged(err)
+	}
+	return n, err
+}
+
+func isTar(file string, open decompressor) bool {
+	errFirst := errors.New("it has an entry")
+	return errors.Is(tarWalker(file, open)(func(*tar.Header, io.Reader) error { return errFirst }), errFirst)
+}
+
+func tarWalker(file string, open decompressor) walker {
+	return func(visit visitor) error {
+		f, err := os.Open(file)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		in, err := open(bufio.NewReaderSize(f, 1<<18))
+		if err != nil {
+			return damaged(err)
+		}
+		defer in.Close()
+		return walkTar(in, visit)
+	}
+}
+
+// walkTar also notices an archive that was cut off between two entries, and a wrong checksum of its compression.
+func walkTar(in io.Reader, visit visitor) error {
+	const block = 512
+	counted := &countingReader{Reader: in}
+	tr := tar.NewReader(counted)
+	for {
+		before := counted.n
+		h, err := tr.Next()
+		if errors.Is(err, io.EOF) && counted.n-before < block {
+			return damaged(errors.New("the end marker is missing"))
+		}
+		if errors.Is(err, io.EOF) {
+			// Tar pads to whole records. Released versions ignored whatever followed.
+			if _, err := io.CopyN(io.Discard, damagedReader{in}, 16<<20); err != io.EOF {
+				return err
+			}
+			return nil
+		}
+		if err != nil {
+			return damaged(err)
+		}
+		if err := visit(h, damagedReader{tr}); err != nil {
+			return err
+		}
+		if _, err := io.Copy(io.Discard, damagedReader{tr}); err != nil {
+			return err
+		}
+	}
+}
+
+type countingReader struct {
+	io.Reader
+	n int64
+}
+
+func (c *countingReader) Read(p []byte) (int, error) {
+	n, err := c.Reader.Read(p)
+	c.n += int64(n)
+	return n, err
+}
+
+// archiveWalker reads formats that have no owners: everything becomes root's.
+func archiveWalker(ctx context.Context, file string, format archives.Extractor) walker {
+	return func(visit visitor) error {
+		f, err := os.Open(file)
+		if err != nil {
+			return err
+		}
+		defer f.Close()
+		var visitErr error
+		err = format.Extract(ctx, f, func(_ context.Context, info archives.FileInfo) error {
+			h, err := tar.FileInfoHeader(info, info.LinkTarget)
+			if err != nil {
+				return err
+			}
+			h.Name = info.NameInArchive
+			content, err := info.Open()
+			if err != nil {
+				return err
+			}
+			defer content.Close()
+			if h.Typeflag == tar.TypeSymlink && h.Linkname == "" {
+				target, err := io.ReadAll(io.LimitReader(content, 4096))
+				if err != nil {
+					return err
+				}
+				h.Linkname = string(target)
+			}
+			visitErr = visit(h, damagedReader{content})
+			return visitErr
+		})
+		if err != nil {
+			return cmp.Or(visitErr, damaged(err))
+		}
+		return visitErr
+	}
+}

@@ -1,0 +1,144 @@
+package rootfs
+
+import (
+	"archive/tar"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+)
+
+// The files that identify a container image.
+const (
+	ociLayout      = "oci-layout"
+	dockerManifest = "manifest.json"
+)
+
+// ociFileRE matches the files of an OCI layout. No such name leads out of a directory.
+var ociFileRE = regexp.MustCompile(`^(index\.json|blobs/[a-z0-9]+/[a-f0-9]+)$`)
+
+// imageKind returns the file that identifies a container image; empty for anything else.
+func (s *survey) imageKind() string {
+	_, isRoot := s.owners[""]
+	switch {
+	case isRoot:
+	case s.top[ociLayout]:
+		return ociLayout
+	case s.top[dockerManifest]:
+		return dockerManifest
+	}
+	return ""
+}
+
+// flatten merges the layers of an image into one tar, and returns that file.
+func (r *Root) flatten(kind string) (string, error) {
+	open := r.dockerImage
+	if kind == ociLayout {
+		open = r.ociImage
+	}
+	image, err := open()
+	if err != nil {
+		return "", fmt.Errorf("read the container image: %w", err)
+	}
+	config, err := image.ConfigFile()
+	if err != nil {
+		return "", damaged(err)
+	}
+	if !runnable(config.Platform()) {
+		return "", fmt.Errorf("it is an image for %s; nodes run linux/amd64", config.Platform())
+	}
+	merged := mutate.Extract(image)
+	defer merged.Close()
+	return r.spool(damagedReader{merged})
+}
+
+func runnable(p *v1.Platform) bool {
+	return p == nil || p.OS == "linux" && (p.Architecture == "amd64" || p.Architecture == "386" || p.Architecture == "")
+}
+
+func (r *Root) dockerImage() (v1.Image, error) {
+	out, in := io.Pipe()
+	defer out.Close()
+	go func() {
+		in.CloseWithError(writeTar(in, func(visit visitor) error {
+			return r.walk(func(h *tar.Header, content io.Reader) error {
+				h.Name = clean(h.Name)
+				return visit(h, content)
+			})
+		}))
+	}()
+	file, err := r.spool(out)
+	if err != nil {
+		return nil, err
+	}
+	return tarball.ImageFromPath(file, nil)
+}
+
+func (r *Root) ociImage() (v1.Image, error) {
+	dir, err := os.MkdirTemp(r.temp, "")
+	if err != nil {
+		return nil, err
+	}
+	err = r.walk(func(h *tar.Header, content io.Reader) error {
+		name := clean(h.Name)
+		if h.Typeflag != tar.TypeReg || !ociFileRE.MatchString(name) {
+			return nil
+		}
+		file, err := r.spool(content)
+		if err != nil {
+			return err
+		}
+		to := filepath.Join(dir, name)
+		return errors.Join(os.MkdirAll(filepath.Dir(to), 0o700), os.Rename(file, to))
+	})
+	if err != nil {
+		return nil, err
+	}
+	index, err := layout.ImageIndexFromPath(dir)
+	if err != nil {
+		return nil, err
+	}
+	images := map[v1.Hash]v1.Image{}
+	if err := collect(index, images, maxNesting); err != nil {
+		return nil, err
+	}
+	for _, image := range images {
+		if len(images) == 1 {
+			return image, nil
+		}
+	}
+	return nil, fmt.Errorf("it has %d images for linux/amd64; export exactly one", len(images))
+}
+
+// collect adds the images for linux/amd64 of an index and of those in it.
+func collect(index v1.ImageIndex, images map[v1.Hash]v1.Image, depth int) error {
+	manifest, err := index.IndexManifest()
+	if err != nil {
+		return err
+	}
+	for _, d := range manifest.Manifests {
+		switch {
+		case d.Platform != nil && !d.Platform.Satisfies(v1.Platform{OS: "linux", Architecture: "amd64"}):
+		case d.MediaType.IsImage():
+			if images[d.Digest], err = index.Image(d.Digest); err != nil {
+				return err
+			}
+		case d.MediaType.IsIndex() && depth > 0:
+			inner, err := index.ImageIndex(d.Digest)
+			if err == nil {
+				err = collect(inner, images, depth-1)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
