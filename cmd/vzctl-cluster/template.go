@@ -21,7 +21,7 @@ const templateStandard = "name,size,digest,created"
 
 func (a *app) templateCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "template", Short: "what containers are made from", Args: cobra.ArbitraryArgs, RunE: group}
-	cmd.AddCommand(a.templateListCommand(), a.templateImportCommand(), a.templateBuildCommand())
+	cmd.AddCommand(a.templateListCommand(), a.templateImportCommand(), a.templateBuildCommand(), a.templateRemoveCommand())
 	return cmd
 }
 
@@ -43,6 +43,24 @@ func (a *app) templateListCommand() *cobra.Command {
 		}),
 	}
 	l.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) templateRemoveCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:     "remove NAME",
+		Aliases: []string{"rm", "delete"},
+		Short:   "remove a template; containers that were made from it are not affected",
+		Args:    operands("NAME"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if _, err := submit(cmd.Context(), a, vzpb.ClusterClient.RemoveTemplate, &vzpb.RemoveTemplateRequest{OpKey: o.key(), Name: args[0]}); err != nil {
+				return err
+			}
+			return a.result(map[string]string{"name": args[0], "op": o.key()}, "template %s was removed", args[0])
+		}),
+	}
+	o.register(cmd.Flags())
 	return cmd
 }
 

@@ -55,6 +55,10 @@ type Spec struct {
 	HAPriority int       `json:"ha_priority,omitempty"`
 	Rules      Rules     `json:"rules,omitzero"` // on which nodes it may be
 
+	// BootOrder: of the containers that a node is to start, those with a higher one start first. Format 4.
+	BootOrder uint64 `json:"bootorder,omitempty"`
+	// Description is the operator's note. Format 4.
+	Description string `json:"description,omitempty"`
 	// AllowInodeChange permits a live migration although a workload is known to depend on inode numbers. Format 4.
 	AllowInodeChange bool `json:"allow_inode_change,omitempty"`
 	// FullSandbox lets the guest use isolation features that CRIU cannot restore. It then migrates by restart only. Store format 4.

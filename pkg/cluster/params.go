@@ -21,6 +21,8 @@ const (
 	FieldNameserver  = "net.nameserver"
 	FieldBridge      = "net.bridge"
 	FieldOnBoot      = "onboot"
+	FieldBootOrder   = "bootorder"
+	FieldDescription = "description"
 	FieldPostCopy    = "postcopy"
 	FieldInit        = "init"
 	FieldHA          = "ha"
@@ -75,6 +77,8 @@ var params = []Param{
 	{"net.mac", "mac", EffectFixed, Format1, func(s *Spec) any { return &s.Net.MAC }, optional(checkNetwork)},
 	{"privileged", "privileged", EffectFixed, Format1, func(s *Spec) any { return &s.Privileged }, nil},
 	{FieldOnBoot, "onboot", EffectLive, Format1, func(s *Spec) any { return &s.OnBoot }, nil},
+	{FieldBootOrder, "bootorder", EffectLive, Format4, func(s *Spec) any { return &s.BootOrder }, between(0, 1<<32-1, "as a priority", "10")},
+	{FieldDescription, "description", EffectLive, Format4, func(s *Spec) any { return &s.Description }, checkDescription},
 	{FieldPostCopy, "postcopy", EffectLive, Format3, func(s *Spec) any { return &s.PostCopy }, nil},
 	{FieldInit, "init", EffectNextStart, Format1, func(s *Spec) any { return &s.Init }, checkInit},
 	{"storage", "storage", EffectFixed, Format2, func(s *Spec) any { return &s.Storage }, optional(checkHA)},

@@ -13,6 +13,7 @@ import (
 func full() Spec {
 	return Spec{
 		Template: "debian", Hostname: "a", Resources: Resources{1500, 1 << 30, 2 << 30}, SwapBytes: 3, CPUUnits: 4, CPULimit: 5,
+		BootOrder: 8, Description: "d",
 		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7, FullSandbox: true,
 		Fallback: FallbackStop, AllowInodeChange: true,
 		Net:   Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"}},

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // InvalidError says what of a request can't be taken, why, and what to do about it. Nothing was changed.
@@ -164,6 +165,14 @@ func checkTemplate(_ Param, s *Spec) error {
 		return &InvalidError{"template", "", "none given", "name one (--ostemplate NAME; 'template list' shows them)"}
 	}
 	return ValidateTemplateName(s.Template)
+}
+
+func checkDescription(p Param, s *Spec) error {
+	const limit = 1024
+	if len(s.Description) > limit || !utf8.ValidString(s.Description) {
+		return &InvalidError{p.Flag, s.Description, fmt.Sprintf("longer than %d bytes, or not UTF-8", limit), "shorten or convert it"}
+	}
+	return nil
 }
 
 func checkHostname(_ Param, s *Spec) error {

@@ -93,8 +93,8 @@ type Agent struct {
 	busy       map[string]*job // by CTID: what a worker does
 	migrations map[string]*migration
 	desired    map[string]desiredMigration
-	sessions   map[string][]*execSession // by CTID
-	templates  map[string]bool
+	sessions   map[string][]*execSession  // by CTID
+	templates  map[string]*storedTemplate // by digest
 	fetching   map[string]*fetch
 	host       *vzpb.HostUsage // as last measured; nil: not
 
@@ -163,7 +163,7 @@ func New(cfg Config) (*Agent, error) {
 		guide:  identity.NewGuide(cfg.Masters),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, busy: map[string]*job{},
 		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string][]*execSession{},
-		templates: map[string]bool{}, fetching: map[string]*fetch{},
+		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{},
 	}, nil
 }
 

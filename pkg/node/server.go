@@ -103,7 +103,7 @@ func (s *server) PutTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTempla
 	if err := s.tryTemplate(stream.Context(), in); err != nil {
 		return status.Errorf(codes.InvalidArgument, "the template can't be unpacked: %v", err)
 	}
-	if err := in.keep(); err != nil {
+	if err := in.keep(header.Name); err != nil {
 		return status.Errorf(codes.Internal, "template: %v", err)
 	}
 	return stream.SendAndClose(&vzpb.PutTemplateResponse{Digest: in.digest(), Size: in.size})

@@ -292,6 +292,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 			m.assign(dm)
 		}
 	}
+	a.pruneTemplates(d.Templates)
 	a.wantTemplates(d.Templates)
 	a.mu.Unlock()
 	a.forgetClosed()

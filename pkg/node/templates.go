@@ -45,7 +45,7 @@ func (a *Agent) openTemplates() error {
 		digest, isTar := strings.CutSuffix(e.Name(), ".tar")
 		switch {
 		case isTar && digestRE.MatchString(digest):
-			a.templates[digest] = true
+			a.templates[digest] = &storedTemplate{stored: time.Now()}
 		case strings.HasPrefix(e.Name(), ".incoming-"):
 			if err := os.RemoveAll(filepath.Join(a.templateDir(), e.Name())); err != nil {
 				return err
@@ -58,7 +58,7 @@ func (a *Agent) openTemplates() error {
 // wantTemplates begins to fetch what is wanted and not here. Called with mu held.
 func (a *Agent) wantTemplates(list []*vzpb.TemplateWant) {
 	for _, w := range list {
-		if a.templates[w.Digest] || !digestRE.MatchString(w.Digest) || len(w.Peers) == 0 {
+		if a.templates[w.Digest] != nil || !digestRE.MatchString(w.Digest) || len(w.Peers) == 0 {
 			continue
 		}
 		if f := a.fetching[w.Digest]; f != nil {
@@ -137,7 +137,7 @@ func (a *Agent) fetchFrom(peer, digest string, size uint64) error {
 	if got := in.digest(); got != digest {
 		return fmt.Errorf("its content has the digest %s", got)
 	}
-	return in.keep()
+	return in.keep("")
 }
 
 // incoming is a template that is being written.
@@ -166,14 +166,20 @@ func (in *incoming) write(p []byte) error {
 
 func (in *incoming) digest() string { return hex.EncodeToString(in.h.Sum(nil)) }
 
-// keep gives it its name, durably, and has it reported.
-func (in *incoming) keep() error {
+// keep stores it durably and has it reported. name is that of an import.
+func (in *incoming) keep(name string) error {
 	digest := in.digest()
 	path := in.a.templatePath(digest)
 	if err := in.f.Sync(); err != nil {
 		return err
 	}
-	if err := os.Rename(in.f.Name(), path); err != nil {
+	in.a.mu.Lock() // a removed template with the same content may be pruned just now
+	err := os.Rename(in.f.Name(), path)
+	if err == nil {
+		in.a.templates[digest] = &storedTemplate{stored: time.Now(), name: name, listed: name == ""}
+	}
+	in.a.mu.Unlock()
+	if err != nil {
 		return err
 	}
 	in.kept = true
@@ -185,9 +191,6 @@ func (in *incoming) keep() error {
 	if err := d.Sync(); err != nil {
 		return err
 	}
-	in.a.mu.Lock()
-	in.a.templates[digest] = true
-	in.a.mu.Unlock()
 	in.a.wake()
 	return nil
 }
@@ -202,7 +205,7 @@ func (in *incoming) discard() {
 // addTemplate adds the files of a container's template, if it is here.
 func (a *Agent) addTemplate(ctx context.Context, at migrate.Attempt, l *basis.Library) error {
 	a.mu.Lock()
-	here := a.templates[at.Container.Digest]
+	here := a.templates[at.Container.Digest] != nil
 	a.mu.Unlock()
 	if !here {
 		return nil

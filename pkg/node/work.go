@@ -91,7 +91,7 @@ func (a *Agent) nextAttach(c cluster.Container) *action {
 
 // nextCreate makes a container that was placed here, once its template has arrived.
 func (a *Agent) nextCreate(c cluster.Container) *action {
-	if c.State != cluster.ContainerCreating || a.failed(c.CTID, orderSpec, c.SpecGen) || !a.templates[c.Digest] {
+	if c.State != cluster.ContainerCreating || a.failed(c.CTID, orderSpec, c.SpecGen) || a.templates[c.Digest] == nil {
 		return nil
 	}
 	tar := a.templatePath(c.Digest)
@@ -153,13 +153,18 @@ func (a *Agent) reconcile() {
 	for _, d := range a.discards {
 		ctids[d.Ctid] = true
 	}
+	turn := a.bootOrderDue(inHands)
 	for ctid := range ctids {
 		if inHands[ctid] || a.busy[ctid] != nil {
 			continue
 		}
 		w, owned := a.wanted[ctid]
 		if act := a.next(ctid, w, owned); act != nil {
-			j := &job{guarded: w.c.Spec.HA && act.kind == orderRun && w.c.Want == cluster.WantRunning, epoch: w.c.Epoch}
+			starts := act.kind == orderRun && w.c.Want == cluster.WantRunning
+			if starts && w.c.Spec.BootOrder < turn {
+				continue
+			}
+			j := &job{guarded: w.c.Spec.HA && starts, epoch: w.c.Epoch}
 			j.ctx, j.cancel = context.WithCancelCause(a.ctx)
 			a.busy[ctid] = j
 			a.tasks.Go(func() error {

@@ -1123,6 +1123,94 @@ func (x *TemplateResponse) GetJson() []byte {
 	return nil
 }
 
+type RemoveTemplateRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveTemplateRequest) Reset() {
+	*x = RemoveTemplateRequest{}
+	mi := &file_cluster_proto_msgTypes[21]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveTemplateRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveTemplateRequest) ProtoMessage() {}
+
+func (x *RemoveTemplateRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[21]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveTemplateRequest.ProtoReflect.Descriptor instead.
+func (*RemoveTemplateRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{21}
+}
+
+func (x *RemoveTemplateRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *RemoveTemplateRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type RemoveTemplateResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveTemplateResponse) Reset() {
+	*x = RemoveTemplateResponse{}
+	mi := &file_cluster_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveTemplateResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveTemplateResponse) ProtoMessage() {}
+
+func (x *RemoveTemplateResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveTemplateResponse.ProtoReflect.Descriptor instead.
+func (*RemoveTemplateResponse) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{22}
+}
+
 type ImportTemplateRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -1136,7 +1224,7 @@ type ImportTemplateRequest struct {
 
 func (x *ImportTemplateRequest) Reset() {
 	*x = ImportTemplateRequest{}
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1148,7 +1236,7 @@ func (x *ImportTemplateRequest) String() string {
 func (*ImportTemplateRequest) ProtoMessage() {}
 
 func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1161,7 +1249,7 @@ func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ImportTemplateRequest) GetPart() isImportTemplateRequest_Part {
@@ -1213,13 +1301,14 @@ type CreateContainerRequest struct {
 	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"` // cluster.Spec
 	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`      // place and check, change nothing
 	Count         uint32                 `protobuf:"varint,60,opt,name=count,proto3" json:"count,omitempty"`                     // CreateContainers: how many
+	Alias         string                 `protobuf:"bytes,61,opt,name=alias,proto3" json:"alias,omitempty"`                      // CreateContainer with a CTID in `name`: its name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *CreateContainerRequest) Reset() {
 	*x = CreateContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1231,7 +1320,7 @@ func (x *CreateContainerRequest) String() string {
 func (*CreateContainerRequest) ProtoMessage() {}
 
 func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1244,7 +1333,7 @@ func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateContainerRequest.ProtoReflect.Descriptor instead.
 func (*CreateContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CreateContainerRequest) GetOpKey() string {
@@ -1289,6 +1378,13 @@ func (x *CreateContainerRequest) GetCount() uint32 {
 	return 0
 }
 
+func (x *CreateContainerRequest) GetAlias() string {
+	if x != nil {
+		return x.Alias
+	}
+	return ""
+}
+
 type ContainerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                            // cluster.Container
@@ -1303,7 +1399,7 @@ type ContainerResponse struct {
 
 func (x *ContainerResponse) Reset() {
 	*x = ContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1315,7 +1411,7 @@ func (x *ContainerResponse) String() string {
 func (*ContainerResponse) ProtoMessage() {}
 
 func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1328,7 +1424,7 @@ func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerResponse.ProtoReflect.Descriptor instead.
 func (*ContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ContainerResponse) GetJson() []byte {
@@ -1384,7 +1480,7 @@ type ListContainersRequest struct {
 
 func (x *ListContainersRequest) Reset() {
 	*x = ListContainersRequest{}
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1396,7 +1492,7 @@ func (x *ListContainersRequest) String() string {
 func (*ListContainersRequest) ProtoMessage() {}
 
 func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1409,7 +1505,7 @@ func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersRequest.ProtoReflect.Descriptor instead.
 func (*ListContainersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ListContainersRequest) GetName() string {
@@ -1443,7 +1539,7 @@ type ListContainersResponse struct {
 
 func (x *ListContainersResponse) Reset() {
 	*x = ListContainersResponse{}
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1551,7 @@ func (x *ListContainersResponse) String() string {
 func (*ListContainersResponse) ProtoMessage() {}
 
 func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1564,7 @@ func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersResponse.ProtoReflect.Descriptor instead.
 func (*ListContainersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ListContainersResponse) GetContainers() []*ContainerResponse {
@@ -1494,7 +1590,7 @@ type WatchContainerRequest struct {
 
 func (x *WatchContainerRequest) Reset() {
 	*x = WatchContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1506,7 +1602,7 @@ func (x *WatchContainerRequest) String() string {
 func (*WatchContainerRequest) ProtoMessage() {}
 
 func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1519,7 +1615,7 @@ func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchContainerRequest.ProtoReflect.Descriptor instead.
 func (*WatchContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *WatchContainerRequest) GetName() string {
@@ -1536,13 +1632,14 @@ type SetContainerRequest struct {
 	SpecJson      []byte                 `protobuf:"bytes,3,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`
 	Fields        []string               `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"` // those of the spec to take
 	Edits         []*ListEdit            `protobuf:"bytes,5,rep,name=edits,proto3" json:"edits,omitempty"`   // applied to the stored lists. An edit overrides the same name in `fields`, which older masters use
+	Rename        string                 `protobuf:"bytes,6,opt,name=rename,proto3" json:"rename,omitempty"` // its new name
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SetContainerRequest) Reset() {
 	*x = SetContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1554,7 +1651,7 @@ func (x *SetContainerRequest) String() string {
 func (*SetContainerRequest) ProtoMessage() {}
 
 func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1567,7 +1664,7 @@ func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetContainerRequest.ProtoReflect.Descriptor instead.
 func (*SetContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetContainerRequest) GetOpKey() string {
@@ -1605,6 +1702,13 @@ func (x *SetContainerRequest) GetEdits() []*ListEdit {
 	return nil
 }
 
+func (x *SetContainerRequest) GetRename() string {
+	if x != nil {
+		return x.Rename
+	}
+	return ""
+}
+
 type ListEdit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Field         string                 `protobuf:"bytes,1,opt,name=field,proto3" json:"field,omitempty"`
@@ -1617,7 +1721,7 @@ type ListEdit struct {
 
 func (x *ListEdit) Reset() {
 	*x = ListEdit{}
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1629,7 +1733,7 @@ func (x *ListEdit) String() string {
 func (*ListEdit) ProtoMessage() {}
 
 func (x *ListEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1642,7 +1746,7 @@ func (x *ListEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEdit.ProtoReflect.Descriptor instead.
 func (*ListEdit) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListEdit) GetField() string {
@@ -1686,7 +1790,7 @@ type ContainerOpRequest struct {
 
 func (x *ContainerOpRequest) Reset() {
 	*x = ContainerOpRequest{}
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1698,7 +1802,7 @@ func (x *ContainerOpRequest) String() string {
 func (*ContainerOpRequest) ProtoMessage() {}
 
 func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1711,7 +1815,7 @@ func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerOpRequest.ProtoReflect.Descriptor instead.
 func (*ContainerOpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ContainerOpRequest) GetOpKey() string {
@@ -1765,7 +1869,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1777,7 +1881,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1790,7 +1894,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ExecRequest) GetPart() isExecRequest_Part {
@@ -1893,7 +1997,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1905,7 +2009,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1918,7 +2022,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ExecResponse) GetPart() isExecResponse_Part {
@@ -1987,7 +2091,7 @@ type ConsoleLogRequest struct {
 
 func (x *ConsoleLogRequest) Reset() {
 	*x = ConsoleLogRequest{}
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1999,7 +2103,7 @@ func (x *ConsoleLogRequest) String() string {
 func (*ConsoleLogRequest) ProtoMessage() {}
 
 func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2012,7 +2116,7 @@ func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogRequest.ProtoReflect.Descriptor instead.
 func (*ConsoleLogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ConsoleLogRequest) GetName() string {
@@ -2038,7 +2142,7 @@ type ConsoleLogResponse struct {
 
 func (x *ConsoleLogResponse) Reset() {
 	*x = ConsoleLogResponse{}
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2154,7 @@ func (x *ConsoleLogResponse) String() string {
 func (*ConsoleLogResponse) ProtoMessage() {}
 
 func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2167,7 @@ func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogResponse.ProtoReflect.Descriptor instead.
 func (*ConsoleLogResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ConsoleLogResponse) GetData() []byte {
@@ -2083,7 +2187,7 @@ type CheckContainerRequest struct {
 
 func (x *CheckContainerRequest) Reset() {
 	*x = CheckContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2095,7 +2199,7 @@ func (x *CheckContainerRequest) String() string {
 func (*CheckContainerRequest) ProtoMessage() {}
 
 func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2108,7 +2212,7 @@ func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerRequest.ProtoReflect.Descriptor instead.
 func (*CheckContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CheckContainerRequest) GetName() string {
@@ -2134,7 +2238,7 @@ type CheckContainerResponse struct {
 
 func (x *CheckContainerResponse) Reset() {
 	*x = CheckContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2250,7 @@ func (x *CheckContainerResponse) String() string {
 func (*CheckContainerResponse) ProtoMessage() {}
 
 func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2263,7 @@ func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerResponse.ProtoReflect.Descriptor instead.
 func (*CheckContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CheckContainerResponse) GetJson() []byte {
@@ -2186,7 +2290,7 @@ type MigrateRequest struct {
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2198,7 +2302,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2211,7 +2315,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *MigrateRequest) GetOpKey() string {
@@ -2287,7 +2391,7 @@ type MigrationResponse struct {
 
 func (x *MigrationResponse) Reset() {
 	*x = MigrationResponse{}
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2299,7 +2403,7 @@ func (x *MigrationResponse) String() string {
 func (*MigrationResponse) ProtoMessage() {}
 
 func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2312,7 +2416,7 @@ func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationResponse.ProtoReflect.Descriptor instead.
 func (*MigrationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *MigrationResponse) GetJson() []byte {
@@ -2340,7 +2444,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2352,7 +2456,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2365,7 +2469,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ListMigrationsRequest) GetName() string {
@@ -2399,7 +2503,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2411,7 +2515,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2424,7 +2528,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
@@ -2450,7 +2554,7 @@ type WatchMigrationRequest struct {
 
 func (x *WatchMigrationRequest) Reset() {
 	*x = WatchMigrationRequest{}
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2566,7 @@ func (x *WatchMigrationRequest) String() string {
 func (*WatchMigrationRequest) ProtoMessage() {}
 
 func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2579,7 @@ func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMigrationRequest.ProtoReflect.Descriptor instead.
 func (*WatchMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WatchMigrationRequest) GetId() string {
@@ -2494,7 +2598,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2506,7 +2610,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2519,7 +2623,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *GetOperationRequest) GetOpKey() string {
@@ -2538,7 +2642,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2550,7 +2654,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2563,7 +2667,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *GetOperationResponse) GetJson() []byte {
@@ -2585,7 +2689,7 @@ type AddMasterRequest struct {
 
 func (x *AddMasterRequest) Reset() {
 	*x = AddMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2597,7 +2701,7 @@ func (x *AddMasterRequest) String() string {
 func (*AddMasterRequest) ProtoMessage() {}
 
 func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2610,7 +2714,7 @@ func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterRequest.ProtoReflect.Descriptor instead.
 func (*AddMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AddMasterRequest) GetId() string {
@@ -2649,7 +2753,7 @@ type AddMasterResponse struct {
 
 func (x *AddMasterResponse) Reset() {
 	*x = AddMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2661,7 +2765,7 @@ func (x *AddMasterResponse) String() string {
 func (*AddMasterResponse) ProtoMessage() {}
 
 func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2674,7 +2778,7 @@ func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterResponse.ProtoReflect.Descriptor instead.
 func (*AddMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 type ListMastersRequest struct {
@@ -2685,7 +2789,7 @@ type ListMastersRequest struct {
 
 func (x *ListMastersRequest) Reset() {
 	*x = ListMastersRequest{}
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2697,7 +2801,7 @@ func (x *ListMastersRequest) String() string {
 func (*ListMastersRequest) ProtoMessage() {}
 
 func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2710,7 +2814,7 @@ func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersRequest.ProtoReflect.Descriptor instead.
 func (*ListMastersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 type ListMastersResponse struct {
@@ -2722,7 +2826,7 @@ type ListMastersResponse struct {
 
 func (x *ListMastersResponse) Reset() {
 	*x = ListMastersResponse{}
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2734,7 +2838,7 @@ func (x *ListMastersResponse) String() string {
 func (*ListMastersResponse) ProtoMessage() {}
 
 func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2747,7 +2851,7 @@ func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersResponse.ProtoReflect.Descriptor instead.
 func (*ListMastersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListMastersResponse) GetJson() []byte {
@@ -2769,7 +2873,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2781,7 +2885,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2794,7 +2898,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RemoveMasterRequest) GetOpKey() string {
@@ -2835,7 +2939,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2847,7 +2951,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2860,7 +2964,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *StepDownRequest) GetOpKey() string {
@@ -2886,7 +2990,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2898,7 +3002,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2911,7 +3015,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *StepDownResponse) GetWas() string {
@@ -2929,7 +3033,7 @@ type MasterStateRequest struct {
 
 func (x *MasterStateRequest) Reset() {
 	*x = MasterStateRequest{}
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2941,7 +3045,7 @@ func (x *MasterStateRequest) String() string {
 func (*MasterStateRequest) ProtoMessage() {}
 
 func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2954,7 +3058,7 @@ func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateRequest.ProtoReflect.Descriptor instead.
 func (*MasterStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 type MasterStateResponse struct {
@@ -2966,7 +3070,7 @@ type MasterStateResponse struct {
 
 func (x *MasterStateResponse) Reset() {
 	*x = MasterStateResponse{}
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2978,7 +3082,7 @@ func (x *MasterStateResponse) String() string {
 func (*MasterStateResponse) ProtoMessage() {}
 
 func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2991,7 +3095,7 @@ func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateResponse.ProtoReflect.Descriptor instead.
 func (*MasterStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *MasterStateResponse) GetJson() []byte {
@@ -3010,7 +3114,7 @@ type AdmitMasterRequest struct {
 
 func (x *AdmitMasterRequest) Reset() {
 	*x = AdmitMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3022,7 +3126,7 @@ func (x *AdmitMasterRequest) String() string {
 func (*AdmitMasterRequest) ProtoMessage() {}
 
 func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3035,7 +3139,7 @@ func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AdmitMasterRequest) GetPresenceJson() []byte {
@@ -3055,7 +3159,7 @@ type AdmitMasterResponse struct {
 
 func (x *AdmitMasterResponse) Reset() {
 	*x = AdmitMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3067,7 +3171,7 @@ func (x *AdmitMasterResponse) String() string {
 func (*AdmitMasterResponse) ProtoMessage() {}
 
 func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3080,7 +3184,7 @@ func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *AdmitMasterResponse) GetRefusal() string {
@@ -3105,7 +3209,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3117,7 +3221,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3130,7 +3234,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 type SaveSnapshotResponse struct {
@@ -3142,7 +3246,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3154,7 +3258,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3167,7 +3271,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -3191,7 +3295,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3307,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3320,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *CreateTokenRequest) GetOpKey() string {
@@ -3271,7 +3375,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3283,7 +3387,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3296,7 +3400,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *CreateTokenResponse) GetJson() []byte {
@@ -3321,7 +3425,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3333,7 +3437,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3346,7 +3450,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 type ListTokensResponse struct {
@@ -3358,7 +3462,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3370,7 +3474,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3383,7 +3487,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ListTokensResponse) GetJson() []byte {
@@ -3403,7 +3507,7 @@ type DeleteTokenRequest struct {
 
 func (x *DeleteTokenRequest) Reset() {
 	*x = DeleteTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3415,7 +3519,7 @@ func (x *DeleteTokenRequest) String() string {
 func (*DeleteTokenRequest) ProtoMessage() {}
 
 func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3428,7 +3532,7 @@ func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *DeleteTokenRequest) GetOpKey() string {
@@ -3453,7 +3557,7 @@ type DeleteTokenResponse struct {
 
 func (x *DeleteTokenResponse) Reset() {
 	*x = DeleteTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3465,7 +3569,7 @@ func (x *DeleteTokenResponse) String() string {
 func (*DeleteTokenResponse) ProtoMessage() {}
 
 func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3478,7 +3582,7 @@ func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 type RemoveNodeRequest struct {
@@ -3492,7 +3596,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3504,7 +3608,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3517,7 +3621,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *RemoveNodeRequest) GetOpKey() string {
@@ -3550,7 +3654,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3666,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3679,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *RemoveNodeResponse) GetForgotten() []string {
@@ -3593,7 +3697,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3605,7 +3709,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3618,7 +3722,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 type ListAuthoritiesResponse struct {
@@ -3630,7 +3734,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3642,7 +3746,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3655,7 +3759,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListAuthoritiesResponse) GetJson() []byte {
@@ -3674,7 +3778,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3686,7 +3790,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3699,7 +3803,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RotateAuthorityRequest) GetOpKey() string {
@@ -3720,7 +3824,7 @@ type DropAuthorityRequest struct {
 
 func (x *DropAuthorityRequest) Reset() {
 	*x = DropAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3732,7 +3836,7 @@ func (x *DropAuthorityRequest) String() string {
 func (*DropAuthorityRequest) ProtoMessage() {}
 
 func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3745,7 +3849,7 @@ func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*DropAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *DropAuthorityRequest) GetOpKey() string {
@@ -3777,7 +3881,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3789,7 +3893,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3802,7 +3906,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 type GossipKeysResponse struct {
@@ -3814,7 +3918,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +3930,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +3943,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *GossipKeysResponse) GetJson() []byte {
@@ -3860,7 +3964,7 @@ type ChangeGossipKeyRequest struct {
 
 func (x *ChangeGossipKeyRequest) Reset() {
 	*x = ChangeGossipKeyRequest{}
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3872,7 +3976,7 @@ func (x *ChangeGossipKeyRequest) String() string {
 func (*ChangeGossipKeyRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3885,7 +3989,7 @@ func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ChangeGossipKeyRequest) GetOpKey() string {
@@ -3917,7 +4021,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3929,7 +4033,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3942,7 +4046,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 type VerifyResponse struct {
@@ -3954,7 +4058,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4070,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4083,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *VerifyResponse) GetJson() []byte {
@@ -4000,7 +4104,7 @@ type SetHARequest struct {
 
 func (x *SetHARequest) Reset() {
 	*x = SetHARequest{}
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4012,7 +4116,7 @@ func (x *SetHARequest) String() string {
 func (*SetHARequest) ProtoMessage() {}
 
 func (x *SetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4025,7 +4129,7 @@ func (x *SetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHARequest.ProtoReflect.Descriptor instead.
 func (*SetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *SetHARequest) GetOpKey() string {
@@ -4057,7 +4161,7 @@ type GetHARequest struct {
 
 func (x *GetHARequest) Reset() {
 	*x = GetHARequest{}
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4069,7 +4173,7 @@ func (x *GetHARequest) String() string {
 func (*GetHARequest) ProtoMessage() {}
 
 func (x *GetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4082,7 +4186,7 @@ func (x *GetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHARequest.ProtoReflect.Descriptor instead.
 func (*GetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 type HAStatusResponse struct {
@@ -4094,7 +4198,7 @@ type HAStatusResponse struct {
 
 func (x *HAStatusResponse) Reset() {
 	*x = HAStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4106,7 +4210,7 @@ func (x *HAStatusResponse) String() string {
 func (*HAStatusResponse) ProtoMessage() {}
 
 func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4119,7 +4223,7 @@ func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAStatusResponse.ProtoReflect.Descriptor instead.
 func (*HAStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *HAStatusResponse) GetJson() []byte {
@@ -4141,7 +4245,7 @@ type LabelNodeRequest struct {
 
 func (x *LabelNodeRequest) Reset() {
 	*x = LabelNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4153,7 +4257,7 @@ func (x *LabelNodeRequest) String() string {
 func (*LabelNodeRequest) ProtoMessage() {}
 
 func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4166,7 +4270,7 @@ func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelNodeRequest.ProtoReflect.Descriptor instead.
 func (*LabelNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *LabelNodeRequest) GetOpKey() string {
@@ -4206,7 +4310,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4218,7 +4322,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4231,7 +4335,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ExplainPlacementRequest) GetName() string {
@@ -4250,7 +4354,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4366,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4379,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ExplainPlacementResponse) GetJson() []byte {
@@ -4297,7 +4401,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4309,7 +4413,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4322,7 +4426,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *RebalanceRequest) GetOpKey() string {
@@ -4362,7 +4466,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4478,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4491,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *PlanResponse) GetJson() []byte {
@@ -4408,7 +4512,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4420,7 +4524,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4433,7 +4537,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -4466,7 +4570,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4582,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4595,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -4510,7 +4614,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4522,7 +4626,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4535,7 +4639,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -4556,7 +4660,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4568,7 +4672,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4581,7 +4685,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -4613,7 +4717,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4625,7 +4729,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4638,7 +4742,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_proto_rawDescGZIP(), []int{87}
 }
 
 type DumpResponse struct {
@@ -4650,7 +4754,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4662,7 +4766,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4675,7 +4779,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -4696,7 +4800,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4708,7 +4812,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4721,7 +4825,7 @@ func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest_Header.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest_Header) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{21, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{23, 0}
 }
 
 func (x *ImportTemplateRequest_Header) GetOpKey() string {
@@ -4759,7 +4863,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[89]
+	mi := &file_cluster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4771,7 +4875,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[89]
+	mi := &file_cluster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4784,7 +4888,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{30, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{32, 0}
 }
 
 func (x *ExecRequest_Start) GetName() string {
@@ -4839,7 +4943,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4851,7 +4955,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4864,7 +4968,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{30, 1}
+	return file_cluster_proto_rawDescGZIP(), []int{32, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() uint32 {
@@ -4954,7 +5058,11 @@ const file_cluster_proto_rawDesc = "" +
 	"\x15ListTemplatesResponse\x125\n" +
 	"\ttemplates\x18\x01 \x03(\v2\x17.vz.v1.TemplateResponseR\ttemplates\"&\n" +
 	"\x10TemplateResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xbd\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"B\n" +
+	"\x15RemoveTemplateRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"\x18\n" +
+	"\x16RemoveTemplateResponse\"\xbd\x01\n" +
 	"\x15ImportTemplateRequest\x12=\n" +
 	"\x06header\x18\x01 \x01(\v2#.vz.v1.ImportTemplateRequest.HeaderH\x00R\x06header\x12\x14\n" +
 	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1aG\n" +
@@ -4962,14 +5070,15 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
-	"\x04part\"\x9f\x01\n" +
+	"\x04part\"\xb5\x01\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02on\x18\x03 \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x14\n" +
-	"\x05count\x18< \x01(\rR\x05count\"\xb5\x01\n" +
+	"\x05count\x18< \x01(\rR\x05count\x12\x14\n" +
+	"\x05alias\x18= \x01(\tR\x05alias\"\xb5\x01\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
@@ -4989,13 +5098,14 @@ const file_cluster_proto_rawDesc = "" +
 	"containers\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"+\n" +
 	"\x15WatchContainerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\x9c\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xb4\x01\n" +
 	"\x13SetContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
 	"\tspec_json\x18\x03 \x01(\fR\bspecJson\x12\x16\n" +
 	"\x06fields\x18\x04 \x03(\tR\x06fields\x12%\n" +
-	"\x05edits\x18\x05 \x03(\v2\x0f.vz.v1.ListEditR\x05edits\"`\n" +
+	"\x05edits\x18\x05 \x03(\v2\x0f.vz.v1.ListEditR\x05edits\x12\x16\n" +
+	"\x06rename\x18\x06 \x01(\tR\x06rename\"`\n" +
 	"\bListEdit\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x12\x10\n" +
 	"\x03add\x18\x02 \x03(\tR\x03add\x12\x16\n" +
@@ -5181,7 +5291,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xfe-\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xdd.\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5197,7 +5307,9 @@ const file_cluster_proto_rawDesc = "" +
 	"GetRolling\x12\x18.vz.v1.GetRollingRequest\x1a\x16.vz.v1.RollingResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12b\n" +
 	"\x0eControlRolling\x12\x1c.vz.v1.ControlRollingRequest\x1a\x16.vz.v1.RollingResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x02idB\x06actionB\x04node\x12T\n" +
 	"\rListTemplates\x12\x1b.vz.v1.ListTemplatesRequest\x1a\x1c.vz.v1.ListTemplatesResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12m\n" +
-	"\x0eImportTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x17.vz.v1.TemplateResponse\"\"\xea\xe0\x18\x1e\b\x020\x02:\vheader.nameB\vheader.size(\x01\x12g\n" +
+	"\x0eImportTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x17.vz.v1.TemplateResponse\"\"\xea\xe0\x18\x1e\b\x020\x02:\vheader.nameB\vheader.size(\x01\x12]\n" +
+	"\x0eRemoveTemplate\x12\x1c.vz.v1.RemoveTemplateRequest\x1a\x1d.vz.v1.RemoveTemplateResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x020\x02:\x04name\x12g\n" +
 	"\x0fCreateContainer\x12\x1d.vz.v1.CreateContainerRequest\x1a\x18.vz.v1.ContainerResponse\"\x1b\xea\xe0\x18\x17\b\x020\x02:\x04nameB\x02onB\adry_run\x12W\n" +
 	"\x0eListContainers\x12\x1c.vz.v1.ListContainersRequest\x1a\x1d.vz.v1.ListContainersResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12T\n" +
 	"\x0eWatchContainer\x12\x1c.vz.v1.WatchContainerRequest\x1a\x18.vz.v1.ContainerResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12\\\n" +
@@ -5276,7 +5388,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 92)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
 var file_cluster_proto_goTypes = []any{
 	(*Page)(nil),                         // 0: vz.v1.Page
 	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
@@ -5299,250 +5411,254 @@ var file_cluster_proto_goTypes = []any{
 	(*ListTemplatesRequest)(nil),         // 18: vz.v1.ListTemplatesRequest
 	(*ListTemplatesResponse)(nil),        // 19: vz.v1.ListTemplatesResponse
 	(*TemplateResponse)(nil),             // 20: vz.v1.TemplateResponse
-	(*ImportTemplateRequest)(nil),        // 21: vz.v1.ImportTemplateRequest
-	(*CreateContainerRequest)(nil),       // 22: vz.v1.CreateContainerRequest
-	(*ContainerResponse)(nil),            // 23: vz.v1.ContainerResponse
-	(*ListContainersRequest)(nil),        // 24: vz.v1.ListContainersRequest
-	(*ListContainersResponse)(nil),       // 25: vz.v1.ListContainersResponse
-	(*WatchContainerRequest)(nil),        // 26: vz.v1.WatchContainerRequest
-	(*SetContainerRequest)(nil),          // 27: vz.v1.SetContainerRequest
-	(*ListEdit)(nil),                     // 28: vz.v1.ListEdit
-	(*ContainerOpRequest)(nil),           // 29: vz.v1.ContainerOpRequest
-	(*ExecRequest)(nil),                  // 30: vz.v1.ExecRequest
-	(*ExecResponse)(nil),                 // 31: vz.v1.ExecResponse
-	(*ConsoleLogRequest)(nil),            // 32: vz.v1.ConsoleLogRequest
-	(*ConsoleLogResponse)(nil),           // 33: vz.v1.ConsoleLogResponse
-	(*CheckContainerRequest)(nil),        // 34: vz.v1.CheckContainerRequest
-	(*CheckContainerResponse)(nil),       // 35: vz.v1.CheckContainerResponse
-	(*MigrateRequest)(nil),               // 36: vz.v1.MigrateRequest
-	(*MigrationResponse)(nil),            // 37: vz.v1.MigrationResponse
-	(*ListMigrationsRequest)(nil),        // 38: vz.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),       // 39: vz.v1.ListMigrationsResponse
-	(*WatchMigrationRequest)(nil),        // 40: vz.v1.WatchMigrationRequest
-	(*GetOperationRequest)(nil),          // 41: vz.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),         // 42: vz.v1.GetOperationResponse
-	(*AddMasterRequest)(nil),             // 43: vz.v1.AddMasterRequest
-	(*AddMasterResponse)(nil),            // 44: vz.v1.AddMasterResponse
-	(*ListMastersRequest)(nil),           // 45: vz.v1.ListMastersRequest
-	(*ListMastersResponse)(nil),          // 46: vz.v1.ListMastersResponse
-	(*RemoveMasterRequest)(nil),          // 47: vz.v1.RemoveMasterRequest
-	(*StepDownRequest)(nil),              // 48: vz.v1.StepDownRequest
-	(*StepDownResponse)(nil),             // 49: vz.v1.StepDownResponse
-	(*MasterStateRequest)(nil),           // 50: vz.v1.MasterStateRequest
-	(*MasterStateResponse)(nil),          // 51: vz.v1.MasterStateResponse
-	(*AdmitMasterRequest)(nil),           // 52: vz.v1.AdmitMasterRequest
-	(*AdmitMasterResponse)(nil),          // 53: vz.v1.AdmitMasterResponse
-	(*SaveSnapshotRequest)(nil),          // 54: vz.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 55: vz.v1.SaveSnapshotResponse
-	(*CreateTokenRequest)(nil),           // 56: vz.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),          // 57: vz.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),            // 58: vz.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),           // 59: vz.v1.ListTokensResponse
-	(*DeleteTokenRequest)(nil),           // 60: vz.v1.DeleteTokenRequest
-	(*DeleteTokenResponse)(nil),          // 61: vz.v1.DeleteTokenResponse
-	(*RemoveNodeRequest)(nil),            // 62: vz.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 63: vz.v1.RemoveNodeResponse
-	(*ListAuthoritiesRequest)(nil),       // 64: vz.v1.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),      // 65: vz.v1.ListAuthoritiesResponse
-	(*RotateAuthorityRequest)(nil),       // 66: vz.v1.RotateAuthorityRequest
-	(*DropAuthorityRequest)(nil),         // 67: vz.v1.DropAuthorityRequest
-	(*GossipKeysRequest)(nil),            // 68: vz.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),           // 69: vz.v1.GossipKeysResponse
-	(*ChangeGossipKeyRequest)(nil),       // 70: vz.v1.ChangeGossipKeyRequest
-	(*VerifyRequest)(nil),                // 71: vz.v1.VerifyRequest
-	(*VerifyResponse)(nil),               // 72: vz.v1.VerifyResponse
-	(*SetHARequest)(nil),                 // 73: vz.v1.SetHARequest
-	(*GetHARequest)(nil),                 // 74: vz.v1.GetHARequest
-	(*HAStatusResponse)(nil),             // 75: vz.v1.HAStatusResponse
-	(*LabelNodeRequest)(nil),             // 76: vz.v1.LabelNodeRequest
-	(*ExplainPlacementRequest)(nil),      // 77: vz.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),     // 78: vz.v1.ExplainPlacementResponse
-	(*RebalanceRequest)(nil),             // 79: vz.v1.RebalanceRequest
-	(*PlanResponse)(nil),                 // 80: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 81: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 82: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 83: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 84: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 85: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 86: vz.v1.DumpResponse
-	nil,                                  // 87: vz.v1.CreateBatchResponse.NodesEntry
-	(*ImportTemplateRequest_Header)(nil), // 88: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 89: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 90: vz.v1.ExecRequest.Resize
-	nil,                                  // 91: vz.v1.LabelNodeRequest.SetEntry
-	(*Progress)(nil),                     // 92: vz.v1.Progress
-	(*EvacuateRequest)(nil),              // 93: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 94: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 95: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 96: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 97: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 98: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 99: vz.v1.ControlRollingRequest
-	(*AddUserRequest)(nil),               // 100: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 101: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 102: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 103: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 104: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 105: vz.v1.ReadAuditRequest
-	(*MaintenanceResponse)(nil),          // 106: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 107: vz.v1.RollingResponse
-	(*UserResponse)(nil),                 // 108: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 109: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 110: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 111: vz.v1.ReadAuditResponse
+	(*RemoveTemplateRequest)(nil),        // 21: vz.v1.RemoveTemplateRequest
+	(*RemoveTemplateResponse)(nil),       // 22: vz.v1.RemoveTemplateResponse
+	(*ImportTemplateRequest)(nil),        // 23: vz.v1.ImportTemplateRequest
+	(*CreateContainerRequest)(nil),       // 24: vz.v1.CreateContainerRequest
+	(*ContainerResponse)(nil),            // 25: vz.v1.ContainerResponse
+	(*ListContainersRequest)(nil),        // 26: vz.v1.ListContainersRequest
+	(*ListContainersResponse)(nil),       // 27: vz.v1.ListContainersResponse
+	(*WatchContainerRequest)(nil),        // 28: vz.v1.WatchContainerRequest
+	(*SetContainerRequest)(nil),          // 29: vz.v1.SetContainerRequest
+	(*ListEdit)(nil),                     // 30: vz.v1.ListEdit
+	(*ContainerOpRequest)(nil),           // 31: vz.v1.ContainerOpRequest
+	(*ExecRequest)(nil),                  // 32: vz.v1.ExecRequest
+	(*ExecResponse)(nil),                 // 33: vz.v1.ExecResponse
+	(*ConsoleLogRequest)(nil),            // 34: vz.v1.ConsoleLogRequest
+	(*ConsoleLogResponse)(nil),           // 35: vz.v1.ConsoleLogResponse
+	(*CheckContainerRequest)(nil),        // 36: vz.v1.CheckContainerRequest
+	(*CheckContainerResponse)(nil),       // 37: vz.v1.CheckContainerResponse
+	(*MigrateRequest)(nil),               // 38: vz.v1.MigrateRequest
+	(*MigrationResponse)(nil),            // 39: vz.v1.MigrationResponse
+	(*ListMigrationsRequest)(nil),        // 40: vz.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),       // 41: vz.v1.ListMigrationsResponse
+	(*WatchMigrationRequest)(nil),        // 42: vz.v1.WatchMigrationRequest
+	(*GetOperationRequest)(nil),          // 43: vz.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),         // 44: vz.v1.GetOperationResponse
+	(*AddMasterRequest)(nil),             // 45: vz.v1.AddMasterRequest
+	(*AddMasterResponse)(nil),            // 46: vz.v1.AddMasterResponse
+	(*ListMastersRequest)(nil),           // 47: vz.v1.ListMastersRequest
+	(*ListMastersResponse)(nil),          // 48: vz.v1.ListMastersResponse
+	(*RemoveMasterRequest)(nil),          // 49: vz.v1.RemoveMasterRequest
+	(*StepDownRequest)(nil),              // 50: vz.v1.StepDownRequest
+	(*StepDownResponse)(nil),             // 51: vz.v1.StepDownResponse
+	(*MasterStateRequest)(nil),           // 52: vz.v1.MasterStateRequest
+	(*MasterStateResponse)(nil),          // 53: vz.v1.MasterStateResponse
+	(*AdmitMasterRequest)(nil),           // 54: vz.v1.AdmitMasterRequest
+	(*AdmitMasterResponse)(nil),          // 55: vz.v1.AdmitMasterResponse
+	(*SaveSnapshotRequest)(nil),          // 56: vz.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 57: vz.v1.SaveSnapshotResponse
+	(*CreateTokenRequest)(nil),           // 58: vz.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),          // 59: vz.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),            // 60: vz.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),           // 61: vz.v1.ListTokensResponse
+	(*DeleteTokenRequest)(nil),           // 62: vz.v1.DeleteTokenRequest
+	(*DeleteTokenResponse)(nil),          // 63: vz.v1.DeleteTokenResponse
+	(*RemoveNodeRequest)(nil),            // 64: vz.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 65: vz.v1.RemoveNodeResponse
+	(*ListAuthoritiesRequest)(nil),       // 66: vz.v1.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),      // 67: vz.v1.ListAuthoritiesResponse
+	(*RotateAuthorityRequest)(nil),       // 68: vz.v1.RotateAuthorityRequest
+	(*DropAuthorityRequest)(nil),         // 69: vz.v1.DropAuthorityRequest
+	(*GossipKeysRequest)(nil),            // 70: vz.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),           // 71: vz.v1.GossipKeysResponse
+	(*ChangeGossipKeyRequest)(nil),       // 72: vz.v1.ChangeGossipKeyRequest
+	(*VerifyRequest)(nil),                // 73: vz.v1.VerifyRequest
+	(*VerifyResponse)(nil),               // 74: vz.v1.VerifyResponse
+	(*SetHARequest)(nil),                 // 75: vz.v1.SetHARequest
+	(*GetHARequest)(nil),                 // 76: vz.v1.GetHARequest
+	(*HAStatusResponse)(nil),             // 77: vz.v1.HAStatusResponse
+	(*LabelNodeRequest)(nil),             // 78: vz.v1.LabelNodeRequest
+	(*ExplainPlacementRequest)(nil),      // 79: vz.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),     // 80: vz.v1.ExplainPlacementResponse
+	(*RebalanceRequest)(nil),             // 81: vz.v1.RebalanceRequest
+	(*PlanResponse)(nil),                 // 82: vz.v1.PlanResponse
+	(*SetRebalanceRequest)(nil),          // 83: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 84: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 85: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 86: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 87: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 88: vz.v1.DumpResponse
+	nil,                                  // 89: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 90: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 91: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 92: vz.v1.ExecRequest.Resize
+	nil,                                  // 93: vz.v1.LabelNodeRequest.SetEntry
+	(*Progress)(nil),                     // 94: vz.v1.Progress
+	(*EvacuateRequest)(nil),              // 95: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 96: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 97: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 98: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 99: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 100: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 101: vz.v1.ControlRollingRequest
+	(*AddUserRequest)(nil),               // 102: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 103: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 104: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 105: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 106: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 107: vz.v1.ReadAuditRequest
+	(*MaintenanceResponse)(nil),          // 108: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 109: vz.v1.RollingResponse
+	(*UserResponse)(nil),                 // 110: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 111: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 112: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 113: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
 	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
-	87,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	89,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
 	0,   // 3: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
 	16,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
 	20,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	88,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	90,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
 	0,   // 7: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
-	23,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
-	28,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
-	89,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	90,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	92,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	25,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
+	30,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
+	91,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	92,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	94,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
 	0,   // 13: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
-	37,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	91,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	90,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	39,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
+	93,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	92,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
 	12,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
 	14,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
 	17,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	93,  // 20: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	94,  // 21: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	95,  // 22: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	96,  // 23: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	97,  // 24: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	98,  // 25: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	99,  // 26: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	95,  // 20: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	96,  // 21: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	97,  // 22: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	98,  // 23: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	99,  // 24: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	100, // 25: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	101, // 26: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
 	18,  // 27: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	21,  // 28: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	22,  // 29: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	24,  // 30: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	26,  // 31: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	27,  // 32: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	29,  // 33: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	29,  // 34: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	29,  // 35: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	30,  // 36: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	32,  // 37: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	34,  // 38: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	36,  // 39: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	38,  // 40: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	40,  // 41: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 42: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 43: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 44: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 45: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 46: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 47: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	41,  // 48: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	43,  // 49: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	45,  // 50: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	47,  // 51: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	48,  // 52: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	50,  // 53: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	52,  // 54: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	73,  // 55: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	74,  // 56: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	54,  // 57: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	100, // 58: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	101, // 59: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	102, // 60: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	103, // 61: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	104, // 62: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	105, // 63: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	105, // 64: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	56,  // 65: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	58,  // 66: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	60,  // 67: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	62,  // 68: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	64,  // 69: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	66,  // 70: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	67,  // 71: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	68,  // 72: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	70,  // 73: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	71,  // 74: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	76,  // 75: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	22,  // 76: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	77,  // 77: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	79,  // 78: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	81,  // 79: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	82,  // 80: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	84,  // 81: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	85,  // 82: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	13,  // 83: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	15,  // 84: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	16,  // 85: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	106, // 86: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	106, // 87: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	106, // 88: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	106, // 89: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	107, // 90: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	107, // 91: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	107, // 92: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	19,  // 93: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	20,  // 94: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	23,  // 95: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 96: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	23,  // 97: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 98: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 99: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 100: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	23,  // 101: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 102: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	33,  // 103: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	35,  // 104: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	37,  // 105: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	39,  // 106: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	37,  // 107: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 108: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 109: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 110: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 111: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 112: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	11,  // 113: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	42,  // 114: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	44,  // 115: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	46,  // 116: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	46,  // 117: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	49,  // 118: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	51,  // 119: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	53,  // 120: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	75,  // 121: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	75,  // 122: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	55,  // 123: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	108, // 124: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	108, // 125: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	108, // 126: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	109, // 127: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	110, // 128: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	111, // 129: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	111, // 130: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	57,  // 131: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	59,  // 132: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	61,  // 133: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	63,  // 134: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	65,  // 135: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	65,  // 136: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	65,  // 137: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	69,  // 138: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	69,  // 139: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	72,  // 140: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	16,  // 141: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	25,  // 142: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	78,  // 143: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	80,  // 144: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	83,  // 145: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	83,  // 146: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	80,  // 147: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	86,  // 148: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	83,  // [83:149] is the sub-list for method output_type
-	17,  // [17:83] is the sub-list for method input_type
+	23,  // 28: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	21,  // 29: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	24,  // 30: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	26,  // 31: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	28,  // 32: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	29,  // 33: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	31,  // 34: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	31,  // 35: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	31,  // 36: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	32,  // 37: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	34,  // 38: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	36,  // 39: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	38,  // 40: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	40,  // 41: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	42,  // 42: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 43: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 44: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 45: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 46: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 47: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 48: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	43,  // 49: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	45,  // 50: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	47,  // 51: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	49,  // 52: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	50,  // 53: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	52,  // 54: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	54,  // 55: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	75,  // 56: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	76,  // 57: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	56,  // 58: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	102, // 59: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	103, // 60: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	104, // 61: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	105, // 62: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	106, // 63: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	107, // 64: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	107, // 65: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	58,  // 66: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	60,  // 67: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	62,  // 68: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	64,  // 69: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	66,  // 70: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	68,  // 71: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	69,  // 72: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	70,  // 73: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	72,  // 74: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	73,  // 75: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	78,  // 76: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	24,  // 77: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	79,  // 78: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	81,  // 79: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	83,  // 80: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	84,  // 81: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	86,  // 82: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	87,  // 83: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	13,  // 84: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	15,  // 85: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	16,  // 86: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	108, // 87: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	108, // 88: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	108, // 89: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	108, // 90: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	109, // 91: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	109, // 92: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	109, // 93: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	19,  // 94: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	20,  // 95: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	22,  // 96: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	25,  // 97: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	27,  // 98: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	25,  // 99: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 100: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 101: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 102: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 103: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 104: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	35,  // 105: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	37,  // 106: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	39,  // 107: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	41,  // 108: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	39,  // 109: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 110: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 111: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 112: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 113: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 114: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	11,  // 115: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	44,  // 116: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	46,  // 117: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	48,  // 118: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	48,  // 119: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	51,  // 120: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	53,  // 121: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	55,  // 122: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	77,  // 123: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	77,  // 124: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	57,  // 125: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	110, // 126: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	110, // 127: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	110, // 128: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	111, // 129: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	112, // 130: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	113, // 131: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	113, // 132: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	59,  // 133: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	61,  // 134: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	63,  // 135: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	65,  // 136: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	67,  // 137: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	67,  // 138: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	67,  // 139: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	71,  // 140: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	71,  // 141: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	74,  // 142: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	16,  // 143: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	27,  // 144: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	80,  // 145: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	82,  // 146: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	85,  // 147: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	85,  // 148: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	82,  // 149: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	88,  // 150: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	84,  // [84:151] is the sub-list for method output_type
+	17,  // [17:84] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5557,18 +5673,18 @@ func file_cluster_proto_init() {
 	file_common_proto_init()
 	file_maintenance_proto_init()
 	file_user_proto_init()
-	file_cluster_proto_msgTypes[21].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[23].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),
 		(*ImportTemplateRequest_Data)(nil),
 	}
-	file_cluster_proto_msgTypes[30].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[32].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_cluster_proto_msgTypes[31].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[33].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
@@ -5579,7 +5695,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   92,
+			NumMessages:   94,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

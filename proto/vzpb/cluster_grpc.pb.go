@@ -40,6 +40,7 @@ const (
 	Cluster_ControlRolling_FullMethodName     = "/vz.v1.Cluster/ControlRolling"
 	Cluster_ListTemplates_FullMethodName      = "/vz.v1.Cluster/ListTemplates"
 	Cluster_ImportTemplate_FullMethodName     = "/vz.v1.Cluster/ImportTemplate"
+	Cluster_RemoveTemplate_FullMethodName     = "/vz.v1.Cluster/RemoveTemplate"
 	Cluster_CreateContainer_FullMethodName    = "/vz.v1.Cluster/CreateContainer"
 	Cluster_ListContainers_FullMethodName     = "/vz.v1.Cluster/ListContainers"
 	Cluster_WatchContainer_FullMethodName     = "/vz.v1.Cluster/WatchContainer"
@@ -118,6 +119,8 @@ type ClusterClient interface {
 	ListTemplates(ctx context.Context, in *ListTemplatesRequest, opts ...grpc.CallOption) (*ListTemplatesResponse, error)
 	// ImportTemplate: first message has the header, the others data. The nodes keep the content; the masters only its digest.
 	ImportTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, TemplateResponse], error)
+	// RemoveTemplate is refused while containers are being created from it. Nodes delete their copies.
+	RemoveTemplate(ctx context.Context, in *RemoveTemplateRequest, opts ...grpc.CallOption) (*RemoveTemplateResponse, error)
 	CreateContainer(ctx context.Context, in *CreateContainerRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// ListContainers with `name` set returns one container or NOT_FOUND; a name is a CTID or a container's name.
 	ListContainers(ctx context.Context, in *ListContainersRequest, opts ...grpc.CallOption) (*ListContainersResponse, error)
@@ -349,6 +352,16 @@ func (c *clusterClient) ImportTemplate(ctx context.Context, opts ...grpc.CallOpt
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_ImportTemplateClient = grpc.ClientStreamingClient[ImportTemplateRequest, TemplateResponse]
+
+func (c *clusterClient) RemoveTemplate(ctx context.Context, in *RemoveTemplateRequest, opts ...grpc.CallOption) (*RemoveTemplateResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveTemplateResponse)
+	err := c.cc.Invoke(ctx, Cluster_RemoveTemplate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
 
 func (c *clusterClient) CreateContainer(ctx context.Context, in *CreateContainerRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
@@ -960,6 +973,8 @@ type ClusterServer interface {
 	ListTemplates(context.Context, *ListTemplatesRequest) (*ListTemplatesResponse, error)
 	// ImportTemplate: first message has the header, the others data. The nodes keep the content; the masters only its digest.
 	ImportTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, TemplateResponse]) error
+	// RemoveTemplate is refused while containers are being created from it. Nodes delete their copies.
+	RemoveTemplate(context.Context, *RemoveTemplateRequest) (*RemoveTemplateResponse, error)
 	CreateContainer(context.Context, *CreateContainerRequest) (*ContainerResponse, error)
 	// ListContainers with `name` set returns one container or NOT_FOUND; a name is a CTID or a container's name.
 	ListContainers(context.Context, *ListContainersRequest) (*ListContainersResponse, error)
@@ -1104,6 +1119,9 @@ func (UnimplementedClusterServer) ListTemplates(context.Context, *ListTemplatesR
 }
 func (UnimplementedClusterServer) ImportTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, TemplateResponse]) error {
 	return status.Error(codes.Unimplemented, "method ImportTemplate not implemented")
+}
+func (UnimplementedClusterServer) RemoveTemplate(context.Context, *RemoveTemplateRequest) (*RemoveTemplateResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveTemplate not implemented")
 }
 func (UnimplementedClusterServer) CreateContainer(context.Context, *CreateContainerRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CreateContainer not implemented")
@@ -1492,6 +1510,24 @@ func _Cluster_ImportTemplate_Handler(srv interface{}, stream grpc.ServerStream) 
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_ImportTemplateServer = grpc.ClientStreamingServer[ImportTemplateRequest, TemplateResponse]
+
+func _Cluster_RemoveTemplate_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveTemplateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RemoveTemplate(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RemoveTemplate_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RemoveTemplate(ctx, req.(*RemoveTemplateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
 
 func _Cluster_CreateContainer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(CreateContainerRequest)
@@ -2469,6 +2505,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ListTemplates",
 			Handler:    _Cluster_ListTemplates_Handler,
+		},
+		{
+			MethodName: "RemoveTemplate",
+			Handler:    _Cluster_RemoveTemplate_Handler,
 		},
 		{
 			MethodName: "CreateContainer",

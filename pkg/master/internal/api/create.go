@@ -53,6 +53,14 @@ func createRequest(r *vzpb.CreateContainerRequest) (provision.Request, error) {
 	if err := check(r.Name); err != nil {
 		return w, rpcerr.ToStatus(err)
 	}
+	if w.Alias = r.Alias; w.Alias != "" {
+		if !cluster.AllDigits(r.Name) {
+			return w, rpcerr.Invalid("name", r.Alias, "the container is called "+r.Name+" already", "give a CTID and a name, or only a name")
+		}
+		if err := cluster.ValidateName(w.Alias); err != nil {
+			return w, rpcerr.ToStatus(err)
+		}
+	}
 	return w, rpcerr.ToStatus(w.Spec.Validate())
 }
 

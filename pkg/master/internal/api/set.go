@@ -43,6 +43,12 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := cmp.Or(checkChange(tx, c, spec, voters), checkShrink(c, spec, t.Registry.Of(c.Node).UsageOf(c))); err != nil {
 			return "", err
 		}
+		if r.Rename != "" {
+			if err := cmp.Or(cluster.ValidateName(r.Rename), tx.CheckName(c.CTID, r.Rename)); err != nil {
+				return "", err
+			}
+			c.Name = r.Rename
+		}
 		if spec.HA != c.Spec.HA {
 			c.HAPending = spec.HA && c.Want == cluster.WantRunning // until its node confirms that it is under guard
 		}
@@ -96,7 +102,7 @@ func changedSpec(c cluster.Container, from cluster.Spec, r *vzpb.SetContainerReq
 		}
 		fields = slices.DeleteFunc(fields, func(f string) bool { return f == e.Field })
 	}
-	if len(fields) == 0 && len(r.Edits) > 0 {
+	if len(fields) == 0 && (len(r.Edits) > 0 || r.Rename != "") {
 		return spec, nil
 	}
 	return spec.Take(from, fields)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -25,8 +26,8 @@ import (
 // maxTemplate is the largest template, bytes.
 const maxTemplate = 1 << 40
 
-// ImportTemplate implements the Cluster service. The content goes through this master to one node, which checks it and keeps it; the
-// other nodes fetch it from there. The master hashes what passes and believes only a digest that both have found.
+// ImportTemplate implements the Cluster service. The content goes through this master to one node, which checks it and keeps it; other
+// nodes fetch it from there. The master hashes what passes and believes only a digest that both have found.
 func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTemplateRequest, vzpb.TemplateResponse]) error {
 	ctx := stream.Context()
 	first, err := stream.Recv()
@@ -56,7 +57,7 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		old, ok := tx.Templates().Get(h.Name)
 		switch {
 		case ok && old.Digest != digest:
-			return "", status.Errorf(codes.AlreadyExists, "template %s exists with other content (%.12s, now %.12s); choose another name", h.Name, old.Digest, digest)
+			return "", status.Errorf(codes.AlreadyExists, "template %s exists with other content (%.12s, now %.12s); choose another name, or 'template remove' it", h.Name, old.Digest, digest)
 		case !ok:
 			tx.Templates().Put(cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now})
 		}
@@ -151,6 +152,32 @@ func unreachable(n cluster.Node, err error) error {
 		return status.Errorf(codes.Unavailable, "node %s (%s) can't be reached: %v", n.Name, n.Info.Address, st.Message())
 	}
 	return status.Errorf(st.Code(), "node %s: %s", n.Name, st.Message())
+}
+
+// RemoveTemplate implements the Cluster service. It takes the reservation path, so that no container is placed meanwhile.
+func (s *Server) RemoveTemplate(ctx context.Context, r *vzpb.RemoveTemplateRequest) (*vzpb.RemoveTemplateResponse, error) {
+	_, _, _, err := s.reserve(ctx, "RemoveTemplate", r, func(_ *Term, tx *placement.Txn, _ time.Time) (string, error) {
+		t, ok := tx.Templates().Get(r.Name)
+		if !ok {
+			return "", rpcerr.NotFound("template %q: unknown; 'template list' shows the templates", r.Name)
+		}
+		for c := range tx.State().Containers().All() {
+			if c.State == cluster.ContainerCreating && c.Spec.Template == t.Name {
+				return "", rpcerr.Refuse("template %s: container %s is being created from it; wait for that, or destroy the container", t.Name, record.Label(c))
+			}
+		}
+		for b := range tx.State().Batches().All() {
+			if b.State == cluster.JobRunning && b.Spec.Template == t.Name {
+				return "", rpcerr.Refuse("template %s: a batch is being created from it; see 'job list', and wait for it or cancel it", t.Name)
+			}
+		}
+		tx.Templates().Delete(t.Name)
+		return t.Name, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return &vzpb.RemoveTemplateResponse{}, nil
 }
 
 // ListTemplates implements the Cluster service.

@@ -74,7 +74,7 @@ var requestKinds = map[string]string{
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
 	"Evacuate": "maintenance", "RestoreNode": "maintenance", "ControlMaintenance": "maintenance", "StartRolling": "rolling", "ControlRolling": "rolling",
 	"SetHA": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
-	"ImportTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
+	"ImportTemplate": "template", "RemoveTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
 	"CancelJob": "", // its object has the kind in it
 }
 

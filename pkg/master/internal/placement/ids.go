@@ -92,6 +92,9 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		other, _ := st.Containers().Get(ctid)
 		return status.Errorf(codes.AlreadyExists, "container %s exists already (on %s); choose another name or CTID", a.label(ctid), cmp.Or(other.Node, "no node yet"))
 	}
+	if err := tx.CheckName("", c.Name); err != nil {
+		return err
+	}
 	c.CTID = name
 	if !cluster.AllDigits(name) {
 		c.Name = name
@@ -117,6 +120,14 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		c.Spec.Net.MAC = macAddr(meta.ClusterID, slot)
 	}
 	return tx.CheckAddresses(c.CTID, c.Spec.Net)
+}
+
+// CheckName refuses a name that another container has.
+func (tx *Txn) CheckName(ctid, name string) error {
+	if other, ok := tx.a.taken.names[name]; ok && other != ctid {
+		return status.Errorf(codes.AlreadyExists, "name %s: container %s has it; choose another", name, other)
+	}
+	return nil
 }
 
 // freeCTID returns the lowest number that no container has or had.

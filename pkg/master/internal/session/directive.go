@@ -3,8 +3,6 @@ package session
 import (
 	"encoding/json"
 	"fmt"
-	"slices"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -141,27 +139,6 @@ func dead(st *store.State, node string, cp CopyReport, seen Snapshot) bool {
 	}
 	own, there := seen.Nodes[c.Node].Find(cp.CTID)
 	return there && own.Epoch >= c.Epoch && (own.State == cluster.CopyRunning || own.State == cluster.CopyStopped)
-}
-
-// templateWants lists every template: each node keeps all, so that any may be placed on. One that the node lacks comes with the nodes that
-// have it.
-func templateWants(st *store.State, node string, seen Snapshot) []*vzpb.TemplateWant {
-	var out []*vzpb.TemplateWant
-	for t := range st.Templates().All() {
-		w := &vzpb.TemplateWant{Name: t.Name, Digest: t.Digest, Size: t.Size}
-		if own := seen.Nodes[node]; own != nil && own.Templates[t.Digest] {
-			out = append(out, w)
-			continue
-		}
-		for n := range st.Nodes().All() {
-			if r := seen.Nodes[n.Name]; n.Name != node && n.State == cluster.NodeOnline && r != nil && r.Templates[t.Digest] {
-				w.Peers = append(w.Peers, n.Info.Address)
-			}
-		}
-		slices.SortFunc(w.Peers, strings.Compare)
-		out = append(out, w)
-	}
-	return out
 }
 
 // fingerprint is equal for equal directives.

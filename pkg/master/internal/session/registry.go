@@ -110,7 +110,7 @@ func (l *Registry) near(st *store.State, node string) Snapshot {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	n := l.nodes[node]
-	if n == nil || n.last == nil || lacksTemplate(st, n.last) {
+	if n == nil || n.last == nil || len(missingTemplates(st, node, n.last)) > 0 {
 		return l.snapshotLocked()
 	}
 	s := Snapshot{Since: l.since, Nodes: map[string]*Report{node: n.last}}
@@ -122,15 +122,6 @@ func (l *Registry) near(st *store.State, node string) Snapshot {
 		}
 	}
 	return s
-}
-
-func lacksTemplate(st *store.State, r *Report) bool {
-	for t := range st.Templates().All() {
-		if !r.Templates[t.Digest] {
-			return true
-		}
-	}
-	return false
 }
 
 // Forget drops what a node has reported: it is no part of the cluster any more.

@@ -27,6 +27,7 @@ const (
 // Request is one container that somebody wants.
 type Request struct {
 	Name, On string
+	Alias    string // the name of a container whose Name is a CTID
 	Spec     cluster.Spec
 }
 

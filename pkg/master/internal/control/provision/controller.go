@@ -71,7 +71,7 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 
 // newContainer builds and places one record.
 func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, now time.Time) (cluster.Container, error) {
-	c := cluster.Container{Spec: r.Spec, Want: cluster.WantStopped, State: cluster.ContainerCreating, Epoch: 1, SpecGen: 1, Created: now, Changed: now}
+	c := cluster.Container{Name: r.Alias, Spec: r.Spec, Want: cluster.WantStopped, State: cluster.ContainerCreating, Epoch: 1, SpecGen: 1, Created: now, Changed: now}
 	if err := record.RequireSpecFormat(tx.State(), r.Spec); err != nil {
 		return c, err
 	}
