@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -33,6 +34,10 @@ of them fit. The cluster finishes the batch even if this command ends: see 'job 
 			if err := checkCreate(args[0], on, s.spec); err != nil {
 				return err
 			}
+			if err := s.logins.validate(); err != nil {
+				return err
+			}
+			a.warnZeros(&s)
 			if cmd.Flags().Changed("count") {
 				return a.createMany(cmd.Context(), &o, &s, args[0], on, start, int(count))
 			}
@@ -46,6 +51,11 @@ of them fit. The cluster finishes the batch even if this command ends: see 'job 
 	f.BoolVar(&start, "start", false, "start it, too")
 	f.Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, at most 10,000, called NAME-1, NAME-2 and so on")
 	o.registerWait(f, orderWait)
+	for _, single := range []string{"name", "userpasswd", "ssh-key"} {
+		cmd.MarkFlagsMutuallyExclusive(single, "count")
+	}
+	cmd.MarkFlagsMutuallyExclusive("userpasswd", "detach")
+	cmd.MarkFlagsMutuallyExclusive("ssh-key", "detach")
 	a.completeNodeFlag(cmd, "on")
 	return cmd
 }
@@ -72,7 +82,7 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.CreateContainerRequest{OpKey: o.key(), Name: name, On: on, SpecJson: body, DryRun: o.dryRun}
+	req := &vzpb.CreateContainerRequest{OpKey: o.key(), Name: name, Alias: s.name, On: on, SpecJson: body, DryRun: o.dryRun}
 	var why cluster.Placement
 	d, err := a.change(ctx, o, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.ContainerResponse, error) {
 		r, err := stub.CreateContainer(ctx, req, opts...)
@@ -82,6 +92,9 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 		return r, err
 	})
 	if err != nil {
+		return err
+	}
+	if err := s.checkNamed(d); err != nil {
 		return err
 	}
 	if o.dryRun {
@@ -99,15 +112,28 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 			return err
 		}
 	}
-	if !start {
-		return a.done(o, d, "creation on "+d.Node, "was made on "+d.Node)
+	made := fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
+	begun, result := "creation on "+d.Node, "was made on "+d.Node
+	if start {
+		o = &order{op: o.key() + ".start", detach: o.detach, wait: o.wait}
+		if d, err = a.start(ctx, o, d.CTID); err != nil {
+			return partly(err, made+" but not started", o.op)
+		}
+		begun, result = "start", "was made and runs on "+d.Node
 	}
-	so := order{op: o.key() + ".start", detach: o.detach, wait: o.wait}
-	started, err := a.start(ctx, &so, d.CTID)
-	if err != nil {
-		return partly(err, fmt.Sprintf("container %s was made on %s but not started", cli.Title(&d.Container), d.Node), so.op)
+	if err := a.setLogins(ctx, d, &s.logins); err != nil {
+		return partly(err, made+", but its logins were not set", o.key())
 	}
-	return a.done(&so, started, "start", "was made and runs on "+started.Node)
+	return a.done(o, d, begun, result)
+}
+
+// warnZeros tells of a 0 that stands for the default, although set refuses it.
+func (a *app) warnZeros(s *specFlags) {
+	for _, p := range cluster.Params() {
+		if filled := s.spec.WithDefaults(); slices.Contains(s.fields, p.Field) && !p.IsSet(&s.spec) && p.IsSet(&filled) {
+			a.warn("--%s 0 gives the default; for no limit say unlimited", p.Flag)
+		}
+	}
 }
 
 // partly turns the error of a second step into PARTIAL, unless its outcome is not known.

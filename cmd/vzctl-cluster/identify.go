@@ -35,8 +35,10 @@ func (a *app) findContext() (cli.Context, string, error) {
 		file = a.env("VZ_CONFIG")
 	}
 	if file != "" {
-		c, err := cli.ReadContext(file)
-		if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		c, err := a.readContext(file)
+		if errors.Is(err, fs.ErrNotExist) && file == a.config {
+			err = cli.Errorf(cli.Usage, "%v; --config names a context file here. For an OpenVZ sample configuration, call this program as vzctl", err)
+		} else if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 			err = cli.Errorf(cli.Usage, "%v", err)
 		}
 		return c, file, err
@@ -57,8 +59,19 @@ func (a *app) findContext() (cli.Context, string, error) {
 			return cli.Context{}, "", err
 		}
 	}
-	c, err := all.Get(name)
+	if _, err := all.Get(name); err != nil {
+		return cli.Context{}, "", err
+	}
+	c, err := a.readContext(all.Path(name))
 	return c, all.Path(name), err
+}
+
+func (a *app) readContext(file string) (cli.Context, error) {
+	c, unknown, err := cli.InspectContext(file)
+	for _, key := range unknown {
+		a.warn("context %s: the key %q means nothing and is ignored", file, key)
+	}
+	return c, err
 }
 
 // identify finds out who uses the cluster.

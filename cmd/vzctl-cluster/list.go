@@ -132,6 +132,8 @@ func containerColumns() []cli.Column[containerDoc] {
 		used("rx", "RX", "bytes received", func(u *cluster.Usage) uint64 { return u.NetRxBytes }, cli.HumanSize),
 		used("tx", "TX", "bytes sent", func(u *cluster.Usage) uint64 { return u.NetTxBytes }, cli.HumanSize),
 		flag("onboot", "ONBOOT", "start again after the node was booted", func(r d) bool { return r.Spec.OnBoot }),
+		num("bootorder", "BOOTORDER", "higher ones start first", func(r d) uint64 { return r.Spec.BootOrder }, nil),
+		text("description", "DESCRIPTION", "the operator's note", func(r d) string { return r.Spec.Description }),
 		flag("ha", "HA", "started on another node when its own has died", func(r d) bool { return r.Spec.HA }),
 		text("storage", "STORAGE", "the shared storage that it is on", func(r d) string { return r.Spec.Storage }),
 		flag("privileged", "PRIVILEGED", "without a user namespace", func(r d) bool { return r.Spec.Privileged }),

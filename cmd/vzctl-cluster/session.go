@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"syscall"
 
@@ -27,6 +28,7 @@ type session struct {
 	cancel  context.CancelFunc
 	caught  <-chan os.Signal
 	noStdin bool
+	typed   string // a line that goes before stdin
 
 	stream grpc.BidiStreamingClient[vzpb.ExecRequest, vzpb.ExecResponse]
 	send   sync.Mutex // a stream takes one sender at a time
@@ -74,8 +76,12 @@ func (s *session) put(r *vzpb.ExecRequest) error {
 // stdin passes standard input on until its end. It is left behind in a read when the command ends first: the process ends then, too.
 func (s *session) stdin() {
 	buf := make([]byte, 32<<10)
+	in := s.in
+	if s.typed != "" {
+		in = io.MultiReader(strings.NewReader(s.typed+"\n"), in)
+	}
 	for !s.noStdin {
-		n, err := s.in.Read(buf)
+		n, err := in.Read(buf)
 		if n > 0 && s.put(&vzpb.ExecRequest{Part: &vzpb.ExecRequest_Stdin{Stdin: append([]byte(nil), buf[:n]...)}}) != nil {
 			return
 		}

@@ -40,13 +40,23 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if len(s.add)+len(s.del) > 0 {
 		fields = append(fields, cluster.FieldAddresses)
 	}
-	if len(fields) == 0 {
+	onlyLogins := len(fields) == 0 && s.name == ""
+	if onlyLogins && s.logins.empty() {
 		return hinted(cmd, "no parameter to set")
+	}
+	if err := s.logins.validate(); err != nil {
+		return err
 	}
 	ctx := cmd.Context()
 	d, err := a.container(ctx, name)
 	if err != nil {
 		return err
+	}
+	if onlyLogins {
+		if err := a.setLogins(ctx, d, &s.logins); err != nil {
+			return err
+		}
+		return a.result(d, "container %s was changed", cli.Title(&d.Container))
 	}
 	edit := s.addressEdit()
 	edited, err := d.Spec.Edit(edit)
@@ -57,7 +67,10 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		return usage(err)
 	}
 	s.spec.Net.Addresses = edited.Net.Addresses // for masters that do not know edits
-	next, err := d.Spec.Take(s.spec, fields)
+	next := d.Spec
+	if len(fields) > 0 {
+		next, err = d.Spec.Take(s.spec, fields)
+	}
 	if err == nil {
 		err = next.Validate()
 	}
@@ -68,7 +81,7 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.SetContainerRequest{OpKey: o.key(), Name: d.CTID, SpecJson: body, Fields: fields}
+	req := &vzpb.SetContainerRequest{OpKey: o.key(), Name: d.CTID, SpecJson: body, Fields: fields, Rename: s.name}
 	if slices.Contains(fields, edit.Field) {
 		req.Edits = []*vzpb.ListEdit{{Field: edit.Field, Add: edit.Add, Remove: edit.Remove, Clear: edit.Clear}}
 	}
@@ -78,10 +91,24 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err != nil {
 		return err
 	}
+	if err := s.checkNamed(d); err != nil {
+		return err
+	}
+	if err := a.setLogins(ctx, d, &s.logins); err != nil {
+		return partly(err, "container "+cli.Title(&d.Container)+" was changed, but not its logins", o.key())
+	}
 	if later := atNextStart(fields); later != "" && d.State == cluster.ContainerRunning {
 		return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), later)
 	}
 	return a.result(d, "container %s was changed", cli.Title(&d.Container))
+}
+
+// checkNamed notices masters that have ignored --name.
+func (s *specFlags) checkNamed(d containerDoc) error {
+	if s.name != "" && d.Name != s.name {
+		return cli.Errorf(cli.Partial, "container %s did not get its name: upgrade the masters, then use 'set --name'", d.CTID)
+	}
+	return nil
 }
 
 // atNextStart lists the flags of those fields that do not reach a running container.

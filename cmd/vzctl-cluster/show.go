@@ -46,6 +46,7 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"ram", cli.FormatSize(s.Resources.MemoryBytes)}, {"swap", cli.FormatSize(s.SwapBytes)}, {"diskspace", cli.FormatSize(s.Resources.DiskBytes)},
 		{"numproc", nonzero(s.NumProc, "")}, {"ip", strings.Join(s.Net.Addresses, " ")}, {"gateway", s.Net.Gateway},
 		{"nameserver", strings.Join(s.Net.Nameserver, " ")}, {"bridge", s.Net.Bridge}, {"mac", s.Net.MAC},
+		{"description", s.Description}, {"bootorder", nonzero(s.BootOrder, "")},
 		{"fallback", string(s.Fallback)},
 		{"onboot", yesNo(s.OnBoot)}, {"postcopy", allowed(s.PostCopy)}, {"sandbox", sandbox(s.FullSandbox)}, {"inode change", allowed(s.AllowInodeChange)},
 		{"privileged", yesNo(s.Privileged)}, {"init", strings.Join(s.Init, " ")},

@@ -15,6 +15,8 @@ import (
 // specFlags are the parameters of a container, with vzctl's names.
 type specFlags struct {
 	spec   cluster.Spec
+	name   string
+	logins logins
 	fields []string // what was given, by the names of pkg/cluster
 	add    []string // addresses
 	del    []string // addresses without prefix length, or "all"
@@ -24,6 +26,7 @@ type specFlags struct {
 func (s *specFlags) register(f *pflag.FlagSet) {
 	s.registerSize(f)
 	s.registerRules(f)
+	s.logins.register(f)
 	s.number(f, "cpuunits", "N", cluster.FieldCPUUnits, &s.spec.CPUUnits, cli.ParseCount, "CPU weight; 1000 is a plain container")
 	s.number(f, "cpulimit", "PERCENT", cluster.FieldCPULimit, &s.spec.CPULimit, parsePercent, "at most this much CPU, in per cent of one CPU; 0: only as --cpus says")
 	s.number(f, "swap", "SIZE", cluster.FieldSwap, &s.spec.SwapBytes, pair(cli.Byte), "swap on top of memory; plain numbers are bytes")
@@ -35,6 +38,9 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	s.param(f, "gateway", "ADDR", cluster.FieldGateway, s.gateway, "default gateway; inherit: the node's")
 	s.param(f, "bridge", "NAME", cluster.FieldBridge, func(v string) error { s.spec.Net.Bridge = v; return nonempty(v) }, "the node's bridge to attach to")
 	s.param(f, "onboot", "yes|no", cluster.FieldOnBoot, func(v string) (err error) { s.spec.OnBoot, err = cli.ParseYesNo(v); return err }, "start it again after its node was booted")
+	s.number(f, "bootorder", "N", cluster.FieldBootOrder, &s.spec.BootOrder, cli.ParseCount, "on its node, containers with a higher one start first; usually 0")
+	s.param(f, "description", "TEXT", cluster.FieldDescription, func(v string) error { s.spec.Description = v; return nil }, "a note, of up to 1024 bytes")
+	s.param(f, "name", "NAME", "", func(v string) error { s.name = v; return cluster.ValidateName(v) }, "the name to call it by besides its CTID")
 	s.param(f, "postcopy", "allow|deny", cluster.FieldPostCopy, func(v string) error {
 		s.spec.PostCopy = v == "allow"
 		if v != "allow" && v != "deny" {
@@ -84,9 +90,9 @@ func (s *specFlags) registerRules(f *pflag.FlagSet) {
 		return nonempty(v)
 	}, "only nodes of this pool (label pool); none: only nodes without one")
 	s.rules(f, "constraint", "KEY=VALUE|KEY!=VALUE", cluster.FieldConstraints, &r.Constraints, "only nodes with such a label; can be repeated, all must hold; none: no constraint")
-	s.rules(f, "affinity", "GROUP[@LABEL]", cluster.FieldAffinity, &r.Affinity, "on one node with all others of the group, or in one failure domain: where LABEL has one value; none: no group")
-	s.rules(f, "anti-affinity", "GROUP[@LABEL]", cluster.FieldAntiAffinity, &r.AntiAffinity, "never on a node, or in a failure domain, with another one of the group; none: no group")
-	s.rules(f, "spread", "GROUP[@LABEL]", cluster.FieldSpread, &r.Spread, "the group as evenly over nodes or failure domains as there is room; none: no group")
+	s.rules(f, "affinity", "GROUP[@LABEL]", cluster.FieldAffinity, &r.Affinity, "on one node with all others of the group, or in one failure domain: where LABEL has one value; can be repeated; none: no group")
+	s.rules(f, "anti-affinity", "GROUP[@LABEL]", cluster.FieldAntiAffinity, &r.AntiAffinity, "never on a node, or in a failure domain, with another one of the group; can be repeated; none: no group")
+	s.rules(f, "spread", "GROUP[@LABEL]", cluster.FieldSpread, &r.Spread, "the group as evenly over nodes or failure domains as there is room; can be repeated; none: no group")
 }
 
 func (s *specFlags) rules(f *pflag.FlagSet, name, typ, field string, to *[]string, help string) {

@@ -281,6 +281,14 @@ func whyNot(ctx context.Context, conn *grpc.ClientConn) error {
 	if why := distrust(err); why != "" {
 		return fmt.Errorf("%w: %s", errTrust, why)
 	}
+	switch text := status.Convert(err).Message(); {
+	case strings.Contains(text, "connection refused"):
+		return errors.New("cannot connect: nothing listens on that port")
+	case strings.Contains(text, "no such host"), strings.Contains(text, "produced zero addresses"):
+		return errors.New("cannot connect: unknown host name")
+	case strings.Contains(text, "does not look like a TLS handshake"), strings.Contains(text, "ALPN"):
+		return errors.New("cannot connect: another kind of server answers on that port")
+	}
 	return errors.New("cannot connect")
 }
 

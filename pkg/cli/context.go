@@ -1,15 +1,20 @@
 package cli
 
 import (
+	"cmp"
 	"encoding/json"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
+	"syscall"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
@@ -26,6 +31,12 @@ type Context struct {
 	Certificate string   `json:"certificate"` // PEM: the user's chain
 	Key         string   `json:"key"`         // PEM, PKCS #8
 }
+
+// maxContext is the largest context file, in bytes.
+const maxContext = 1 << 20
+
+// pipePatience is how long a named pipe may be without a writer.
+const pipePatience = 2 * time.Second
 
 // WithIdentity returns the context with another identity (a private key and its certificates, PEM) and other authorities to trust.
 func (c Context) WithIdentity(text, trust []byte) (Context, error) {
@@ -180,24 +191,52 @@ func (c Contexts) Remove(name string) error {
 
 // ReadContext reads a context file by itself. It refuses one that others can read: then the key in it is not a secret.
 func ReadContext(path string) (Context, error) {
-	var ctx Context
-	f, err := os.Open(path)
+	ctx, _, err := InspectContext(path)
+	return ctx, err
+}
+
+// InspectContext is [ReadContext], and also returns the keys of the file that mean nothing.
+func InspectContext(path string) (ctx Context, unknown []string, err error) {
+	f, err := openPatiently(path)
 	if err != nil {
-		return ctx, fmt.Errorf("context: %w", err)
+		return ctx, nil, err
 	}
 	defer f.Close()
 	info, err := f.Stat()
 	if err != nil {
-		return ctx, fmt.Errorf("context: %w", err)
+		return ctx, nil, fmt.Errorf("context: %w", err)
 	}
 	if info.Mode().IsRegular() && info.Mode().Perm()&0o077 != 0 {
-		return ctx, Errorf(Usage, "context %s: others can read the key in it (mode %04o); if nobody has, 'chmod 600 %s'", path, info.Mode().Perm(), path)
+		return ctx, nil, Errorf(Usage, "context %s: others can read the key in it (mode %04o); if nobody has, 'chmod 600 %s'", path, info.Mode().Perm(), path)
 	}
-	dec := json.NewDecoder(f)
-	if err := dec.Decode(&ctx); err != nil {
-		return ctx, Errorf(Usage, "context %s: not a context file: %v", path, err)
+	var keys map[string]json.RawMessage
+	text, err := ReadText(f, maxContext)
+	if err == nil {
+		err = cmp.Or(json.NewDecoder(strings.NewReader(text)).Decode(&ctx), json.NewDecoder(strings.NewReader(text)).Decode(&keys))
 	}
-	return ctx, ctx.Validate()
+	if err != nil {
+		return ctx, nil, Errorf(Usage, "context %s: not a context file: %v", path, err)
+	}
+	for field := range reflect.TypeFor[Context]().Fields() {
+		maps.DeleteFunc(keys, func(k string, _ json.RawMessage) bool { return strings.EqualFold(k, field.Tag.Get("json")) })
+	}
+	return ctx, slices.Sorted(maps.Keys(keys)), ctx.Validate()
+}
+
+// openPatiently opens a context file, and gives up on a named pipe that nobody writes to.
+func openPatiently(path string) (*os.File, error) {
+	if info, err := os.Stat(path); err == nil && info.Mode()&fs.ModeNamedPipe != 0 {
+		defer time.AfterFunc(pipePatience, func() { // a writer that closes at once ends the wait, and reads as an empty file
+			if w, err := os.OpenFile(path, os.O_WRONLY|syscall.O_NONBLOCK, 0); err == nil {
+				w.Close()
+			}
+		}).Stop()
+	}
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, fmt.Errorf("context: %w", err)
+	}
+	return f, nil
 }
 
 // WriteContext writes a context file that only its owner can read.

@@ -25,19 +25,24 @@ var units = []struct {
 	bytes  uint64
 }{{'B', Byte}, {'K', KiB}, {'M', MiB}, {'G', GiB}, {'T', TiB}}
 
+// Page is the size of a memory page, vzctl's unit P.
+const Page = 4 * KiB
+
+var suffixes = map[string]uint64{"B": Byte, "P": Page, "K": KiB, "KB": KiB, "KIB": KiB, "M": MiB, "MB": MiB, "MIB": MiB,
+	"G": GiB, "GB": GiB, "GIB": GiB, "T": TiB, "TB": TiB, "TIB": TiB}
+
 const sizeHint = "use digits and one of B K M G T, such as 512M or 1.5G"
 
-// ParseSize reads a size in bytes: digits, perhaps with a fraction, and one letter of B K M G T in either case. Without a letter the
+// ParseSize reads a size in bytes: digits, perhaps with a fraction, and one letter of B K M G T in either case (MB and MiB mean M; P is pages). Without a letter the
 // number counts plain, which is in bytes for most parameters and in KiB for disk space. The arithmetic is exact; what is left of a byte
 // is dropped. Signs, exponents, names of numbers, empty strings and anything beyond 2^63-1 bytes are refused.
 func ParseSize(s string, plain uint64) (uint64, error) {
-	num, unit := s, plain
-	if n := len(s); n > 0 {
-		for _, u := range units {
-			if s[n-1]|0x20 == u.letter|0x20 {
-				num, unit = s[:n-1], u.bytes
-			}
-		}
+	num := strings.TrimRight(s, "BKMGTPIbkmgtpi")
+	unit, known := suffixes[strings.ToUpper(s[len(num):])]
+	if num == s {
+		unit = plain
+	} else if !known {
+		return 0, fmt.Errorf("not a size; %s", sizeHint)
 	}
 	whole, frac, point := strings.Cut(num, ".")
 	if !digits(whole) || (point && !digits(frac)) {

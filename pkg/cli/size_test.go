@@ -16,15 +16,15 @@ func TestParseSize(t *testing.T) {
 	}{
 		{"0", Byte, 0}, {"512M", Byte, 512 << 20}, {"512m", Byte, 512 << 20}, {"1G", Byte, 1 << 30}, {"2T", Byte, 2 << 40},
 		{"7B", KiB, 7}, {"7", KiB, 7 << 10}, {"7", Byte, 7}, {"1.5G", Byte, 3 << 29}, {"2.2G", Byte, 2362232012}, {"0.1B", Byte, 0},
-		{"007K", Byte, 7 << 10}, {"9223372036854775807", Byte, math.MaxInt64}, {"8388607T", Byte, 8388607 << 40},
+		{"512MB", Byte, 512 << 20}, {"1gib", Byte, 1 << 30}, {"2P", Byte, 8192}, {"007K", Byte, 7 << 10}, {"9223372036854775807", Byte, math.MaxInt64}, {"8388607T", Byte, 8388607 << 40},
 	} {
 		if got, err := ParseSize(c.in, c.plain); err != nil || got != c.want {
 			t.Errorf("ParseSize(%q, %d) = %d, %v; want %d", c.in, c.plain, got, err, c.want)
 		}
 	}
 	for _, in := range []string{
-		"", " ", "1e309", "1e3", "-1", "+1", "-1M", "NaN", "nan", "Inf", "infinity", "0x10", "1_000", "M", ".", ".5G", "5.G", "1.2.3", "1 G", "1GB", "1GiB",
-		"unlimited", "9223372036854775808", "8388608T", "18446744073709551616", "99999999999999999999999T", strings.Repeat("9", 5000), "٣", "1P", "\x00",
+		"", " ", "1e309", "1e3", "-1", "+1", "-1M", "NaN", "nan", "Inf", "infinity", "0x10", "1_000", "M", ".", ".5G", "5.G", "1.2.3", "1 G", "1Gi", "1BB", "1PB",
+		"unlimited", "9223372036854775808", "8388608T", "18446744073709551616", "99999999999999999999999T", strings.Repeat("9", 5000), "٣", "\x00",
 	} {
 		if got, err := ParseSize(in, Byte); err == nil {
 			t.Errorf("ParseSize(%q) = %d, want an error", in, got)

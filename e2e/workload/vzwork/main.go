@@ -9,6 +9,10 @@ import (
 )
 
 func main() {
+	if len(os.Args) > 1 {
+		fmt.Fprintln(os.Stderr, "usage: vzwork\nThe workload of the tests, to be run inside a container. It writes /ledger.")
+		os.Exit(2)
+	}
 	fmt.Fprintln(os.Stderr, "vzwork:", workload.Serve("/ledger"))
 	os.Exit(1)
 }
