@@ -30,7 +30,9 @@ of them fit. The cluster finishes the batch even if this command ends: see 'job 
 		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
 		Args:    operands("CTID|NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			s.spec.Net.Addresses = s.add
+			if err := s.completeNetwork(); err != nil {
+				return err
+			}
 			if err := checkCreate(args[0], on, s.spec); err != nil {
 				return err
 			}

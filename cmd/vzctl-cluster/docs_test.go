@@ -118,7 +118,7 @@ Commands wait for the result. Ctrl-C ends the waiting (exit code 7, with the way
 
 Digits, perhaps with a fraction, and one of B K M G T (powers of 1024, either case): ` + "`512M`, `1.5G`" + `. MB and MiB mean M, and P is pages of 4 KiB. Without a letter a number is bytes,
 for ` + "`--diskspace`" + ` KiB, as in vzctl. ` + "`barrier:limit`" + ` is taken where vzctl takes it; the limit counts.
-` + "`--ipadd`" + ` needs the prefix length (` + "`10.0.0.5/24`" + `): containers are bridged.
+` + "`--ipadd`" + ` takes a missing prefix length from the [network](networking.md#addresses).
 
 `
 

@@ -51,6 +51,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(),
 		a.startCommand(), a.stopCommand(), a.restartCommand(), a.destroyCommand(),
 		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(),
+		a.networkCommand(),
 		a.migrateCommand(), a.checkCommand(), a.migrationsCommand(), a.historyCommand(),
 		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
 		a.evacuateCommand(), a.restoreNodeCommand(), a.rollingCommand(),

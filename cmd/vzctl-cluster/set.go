@@ -22,7 +22,7 @@ func (a *app) setCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:               "set CTID parameters",
 		Short:             "change a container's parameters; they are kept",
-		Long:              "change a container's parameters. They are kept (vzctl's --save is not needed) and apply at once, except these, which apply from the next start:\n" + atNextStart(cluster.FieldNames()),
+		Long:              "change a container's parameters. They are kept (vzctl's --save is not needed) and apply at once, except these, which apply from the next start:\n" + strings.Join(atNextStart(cluster.FieldNames()), ", "),
 		Example:           "  vzctl-cluster set web1 --ram 2G --cpuunits 2000",
 		Args:              operands("CTID"),
 		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.set(cmd, &o, &s, args[0]) }),
@@ -37,8 +37,15 @@ func (a *app) setCommand() *cobra.Command {
 
 func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error {
 	fields := slices.Clone(s.fields)
+	var edits []cluster.ListEdit
 	if len(s.add)+len(s.del) > 0 {
-		fields = append(fields, cluster.FieldAddresses)
+		edits = append(edits, s.addressEdit())
+	}
+	if e, ok := s.interfaceEdit(); ok {
+		edits = append(edits, e)
+	}
+	for _, e := range edits {
+		fields = append(fields, e.Field)
 	}
 	onlyLogins := len(fields) == 0 && s.name == ""
 	if onlyLogins && s.logins.empty() {
@@ -58,15 +65,15 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		}
 		return a.result(d, "container %s was changed", cli.Title(&d.Container))
 	}
-	edit := s.addressEdit()
-	edited, err := d.Spec.Edit(edit)
-	if errors.Is(err, cluster.ErrNotInList) {
-		return cli.Errorf(cli.Conflict, "container %s: %v", cli.Title(&d.Container), err)
+	edited := d.Spec
+	for _, e := range edits {
+		if edited, err = edited.Edit(e); errors.Is(err, cluster.ErrNotInList) {
+			return cli.Errorf(cli.Conflict, "container %s: %v", cli.Title(&d.Container), err)
+		} else if err != nil {
+			return usage(err)
+		}
 	}
-	if err != nil {
-		return usage(err)
-	}
-	s.spec.Net.Addresses = edited.Net.Addresses // for masters that do not know edits
+	s.spec.Net.Addresses, s.spec.Net.Interfaces = edited.Net.Addresses, edited.Net.Interfaces // for masters that do not know edits
 	next := d.Spec
 	if len(fields) > 0 {
 		next, err = d.Spec.Take(s.spec, fields)
@@ -82,8 +89,8 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		return fmt.Errorf("encode parameters: %w", err)
 	}
 	req := &vzpb.SetContainerRequest{OpKey: o.key(), Name: d.CTID, SpecJson: body, Fields: fields, Rename: s.name}
-	if slices.Contains(fields, edit.Field) {
-		req.Edits = []*vzpb.ListEdit{{Field: edit.Field, Add: edit.Add, Remove: edit.Remove, Clear: edit.Clear}}
+	for _, e := range edits {
+		req.Edits = append(req.Edits, &vzpb.ListEdit{Field: e.Field, Add: e.Add, Remove: e.Remove, Clear: e.Clear})
 	}
 	d, err = a.change(ctx, o, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.ContainerResponse, error) {
 		return stub.SetContainer(ctx, req, opts...)
@@ -97,8 +104,10 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err := a.setLogins(ctx, d, &s.logins); err != nil {
 		return partly(err, "container "+cli.Title(&d.Container)+" was changed, but not its logins", o.key())
 	}
-	if later := atNextStart(fields); later != "" && d.State == cluster.ContainerRunning {
-		return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), later)
+	if d.State == cluster.ContainerRunning {
+		if later := append(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields)...); len(later) > 0 {
+			return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), strings.Join(later, ", "))
+		}
 	}
 	return a.result(d, "container %s was changed", cli.Title(&d.Container))
 }
@@ -112,12 +121,12 @@ func (s *specFlags) checkNamed(d containerDoc) error {
 }
 
 // atNextStart lists the flags of those fields that do not reach a running container.
-func atNextStart(fields []string) string {
+func atNextStart(fields []string) []string {
 	var flags []string
 	for _, p := range cluster.Params() {
 		if p.Effect == cluster.EffectNextStart && slices.Contains(fields, p.Field) {
 			flags = append(flags, "--"+p.Flag)
 		}
 	}
-	return strings.Join(flags, ", ")
+	return flags
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func (a *app) showCommand() *cobra.Command {
@@ -47,6 +48,7 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"numproc", nonzero(s.NumProc, "")}, {"ip", strings.Join(s.Net.Addresses, " ")}, {"gateway", s.Net.Gateway},
 		{"nameserver", strings.Join(s.Net.Nameserver, " ")}, {"bridge", s.Net.Bridge}, {"mac", s.Net.MAC},
 		{"description", s.Description}, {"bootorder", nonzero(s.BootOrder, "")},
+		{"network", s.Net.Name}, {"netif", interfacesText(s.Net)}, {"rate", cluster.FormatRate(s.Net.Rate)}, {"searchdomain", strings.Join(s.Net.Search, " ")},
 		{"fallback", string(s.Fallback)},
 		{"onboot", yesNo(s.OnBoot)}, {"postcopy", allowed(s.PostCopy)}, {"sandbox", sandbox(s.FullSandbox)}, {"inode change", allowed(s.AllowInodeChange)},
 		{"privileged", yesNo(s.Privileged)}, {"init", strings.Join(s.Init, " ")},

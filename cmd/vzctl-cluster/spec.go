@@ -20,6 +20,7 @@ type specFlags struct {
 	fields []string // what was given, by the names of pkg/cluster
 	add    []string // addresses
 	del    []string // addresses without prefix length, or "all"
+	netif  cluster.ListEdit
 }
 
 // register adds the flags of parameters that can be given at any time.
@@ -27,12 +28,14 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	s.registerSize(f)
 	s.registerRules(f)
 	s.logins.register(f)
+	s.registerNetwork(f)
 	s.number(f, "cpuunits", "N", cluster.FieldCPUUnits, &s.spec.CPUUnits, cli.ParseCount, "CPU weight; 1000 is a plain container")
 	s.number(f, "cpulimit", "PERCENT", cluster.FieldCPULimit, &s.spec.CPULimit, parsePercent, "at most this much CPU, in per cent of one CPU; 0: only as --cpus says")
 	s.number(f, "swap", "SIZE", cluster.FieldSwap, &s.spec.SwapBytes, pair(cli.Byte), "swap on top of memory; plain numbers are bytes")
 	s.number(f, "numproc", "N[:N]", cluster.FieldNumProc, &s.spec.NumProc,
 		func(v string) (uint64, error) { return cli.ParsePair(v, cli.ParseCount) }, "number of processes and threads; 0: the default")
-	s.param(f, "ipadd", "ADDR/LEN", "", func(v string) error { return parseAddress(v, &s.add) }, "add an address; can be repeated")
+	s.param(f, "ipadd", "ADDR[/LEN]|auto", "", func(v string) error { return parseAddress(v, &s.add) },
+		"add an address to eth0, by default with its network's prefix length; auto, auto4, auto6: from the network's pool; can be repeated")
 	s.param(f, "hostname", "NAME", cluster.FieldHostname, func(v string) error { s.spec.Hostname = v; return nonempty(v) }, "host name inside")
 	s.param(f, "nameserver", "ADDR", cluster.FieldNameserver, s.nameserver, "name server, can be repeated; inherit: the node's")
 	s.param(f, "gateway", "ADDR", cluster.FieldGateway, s.gateway, "default gateway; inherit: the node's")
@@ -119,6 +122,7 @@ func (s *specFlags) registerCreate(f *pflag.FlagSet) {
 func (s *specFlags) registerSet(f *pflag.FlagSet) {
 	s.register(f)
 	s.param(f, "ipdel", "ADDR|all", "", s.ipdel, "take an address away, or all; can be repeated")
+	s.param(f, "netif-del", "ethN|all", "", s.netifDel, "remove one of the interfaces eth1 to eth7, or all of them; can be repeated")
 }
 
 // param adds a flag that names its field when it is given.
@@ -154,14 +158,14 @@ func nonempty(v string) error {
 	return nil
 }
 
-// parseAddress reads an address with its prefix length. A bridged container cannot do without the length, so none is guessed.
+// parseAddress reads an address. The leader completes one that has no prefix length, or is to come from a pool.
 func parseAddress(v string, to *[]string) error {
-	p, err := netip.ParsePrefix(v)
-	if err != nil {
-		return errors.New("not an address with prefix length, such as 10.0.0.5/24")
+	a, err := cluster.ParseAddress(v)
+	if invalid, ok := errors.AsType[*cluster.InvalidError](err); ok {
+		return errors.New(invalid.Why + "; " + invalid.Do)
 	}
-	*to = append(*to, p.String())
-	return nil
+	*to = append(*to, a)
+	return err
 }
 
 func (s *specFlags) ipdel(v string) error {
@@ -182,12 +186,14 @@ func (s *specFlags) nameserver(v string) error {
 		s.spec.Net.Nameserver = nil
 		return nil
 	}
-	ip, err := netip.ParseAddr(v)
-	if err != nil {
-		return errors.New("not an address, and not inherit")
+	for _, one := range splitList(v) {
+		ip, err := netip.ParseAddr(one)
+		if err != nil {
+			return errors.New("not an address, and not inherit")
+		}
+		s.spec.Net.Nameserver = append(s.spec.Net.Nameserver, ip.String())
 	}
-	s.spec.Net.Nameserver = append(s.spec.Net.Nameserver, ip.String())
-	return nil
+	return nonempty(strings.Join(splitList(v), ""))
 }
 
 func (s *specFlags) gateway(v string) error {

@@ -27,13 +27,19 @@ const (
 	ContainerFailed     ContainerState = "failed"     // it could not be created; only destroy is possible
 )
 
-// Network is how a container is attached: a veth into a bridge of its host.
+// Network is how a container is attached. Bridge, MAC, Addresses, Gateway and Name are about eth0.
 type Network struct {
 	Bridge     string   `json:"bridge,omitempty"`     // empty: the node's default bridge
 	MAC        string   `json:"mac,omitempty"`        // fixed for the container's life
 	Addresses  []string `json:"addresses,omitempty"`  // CIDR
 	Gateway    string   `json:"gateway,omitempty"`    // empty: the node's default
 	Nameserver []string `json:"nameserver,omitempty"` // written to resolv.conf; empty: the node's default
+
+	// The following are stored from [Format4] on.
+	Name       string      `json:"network,omitempty"`    // of eth0's [NetworkDef]; empty: Bridge
+	Search     []string    `json:"search,omitempty"`     // DNS search domains
+	Rate       uint64      `json:"rate,omitempty"`       // bits per second, of each interface in each direction; 0: no limit
+	Interfaces []Interface `json:"interfaces,omitempty"` // beside eth0
 }
 
 // Spec is what the operator asked for. The leader checks it with [Spec.Validate] before it is stored.

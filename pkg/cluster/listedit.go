@@ -27,12 +27,16 @@ func (s Spec) Edit(e ListEdit) (Spec, error) {
 	if err != nil {
 		return s, err
 	}
+	if len(e.Add)+len(e.Remove) > maxEdit {
+		return s, &InvalidError{"parameter", e.Field, fmt.Sprintf("more than %d values in one edit", maxEdit), "give fewer"}
+	}
+	if e.Field == FieldInterfaces {
+		s.Net.Interfaces, err = editInterfaces(s.Net.Interfaces, e)
+		return s, err
+	}
 	field, ok := p.at(&s).(*[]string)
 	if !ok || e.Field == FieldInit {
 		return s, &InvalidError{"parameter", e.Field, "not a set of values", "replace it as a whole"}
-	}
-	if len(e.Add)+len(e.Remove) > maxEdit {
-		return s, &InvalidError{"parameter", e.Field, fmt.Sprintf("more than %d values in one edit", maxEdit), "give fewer"}
 	}
 	list := slices.Clone(*field)
 	for _, gone := range e.Remove {
@@ -46,7 +50,8 @@ func (s Spec) Edit(e ListEdit) (Spec, error) {
 		list = list[:0]
 	}
 	for _, v := range e.Add {
-		if !slices.Contains(list, v) {
+		has := func(old string) bool { return old == v || e.Field == FieldAddresses && strings.HasPrefix(old, v+"/") }
+		if !slices.ContainsFunc(list, has) || e.Field == FieldAddresses && IsAuto(v) {
 			list = append(list, v)
 		}
 	}

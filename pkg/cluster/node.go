@@ -36,6 +36,7 @@ type NodeInfo struct {
 	// Certificate is how the node stands with its certificate.
 	Certificate CertificateInfo `json:"certificate,omitzero"`
 	Storage     []Storage       `json:"storage,omitempty"` // shared with other hosts
+	Net         NodeNet         `json:"net,omitzero"`
 }
 
 // Node is the record of one host.

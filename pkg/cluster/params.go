@@ -20,6 +20,10 @@ const (
 	FieldGateway     = "net.gateway"
 	FieldNameserver  = "net.nameserver"
 	FieldBridge      = "net.bridge"
+	FieldNetwork     = "net.network"
+	FieldSearch      = "net.search"
+	FieldRate        = "net.rate"
+	FieldInterfaces  = "net.interfaces"
 	FieldOnBoot      = "onboot"
 	FieldBootOrder   = "bootorder"
 	FieldDescription = "description"
@@ -62,7 +66,7 @@ type Param struct {
 // params has a row for every field of [Spec]. A new parameter needs the field, a row here and a flag in vzctl-cluster.
 var params = []Param{
 	{"template", "ostemplate", EffectFixed, Format1, func(s *Spec) any { return &s.Template }, checkTemplate},
-	{FieldHostname, "hostname", EffectNextStart, Format1, func(s *Spec) any { return &s.Hostname }, checkHostname},
+	{FieldHostname, "hostname", EffectLive, Format1, func(s *Spec) any { return &s.Hostname }, checkHostname},
 	{FieldCPU, "cpus", EffectLive, Format1, func(s *Spec) any { return &s.Resources.CPUMilli }, between(1, MaxCPUMilli, "thousandths of a CPU", "1")},
 	{FieldMemory, "ram", EffectLive, Format1, func(s *Spec) any { return &s.Resources.MemoryBytes }, between(MinMemory, MaxBytes, "bytes", "512M")},
 	{FieldDisk, "diskspace", EffectLive, Format1, func(s *Spec) any { return &s.Resources.DiskBytes }, between(MinDisk, MaxBytes, "bytes", "10G")},
@@ -70,11 +74,15 @@ var params = []Param{
 	{FieldCPUUnits, "cpuunits", EffectLive, Format1, func(s *Spec) any { return &s.CPUUnits }, optional(between(1, MaxCPUUnits, "units", "1000"))},
 	{FieldCPULimit, "cpulimit", EffectLive, Format1, func(s *Spec) any { return &s.CPULimit }, optional(between(1, MaxCPUMilli/10, "per cent of one CPU", "150"))},
 	{FieldNumProc, "numproc", EffectLive, Format1, func(s *Spec) any { return &s.NumProc }, optional(between(MinNumProc, MaxNumProc, "processes", "1000"))},
-	{FieldAddresses, "ipadd", EffectNextStart, Format1, func(s *Spec) any { return &s.Net.Addresses }, optional(checkNetwork)},
-	{FieldGateway, "gateway", EffectNextStart, Format1, func(s *Spec) any { return &s.Net.Gateway }, optional(checkNetwork)},
-	{FieldNameserver, "nameserver", EffectNextStart, Format1, func(s *Spec) any { return &s.Net.Nameserver }, optional(checkNetwork)},
-	{FieldBridge, "bridge", EffectNextStart, Format1, func(s *Spec) any { return &s.Net.Bridge }, optional(checkNetwork)},
+	{FieldAddresses, "ipadd", EffectLive, Format1, func(s *Spec) any { return &s.Net.Addresses }, optional(checkNetwork)},
+	{FieldGateway, "gateway", EffectLive, Format1, func(s *Spec) any { return &s.Net.Gateway }, optional(checkNetwork)},
+	{FieldNameserver, "nameserver", EffectLive, Format1, func(s *Spec) any { return &s.Net.Nameserver }, optional(checkNetwork)},
+	{FieldBridge, "bridge", EffectLive, Format1, func(s *Spec) any { return &s.Net.Bridge }, optional(checkNetwork)},
 	{"net.mac", "mac", EffectFixed, Format1, func(s *Spec) any { return &s.Net.MAC }, optional(checkNetwork)},
+	{FieldNetwork, "network", EffectLive, Format4, func(s *Spec) any { return &s.Net.Name }, optional(checkNetwork)},
+	{FieldInterfaces, "netif", EffectLive, Format4, func(s *Spec) any { return &s.Net.Interfaces }, optional(checkNetwork)},
+	{FieldSearch, "searchdomain", EffectLive, Format4, func(s *Spec) any { return &s.Net.Search }, checkSearch},
+	{FieldRate, "rate", EffectLive, Format4, func(s *Spec) any { return &s.Net.Rate }, optional(between(MinRate, MaxRate, "bits per second", "100mbit"))},
 	{"privileged", "privileged", EffectFixed, Format1, func(s *Spec) any { return &s.Privileged }, nil},
 	{FieldOnBoot, "onboot", EffectLive, Format1, func(s *Spec) any { return &s.OnBoot }, nil},
 	{FieldBootOrder, "bootorder", EffectLive, Format4, func(s *Spec) any { return &s.BootOrder }, between(0, 1<<32-1, "as a priority", "10")},

@@ -16,7 +16,8 @@ func full() Spec {
 		BootOrder: 8, Description: "d",
 		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7, FullSandbox: true,
 		Fallback: FallbackStop, AllowInodeChange: true,
-		Net:   Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"}},
+		Net: Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"},
+			Name: "lan", Search: []string{"example.com"}, Rate: 1e6, Interfaces: []Interface{{Name: "eth1"}}},
 		Rules: Rules{Pool: "p", Constraints: []string{"disk=ssd"}, Affinity: []string{"a"}, AntiAffinity: []string{"b"}, Spread: []string{"b"}},
 	}
 }

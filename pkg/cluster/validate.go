@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"net"
 	"net/netip"
 	"regexp"
 	"strconv"
@@ -182,38 +181,18 @@ func checkHostname(_ Param, s *Spec) error {
 	return nil
 }
 
-func checkNetwork(_ Param, s *Spec) error { return s.Net.validate() }
+func checkNetwork(_ Param, s *Spec) error { return s.Net.Validate() }
 func checkRules(_ Param, s *Spec) error   { return s.Rules.validate() }
 func checkHA(_ Param, s *Spec) error      { return s.validateHA() }
 func checkInit(_ Param, s *Spec) error    { return validateInit(s.Init) }
 
-// validate checks the network part of a spec.
-func (n Network) validate() error {
+// Validate checks the network part of a spec.
+func (n Network) Validate() error {
 	if n.Bridge != "" && !ifnameRE.MatchString(n.Bridge) {
 		return &InvalidError{"bridge", n.Bridge, "not the name of a network interface", "give the name that 'ip link' shows, or none for the node's default"}
 	}
-	if n.MAC != "" {
-		if mac, err := net.ParseMAC(n.MAC); err != nil || len(mac) != 6 || mac[0]&1 == 1 {
-			return &InvalidError{"mac", n.MAC, "not a unicast Ethernet address", "leave it out: the cluster chooses one"}
-		}
-	}
-	if len(n.Addresses) > maxAddrs {
-		return &InvalidError{"ipadd", strconv.Itoa(len(n.Addresses)), fmt.Sprintf("more than %d addresses", maxAddrs), "give fewer"}
-	}
-	seen := map[netip.Addr]bool{}
-	for _, a := range n.Addresses {
-		p, err := netip.ParsePrefix(a)
-		if err != nil {
-			return &InvalidError{"ipadd", a, "not an address with prefix length", "for example 10.0.0.5/24"}
-		}
-		ip := p.Addr()
-		if ip.IsUnspecified() || ip.IsMulticast() || ip.IsLoopback() || ip.Is4In6() {
-			return &InvalidError{"ipadd", a, "not an address that a host can have on a network", "for example 10.0.0.5/24"}
-		}
-		if seen[ip] {
-			return &InvalidError{"ipadd", a, "given twice", "give each address once"}
-		}
-		seen[ip] = true
+	if err := n.validateInterfaces(); err != nil {
+		return err
 	}
 	if n.Gateway != "" {
 		if _, err := netip.ParseAddr(n.Gateway); err != nil {
@@ -221,7 +200,7 @@ func (n Network) validate() error {
 		}
 	}
 	for _, a := range n.Nameserver {
-		if _, err := netip.ParseAddr(a); err != nil {
+		if _, err := netip.ParseAddr(a); err != nil || strings.ContainsAny(a, "\r\n") { // a zone may be any text
 			return &InvalidError{"nameserver", a, "not an address", "for example 10.0.0.1"}
 		}
 	}

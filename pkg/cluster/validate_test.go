@@ -34,7 +34,7 @@ func TestSpecValidate(t *testing.T) {
 		{"numproc", func(s *Spec) { s.NumProc = 1 }, "numproc"},
 		{"hostname", func(s *Spec) { s.Hostname = "a\nb" }, "hostname"},
 		{"hostname option", func(s *Spec) { s.Hostname = "-x" }, "hostname"},
-		{"no prefix length", func(s *Spec) { s.Net.Addresses = []string{"10.0.0.5"} }, "ipadd"},
+		{"prefix too long", func(s *Spec) { s.Net.Addresses = []string{"10.0.0.5/33"} }, "ipadd"},
 		{"same address twice", func(s *Spec) { s.Net.Addresses = []string{"10.0.0.5/24", "10.0.0.5/16"} }, "ipadd"},
 		{"multicast", func(s *Spec) { s.Net.Addresses = []string{"224.0.0.1/24"} }, "ipadd"},
 		{"mapped", func(s *Spec) { s.Net.Addresses = []string{"::ffff:10.0.0.1/128"} }, "ipadd"},

@@ -21,10 +21,11 @@ const (
 	refusedReturn
 	refusedNoStorage
 	refusedOtherStorage
+	refusedNoNetwork
 )
 
 func (r reason) String() string {
-	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago", "no storage", "another storage"}[r]
+	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago", "no storage", "another storage", "no network"}[r]
 }
 
 // Candidate is a node that would do.
@@ -116,6 +117,8 @@ func (m *Model) verdict(q *query, n int32) verdict {
 		v.why, v.permanent = why.String(), why != refusedReturn
 		if why == refusedNoStorage || why == refusedOtherStorage {
 			v.why += " " + m.storage[q.sel].Name
+		} else if why == refusedNoNetwork {
+			v.why = noNetwork(node.missingNetwork(m.networks[q.sel]))
 		}
 	case q.from >= 0 && !q.Cold && !m.platOK[m.plat[q.from]][m.plat[n]]:
 		v.why, v.permanent = "incompatible CPU, kernel or CRIU", true

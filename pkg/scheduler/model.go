@@ -33,6 +33,7 @@ type Model struct {
 	checks   [][]cluster.Constraint
 	avoid    [][]string
 	storage  []storageRule
+	networks [][]string
 	groupIDs map[string]int32
 	keyIDs   map[string]int32
 	keys     []string
@@ -59,7 +60,7 @@ func NewModelFor(s Snapshot, p Profile) *Model {
 	}
 	m.groups, m.pairs = make([]group, 1), make([]int64, 1) // 0 is no group
 	m.key("")
-	m.selectorOf(cluster.Rules{}, nil, storageRule{})
+	m.selectorOf(cluster.Rules{}, nil, storageRule{}, nil)
 	for _, n := range s.Nodes {
 		m.SetNode(n)
 	}
@@ -104,7 +105,7 @@ func (m *Model) Clone() *Model {
 	}
 	c.selector, c.groupIDs, c.keyIDs, c.platIDs, c.sizeIDs = maps.Clone(m.selector), maps.Clone(m.groupIDs), maps.Clone(m.keyIDs), maps.Clone(m.platIDs), maps.Clone(m.sizeIDs)
 	c.pools, c.checks, c.avoid, c.keys, c.plats = slices.Clone(m.pools), slices.Clone(m.checks), slices.Clone(m.avoid), slices.Clone(m.keys), slices.Clone(m.plats)
-	c.storage = slices.Clone(m.storage)
+	c.storage, c.networks = slices.Clone(m.storage), slices.Clone(m.networks)
 	c.values = make([]map[string]uint32, len(m.values))
 	for i, v := range m.values {
 		c.values[i] = maps.Clone(v)
@@ -283,10 +284,10 @@ func (m *Model) SetContainer(c Container) {
 		m.amount[i][d] = dim.amount(&c)
 	}
 	m.need[i], m.sel[i], m.member[i] = roomOf(c.Need, maxNeed), 0, nil
-	if !c.Rules.IsZero() || len(c.Avoid) > 0 || c.Storage != "" {
+	if !c.Rules.IsZero() || len(c.Avoid) > 0 || c.Storage != "" || len(c.Networks) > 0 {
 		// Where it is it may stay: that is no debt.
 		avoid := slices.DeleteFunc(slices.Clone(c.Avoid), func(n string) bool { return n == c.Node })
-		m.sel[i], m.member[i] = m.selectorOf(c.Rules, avoid, m.storageRuleOf(c)), m.groupsOf(c.Rules)
+		m.sel[i], m.member[i] = m.selectorOf(c.Rules, avoid, m.storageRuleOf(c), c.Networks), m.groupsOf(c.Rules)
 	}
 	if n, ok := m.nodeIndex[c.Node]; ok {
 		m.settle(i, n)
@@ -339,8 +340,11 @@ func (m *Model) unsettle(i int32) {
 }
 
 // selectorOf gives equal pools, constraints and nodes to avoid one number, so that they are compared with a node once.
-func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule) int32 {
+func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule, networks []string) int32 {
 	name := r.Pool + "\x00" + strings.Join(r.Constraints, "\x00") + "\x00\x00" + strings.Join(avoid, "\x00") + storage.key()
+	if len(networks) > 0 {
+		name += "\x02" + strings.Join(networks, "\x02")
+	}
 	if s, ok := m.selector[name]; ok {
 		return s
 	}
@@ -355,7 +359,7 @@ func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule)
 		checks = append(checks, c)
 	}
 	m.pools, m.checks, m.avoid = append(m.pools, r.Pool), append(m.checks, checks), append(m.avoid, avoid)
-	m.storage = append(m.storage, storage)
+	m.storage, m.networks = append(m.storage, storage), append(m.networks, networks)
 	bad := make([]uint8, len(m.nodes))
 	m.bad = append(m.bad, bad)
 	for n := range bad {
@@ -368,6 +372,9 @@ func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule)
 func (m *Model) mismatch(sel int32, n *Node) uint8 {
 	if why := m.storage[sel].refuses(n); why != 0 {
 		return uint8(why)
+	}
+	if n.missingNetwork(m.networks[sel]) != "" {
+		return uint8(refusedNoNetwork)
 	}
 	if n.Labels[cluster.PoolLabel] != m.pools[sel] {
 		return uint8(refusedPool)

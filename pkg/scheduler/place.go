@@ -31,6 +31,8 @@ type Request struct {
 	Cold bool
 	// Storage is the shared storage that the node must reach. An empty ID matches any storage of that name.
 	Storage cluster.Storage
+	// Networks are those that the node must have.
+	Networks []string
 	// Refuse names nodes that are out for a reason that only the caller knows, with that reason in one to four words.
 	Refuse map[string]string
 	Policy Policy
@@ -139,8 +141,8 @@ func (m *Model) query(r Request) query {
 	for d, dim := range m.prof.Dims {
 		q.amount[d] = dim.amount(&c)
 	}
-	if !r.Rules.IsZero() || r.Storage.Name != "" {
-		q.sel, q.member = m.selectorOf(r.Rules, nil, storageRule{Storage: r.Storage}), m.groupsOf(r.Rules)
+	if !r.Rules.IsZero() || r.Storage.Name != "" || len(r.Networks) > 0 {
+		q.sel, q.member = m.selectorOf(r.Rules, nil, storageRule{Storage: r.Storage}, r.Networks), m.groupsOf(r.Rules)
 		for _, g := range q.member {
 			if m.groups[g].kind == even {
 				q.even = append(q.even, g)

@@ -46,6 +46,7 @@ type Node struct {
 	Speed    float64           // of its CPUs, relative; 0: 1
 	Features cluster.Features  // compared before a container moves live
 	Storage  []cluster.Storage // the shared storages that it reaches
+	Networks []string          // the networks that it has
 
 	limit cluster.Resources // capacity with the CPU overcommit in it
 }
@@ -67,7 +68,8 @@ type Container struct {
 	Dirty     float64 // bytes of memory written to per second; 0: not known
 	Processes uint64  // 0: not known
 	Rules     cluster.Rules
-	Storage   string // name of the shared storage that holds its root; empty: local disk
+	Storage   string   // name of the shared storage that holds its root; empty: local disk
+	Networks  []string // that its node must have
 	// Fixed says why it can't be moved now, in a few words; empty: it can. Avoid names nodes that it must not go to now (it has just
 	// left them).
 	Fixed string
@@ -117,12 +119,13 @@ func NewSnapshot(nodes []cluster.Node, containers []cluster.Container, migration
 // NodeOf takes a node's record over. Its load comes with [Snapshot.Measure].
 func NodeOf(n cluster.Node) Node {
 	return Node{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Labels: n.Labels, Capacity: n.Info.Capacity, Features: n.Info.Features, Storage: n.Info.Storage,
-		Full: Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}
+		Networks: n.Info.Net.Networks,
+		Full:     Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}
 }
 
 // ContainerOf takes a container's record over.
 func ContainerOf(c cluster.Container) Container {
-	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Resources, Rules: c.Spec.Rules, Storage: c.Spec.Storage}
+	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Resources, Rules: c.Spec.Rules, Storage: c.Spec.Storage, Networks: c.Spec.Net.Needs()}
 	switch {
 	case c.Migration != "":
 		out.Fixed = "is migrating"

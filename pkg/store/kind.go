@@ -31,6 +31,7 @@ import (
 //	batch/ID           cluster.Batch
 //	maintenance/ID     cluster.Maintenance
 //	rolling/ID         cluster.Rolling
+//	network/NAME       cluster.NetworkDef
 //	meta/cluster       Meta                with the number of the format of all this
 //	guard/KIND         {}                  its revision is that of the last write to any record of the kind
 //
@@ -89,6 +90,7 @@ var (
 	batchKind      = kind[cluster.Batch]{"batch", func(b *cluster.Batch) string { return b.ID }, cloneBatch}
 	settingKind    = kind[cluster.Setting]{"setting", func(s *cluster.Setting) string { return s.Name }, same[cluster.Setting]}
 
+	networkKind     = kind[cluster.NetworkDef]{"network", func(n *cluster.NetworkDef) string { return n.Name }, cluster.NetworkDef.Clone}
 	maintenanceKind = kind[cluster.Maintenance]{"maintenance", func(j *cluster.Maintenance) string { return j.ID }, cluster.Maintenance.Clone}
 	rollingKind     = kind[cluster.Rolling]{"rolling", func(j *cluster.Rolling) string { return j.ID }, cluster.Rolling.Clone}
 )
@@ -131,8 +133,7 @@ func splitKey(key string) (kind, id string) {
 func same[T any](v T) T { return v }
 
 func cloneContainer(c cluster.Container) cluster.Container {
-	c.Spec.Net.Addresses = slices.Clone(c.Spec.Net.Addresses)
-	c.Spec.Net.Nameserver = slices.Clone(c.Spec.Net.Nameserver)
+	c.Spec.Net = c.Spec.Net.Clone()
 	c.Spec.Init = slices.Clone(c.Spec.Init)
 	c.Spec.Rules = c.Spec.Rules.Clone()
 	c.Failover.Tried = slices.Clone(c.Failover.Tried)
@@ -145,6 +146,7 @@ func cloneNode(n cluster.Node) cluster.Node {
 	n.Info.Features.CPUFlags = slices.Clone(n.Info.Features.CPUFlags)
 	n.Info.Features.Transfer = slices.Clone(n.Info.Features.Transfer)
 	n.Info.Certificate.Trusts = slices.Clone(n.Info.Certificate.Trusts)
+	n.Info.Net = n.Info.Net.Clone()
 	n.Info.Storage = slices.Clone(n.Info.Storage)
 	return n
 }

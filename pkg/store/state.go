@@ -27,6 +27,7 @@ type State struct {
 	counters    Table[Counter]
 	gone        Table[cluster.Gone]
 	guards      map[string]Rev // by guard key; shared between snapshots until one changes
+	networks    Table[cluster.NetworkDef]
 	plans       Table[cluster.Plan]
 	settings    Table[cluster.Setting]
 	batches     Table[cluster.Batch]
@@ -53,6 +54,7 @@ func newState() *State {
 		keyrings:    Table[cluster.Keyring]{kind: &keyringKind},
 		counters:    Table[Counter]{kind: &counterKind},
 		gone:        Table[cluster.Gone]{kind: &goneKind},
+		networks:    Table[cluster.NetworkDef]{kind: &networkKind},
 		plans:       Table[cluster.Plan]{kind: &planKind},
 		settings:    Table[cluster.Setting]{kind: &settingKind},
 		batches:     Table[cluster.Batch]{kind: &batchKind},
@@ -115,6 +117,9 @@ func (s *State) Settings() Table[cluster.Setting] { return s.settings }
 // Batches are keyed by id.
 func (s *State) Batches() Table[cluster.Batch] { return s.batches }
 
+// Networks are keyed by name.
+func (s *State) Networks() Table[cluster.NetworkDef] { return s.networks }
+
 // Maintenance has the maintenance jobs, keyed by id.
 func (s *State) Maintenance() Table[cluster.Maintenance] { return s.maintenance }
 
@@ -168,6 +173,7 @@ func (s *State) apply(b Batch) (*State, error) {
 	step(keyringKind.name, func(c *change) error { return applyTable(&next.keyrings, c, b.Reset) })
 	step(counterKind.name, func(c *change) error { return applyTable(&next.counters, c, b.Reset) })
 	step(goneKind.name, func(c *change) error { return applyTable(&next.gone, c, b.Reset) })
+	step(networkKind.name, func(c *change) error { return applyTable(&next.networks, c, b.Reset) })
 	step(planKind.name, func(c *change) error { return applyTable(&next.plans, c, b.Reset) })
 	step(settingKind.name, func(c *change) error { return applyTable(&next.settings, c, b.Reset) })
 	step(batchKind.name, func(c *change) error { return applyTable(&next.batches, c, b.Reset) })

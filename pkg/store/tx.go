@@ -41,6 +41,7 @@ type Tx struct {
 	keyrings    TxTable[cluster.Keyring]
 	counters    TxTable[Counter]
 	gone        TxTable[cluster.Gone]
+	networks    TxTable[cluster.NetworkDef]
 	plans       TxTable[cluster.Plan]
 	settings    TxTable[cluster.Setting]
 	batches     TxTable[cluster.Batch]
@@ -63,6 +64,7 @@ func newTx(s *State) *Tx {
 	tx.keyrings = TxTable[cluster.Keyring]{tx: tx, base: s.keyrings}
 	tx.counters = TxTable[Counter]{tx: tx, base: s.counters}
 	tx.gone = TxTable[cluster.Gone]{tx: tx, base: s.gone}
+	tx.networks = TxTable[cluster.NetworkDef]{tx: tx, base: s.networks}
 	tx.plans = TxTable[cluster.Plan]{tx: tx, base: s.plans}
 	tx.settings = TxTable[cluster.Setting]{tx: tx, base: s.settings}
 	tx.batches = TxTable[cluster.Batch]{tx: tx, base: s.batches}
@@ -118,6 +120,9 @@ func (tx *Tx) Settings() *TxTable[cluster.Setting] { return &tx.settings }
 
 // Batches are keyed by id.
 func (tx *Tx) Batches() *TxTable[cluster.Batch] { return &tx.batches }
+
+// Networks are keyed by name.
+func (tx *Tx) Networks() *TxTable[cluster.NetworkDef] { return &tx.networks }
 
 // Maintenance has the maintenance jobs, keyed by id.
 func (tx *Tx) Maintenance() *TxTable[cluster.Maintenance] { return &tx.maintenance }
@@ -184,6 +189,7 @@ func (tx *Tx) FindContainer(ref string) (cluster.Container, bool) {
 func (tx *Tx) txn() (t Txn, changed bool, err error) {
 	t = Txn{If: maps.Clone(tx.reads), Put: make(map[string][]byte)}
 	tables := []interface{ collect(t *Txn) error }{&tx.containers, &tx.nodes, &tx.migrations, &tx.templates, &tx.operations, &tx.masters, &tx.counters, &tx.gone,
+		&tx.networks,
 		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches, &tx.maintenance, &tx.rollings}
 	for _, table := range tables {
 		tx.err = errors.Join(tx.err, table.collect(&t))

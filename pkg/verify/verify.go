@@ -9,6 +9,7 @@ package verify
 import (
 	"cmp"
 	"fmt"
+	"net/netip"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,8 @@ type Snapshot struct {
 	Gossip     []cluster.Gossip    // everybody that was heard of; nil: this master takes no part
 	Keys       *cluster.GossipKeys // nil: there are none
 	Removed    []Removal
+	Networks   []cluster.NetworkStatus
+	Hosts      map[netip.Addr]string // who of masters and nodes has an address
 
 	Authorities []cluster.AuthorityInfo
 	HA          *cluster.HAStatus // nil: not known
@@ -60,6 +63,7 @@ var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
+	networks, addressConflicts,
 	certificates, authorities, highAvailability,
 }
 

@@ -4989,7 +4989,7 @@ var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\n" +
+	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\n" +
 	"user.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
@@ -5291,13 +5291,20 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xdd.\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xd21\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12[\n" +
 	"\n" +
-	"CordonNode\x12\x18.vz.v1.CordonNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x06cordonB\x06reason\x12\x87\x01\n" +
+	"CordonNode\x12\x18.vz.v1.CordonNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x06cordonB\x06reason\x12T\n" +
+	"\rCreateNetwork\x12\x1b.vz.v1.CreateNetworkRequest\x1a\x16.vz.v1.NetworkResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x030\x02:\x04name\x12Q\n" +
+	"\fListNetworks\x12\x1a.vz.v1.ListNetworksRequest\x1a\x1b.vz.v1.ListNetworksResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
+	"\n" +
+	"SetNetwork\x12\x18.vz.v1.SetNetworkRequest\x1a\x16.vz.v1.NetworkResponse\".\xea\xe0\x18*\b\x030\x02:\x04nameB\fgateway_nodeB\x05nodesB\tall_nodes\x12Z\n" +
+	"\rRemoveNetwork\x12\x1b.vz.v1.RemoveNetworkRequest\x1a\x1c.vz.v1.RemoveNetworkResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x030\x02:\x04name\x12\x87\x01\n" +
 	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"G\xea\xe0\x18C\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\x0eoptions.reason\x12u\n" +
 	"\vRestoreNode\x12\x19.vz.v1.RestoreNodeRequest\x1a\x1a.vz.v1.MaintenanceResponse\"/\xea\xe0\x18+\b\x020\x02:\x04nodeB\x04modeB\adry_runB\x10options.fallback\x12T\n" +
 	"\x0eGetMaintenance\x12\x1c.vz.v1.GetMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
@@ -5485,25 +5492,32 @@ var file_cluster_proto_goTypes = []any{
 	(*ExecRequest_Resize)(nil),           // 92: vz.v1.ExecRequest.Resize
 	nil,                                  // 93: vz.v1.LabelNodeRequest.SetEntry
 	(*Progress)(nil),                     // 94: vz.v1.Progress
-	(*EvacuateRequest)(nil),              // 95: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 96: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 97: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 98: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 99: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 100: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 101: vz.v1.ControlRollingRequest
-	(*AddUserRequest)(nil),               // 102: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 103: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 104: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 105: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 106: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 107: vz.v1.ReadAuditRequest
-	(*MaintenanceResponse)(nil),          // 108: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 109: vz.v1.RollingResponse
-	(*UserResponse)(nil),                 // 110: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 111: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 112: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 113: vz.v1.ReadAuditResponse
+	(*CreateNetworkRequest)(nil),         // 95: vz.v1.CreateNetworkRequest
+	(*ListNetworksRequest)(nil),          // 96: vz.v1.ListNetworksRequest
+	(*SetNetworkRequest)(nil),            // 97: vz.v1.SetNetworkRequest
+	(*RemoveNetworkRequest)(nil),         // 98: vz.v1.RemoveNetworkRequest
+	(*EvacuateRequest)(nil),              // 99: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 100: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 101: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 102: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 103: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 104: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 105: vz.v1.ControlRollingRequest
+	(*AddUserRequest)(nil),               // 106: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 107: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 108: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 109: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 110: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 111: vz.v1.ReadAuditRequest
+	(*NetworkResponse)(nil),              // 112: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 113: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 114: vz.v1.RemoveNetworkResponse
+	(*MaintenanceResponse)(nil),          // 115: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 116: vz.v1.RollingResponse
+	(*UserResponse)(nil),                 // 117: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 118: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 119: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 120: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -5526,139 +5540,147 @@ var file_cluster_proto_depIdxs = []int32{
 	12,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
 	14,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
 	17,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	95,  // 20: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	96,  // 21: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	97,  // 22: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	98,  // 23: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	99,  // 24: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	100, // 25: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	101, // 26: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
-	18,  // 27: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	23,  // 28: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	21,  // 29: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
-	24,  // 30: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	26,  // 31: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	28,  // 32: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	29,  // 33: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	31,  // 34: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	31,  // 35: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	31,  // 36: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	32,  // 37: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	34,  // 38: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	36,  // 39: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	38,  // 40: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	40,  // 41: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	42,  // 42: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 43: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 44: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 45: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 46: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 47: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 48: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	43,  // 49: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	45,  // 50: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	47,  // 51: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	49,  // 52: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	50,  // 53: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	52,  // 54: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	54,  // 55: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	75,  // 56: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	76,  // 57: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	56,  // 58: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	102, // 59: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	103, // 60: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	104, // 61: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	105, // 62: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	106, // 63: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	107, // 64: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	107, // 65: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	58,  // 66: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	60,  // 67: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	62,  // 68: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	64,  // 69: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	66,  // 70: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	68,  // 71: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	69,  // 72: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	70,  // 73: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	72,  // 74: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	73,  // 75: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	78,  // 76: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	24,  // 77: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	79,  // 78: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	81,  // 79: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	83,  // 80: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	84,  // 81: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	86,  // 82: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	87,  // 83: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	13,  // 84: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	15,  // 85: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	16,  // 86: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	108, // 87: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	108, // 88: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	108, // 89: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	108, // 90: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	109, // 91: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	109, // 92: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	109, // 93: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	19,  // 94: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	20,  // 95: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	22,  // 96: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	25,  // 97: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	27,  // 98: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	25,  // 99: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 100: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 101: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 102: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 103: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 104: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	35,  // 105: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	37,  // 106: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	39,  // 107: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	41,  // 108: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	39,  // 109: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 110: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 111: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 112: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 113: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 114: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	11,  // 115: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	44,  // 116: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	46,  // 117: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	48,  // 118: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	48,  // 119: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	51,  // 120: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	53,  // 121: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	55,  // 122: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	77,  // 123: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	77,  // 124: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	57,  // 125: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	110, // 126: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	110, // 127: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	110, // 128: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	111, // 129: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	112, // 130: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	113, // 131: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	113, // 132: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	59,  // 133: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	61,  // 134: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	63,  // 135: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	65,  // 136: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	67,  // 137: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	67,  // 138: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	67,  // 139: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	71,  // 140: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	71,  // 141: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	74,  // 142: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	16,  // 143: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	27,  // 144: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	80,  // 145: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	82,  // 146: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	85,  // 147: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	85,  // 148: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	82,  // 149: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	88,  // 150: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	84,  // [84:151] is the sub-list for method output_type
-	17,  // [17:84] is the sub-list for method input_type
+	95,  // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
+	96,  // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
+	97,  // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
+	98,  // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
+	99,  // 24: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	100, // 25: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	101, // 26: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	102, // 27: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	103, // 28: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	104, // 29: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	105, // 30: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	18,  // 31: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	23,  // 32: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	21,  // 33: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	24,  // 34: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	26,  // 35: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	28,  // 36: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	29,  // 37: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	31,  // 38: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	31,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	31,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	32,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	34,  // 42: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	36,  // 43: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	38,  // 44: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	40,  // 45: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	42,  // 46: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 47: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 48: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 49: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 50: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 51: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 52: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	43,  // 53: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	45,  // 54: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	47,  // 55: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	49,  // 56: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	50,  // 57: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	52,  // 58: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	54,  // 59: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	75,  // 60: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	76,  // 61: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	56,  // 62: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	106, // 63: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	107, // 64: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	108, // 65: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	109, // 66: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	110, // 67: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	111, // 68: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	111, // 69: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	58,  // 70: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	60,  // 71: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	62,  // 72: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	64,  // 73: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	66,  // 74: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	68,  // 75: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	69,  // 76: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	70,  // 77: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	72,  // 78: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	73,  // 79: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	78,  // 80: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	24,  // 81: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	79,  // 82: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	81,  // 83: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	83,  // 84: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	84,  // 85: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	86,  // 86: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	87,  // 87: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	13,  // 88: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	15,  // 89: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	16,  // 90: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	112, // 91: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	113, // 92: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	112, // 93: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	114, // 94: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	115, // 95: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	115, // 96: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	115, // 97: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	115, // 98: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	116, // 99: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	116, // 100: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	116, // 101: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	19,  // 102: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	20,  // 103: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	22,  // 104: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	25,  // 105: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	27,  // 106: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	25,  // 107: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 108: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 109: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 110: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	25,  // 111: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 112: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	35,  // 113: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	37,  // 114: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	39,  // 115: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	41,  // 116: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	39,  // 117: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 118: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 119: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 120: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 121: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 122: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	11,  // 123: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	44,  // 124: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	46,  // 125: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	48,  // 126: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	48,  // 127: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	51,  // 128: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	53,  // 129: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	55,  // 130: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	77,  // 131: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	77,  // 132: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	57,  // 133: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	117, // 134: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	117, // 135: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	117, // 136: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	118, // 137: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	119, // 138: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	120, // 139: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	120, // 140: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	59,  // 141: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	61,  // 142: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	63,  // 143: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	65,  // 144: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	67,  // 145: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	67,  // 146: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	67,  // 147: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	71,  // 148: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	71,  // 149: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	74,  // 150: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	16,  // 151: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	27,  // 152: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	80,  // 153: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	82,  // 154: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	85,  // 155: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	85,  // 156: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	82,  // 157: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	88,  // 158: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	88,  // [88:159] is the sub-list for method output_type
+	17,  // [17:88] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5672,6 +5694,7 @@ func file_cluster_proto_init() {
 	file_access_proto_init()
 	file_common_proto_init()
 	file_maintenance_proto_init()
+	file_network_proto_init()
 	file_user_proto_init()
 	file_cluster_proto_msgTypes[23].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),

@@ -31,6 +31,10 @@ const (
 	Cluster_Status_FullMethodName             = "/vz.v1.Cluster/Status"
 	Cluster_ListNodes_FullMethodName          = "/vz.v1.Cluster/ListNodes"
 	Cluster_CordonNode_FullMethodName         = "/vz.v1.Cluster/CordonNode"
+	Cluster_CreateNetwork_FullMethodName      = "/vz.v1.Cluster/CreateNetwork"
+	Cluster_ListNetworks_FullMethodName       = "/vz.v1.Cluster/ListNetworks"
+	Cluster_SetNetwork_FullMethodName         = "/vz.v1.Cluster/SetNetwork"
+	Cluster_RemoveNetwork_FullMethodName      = "/vz.v1.Cluster/RemoveNetwork"
 	Cluster_Evacuate_FullMethodName           = "/vz.v1.Cluster/Evacuate"
 	Cluster_RestoreNode_FullMethodName        = "/vz.v1.Cluster/RestoreNode"
 	Cluster_GetMaintenance_FullMethodName     = "/vz.v1.Cluster/GetMaintenance"
@@ -106,6 +110,12 @@ type ClusterClient interface {
 	ListNodes(ctx context.Context, in *ListNodesRequest, opts ...grpc.CallOption) (*ListNodesResponse, error)
 	// CordonNode stops (or allows again) new placements on a node. What runs there stays.
 	CordonNode(ctx context.Context, in *CordonNodeRequest, opts ...grpc.CallOption) (*NodeResponse, error)
+	// CreateNetwork answers when the online nodes have set the network up, or have said why they cannot.
+	CreateNetwork(ctx context.Context, in *CreateNetworkRequest, opts ...grpc.CallOption) (*NetworkResponse, error)
+	// ListNetworks with `name` set returns one network with its containers' addresses, or NOT_FOUND.
+	ListNetworks(ctx context.Context, in *ListNetworksRequest, opts ...grpc.CallOption) (*ListNetworksResponse, error)
+	SetNetwork(ctx context.Context, in *SetNetworkRequest, opts ...grpc.CallOption) (*NetworkResponse, error)
+	RemoveNetwork(ctx context.Context, in *RemoveNetworkRequest, opts ...grpc.CallOption) (*RemoveNetworkResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
 	// RestoreNode starts the job that returns an evacuated node to service.
@@ -254,6 +264,46 @@ func (c *clusterClient) CordonNode(ctx context.Context, in *CordonNodeRequest, o
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NodeResponse)
 	err := c.cc.Invoke(ctx, Cluster_CordonNode_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CreateNetwork(ctx context.Context, in *CreateNetworkRequest, opts ...grpc.CallOption) (*NetworkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NetworkResponse)
+	err := c.cc.Invoke(ctx, Cluster_CreateNetwork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListNetworks(ctx context.Context, in *ListNetworksRequest, opts ...grpc.CallOption) (*ListNetworksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListNetworksResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListNetworks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetNetwork(ctx context.Context, in *SetNetworkRequest, opts ...grpc.CallOption) (*NetworkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NetworkResponse)
+	err := c.cc.Invoke(ctx, Cluster_SetNetwork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RemoveNetwork(ctx context.Context, in *RemoveNetworkRequest, opts ...grpc.CallOption) (*RemoveNetworkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveNetworkResponse)
+	err := c.cc.Invoke(ctx, Cluster_RemoveNetwork_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -960,6 +1010,12 @@ type ClusterServer interface {
 	ListNodes(context.Context, *ListNodesRequest) (*ListNodesResponse, error)
 	// CordonNode stops (or allows again) new placements on a node. What runs there stays.
 	CordonNode(context.Context, *CordonNodeRequest) (*NodeResponse, error)
+	// CreateNetwork answers when the online nodes have set the network up, or have said why they cannot.
+	CreateNetwork(context.Context, *CreateNetworkRequest) (*NetworkResponse, error)
+	// ListNetworks with `name` set returns one network with its containers' addresses, or NOT_FOUND.
+	ListNetworks(context.Context, *ListNetworksRequest) (*ListNetworksResponse, error)
+	SetNetwork(context.Context, *SetNetworkRequest) (*NetworkResponse, error)
+	RemoveNetwork(context.Context, *RemoveNetworkRequest) (*RemoveNetworkResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error)
 	// RestoreNode starts the job that returns an evacuated node to service.
@@ -1092,6 +1148,18 @@ func (UnimplementedClusterServer) ListNodes(context.Context, *ListNodesRequest) 
 }
 func (UnimplementedClusterServer) CordonNode(context.Context, *CordonNodeRequest) (*NodeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CordonNode not implemented")
+}
+func (UnimplementedClusterServer) CreateNetwork(context.Context, *CreateNetworkRequest) (*NetworkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateNetwork not implemented")
+}
+func (UnimplementedClusterServer) ListNetworks(context.Context, *ListNetworksRequest) (*ListNetworksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListNetworks not implemented")
+}
+func (UnimplementedClusterServer) SetNetwork(context.Context, *SetNetworkRequest) (*NetworkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetNetwork not implemented")
+}
+func (UnimplementedClusterServer) RemoveNetwork(context.Context, *RemoveNetworkRequest) (*RemoveNetworkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveNetwork not implemented")
 }
 func (UnimplementedClusterServer) Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Evacuate not implemented")
@@ -1356,6 +1424,78 @@ func _Cluster_CordonNode_Handler(srv interface{}, ctx context.Context, dec func(
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).CordonNode(ctx, req.(*CordonNodeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CreateNetwork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateNetworkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CreateNetwork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CreateNetwork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CreateNetwork(ctx, req.(*CreateNetworkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListNetworks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListNetworksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListNetworks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListNetworks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListNetworks(ctx, req.(*ListNetworksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetNetwork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetNetworkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetNetwork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetNetwork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetNetwork(ctx, req.(*SetNetworkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RemoveNetwork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveNetworkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RemoveNetwork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RemoveNetwork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RemoveNetwork(ctx, req.(*RemoveNetworkRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2473,6 +2613,22 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "CordonNode",
 			Handler:    _Cluster_CordonNode_Handler,
+		},
+		{
+			MethodName: "CreateNetwork",
+			Handler:    _Cluster_CreateNetwork_Handler,
+		},
+		{
+			MethodName: "ListNetworks",
+			Handler:    _Cluster_ListNetworks_Handler,
+		},
+		{
+			MethodName: "SetNetwork",
+			Handler:    _Cluster_SetNetwork_Handler,
+		},
+		{
+			MethodName: "RemoveNetwork",
+			Handler:    _Cluster_RemoveNetwork_Handler,
 		},
 		{
 			MethodName: "Evacuate",

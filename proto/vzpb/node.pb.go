@@ -256,7 +256,7 @@ var File_node_proto protoreflect.FileDescriptor
 const file_node_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\x0etransfer.proto\"&\n" +
+	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0etransfer.proto\"&\n" +
 	"\x10NodeCheckRequest\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
@@ -267,12 +267,13 @@ const file_node_proto_rawDesc = "" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xa0\x04\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xf9\x04\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
 	"\n" +
 	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
-	"\x05Check\x12\x17.vz.v1.NodeCheckRequest\x1a\x18.vz.v1.NodeCheckResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12S\n" +
+	"\x05Check\x12\x17.vz.v1.NodeCheckRequest\x1a\x18.vz.v1.NodeCheckResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12W\n" +
+	"\x0eProbeAddresses\x12\x1c.vz.v1.ProbeAddressesRequest\x1a\x1d.vz.v1.ProbeAddressesResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12S\n" +
 	"\vPutTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x1a.vz.v1.PutTemplateResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12J\n" +
 	"\vGetTemplate\x12\x19.vz.v1.GetTemplateRequest\x1a\x14.vz.v1.TemplateChunk\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12Q\n" +
 	"\bTransfer\x12\x14.vz.v1.TransferFrame\x1a\x14.vz.v1.TransferReply\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.source0\x01(\x010\x01\x12R\n" +
@@ -292,38 +293,42 @@ func file_node_proto_rawDescGZIP() []byte {
 
 var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_node_proto_goTypes = []any{
-	(*NodeCheckRequest)(nil),      // 0: vz.v1.NodeCheckRequest
-	(*NodeCheckResponse)(nil),     // 1: vz.v1.NodeCheckResponse
-	(*PutTemplateResponse)(nil),   // 2: vz.v1.PutTemplateResponse
-	(*GetTemplateRequest)(nil),    // 3: vz.v1.GetTemplateRequest
-	(*TemplateChunk)(nil),         // 4: vz.v1.TemplateChunk
-	(*ExecRequest)(nil),           // 5: vz.v1.ExecRequest
-	(*ConsoleLogRequest)(nil),     // 6: vz.v1.ConsoleLogRequest
-	(*ImportTemplateRequest)(nil), // 7: vz.v1.ImportTemplateRequest
-	(*TransferFrame)(nil),         // 8: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),         // 9: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),          // 10: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),    // 11: vz.v1.ConsoleLogResponse
-	(*TransferReply)(nil),         // 12: vz.v1.TransferReply
-	(*MemoryBatch)(nil),           // 13: vz.v1.MemoryBatch
+	(*NodeCheckRequest)(nil),       // 0: vz.v1.NodeCheckRequest
+	(*NodeCheckResponse)(nil),      // 1: vz.v1.NodeCheckResponse
+	(*PutTemplateResponse)(nil),    // 2: vz.v1.PutTemplateResponse
+	(*GetTemplateRequest)(nil),     // 3: vz.v1.GetTemplateRequest
+	(*TemplateChunk)(nil),          // 4: vz.v1.TemplateChunk
+	(*ExecRequest)(nil),            // 5: vz.v1.ExecRequest
+	(*ConsoleLogRequest)(nil),      // 6: vz.v1.ConsoleLogRequest
+	(*ProbeAddressesRequest)(nil),  // 7: vz.v1.ProbeAddressesRequest
+	(*ImportTemplateRequest)(nil),  // 8: vz.v1.ImportTemplateRequest
+	(*TransferFrame)(nil),          // 9: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),          // 10: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),           // 11: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),     // 12: vz.v1.ConsoleLogResponse
+	(*ProbeAddressesResponse)(nil), // 13: vz.v1.ProbeAddressesResponse
+	(*TransferReply)(nil),          // 14: vz.v1.TransferReply
+	(*MemoryBatch)(nil),            // 15: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
 	5,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
 	6,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
 	0,  // 2: vz.v1.Node.Check:input_type -> vz.v1.NodeCheckRequest
-	7,  // 3: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
-	3,  // 4: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
-	8,  // 5: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	9,  // 6: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	10, // 7: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	11, // 8: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	1,  // 9: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
-	2,  // 10: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	4,  // 11: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	12, // 12: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	13, // 13: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	7,  // [7:14] is the sub-list for method output_type
-	0,  // [0:7] is the sub-list for method input_type
+	7,  // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
+	8,  // 4: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
+	3,  // 5: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
+	9,  // 6: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	10, // 7: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	11, // 8: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	12, // 9: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 10: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	13, // 11: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
+	2,  // 12: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	4,  // 13: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	14, // 14: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	15, // 15: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	8,  // [8:16] is the sub-list for method output_type
+	0,  // [0:8] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -337,6 +342,7 @@ func file_node_proto_init() {
 	file_access_proto_init()
 	file_cluster_proto_init()
 	file_memory_proto_init()
+	file_network_proto_init()
 	file_transfer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -21,13 +21,14 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Node_Exec_FullMethodName        = "/vz.v1.Node/Exec"
-	Node_ConsoleLog_FullMethodName  = "/vz.v1.Node/ConsoleLog"
-	Node_Check_FullMethodName       = "/vz.v1.Node/Check"
-	Node_PutTemplate_FullMethodName = "/vz.v1.Node/PutTemplate"
-	Node_GetTemplate_FullMethodName = "/vz.v1.Node/GetTemplate"
-	Node_Transfer_FullMethodName    = "/vz.v1.Node/Transfer"
-	Node_FetchMemory_FullMethodName = "/vz.v1.Node/FetchMemory"
+	Node_Exec_FullMethodName           = "/vz.v1.Node/Exec"
+	Node_ConsoleLog_FullMethodName     = "/vz.v1.Node/ConsoleLog"
+	Node_Check_FullMethodName          = "/vz.v1.Node/Check"
+	Node_ProbeAddresses_FullMethodName = "/vz.v1.Node/ProbeAddresses"
+	Node_PutTemplate_FullMethodName    = "/vz.v1.Node/PutTemplate"
+	Node_GetTemplate_FullMethodName    = "/vz.v1.Node/GetTemplate"
+	Node_Transfer_FullMethodName       = "/vz.v1.Node/Transfer"
+	Node_FetchMemory_FullMethodName    = "/vz.v1.Node/FetchMemory"
 )
 
 // NodeClient is the client API for Node service.
@@ -39,6 +40,8 @@ type NodeClient interface {
 	ConsoleLog(ctx context.Context, in *ConsoleLogRequest, opts ...grpc.CallOption) (*ConsoleLogResponse, error)
 	// Check lists what prevents a live migration of a running container, without freezing it.
 	Check(ctx context.Context, in *NodeCheckRequest, opts ...grpc.CallOption) (*NodeCheckResponse, error)
+	// ProbeAddresses asks one of the node's networks, by ARP and NDP, which of some addresses are in use.
+	ProbeAddresses(ctx context.Context, in *ProbeAddressesRequest, opts ...grpc.CallOption) (*ProbeAddressesResponse, error)
 	// PutTemplate stores template content; the answer has its digest. Refused if it is not a tar that can be unpacked.
 	PutTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, PutTemplateResponse], error)
 	// GetTemplate sends a template's content to another agent.
@@ -85,6 +88,16 @@ func (c *nodeClient) Check(ctx context.Context, in *NodeCheckRequest, opts ...gr
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(NodeCheckResponse)
 	err := c.cc.Invoke(ctx, Node_Check_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeClient) ProbeAddresses(ctx context.Context, in *ProbeAddressesRequest, opts ...grpc.CallOption) (*ProbeAddressesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ProbeAddressesResponse)
+	err := c.cc.Invoke(ctx, Node_ProbeAddresses_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -158,6 +171,8 @@ type NodeServer interface {
 	ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error)
 	// Check lists what prevents a live migration of a running container, without freezing it.
 	Check(context.Context, *NodeCheckRequest) (*NodeCheckResponse, error)
+	// ProbeAddresses asks one of the node's networks, by ARP and NDP, which of some addresses are in use.
+	ProbeAddresses(context.Context, *ProbeAddressesRequest) (*ProbeAddressesResponse, error)
 	// PutTemplate stores template content; the answer has its digest. Refused if it is not a tar that can be unpacked.
 	PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error
 	// GetTemplate sends a template's content to another agent.
@@ -185,6 +200,9 @@ func (UnimplementedNodeServer) ConsoleLog(context.Context, *ConsoleLogRequest) (
 }
 func (UnimplementedNodeServer) Check(context.Context, *NodeCheckRequest) (*NodeCheckResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Check not implemented")
+}
+func (UnimplementedNodeServer) ProbeAddresses(context.Context, *ProbeAddressesRequest) (*ProbeAddressesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProbeAddresses not implemented")
 }
 func (UnimplementedNodeServer) PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error {
 	return status.Error(codes.Unimplemented, "method PutTemplate not implemented")
@@ -262,6 +280,24 @@ func _Node_Check_Handler(srv interface{}, ctx context.Context, dec func(interfac
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Node_ProbeAddresses_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ProbeAddressesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).ProbeAddresses(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_ProbeAddresses_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).ProbeAddresses(ctx, req.(*ProbeAddressesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Node_PutTemplate_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).PutTemplate(&grpc.GenericServerStream[ImportTemplateRequest, PutTemplateResponse]{ServerStream: stream})
 }
@@ -308,6 +344,10 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Check",
 			Handler:    _Node_Check_Handler,
+		},
+		{
+			MethodName: "ProbeAddresses",
+			Handler:    _Node_ProbeAddresses_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -97,6 +97,7 @@ var nodeFields = slices.Concat(
 			n.Storage = append(n.Storage, cluster.Storage{Name: name, ID: id})
 			return nil
 		}},
+		list("network", func(n *node) *[]string { return &n.Networks }),
 		text("platform", func(n *node) *string { return &n.platform }),
 	})
 
@@ -111,6 +112,7 @@ var containerFields = slices.Concat(
 		float("dirty", func(c *container) *float64 { return &c.Dirty }),
 		count("processes", func(c *container) *uint64 { return &c.Processes }),
 		text("storage", func(c *container) *string { return &c.Storage }),
+		list("network", func(c *container) *[]string { return &c.Networks }),
 		text("pool", func(c *container) *string { return &c.Rules.Pool }),
 		list("constraint", func(c *container) *[]string { return &c.Rules.Constraints }),
 		list("affinity", func(c *container) *[]string { return &c.Rules.Affinity }),

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -64,6 +65,9 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 	if err != nil {
 		return nil, err
 	}
+	if err := s.probeAddresses(ctx, r.OpKey, req.Spec.Net, int(r.Count), r.On); err != nil {
+		return nil, err
+	}
 	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
 	var nodes map[string]uint32
 	_, id, _, err := s.reserve(ctx, "CreateBatch", r, func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
@@ -95,8 +99,10 @@ func batchRequest(ctx context.Context, r *vzpb.CreateContainerRequest, limit uin
 	if req, err = createRequest(r); err != nil {
 		return req, err
 	}
-	if len(req.Spec.Net.Addresses) > 0 || req.Spec.Net.MAC != "" {
-		return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "give each its own with 'set' once they are made")
+	for _, f := range req.Spec.Net.All() {
+		if f.MAC != "" || slices.ContainsFunc(f.Addresses, func(a string) bool { return !cluster.IsAuto(a) }) {
+			return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "use --ipadd auto, or give each its own with 'set' once they are made")
+		}
 	}
 	if err := cluster.ValidateName(cluster.Batch{Name: r.Name}.Member(int(r.Count))); err != nil {
 		return req, rpcerr.ToStatus(err)

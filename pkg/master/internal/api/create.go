@@ -110,5 +110,8 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	if err != nil {
 		return err
 	}
+	if err := s.probeAddresses(ctx, c.Key, c.Requests[0].Spec.Net, len(c.Requests), c.Requests[0].On); err != nil {
+		return err
+	}
 	return t.Provision.Create(ctx, c)
 }

@@ -25,6 +25,10 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
+	before, err := s.probeChange(ctx, from, r)
+	if err != nil {
+		return nil, err
+	}
 	st, ctid, _, err := s.reserve(ctx, "SetContainer", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
@@ -49,6 +53,12 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 			}
 			c.Name = r.Rename
 		}
+		if spec.Net, err = tx.AssignAddresses(c.CTID, c.Spec.Net, spec.Net); err != nil {
+			return "", err
+		}
+		if err := tx.CheckNetworks(c, spec.Net); err != nil {
+			return "", err
+		}
 		if spec.HA != c.Spec.HA {
 			c.HAPending = spec.HA && c.Want == cluster.WantRunning // until its node confirms that it is under guard
 		}
@@ -60,6 +70,9 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
+	if err := s.awaitNetworkChange(ctx, before, st); err != nil {
+		return nil, err
+	}
 	return s.containerNow(st, ctid)
 }
 
@@ -69,9 +82,6 @@ func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, vote
 		return err
 	}
 	if err := record.RequireSpecFormat(tx.State(), spec); err != nil {
-		return err
-	}
-	if err := tx.CheckAddresses(c.CTID, spec.Net); err != nil {
 		return err
 	}
 	if spec.Resources.Sub(c.Spec.Resources) != (cluster.Resources{}) {

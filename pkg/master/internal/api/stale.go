@@ -23,6 +23,7 @@ var staleMethods = map[string]bool{
 	vzpb.Cluster_Status_FullMethodName:         true,
 	vzpb.Cluster_ListNodes_FullMethodName:      true,
 	vzpb.Cluster_ListTemplates_FullMethodName:  true,
+	vzpb.Cluster_ListNetworks_FullMethodName:   true,
 	vzpb.Cluster_ListContainers_FullMethodName: true,
 	vzpb.Cluster_ListMigrations_FullMethodName: true,
 	vzpb.Cluster_ListJobs_FullMethodName:       true,

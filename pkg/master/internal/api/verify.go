@@ -7,6 +7,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -44,6 +45,7 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 			out.Migrations = append(out.Migrations, mig)
 		}
 	}
+	out.Networks, out.Hosts = networks.Status(st, ""), record.HostAddresses(st)
 	for g := range st.Gone().All() {
 		out.Gone[g.CTID] = g
 	}

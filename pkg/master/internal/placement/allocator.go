@@ -10,6 +10,7 @@ import (
 	"errors"
 	"net/netip"
 	"slices"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/load"
@@ -40,13 +41,16 @@ type Allocator struct {
 func New(s *store.Store, overcommit float64) *Allocator {
 	return &Allocator{store: s, at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
 		taken: taken{ctids: numbers{map[int]bool{}, cluster.MinCTID}, slots: numbers{map[int]bool{}, 0}, names: map[string]string{},
-			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{}}}
+			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{},
+			poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
 }
 
 // Txn is a store transaction that may reserve capacity, names and addresses. Each decision in it sees the earlier ones.
 type Txn struct {
 	*store.Tx
 	a *Allocator
+
+	hostAddresses map[netip.Addr]string // see hosts
 }
 
 // Reserve is the one reservation path: [store.Store.Update] under the allocator's lock. fn may run more than once.
@@ -57,7 +61,7 @@ func (a *Allocator) Reserve(ctx context.Context, fn func(*Txn) error) (*store.St
 	defer a.mu.Unlock()
 	return a.store.Update(ctx, func(tx *store.Tx) error {
 		a.sync(tx.State())
-		return fn(&Txn{tx, a})
+		return fn(&Txn{Tx: tx, a: a})
 	})
 }
 
@@ -123,6 +127,9 @@ func (a *Allocator) sync(st *store.State) {
 	a.syncPlanned(st)
 	if st.Rev() <= a.at.Rev() {
 		return
+	}
+	if _, gone := st.Networks().Since(a.at.Networks()); len(gone) > 0 {
+		clear(a.taken.poolNext) // a gateway's address is free again
 	}
 	nodes, lost := st.Nodes().Since(a.at.Nodes())
 	for _, name := range lost {

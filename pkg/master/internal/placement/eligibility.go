@@ -104,7 +104,7 @@ func (a Arrival) incompatible(source, target cluster.Node) string {
 func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	c, measured := r.Container, tx.a.container(r.Container)
 	source, _ := tx.State().Nodes().Get(c.Node)
-	q = scheduler.Request{Need: c.Spec.Resources, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude,
+	q = scheduler.Request{Need: c.Spec.Resources, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
 		Storage: cluster.Storage{Name: c.Spec.Storage, ID: source.Info.StorageID(c.Spec.Storage)}}
 	if r.Arrival == Fresh {
 		if _, placed := tx.a.taken.by[c.CTID]; !placed {

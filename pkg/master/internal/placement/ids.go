@@ -45,9 +45,18 @@ func macAddr(clusterID string, slot int) string {
 // addressesOf reads the addresses without their prefix lengths.
 func addressesOf(n cluster.Network) []netip.Addr {
 	var out []netip.Addr
-	for _, addr := range n.Addresses {
-		if p, err := netip.ParsePrefix(addr); err == nil {
-			out = append(out, p.Addr())
+	for _, addr := range n.AllAddresses() {
+		if ip := cluster.AddrOf(addr); ip.IsValid() {
+			out = append(out, ip)
+		}
+	}
+	return out
+}
+
+func macsOf(n cluster.Network) (out []string) {
+	for _, f := range n.All() {
+		if f.MAC != "" {
+			out = append(out, f.MAC)
 		}
 	}
 	return out
@@ -56,10 +65,12 @@ func addressesOf(n cluster.Network) []netip.Addr {
 // CheckAddresses refuses an address or MAC that another container has.
 func (tx *Txn) CheckAddresses(ctid string, n cluster.Network) error {
 	a := tx.a
-	if other := a.taken.macs[n.MAC]; n.MAC != "" && other != "" && other != ctid {
-		return rpcerr.Refuse("mac %s: container %s has it; leave it out and the cluster chooses one", n.MAC, a.label(other))
+	for _, mac := range macsOf(n) {
+		if other := a.taken.macs[mac]; other != "" && other != ctid {
+			return rpcerr.Refuse("mac %s: container %s has it; leave it out and the cluster chooses one", mac, a.label(other))
+		}
 	}
-	for _, addr := range n.Addresses {
+	for _, addr := range n.AllAddresses() {
 		p, err := netip.ParsePrefix(addr)
 		if err != nil {
 			continue // the spec was checked
@@ -84,7 +95,7 @@ func (a *Allocator) owner(name string) (ctid string, ok bool) {
 	return ctid, ok
 }
 
-// Identify gives a new container its CTID, epoch, ID range and MAC address. name is a name or a CTID. held are the copies that nodes
+// Identify gives a new container its CTID, epoch, ID range and addresses. name is a name or a CTID. held are the copies that nodes
 // report: their CTIDs are not reused.
 func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]session.HeldCopy) (err error) {
 	a, st := tx.a, tx.State()
@@ -119,7 +130,8 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		meta, _ := st.Meta()
 		c.Spec.Net.MAC = macAddr(meta.ClusterID, slot)
 	}
-	return tx.CheckAddresses(c.CTID, c.Spec.Net)
+	c.Spec.Net, err = tx.AssignAddresses(c.CTID, cluster.Network{}, c.Spec.Net)
+	return err
 }
 
 // CheckName refuses a name that another container has.

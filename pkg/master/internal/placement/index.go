@@ -3,6 +3,7 @@ package placement
 import (
 	"net/netip"
 	"strconv"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
@@ -16,13 +17,16 @@ type taken struct {
 	addrs map[netip.Addr]string
 	macs  map[string]string
 	by    map[string]claim // CTID -> what it has
+
+	poolNext map[netip.Addr]netip.Addr // by the first address of a pool: no free one is below
+	foreign  map[netip.Addr]time.Time  // in use outside the cluster, until then
 }
 
 // claim is what one container has of all that.
 type claim struct {
 	name  string
 	slot  int // -1: none
-	mac   string
+	macs  []string
 	addrs []netip.Addr
 }
 
@@ -88,7 +92,7 @@ func (a *Allocator) enter(c cluster.Container) {
 	a.release(c.CTID)
 	a.model.SetContainer(a.container(c))
 
-	cl := claim{name: c.Name, slot: -1, mac: c.Spec.Net.MAC, addrs: addressesOf(c.Spec.Net)}
+	cl := claim{name: c.Name, slot: -1, macs: macsOf(c.Spec.Net), addrs: addressesOf(c.Spec.Net)}
 	if s, ok := slotOf(c); ok {
 		cl.slot = s
 		a.taken.slots.take(s)
@@ -96,8 +100,8 @@ func (a *Allocator) enter(c cluster.Container) {
 	if cl.name != "" {
 		a.taken.names[cl.name] = c.CTID
 	}
-	if cl.mac != "" {
-		a.taken.macs[cl.mac] = c.CTID
+	for _, mac := range cl.macs {
+		a.taken.macs[mac] = c.CTID
 	}
 	for _, addr := range cl.addrs {
 		a.taken.addrs[addr] = c.CTID
@@ -124,7 +128,12 @@ func (a *Allocator) release(ctid string) {
 		a.taken.slots.free(cl.slot)
 	}
 	drop(a.taken.names, cl.name, ctid)
-	drop(a.taken.macs, cl.mac, ctid)
+	for _, mac := range cl.macs {
+		drop(a.taken.macs, mac, ctid)
+	}
+	if len(cl.addrs) > 0 {
+		clear(a.taken.poolNext)
+	}
 	for _, addr := range cl.addrs {
 		drop(a.taken.addrs, addr, ctid)
 	}

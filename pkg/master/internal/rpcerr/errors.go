@@ -65,3 +65,8 @@ func UnknownNode(name string) error {
 func UnknownContainer(name string) error {
 	return NotFound("container %q: unknown; 'list -a' shows the containers", name)
 }
+
+// UnknownNetwork is NOT_FOUND for a network.
+func UnknownNetwork(name string) error {
+	return NotFound("network %q: unknown; 'network list' shows the networks, 'network create' adds one", name)
+}

@@ -42,6 +42,9 @@ func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, er
 	d.Discards = discards(st, node, seen)
 	d.Templates = templateWants(st, node, seen)
 	var err error
+	if d.NetworksJson, err = networksOf(st, node); err != nil {
+		return nil, err
+	}
 	d.Identities, err = pki.Identities(st)
 	return d, err
 }

@@ -13,7 +13,7 @@ func (h *Hub) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 {
+		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) {
 			h.Registry.pokeAll()
 		} else {
 			h.Registry.poke(concerned(old, st))

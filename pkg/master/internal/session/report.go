@@ -257,5 +257,5 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 // InfoEqual compares what agents say about their hosts.
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
-		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate)
+		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net)
 }

@@ -107,5 +107,6 @@ func storable(r *session.Report, format int) *session.Report {
 	}
 	older := *r
 	older.Info.Features.XSaveSize = 0
+	older.Info.Net = cluster.NodeNet{}
 	return &older
 }

@@ -1,0 +1,189 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// networkDoc is a network in JSON.
+type networkDoc struct {
+	cluster.NetworkStatus
+	Op string `json:"op,omitempty"`
+}
+
+const networkStandard = "name,driver,subnets,nodes,containers"
+
+func (a *app) networkCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "network", Short: "bridged, routed and overlay networks for containers", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd.AddCommand(a.networkCreateCommand(), a.networkListCommand(), a.networkShowCommand(), a.networkSetCommand(), a.networkRemoveCommand())
+	return cmd
+}
+
+func (a *app) networks(ctx context.Context, name string) ([]networkDoc, error) {
+	resp, err := query(ctx, a, vzpb.ClusterClient.ListNetworks, &vzpb.ListNetworksRequest{Name: name})
+	if err != nil {
+		return nil, err
+	}
+	docs := make([]networkDoc, len(resp.GetNetworks()))
+	for i, r := range resp.GetNetworks() {
+		if err := decode(r.GetJson(), &docs[i].NetworkStatus); err != nil {
+			return nil, err
+		}
+	}
+	return docs, nil
+}
+
+func (a *app) networkListCommand() *cobra.Command {
+	var l listFlags
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "list the networks",
+		Args:  operands(),
+		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+			if done, err := checkList(a, &l, networkColumns(), networkStandard); done || err != nil {
+				return err
+			}
+			docs, err := a.networks(cmd.Context(), "")
+			if err != nil {
+				return err
+			}
+			return table(a, &l, networkColumns(), networkStandard, docs)
+		}),
+	}
+	l.register(cmd.Flags())
+	return cmd
+}
+
+func networkColumns() []cli.Column[networkDoc] {
+	type d = networkDoc
+	return []cli.Column[d]{
+		{Name: "name", Title: "NETWORK", Help: "name", Value: func(r d) any { return r.Name }},
+		{Name: "driver", Title: "DRIVER", Help: "bridged, routed or vxlan", Value: func(r d) any { return string(r.Driver) }},
+		{Name: "subnets", Title: "SUBNETS", Help: "its subnets", Value: func(r d) any {
+			var all []string
+			for _, s := range r.Subnets {
+				all = append(all, s.Prefix.String())
+			}
+			return joined(all)
+		}},
+		{Name: "nodes", Title: "NODES", Help: "nodes that have set it up, of those that should", Right: true, Value: func(r d) any { return len(r.Ready) },
+			Text: func(r d) string { return fmt.Sprintf("%d/%d", len(r.Ready), len(r.Ready)+len(r.Problems)) }},
+		{Name: "containers", Title: "CONTAINERS", Help: "containers in it", Right: true, Value: func(r d) any { return r.Containers }},
+	}
+}
+
+func (a *app) networkShowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "show NETWORK",
+		Short: "show a network, the nodes that have it, and its containers' addresses",
+		Args:  operands("NETWORK"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			docs, err := a.networks(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			if len(docs) != 1 {
+				return fmt.Errorf("the master answered with %d networks", len(docs))
+			}
+			if a.json {
+				return a.document(docs[0])
+			}
+			return a.pairs(networkRows(docs[0].NetworkStatus))
+		}),
+	}
+}
+
+func networkRows(n cluster.NetworkStatus) [][2]string {
+	rows := [][2]string{{"name", n.Name}, {"driver", string(n.Driver)}}
+	for _, s := range n.Subnets {
+		text := s.Prefix.String()
+		if s.Gateway.IsValid() {
+			text += ", gateway " + s.Gateway.String()
+		}
+		if first, last := s.Pool(); n.Name != cluster.DefaultNetwork {
+			text += fmt.Sprintf(", pool %s-%s", first, last)
+		}
+		rows = append(rows, [2]string{"subnet", text})
+	}
+	rows = append(rows, [][2]string{
+		{"bridge", n.Bridge}, {"vlan", nonzero(uint64(n.VLAN), "")}, {"uplink", n.Uplink}, {"vni", nonzero(uint64(n.VNI), "")}, {"mtu", nonzero(uint64(n.MTU), "")},
+		{"gateway node", n.GatewayNode}, {"nat", yesNo(n.NAT)}, {"anti-spoofing", yesNo(!n.AllowSpoofing)}, {"nodes", strings.Join(n.Ready, " ")},
+	}...)
+	for _, node := range slices.Sorted(maps.Keys(n.Problems)) {
+		rows = append(rows, [2]string{"not on " + node, n.Problems[node]})
+	}
+	for _, l := range n.Leases {
+		who := cli.Title(&cluster.Container{CTID: l.CTID, Name: l.Name})
+		rows = append(rows, [2]string{"container", strings.Join(append([]string{who, l.Interface}, l.Addresses...), " ")})
+	}
+	return rows
+}
+
+// networkChanged prints the result of create and set.
+func (a *app) networkChanged(o *order, resp *vzpb.NetworkResponse, what string) error {
+	d := networkDoc{Op: o.key()}
+	if err := decode(resp.GetJson(), &d.NetworkStatus); err != nil {
+		return err
+	}
+	for _, node := range slices.Sorted(maps.Keys(d.Problems)) {
+		fmt.Fprintln(a.err, cli.Line(fmt.Sprintf("warning: node %s does not have it: %s", node, d.Problems[node])))
+	}
+	return a.result(d, "network %s was %s; %d of %d nodes have it", d.Name, what, len(d.Ready), len(d.Ready)+len(d.Problems))
+}
+
+func (a *app) networkSetCommand() *cobra.Command {
+	var o order
+	req := &vzpb.SetNetworkRequest{}
+	cmd := &cobra.Command{
+		Use:     "set NETWORK [--gateway-node NODE] [--nodes NODE,...|all]",
+		Short:   "change a network's gateway node, or which nodes have it",
+		Long:    "change a network's gateway node, or which nodes have it. Connections through the old gateway's NAT break.",
+		Example: "  vzctl-cluster network set back --gateway-node n2",
+		Args:    operands("NETWORK"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if req.GatewayNode == "" && len(req.Nodes) == 0 {
+				return hinted(cmd, "no parameter to set")
+			}
+			if slices.Equal(req.Nodes, []string{"all"}) {
+				req.Nodes, req.AllNodes = nil, true
+			}
+			req.OpKey, req.Name = o.key(), args[0]
+			resp, err := submit(cmd.Context(), a, vzpb.ClusterClient.SetNetwork, req)
+			if err != nil {
+				return err
+			}
+			return a.networkChanged(&o, resp, "changed")
+		}),
+	}
+	cmd.Flags().StringVar(&req.GatewayNode, "gateway-node", "", "the `NODE` that takes the gateway's addresses over")
+	cmd.Flags().StringSliceVar(&req.Nodes, "nodes", nil, "only these `NODES` have it; all: every node")
+	a.completeNodeFlag(cmd, "gateway-node")
+	o.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) networkRemoveCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "remove NETWORK",
+		Short: "remove a network that no container is in",
+		Args:  operands("NETWORK"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if _, err := submit(cmd.Context(), a, vzpb.ClusterClient.RemoveNetwork, &vzpb.RemoveNetworkRequest{OpKey: o.key(), Name: args[0]}); err != nil {
+				return err
+			}
+			return a.result(map[string]any{"name": args[0], "op": o.key()}, "network %s is gone", args[0])
+		}),
+	}
+	o.register(cmd.Flags())
+	return cmd
+}

@@ -1,0 +1,146 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/netip"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// probeRounds bounds how often a pool's next addresses are probed for one request.
+const probeRounds = 8
+
+// probeAddresses has a node ask the network for the addresses that count containers are about to get. It refuses a given address
+// that answers, and makes the pools skip the others that do. on is the preferred node. A node that cannot be asked refuses nothing.
+func (s *Server) probeAddresses(ctx context.Context, opKey string, n cluster.Network, count int, on string) error {
+	st := s.store.View()
+	if _, repeated := st.Operations().Get(opKey); repeated || len(n.AllAddresses()) == 0 {
+		return nil
+	}
+	if _, ok := prober(st, cluster.DefaultNetwork, on); !ok {
+		return nil
+	}
+	t, err := s.leader()
+	if err != nil {
+		return err
+	}
+	var foreign []netip.Addr
+	for round := 0; round == 0 || len(foreign) > 0; round++ {
+		var probes []placement.Probe
+		err := t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
+			tx.MarkForeign(foreign)
+			probes = tx.Probes(n, count)
+			return nil
+		})
+		if err != nil || round == probeRounds {
+			return rpcerr.ToStatus(err)
+		}
+		foreign = nil
+		for _, p := range probes {
+			found, err := s.probe(ctx, st, p, on)
+			if err != nil {
+				return err
+			}
+			foreign = append(foreign, found...)
+		}
+	}
+	return nil
+}
+
+// probe returns the addresses of the pool that answer.
+func (s *Server) probe(ctx context.Context, st *store.State, p placement.Probe, on string) (foreign []netip.Addr, err error) {
+	network := cmp.Or(p.Network, cluster.DefaultNetwork)
+	node, ok := prober(st, network, on)
+	if !ok {
+		return nil, nil
+	}
+	answered, err := s.peers.Conns.ProbeAddresses(ctx, node, p.AddressProbe)
+	if err != nil {
+		slog.Warn("addresses are given out without a probe", "network", network, "node", node.Name, "err", err)
+	}
+	for _, ip := range p.Addresses {
+		mac, ok := answered[ip.String()]
+		if ok && slices.Contains(p.Given, ip) {
+			return nil, rpcerr.Refuse("ipadd %s: it is in use in network %s: %s answers node %s for it; choose another", ip, network, record.ClipText(mac), node.Name)
+		}
+		if ok {
+			foreign = append(foreign, ip)
+		}
+	}
+	return foreign, nil
+}
+
+// prober returns an online node that has a network.
+func prober(st *store.State, network, preferred string) (cluster.Node, bool) {
+	fit := func(n *cluster.Node) bool { return n.State == cluster.NodeOnline && n.Info.Net.Has(network) }
+	if n, ok := st.Nodes().Get(preferred); ok && fit(&n) {
+		return n, true
+	}
+	for n := range st.Nodes().Where(fit) {
+		return n, true
+	}
+	return cluster.Node{}, false
+}
+
+// probeChange is probeAddresses for a change of parameters. It returns the container as it is before; the zero value if the
+// transaction is going to refuse the change anyway.
+func (s *Server) probeChange(ctx context.Context, from cluster.Spec, r *vzpb.SetContainerRequest) (cluster.Container, error) {
+	c, ok := s.store.View().FindContainer(r.Name)
+	if !ok {
+		return cluster.Container{}, nil
+	}
+	spec, err := changedSpec(c, from, r)
+	if err != nil || spec.Validate() != nil {
+		return cluster.Container{}, nil
+	}
+	if slices.Equal(spec.Net.AllAddresses(), c.Spec.Net.AllAddresses()) {
+		return c, nil
+	}
+	return c, s.probeAddresses(ctx, r.OpKey, spec.Net, 1, c.Node)
+}
+
+// awaitNetworkChange waits until a container's node has applied a change of its network parameters or host name, so that the caller's
+// next command finds them in force. The change is stored whatever happens here.
+func (s *Server) awaitNetworkChange(ctx context.Context, before cluster.Container, st *store.State) error {
+	c, ok := st.Containers().Get(before.CTID)
+	if !ok || c.State != cluster.ContainerRunning || c.Spec.Hostname == before.Spec.Hostname && reflect.DeepEqual(c.Spec.Net, before.Spec.Net) {
+		return nil
+	}
+	var failure error
+	s.awaitNodes(ctx, func(t *Term, st *store.State) bool {
+		if n, _ := st.Nodes().Get(c.Node); n.State != cluster.NodeOnline || !n.Info.Net.Has(cluster.DefaultNetwork) {
+			return true
+		}
+		cp, _ := t.Registry.Of(c.Node).Nodes[c.Node].Find(c.CTID)
+		if cp.SpecGen < c.SpecGen && cp.Error != "" && cp.ErrorGen == c.SpecGen {
+			failure = rpcerr.Refuse("container %s: the change is stored, but node %s could not apply it: %s; correct that and set it again", record.Label(c), c.Node, cp.Error)
+		}
+		return cp.SpecGen >= c.SpecGen || failure != nil
+	})
+	return failure
+}
+
+// awaitNodes waits until done, but well within the time that a client waits for an answer.
+func (s *Server) awaitNodes(ctx context.Context, done func(*Term, *store.State) bool) {
+	ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
+	defer cancel()
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for t := s.term.Load(); t != nil && !done(t, s.store.View()); t = s.term.Load() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+	}
+}

@@ -1,0 +1,183 @@
+// Package networks creates, changes and removes the records of networks. The agents set them up, and report which they have.
+package networks
+
+import (
+	"cmp"
+	"maps"
+	"net/netip"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// firstVNI is where automatic VXLAN network identifiers begin: above those that are commonly mapped to VLANs.
+const firstVNI = 100_000
+
+// Create completes a network and stores it.
+func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
+	def = def.Clone()
+	if err := cmp.Or(def.Validate(), record.RequireFormat(tx.State(), cluster.Format4, "networks"), checkNodes(tx, def)); err != nil {
+		return err
+	}
+	others := slices.Collect(tx.Networks().All())
+	if len(others) >= cluster.MaxNetworks {
+		return rpcerr.Refuse("network %s: the cluster has %d networks, which is the most; remove one", def.Name, len(others))
+	}
+	if _, ok := tx.Networks().Get(def.Name); ok {
+		return status.Errorf(codes.AlreadyExists, "network %s exists already; choose another name", def.Name)
+	}
+	def.ID, def.Created = tx.Next("network"), now
+	if def.Driver == cluster.DriverVXLAN {
+		if err := completeOverlay(tx.State(), &def, others); err != nil {
+			return err
+		}
+	}
+	for _, o := range others {
+		if err := conflict(def, o); err != nil {
+			return err
+		}
+	}
+	if err := def.Validate(); err != nil {
+		return err
+	}
+	tx.Networks().Put(def)
+	return nil
+}
+
+func checkNodes(tx *store.Tx, def cluster.NetworkDef) error {
+	for _, name := range append(slices.Clone(def.Nodes), def.GatewayNode) {
+		if _, ok := tx.State().Nodes().Get(name); !ok && name != "" {
+			return rpcerr.UnknownNode(name)
+		}
+	}
+	return nil
+}
+
+// completeOverlay chooses the VNI, the MTU and the gateway, unless they were given.
+func completeOverlay(st *store.State, def *cluster.NetworkDef, others []cluster.NetworkDef) error {
+	for vni := firstVNI + int(def.ID); def.VNI == 0; vni++ {
+		if !slices.ContainsFunc(others, func(o cluster.NetworkDef) bool { return o.VNI == vni }) {
+			def.VNI = vni
+		}
+	}
+	var fits []int
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return def.On(n.Name) && n.Info.Net.MTU > 0 }) {
+		fits = append(fits, n.Info.Net.MTU-cluster.VXLANOverhead(n.Info.Net.Underlay))
+		if def.NAT && def.GatewayNode == "" && n.State == cluster.NodeOnline {
+			def.GatewayNode = n.Name
+		}
+	}
+	if def.MTU == 0 && len(fits) == 0 {
+		return rpcerr.Refuse("network %s: no node has reported its MTU; add or upgrade one, or give --mtu", def.Name)
+	}
+	if def.MTU == 0 {
+		def.MTU = slices.Min(fits)
+	}
+	if def.NAT && def.GatewayNode == "" {
+		return rpcerr.Refuse("network %s: no node is online to be its gateway; name one with --gateway-node", def.Name)
+	}
+	hosts := record.HostAddresses(st)
+	for i := range def.Subnets {
+		s := &def.Subnets[i]
+		if def.GatewayNode != "" && !s.Gateway.IsValid() {
+			s.Gateway, _ = s.Hosts()
+		}
+		for _, ip := range slices.SortedFunc(maps.Keys(hosts), netip.Addr.Compare) {
+			if s.Prefix.Contains(ip) {
+				return rpcerr.Refuse("network %s: subnet %s contains %s, the address of %s; an overlay needs a subnet of its own", def.Name, s.Prefix, ip, hosts[ip])
+			}
+		}
+	}
+	return nil
+}
+
+// conflict tells why two networks cannot both exist. Bridged and routed ones may share the subnet of a LAN.
+func conflict(def, o cluster.NetworkDef) error {
+	switch {
+	case def.VNI != 0 && def.VNI == o.VNI:
+		return rpcerr.Refuse("network %s: network %s has the VNI %d; choose another, or leave it out", def.Name, o.Name, o.VNI)
+	case def.VLAN != 0 && def.VLAN == o.VLAN && def.Bridge == o.Bridge && def.Uplink == o.Uplink:
+		return rpcerr.Refuse("network %s: network %s is on VLAN %d already; use that one", def.Name, o.Name, o.VLAN)
+	case def.Driver != cluster.DriverVXLAN && o.Driver != cluster.DriverVXLAN:
+		return nil
+	}
+	for _, a := range def.Subnets {
+		for _, b := range o.Subnets {
+			if a.Prefix.Overlaps(b.Prefix) {
+				return rpcerr.Refuse("network %s: subnet %s overlaps %s of network %s; an overlay needs a subnet of its own", def.Name, a.Prefix, b.Prefix, o.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// Change is what can be changed of a network. Zero values change nothing.
+type Change struct {
+	GatewayNode string
+	Nodes       []string
+	AllNodes    bool
+}
+
+// Set changes a network. The caller holds the allocator's lock, so no container joins it or moves meanwhile.
+func Set(tx *store.Tx, name string, c Change) error {
+	def, err := get(tx, name)
+	if err != nil {
+		return err
+	}
+	if c.GatewayNode != "" && def.GatewayNode == "" {
+		return rpcerr.Refuse("network %s has no gateway node to replace; only a vxlan network created with --nat or --gateway-node has one", name)
+	}
+	def.GatewayNode = cmp.Or(c.GatewayNode, def.GatewayNode)
+	if c.AllNodes {
+		def.Nodes = nil
+	} else if len(c.Nodes) > 0 {
+		def.Nodes = c.Nodes
+	}
+	if err := cmp.Or(def.Validate(), checkNodes(tx, cluster.NetworkDef{Nodes: c.Nodes, GatewayNode: c.GatewayNode})); err != nil {
+		return err
+	}
+	for ct := range tx.State().Containers().Where(uses(name)) {
+		m, _ := tx.State().Migrations().Get(ct.Migration)
+		for _, node := range []string{ct.Node, m.Target} {
+			if node != "" && !def.On(node) {
+				return rpcerr.Refuse("network %s: container %s needs it on node %s; migrate the container first", name, record.Label(ct), node)
+			}
+		}
+	}
+	tx.Networks().Put(def)
+	return nil
+}
+
+// Remove deletes a network that no container is in. The caller holds the allocator's lock.
+func Remove(tx *store.Tx, name string) error {
+	if _, err := get(tx, name); err != nil {
+		return err
+	}
+	for c := range tx.State().Containers().Where(uses(name)) {
+		return rpcerr.Refuse("network %s: container %s is in it; 'network show %[1]s' lists all that must leave it first", name, record.Label(c))
+	}
+	tx.Networks().Delete(name)
+	return nil
+}
+
+func get(tx *store.Tx, name string) (cluster.NetworkDef, error) {
+	def, ok := tx.Networks().Get(name)
+	switch {
+	case name == cluster.DefaultNetwork:
+		return def, rpcerr.Refuse("network %s is the bridge that each vznode is started with; change it there (--bridge)", name)
+	case !ok:
+		return def, rpcerr.UnknownNetwork(name)
+	}
+	return def, nil
+}
+
+func uses(name string) func(*cluster.Container) bool {
+	return func(c *cluster.Container) bool { return slices.Contains(c.Spec.Net.Needs(), name) }
+}
