@@ -1,9 +1,13 @@
 package migrate
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"sync"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
 	"golang.org/x/sys/unix"
 )
@@ -62,19 +66,68 @@ func (s *Source) checkRoom(beforehand bool) error {
 	return nil
 }
 
-// checkRoom makes sure that there is room for a container with so much memory here, of which some is still to come. It is here twice until all of it is in
-// place: in files, and where the restored processes have it.
-func (t *Target) checkRoom(all, coming uint64) error {
+// checkRoom makes sure that there is room for a container with so much memory here, of which some is still to come and some is shared memory. It is fastest to have it
+// twice, in the page store and in the restored processes. If that does not fit, a low-memory restore frees the store as it goes.
+func (t *Target) checkRoom(all, coming, shared uint64) error {
 	placed, err := t.cfg.Engine.MemoryUsed(t.attempt)
 	if err != nil {
 		return err
 	}
 	r, err := roomIn(t.cfg.ImagesDir)
-	if err == nil {
-		err = r.fits(coming+roomSlack, coming+all-min(all, placed)+roomSlack)
+	if err != nil {
+		return err
+	}
+	m := &t.restoreMode
+	m.Lock()
+	defer m.Unlock()
+	fits := func(beside uint64) error { return r.fits(coming+roomSlack, coming+beside+roomSlack) }
+	if err = fits(all - min(all, placed)); err != nil && !m.fixed && t.canSaveMemory() && !m.low {
+		t.log.Info("memory does not fit twice; the page store is freed during the restore", "mib", all>>20)
+		m.low = true
+	}
+	why := "which is here twice until it is complete"
+	if m.low {
+		err, why = fits(all/lowMemoryMargin+shared-min(shared, placed)), "and a second copy of what is shared"
 	}
 	if err != nil {
-		return fmt.Errorf("no room for its %d MiB of memory, which is here twice until it is complete: %w, or choose another target", all>>20, err)
+		return fmt.Errorf("no room for its %d MiB of memory, %s: %w, or choose another target", all>>20, why, err)
 	}
+	return nil
+}
+
+// lowMemoryMargin is the share of a container's memory that a low-memory restore needs beside it.
+const lowMemoryMargin = 8
+
+// restoreMode is how the target restores memory.
+type restoreMode struct {
+	sync.Mutex
+	low   bool
+	fixed bool // the restore is prepared
+}
+
+// canSaveMemory tells whether all pages will be in the store. CRIU's images, and the pages of a post-copy, are not freed early.
+func (t *Target) canSaveMemory() bool {
+	mode := t.mode()
+	return mode != cluster.ModeStopCopy && mode != cluster.ModePostCopy && !t.attempt.Container.Spec.PostCopy
+}
+
+// settleRestoreMode tells the engine, by way of the store, how it is to restore. A low-memory restore is prepared only when the memory is here.
+func (t *Target) settleRestoreMode(ctx context.Context) error {
+	m := &t.restoreMode
+	m.Lock()
+	m.fixed = true
+	low := m.low
+	m.Unlock()
+	if !low {
+		return nil
+	}
+	if err := t.awaitSwitch(ctx, nil); err != nil {
+		return err
+	}
+	store := t.memory.coming()
+	if store == nil || store.Bytes() == 0 {
+		return errors.New("its memory does not fit twice, and was not copied beforehand: choose another target")
+	}
+	store.SetLowMemory()
 	return nil
 }

@@ -183,7 +183,8 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		const most = 1 << 60 // so that sums fit
 		all := min(open.Memory, most)
 		t.coming.Store(all)
-		if err := t.checkRoom(all, all-min(all, t.memory.coming().Bytes())); err != nil {
+		store := t.memory.coming()
+		if err := t.checkRoom(all, all-min(all, store.Bytes()), store.SharedBytes()); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/meminfo"
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
 	"github.com/vzcluster/vzcluster/pkg/migrate/journal"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
@@ -50,18 +51,19 @@ type Target struct {
 	had map[string]journal.Record
 	log *slog.Logger
 
-	vote   voteRecord // of what is staged
-	memory comingMemory
-	coming atomic.Uint64   // bytes of memory that the container had when the source connected
-	held   bool            // restored in this life of the agent
-	voted  func()          // ends the stage that begins with the vote
-	taker  *rootcopy.Taker // set before ready is closed
-	ready  chan struct{}
-	round  chan struct{} // a running round is on the disk
-	armed  chan struct{} // closed when what a restore needs is running
-	staged chan *staging // the stream's end result, once
-	over   chan struct{} // closed when Run ends
-	serve  serving
+	vote        voteRecord // of what is staged
+	memory      comingMemory
+	restoreMode restoreMode
+	coming      atomic.Uint64   // bytes of memory that the container had when the source connected
+	held        bool            // restored in this life of the agent
+	voted       func()          // ends the stage that begins with the vote
+	taker       *rootcopy.Taker // set before ready is closed
+	ready       chan struct{}
+	round       chan struct{} // a running round is on the disk
+	armed       chan struct{} // closed when what a restore needs is running
+	staged      chan *staging // the stream's end result, once
+	over        chan struct{} // closed when Run ends
+	serve       serving
 	// Pages that come after the store.
 	late                   *fetching // nil: none do, or nobody has begun
 	lateTotal, lateMissing atomic.Uint64
@@ -80,8 +82,8 @@ type staging struct {
 // NewTarget begins the attempt, durably and before a byte is accepted (R7), or resumes it from its journal.
 func NewTarget(cfg TargetConfig, a Attempt) (*Target, error) {
 	t := &Target{cfg: cfg, ready: make(chan struct{}), round: make(chan struct{}, 1), armed: make(chan struct{}), staged: make(chan *staging, 1), over: make(chan struct{})}
-	t.memory.room = func(stored uint64) error {
-		err := t.checkRoom(max(stored, t.coming.Load()), 0)
+	t.memory.room = func(stored, shared uint64) error {
+		err := t.checkRoom(max(stored, t.coming.Load()), 0, shared)
 		if err != nil {
 			t.fail(err) // the source hears only that a stream has ended
 		}
@@ -238,6 +240,9 @@ func (t *Target) arm(ctx context.Context, _ Assignment) error {
 		}
 	}
 	if t.live() {
+		if err := t.settleRestoreMode(ctx); err != nil {
+			return err
+		}
 		end := t.watch.begin(StageArm)
 		defer end()
 		if err := t.cfg.Engine.Prepare(ctx, t.attempt, t.memory.coming()); err != nil {
@@ -413,7 +418,11 @@ func (t *Target) verifyAgain() (*pagestore.Store, error) {
 	if err := m.verify(t.attempt, t.cfg.Node, m.Rootfs, files); err != nil || !m.Memory {
 		return nil, err
 	}
-	return t.memory.reopen(t.memoryFile())
+	store, err := t.memory.reopen(t.memoryFile())
+	if free, unknown := meminfo.Free(); err == nil && unknown == nil && free < store.Bytes()+roomSlack {
+		store.SetLowMemory()
+	}
+	return store, err
 }
 
 // closeTree ends the stream and lets go of the root.

@@ -16,8 +16,8 @@ type comingMemory struct {
 	session  []byte // of the sender whose pages these are
 	store    *pagestore.Store
 	receiver *memory.Receiver
-	room     func(stored uint64) error // tells why there is none for the container any more
-	looked   uint64                    // how much was stored when it was last asked
+	room     func(stored, shared uint64) error // tells why there is none for the container any more
+	looked   uint64                            // how much was stored when it was last asked
 }
 
 // open makes a store for a sender, or keeps the one that it has filled before the streams were cut. It returns the last complete round.
@@ -62,7 +62,7 @@ func (m *comingMemory) grown() error {
 		return nil
 	}
 	m.looked = stored
-	return m.room(stored)
+	return m.room(stored, m.store.SharedBytes())
 }
 
 // end waits for the rest of a round.

@@ -28,6 +28,8 @@ type Store struct {
 	f    *os.File
 	data []byte // the file's mapping; only slots that were allocated may be touched
 
+	lowMemory atomic.Bool
+
 	mu     sync.Mutex
 	sealed bool
 	limit  uint32        // slots

@@ -23,7 +23,7 @@ func (r *Runtime) inheritFile(a migrate.Attempt) string {
 
 // reserveMemory chooses what restored processes are to begin with, before CRIU is started. Without it they get everything while they run.
 func (r *Runtime) reserveMemory(a migrate.Attempt, t *targetMove, memory *pagestore.Store) {
-	if _, ok := criu.Library(r.preloadDir()); !ok || memory == nil {
+	if _, ok := criu.Library(r.preloadDir()); !ok || memory == nil || memory.LowMemory() {
 		return
 	}
 	limit, most := t.cfg.Cgroups.Resources.Memory, uint64(math.MaxUint64)

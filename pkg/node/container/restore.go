@@ -24,6 +24,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
+	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
@@ -239,9 +240,11 @@ func (r *Runtime) checkHeld(t *targetMove) error {
 func (r *Runtime) Release(ctx context.Context, a migrate.Attempt, epoch cluster.Epoch, announced func()) error {
 	ctid := a.Container.CTID
 	defer r.locks.lock(ctid)()
-	t, _ := r.moves.target(a)
-	var err error
-	if t != nil && t.pid != 0 {
+	err := lazypages.AllowReclaim(r.workDir(a.ID, roleTarget)) // from here on nothing is restored again
+	if err != nil {
+		return fmt.Errorf("release %s: %w", ctid, err)
+	}
+	if t, _ := r.moves.target(a); t != nil && t.pid != 0 {
 		err = r.release(ctx, a, t, epoch, announced)
 	} else {
 		err = r.resume(ctx, a, epoch)

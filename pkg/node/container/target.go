@@ -243,6 +243,10 @@ func (r *Runtime) makeReady(ctx context.Context, a migrate.Attempt, root string,
 	}
 	if !t.small {
 		if err := r.keepLazyPages(ctx, t, ctid); err != nil {
+			if memory.LowMemory() {
+				t.end()
+				return nil, fmt.Errorf("its memory does not fit twice, and cannot be restored lazily here: %w", err)
+			}
 			r.log.Warn("memory can't be restored lazily here", "ctid", ctid, "err", err)
 			t.dropInherited() // CRIU brings all of it
 		}

@@ -133,6 +133,12 @@ func (k *Keeper) Prepare(images string, store *pagestore.Store, late string, spa
 	if err == nil {
 		err = replaceLink(path, filepath.Join(k.dir, storeLink))
 	}
+	if err == nil {
+		err = os.RemoveAll(filepath.Join(k.dir, reclaimFile))
+	}
+	if err == nil && store.LowMemory() {
+		err = os.WriteFile(filepath.Join(k.dir, reclaimFile), nil, 0o600)
+	}
 	if err != nil {
 		return "", fmt.Errorf("prepare lazy pages: %w", err)
 	}
@@ -153,7 +159,10 @@ func replaceLink(to, name string) error {
 func (k *Keeper) Images() string { return filepath.Join(k.dir, completeDir) }
 
 // Stop ends the keeper if CRIU has not connected to it. Else it ends when all memory is there, or when the restore has failed.
-func (k *Keeper) Stop() { _ = k.stdin.Close() }
+func (k *Keeper) Stop() {
+	_ = k.stdin.Close()
+	_ = os.Remove(filepath.Join(k.dir, reclaimFile))
+}
 
 // Ready is closed when the process is ready to fill, or never will be.
 func (k *Keeper) Ready() <-chan struct{} { return k.ready }

@@ -31,13 +31,14 @@ type filler struct {
 	log  *slog.Logger
 	kick int // an eventfd: look again at what there is to listen to
 
-	store *pagestore.Store
-	late  *pagestore.Late // nil: everything is in the store
-	taken *inherit.Taken  // nil: nothing is
-	plan  plan
-	turns chan struct{} // the others are for the container
-	fills sync.WaitGroup
-	ended chan error // of any part; only the first one counts
+	store   *pagestore.Store
+	late    *pagestore.Late // nil: everything is in the store
+	taken   *inherit.Taken  // nil: nothing is
+	plan    plan
+	reclaim *reclaimer    // nil: the store stays whole
+	turns   chan struct{} // the others are for the container
+	fills   sync.WaitGroup
+	ended   chan error // of any part; only the first one counts
 
 	asking  sync.Mutex
 	answers chan struct{}
@@ -131,8 +132,12 @@ func (f *filler) take(w word, fd int) (err error) {
 	case opPlan:
 		f.plan, err = readPlan(fmt.Sprintf("/proc/self/fd/%d", fd))
 		return errors.Join(err, unix.Close(fd))
+	case opReclaim:
+		f.reclaim = newReclaimer(fd, f.store)
+		return nil
 	case opAdd:
-		s = &space{id: w.Memory, image: memory.Space{ID: uint64(w.Memory)}, store: f.store, late: f.late, tell: f.tell, mark: f.mark, turns: f.turns}
+		s = &space{id: w.Memory, image: memory.Space{ID: uint64(w.Memory)}, store: f.store, late: f.late, tell: f.tell, mark: f.mark, turns: f.turns,
+			reclaim: f.reclaim, sweep: f.sweep}
 		s.uffd.Store(int32(fd))
 		for _, r := range f.plan[uint64(w.Memory)] {
 			if r.hot {
@@ -196,6 +201,9 @@ func (f *filler) start(s *space) {
 }
 
 func (f *filler) complete(s *space) {
+	if err := f.reclaim.await(f.store); err != nil {
+		f.end(err)
+	}
 	if err := failpoint.Do(context.Background(), failpoint.HostFill, func() error { return s.complete(cap(f.turns)) }); err != nil {
 		f.end(err)
 	}

@@ -111,9 +111,10 @@ func (k *keeper) open() error {
 		op   op
 		name string
 		mode int
-	}{{opStore, storeLink, unix.O_RDONLY}, {opLate, lateLink, unix.O_RDWR}, {opInherit, InheritFile, unix.O_RDONLY}, {opPlan, planFile, unix.O_RDONLY}} {
+	}{{opStore, storeLink, unix.O_RDONLY}, {opLate, lateLink, unix.O_RDWR}, {opInherit, InheritFile, unix.O_RDONLY}, {opPlan, planFile, unix.O_RDONLY},
+		{opReclaim, reclaimFile, unix.O_RDONLY}} {
 		fd, err := unix.Open(filepath.Join(k.cfg.Dir, f.name), f.mode|unix.O_CLOEXEC, 0)
-		if (f.op == opLate || f.op == opInherit) && errors.Is(err, unix.ENOENT) {
+		if (f.op == opLate || f.op == opInherit || f.op == opReclaim) && errors.Is(err, unix.ENOENT) {
 			continue // there is nothing of the kind
 		}
 		if err != nil {

@@ -69,8 +69,14 @@ func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to st
 		}
 		shareMemory(processes, parents, spare)
 	}
+	all := append(segments, slices.Collect(maps.Values(processes))...)
+	if store.LowMemory() {
+		if err := checkEagerRoom(all); err != nil {
+			return nil, err
+		}
+	}
 	var out []byte
-	for _, p := range append(segments, slices.Collect(maps.Values(processes))...) {
+	for _, p := range all {
 		if err := p.plan(); err != nil {
 			return nil, fmt.Errorf("%s: %w", p.name, err)
 		}

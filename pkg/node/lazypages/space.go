@@ -38,6 +38,9 @@ type space struct {
 	mark  mark
 	turns chan struct{} // taken by who copies for nobody in particular
 
+	reclaim *reclaimer // nil: the store stays whole
+	sweep   func() error
+
 	// use is held for reading while pages are copied, and for writing while events are read: the process goes on as soon as its event was read, and
 	// what was still being copied then would come to the wrong place.
 	use sync.RWMutex
@@ -54,7 +57,7 @@ var errEnded = errors.New("the process has ended")
 
 // clone is the memory of a process that was forked off.
 func (s *space) clone(id, fd int) *space {
-	c := &space{id: id, image: s.image, store: s.store, late: s.late, tell: s.tell, mark: s.mark, turns: s.turns}
+	c := &space{id: id, image: s.image, store: s.store, late: s.late, tell: s.tell, mark: s.mark, turns: s.turns, reclaim: s.reclaim, sweep: s.sweep}
 	c.uffd.Store(int32(fd))
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -80,6 +83,7 @@ func (s *space) change(event uint8, args [3]uint64) {
 // listen reads what the kernel has to say: threads that miss pages, and changes of the mappings. fork takes over what was forked off. With
 // again, somebody still waits, and there is nothing more to be read.
 func (s *space) listen(fork func(parent *space, fd int) error) (again bool, err error) {
+	defer s.reclaim.enter()()
 	s.use.Lock()
 	defer s.use.Unlock()
 	if s.fd() < 0 {
@@ -189,6 +193,9 @@ func (s *space) drain() error {
 			_ = unix.Nanosleep(&unix.Timespec{Nsec: int64(rest)}, nil) // time.Sleep takes a millisecond
 			begun = time.Now()
 		}
+		if err := s.sweep(); err != nil {
+			return err
+		}
 		more, err := s.step()
 		if err == nil && !more {
 			return nil
@@ -231,6 +238,7 @@ func (s *space) complete(abreast int) error {
 func (s *space) step() (more bool, err error) {
 	s.turns <- struct{}{}
 	defer func() { <-s.turns }()
+	defer s.reclaim.enter()()
 	s.use.RLock()
 	defer s.use.RUnlock()
 	r, left, ok := s.take()
@@ -300,6 +308,9 @@ func (s *space) fill(r span, waited bool) (filled uint64, err error) {
 				return at, err
 			}
 			continue
+		}
+		if s.reclaim != nil {
+			s.reclaim.copied.Add(uint64(len(p.Data)))
 		}
 		if p.Data != nil {
 			// The kernel copies slowly what is not mapped here.

@@ -29,6 +29,7 @@ const (
 	opLate    op = "late"    // keeper: the file of pages that have not come yet comes with it
 	opInherit op = "inherit" // keeper: the file of memory that processes begin with comes with it
 	opPlan    op = "plan"    // keeper: the plan's file comes with it
+	opReclaim op = "reclaim" // keeper: it is a low-memory restore; reclaimFile comes with it
 	opAdd     op = "add"     // keeper: fill this one; its userfaultfd comes with it
 	opLive    op = "live"    // keeper: what follows has not happened before
 	opBegin   op = "begin"   // keeper: everything is restored, fill also what nobody waits for
