@@ -33,13 +33,14 @@ func TestLowMemoryTarget(t *testing.T) {
 	available := func(mib int) string {
 		return fmt.Sprintf(`sed -E '/^Swap/s/[0-9]+/0/; /^MemAvailable/s/[0-9]+/%d/' /run/meminfo.real >/run/meminfo.new; dd if=/run/meminfo.new of=/run/meminfo conv=notrunc`, mib<<10)
 	}
-	r := redis(t, ctx, "tight", "10.77.1.120", "n1", mib, "--ram", "1G")
+	r := redis(t, ctx, "tight", "10.77.1.120", "n1", mib)
 	before, err := r.Digest(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	onTarget(ctx, "cat /proc/meminfo >/run/meminfo.real; "+available(mib)+"; mount --bind /run/meminfo /proc/meminfo")
-	defer onTarget(context.WithoutCancel(ctx), "umount -l /proc/meminfo; rm /run/meminfo*")
+	// A user namespace may mount a proc only while one without overmounts exists.
+	onTarget(ctx, "mkdir /run/meminfo.proc; mount -t proc proc /run/meminfo.proc; cat /proc/meminfo >/run/meminfo.real; "+available(mib)+"; mount --bind /run/meminfo /proc/meminfo")
+	defer onTarget(context.WithoutCancel(ctx), "umount -l /proc/meminfo /run/meminfo.proc; rm -d /run/meminfo*")
 	if r, err := c.CLI(ctx, "migrate", "tight", "--to", "n2"); err != nil || r.Code != 4 || !strings.Contains(r.Stderr, "no room") {
 		t.Errorf("with room for less than its memory: %+v, %v", r, err)
 	}
