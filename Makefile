@@ -12,7 +12,8 @@ GOBUILD = go build -tags $(GOTAGS) -ldflags '-X $(MODULE)/pkg/cluster.Version=$(
 PROGRAMS := vzmaster=./cmd/vzmaster vznode=./cmd/vznode vzctl-cluster=./cmd/vzctl-cluster \
 	vzlab=./e2e/lab/vzlab vzetcd=./e2e/lab/vzetcd vzprobe=./e2e/redisprobe/vzprobe vzdemo=./e2e/demo vzbench=./e2e/bench/migrate vzmemcheck=./e2e/memcheck \
 	vzbenchstore=./e2e/bench/store vzbenchrootfs=./e2e/bench/rootfs vzbenchsched=./e2e/bench/scheduler \
-	vzbenchqueue=./e2e/bench/queue vzbenchevacuate=./e2e/bench/evacuate vzsoak=./e2e/soak
+	vzbenchqueue=./e2e/bench/queue vzbenchevacuate=./e2e/bench/evacuate vzsoak=./e2e/soak \
+	vzbenchnetwork=./e2e/bench/network
 
 # make test GOTEST_ARGS='-run Migrate -v'
 TEST_TIMEOUT ?= 40m
@@ -24,7 +25,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-evacuate bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -66,7 +67,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, govulnche
 
 # Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
 # not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|guests|faults|fidelity|balance|maintenance|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
+REAL := ^$(MODULE)/e2e/(real|guests|faults|fidelity|balance|maintenance|network|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
 PACKAGES := go list -tags $(GOTAGS) ./...
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
@@ -122,6 +123,9 @@ bench-queue: deps build ## downtime of 20 migrations ordered at once, beside the
 
 bench-evacuate: deps build ## an evacuation of 40 containers over capped links, beside bytes / link rate (root)
 	bin/vzbenchevacuate
+
+bench-network: deps build ## the network drivers: gap of a migration, throughput beside a bare veth pair, rate limits (root)
+	bin/vzbenchnetwork
 
 bench-rootfs: deps build ## copying root file systems between agents, beside rsync (root)
 	bin/vzbenchrootfs

@@ -43,6 +43,7 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.node.RunDir, "run-dir", "/run/vzcluster", "state that must not survive a boot; a tmpfs is mounted there if it is empty, since memory images pass through it")
 	fs.StringVar(&f.container.Bridge, "bridge", "vzbr0", "bridge that containers are attached to")
 	fs.StringVar(&f.container.Gateway, "gateway", "", "default route of containers that name none")
+	fs.BoolVar(&f.container.NoAddressProbe, "no-address-probe", false, "do not ask by ARP and NDP whether a container's new address is in use: for a LAN whose router answers for all")
 	fs.StringSliceVar(&f.container.Nameservers, "nameserver", nil, "name servers of containers that name none")
 	fs.StringVar(&f.container.CgroupParent, "cgroup-parent", "vzcluster", "parent of the containers' cgroups")
 	fs.StringToStringVar(&f.container.Storage, "shared-storage", nil, "directories that other hosts reach too, such as NFS mounts: NAME=PATH,...")

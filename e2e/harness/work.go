@@ -10,27 +10,14 @@ import (
 
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/e2e/workload"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Work makes a small container whose program notices when it was not where it was (e2e/workload), on a node, starts it, and has a client ask it
 // for as long as life does. args are more parameters of `create`.
 func (c *Cluster) Work(ctx, life context.Context, name, ip, on string, args ...string) (ctid string, asks *workload.Client, err error) {
-	create := []string{"create", name, "--ostemplate", "busybox", "--on", on, "--ram", "64M", "--diskspace", "64M", "--ipadd", ip + "/16", "--init", "/vzwork"}
-	if _, err := c.Must(ctx, append(create, args...)...); err != nil {
-		return "", nil, err
-	}
-	ct, err := c.Container(ctx, name)
+	ct, err := c.StartWork(ctx, name, on, append([]string{"--ipadd", ip + "/16"}, args...)...)
 	if err != nil {
-		return "", nil, err
-	}
-	root := c.Lab.DiskPath(on, "private/"+ct.CTID)
-	if ct.Spec.Storage != "" {
-		root = c.Lab.SharedPath(ct.CTID + "/root")
-	}
-	if err := c.install(root); err != nil {
-		return "", nil, err
-	}
-	if _, err := c.Must(ctx, "start", name); err != nil {
 		return "", nil, err
 	}
 	asks = workload.Run(life, func(ctx context.Context) (net.Conn, error) {
@@ -40,6 +27,28 @@ func (c *Cluster) Work(ctx, life context.Context, name, ip, on string, args ...s
 		return "", nil, fmt.Errorf("%s: %w", name, err)
 	}
 	return ct.CTID, asks, nil
+}
+
+// StartWork is [Cluster.Work] without an address or a client.
+func (c *Cluster) StartWork(ctx context.Context, name, on string, args ...string) (ct cluster.Container, err error) {
+	create := []string{"create", name, "--ostemplate", "busybox", "--on", on, "--ram", "64M", "--diskspace", "64M", "--init", "/vzwork"}
+	if _, err := c.Must(ctx, append(create, args...)...); err != nil {
+		return ct, err
+	}
+	if ct, err = c.Container(ctx, name); err != nil {
+		return ct, err
+	}
+	root := c.Lab.DiskPath(on, "private/"+ct.CTID)
+	if ct.Spec.Storage != "" {
+		root = c.Lab.SharedPath(ct.CTID + "/root")
+	}
+	if err := c.install(root); err != nil {
+		return ct, err
+	}
+	if _, err := c.Must(ctx, "start", name); err != nil {
+		return ct, err
+	}
+	return ct, nil
 }
 
 // install puts the program into a container's root, before its first start.

@@ -21,7 +21,8 @@ type Dial func(ctx context.Context) (net.Conn, error)
 
 // Client asks a workload all the time, on one connection for as long as that lives, and on a new one then.
 type Client struct {
-	dial Dial
+	dial   Dial
+	shared bool // other clients ask too
 
 	mu      sync.Mutex
 	last    answer    // of all lives
@@ -40,8 +41,13 @@ type Seen struct {
 }
 
 // Run asks until ctx ends. What is wrong is in [Client.Err].
-func Run(ctx context.Context, dial Dial) *Client {
-	c := &Client{dial: dial, at: time.Now(), changed: make(chan struct{})}
+func Run(ctx context.Context, dial Dial) *Client { return run(ctx, dial, false) }
+
+// RunShared is Run for one of several clients of a program, which cannot know how many requests that has answered in all.
+func RunShared(ctx context.Context, dial Dial) *Client { return run(ctx, dial, true) }
+
+func run(ctx context.Context, dial Dial, shared bool) *Client {
+	c := &Client{dial: dial, shared: shared, at: time.Now(), changed: make(chan struct{})}
 	go func() {
 		for ctx.Err() == nil {
 			if err := c.connection(ctx); err != nil && ctx.Err() == nil {
@@ -104,7 +110,7 @@ func (c *Client) take(a, first answer, n uint64) {
 		c.fail("request %d was answered as %d", n, a.Request)
 	case a.Life != first.Life:
 		c.fail("another life of the program answers on the connection of the first")
-	case a.Count != first.Count+n-1:
+	case !c.shared && a.Count != first.Count+n-1:
 		c.fail("the program has answered %d requests of this connection, and thinks %d", n, a.Count-first.Count+1)
 	case a.Life == c.last.Life && a.Count <= c.last.Count:
 		c.fail("the memory is of the past: %d requests were answered, now %d", c.last.Count, a.Count)

@@ -76,6 +76,8 @@ type Agent struct {
 	info  cluster.NodeInfo
 	news  chan struct{} // something to report at once
 
+	networkNews chan struct{} // the networks have changed
+
 	guide  *identity.Guide // to the masters
 	gossip *member.List    // nil: it takes no part
 	drift  atomic.Int64    // of the wall clock, from the leader's: a time.Duration
@@ -96,7 +98,8 @@ type Agent struct {
 	sessions   map[string][]*execSession  // by CTID
 	templates  map[string]*storedTemplate // by digest
 	fetching   map[string]*fetch
-	host       *vzpb.HostUsage // as last measured; nil: not
+	networks   []cluster.NodeNetwork // as last ordered
+	host       *vzpb.HostUsage       // as last measured; nil: not
 
 	shuttingDown bool // the host is going down: no new work begins
 }
@@ -160,7 +163,7 @@ func New(cfg Config) (*Agent, error) {
 	}
 	return &Agent{
 		cfg: cfg, log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
-		guide:  identity.NewGuide(cfg.Masters),
+		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, busy: map[string]*job{},
 		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string][]*execSession{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{},
@@ -206,6 +209,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.info.Address = a.advertise(lis.Addr())
 	a.info.Version = cluster.Version
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}
+	a.syncNetworks(ctx)
 	if a.cfg.Gossip != nil {
 		if a.gossip, err = a.newGossip(*a.cfg.Gossip); err != nil {
 			lis.Close()
@@ -230,7 +234,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent runs", "address", a.info.Address, "boot", a.boot, "start", a.state.AgentStarts)
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return rpc.Serve(ctx, srv, lis) },
-		a.session, a.look, a.keepIdentity, a.reprobe,
+		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks,
 	}
 	if a.gossip != nil {
 		parts = append(parts, a.gossip.Run)

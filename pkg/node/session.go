@@ -261,6 +261,9 @@ func (l *link) directive(d *vzpb.Directive) error {
 
 // take takes a complete directive in.
 func (a *Agent) take(d *vzpb.Directive) error {
+	if err := a.defineNetworks(d.NetworksJson); err != nil {
+		return err
+	}
 	want := make(map[string]wanted, len(d.Containers))
 	for _, as := range d.Containers {
 		var c cluster.Container

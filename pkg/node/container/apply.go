@@ -15,7 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
 
-// Apply implements [node.Runtime]. Of a running container it changes the limits; the rest of the spec comes into force at the next start.
+// Apply implements [node.Runtime]. Of a running container it changes the limits, the network and the names; the rest of the spec comes into force at the next start.
 func (r *Runtime) Apply(ctx context.Context, c cluster.Container) error {
 	defer r.locks.lock(c.CTID)()
 	if err := r.apply(ctx, c); err != nil {
@@ -29,7 +29,7 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 	if err != nil {
 		return err
 	}
-	lc, st, _, err := r.running(c.CTID)
+	lc, st, pid, err := r.running(c.CTID)
 	if err != nil {
 		return err
 	}
@@ -45,13 +45,28 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 			return err
 		}
 	}
-	rec.Epoch, rec.SpecGen, rec.Spec = c.Epoch, c.SpecGen, c
-	if err := r.record(ctx, rec); err != nil {
-		return err
+	old := rec
+	rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
+	if c.Spec.Storage != "" && rec.Epoch != old.Epoch { // the epoch is durable and the disk ours before its files are changed
+		if err := r.record(ctx, rec); err != nil {
+			return err
+		}
 	}
 	if err := r.claim(ctx, c); err != nil {
 		return err
 	}
+	// A failure here is the guest's or the network's. It must not keep the epoch back, or no later order would be carried out.
+	failure := r.applyNetwork(ctx, old.Spec, c, st != libcontainer.Stopped, pid)
+	if failure == nil {
+		rec.SpecGen, rec.Spec = c.SpecGen, c
+	}
+	if err := r.record(ctx, rec); err != nil {
+		return err
+	}
+	return errors.Join(failure, r.applyHA(ctx, c, st))
+}
+
+func (r *Runtime) applyHA(ctx context.Context, c cluster.Container, st libcontainer.Status) error {
 	switch {
 	case st == libcontainer.Stopped:
 		return nil

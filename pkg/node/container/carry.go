@@ -15,7 +15,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/sockets"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
-	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 var _ migrate.Carrier = (*Runtime)(nil)
@@ -53,10 +52,8 @@ func (r *Runtime) units() []carry.Unit {
 func (r *Runtime) guest(c cluster.Container, m cgroups.Manager, init int) *carry.Guest {
 	g := &carry.Guest{Container: c, Init: init, Pids: func() ([]int, error) { return pids(m) }, StableInodes: c.Spec.Storage != ""}
 	g.Isolate = func() error {
-		if n, ok := r.attachment(c); ok {
-			return network.ClosePort(n)
-		}
-		return nil
+		n, _ := r.attachment(c)
+		return n.Close()
 	}
 	return g
 }
@@ -101,18 +98,14 @@ func (s *sourceMove) drain() error {
 
 // restoreNetwork fills the empty network namespace of a restored init.
 func (r *Runtime) restoreNetwork(ctx context.Context, c cluster.Container, t *targetMove, pid int) error {
-	n, ok := r.attachment(c)
-	n.Unplugged, n.Neighbours = true, t.neighbours
-	setup := func() error { return t.carry.Restore(pid, carry.Network) }
-	switch saved := t.carry.Has(&netstate.Routing{}); {
-	case saved && ok:
-		return network.AttachWith(ctx, n, pid, setup)
-	case saved:
-		return setup()
-	case ok: // the source's agent is of an older release: the record is all there is
-		return network.Attach(ctx, n, pid)
+	n, _ := r.attachment(c)
+	for i := range n {
+		n[i].Unplugged, n[i].Neighbours = true, t.neighbours
 	}
-	return network.Loopback(pid)
+	if !t.carry.Has(&netstate.Routing{}) { // the source's agent is of an older release: the record is all there is
+		return n.Attach(ctx, pid, nil)
+	}
+	return n.Attach(ctx, pid, func() error { return t.carry.Restore(pid, carry.Network) })
 }
 
 // abortUnits undoes what the units did to the frozen container. A failure must not keep it frozen.

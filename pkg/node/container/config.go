@@ -24,9 +24,10 @@ type Config struct {
 	// is longer, and grows with memory.
 	CRIUPreload string
 
-	Bridge      string   // default vzbr0; must exist when a container with a network starts
-	Gateway     string   // default route of containers that name none; empty: none
-	Nameservers []string // of containers that name none
+	Bridge         string   // default vzbr0; must exist when a container with a network starts
+	Gateway        string   // default route of containers that name none; empty: none
+	Nameservers    []string // of containers that name none
+	NoAddressProbe bool     // do not ask the network whether a new address is in use
 
 	Node     string            // this node's name, by which it owns disks on shared storage
 	Storage  map[string]string // shared storage: paths by name

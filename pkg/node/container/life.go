@@ -13,7 +13,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
-	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // running tells whether libcontainer knows a live init of ctid, and in which state it is.
@@ -90,7 +89,7 @@ func (r *Runtime) clean(ctid string) error {
 	return errors.Join(
 		err,
 		r.detachConsole(ctid),
-		network.Detach(network.HostName(ctid)),
+		r.detachNetwork(ctid),
 		r.unmountRoot(ctid),
 		r.removeDevices(ctid),
 		os.RemoveAll(filepath.Join(r.stateRoot(), ctid)),

@@ -14,10 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
-	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // Runtime is both sides' engine.
@@ -108,12 +106,6 @@ func (m *moves) setTarget(a migrate.Attempt, t *targetMove) {
 		return
 	}
 	m.targets[a.Container.CTID] = t
-}
-
-// attachment is the container's network device, ok false if it has none.
-func (r *Runtime) attachment(c cluster.Container) (n network.Config, ok bool) {
-	n = r.netConfig(c)
-	return n, n.MAC != ""
 }
 
 func (r *Runtime) workBase() string { return filepath.Join(r.cfg.RunDir, "criu") }

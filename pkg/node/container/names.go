@@ -1,14 +1,47 @@
 package container
 
 import (
+	"cmp"
+	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
+
+// namesFile, in the guest, holds the [names] that its files were last written for. It goes wherever the root goes, so a change is
+// noticed after a migration, a restore or a copy too, and what the guest's administrator has edited stays until its parameter changes.
+const namesFile = "etc/vzcluster-names.json"
+
+// names is the part of a spec that is written to the guest's files.
+type names struct {
+	Hostname   string   `json:"hostname"`
+	Addresses  []string `json:"addresses,omitempty"`
+	Nameserver []string `json:"nameserver,omitempty"`
+	Search     []string `json:"search,omitempty"`
+}
+
+func namesOf(c cluster.Container) names {
+	n := names{Hostname: hostname(c), Nameserver: c.Spec.Net.Nameserver, Search: c.Spec.Net.Search}
+	for _, a := range c.Spec.Net.AllAddresses() {
+		ip, _, _ := strings.Cut(a, "/")
+		n.Addresses = append(n.Addresses, ip)
+	}
+	if len(n.Addresses) == 0 {
+		n.Addresses = []string{"127.0.1.1"}
+	}
+	return n
+}
+
+const localHosts = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n"
 
 // writeNames writes /etc/hostname, /etc/hosts and /etc/resolv.conf into a new root. Paths are resolved beneath the root, whatever symlinks
 // the template has, and a symlink in the place of a file is replaced.
@@ -18,34 +51,166 @@ func (r *Runtime) writeNames(dir string, c cluster.Container) error {
 		return err
 	}
 	defer root.Close()
-	host := hostname(c)
-	hosts := "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n"
-	if len(c.Spec.Net.Addresses) == 0 {
-		hosts += "127.0.1.1 " + hostNames(host) + "\n"
+	n := namesOf(c)
+	return writeNameFiles(root, c.IDBase, n, map[string]string{
+		"etc/hostname":    n.Hostname + "\n",
+		"etc/hosts":       editHosts(localHosts, names{}, n),
+		"etc/resolv.conf": r.editResolver("", nil, n),
+	})
+}
+
+// updateNames changes the lines of those files whose parameters have changed. before counts for a root without a [namesFile].
+func (r *Runtime) updateNames(dir string, before, c cluster.Container) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
 	}
-	for _, a := range c.Spec.Net.Addresses {
-		ip, _, _ := strings.Cut(a, "/")
-		hosts += ip + " " + hostNames(host) + "\n"
+	defer root.Close()
+	var old names
+	if text, _ := readRooted(root, namesFile); json.Unmarshal([]byte(text), &old) != nil {
+		old = namesOf(before)
 	}
-	servers := c.Spec.Net.Nameserver
-	if len(servers) == 0 {
-		servers = r.cfg.Nameservers
+	n, files := namesOf(c), map[string]string{}
+	if n.Hostname != old.Hostname {
+		files["etc/hostname"] = n.Hostname + "\n"
 	}
-	var resolv strings.Builder
-	for _, s := range servers {
-		resolv.WriteString("nameserver " + s + "\n")
+	if n.Hostname != old.Hostname || !slices.Equal(n.Addresses, old.Addresses) {
+		text, err := readRooted(root, "etc/hosts")
+		if err != nil {
+			return err
+		}
+		files["etc/hosts"] = editHosts(cmp.Or(text, localHosts), old, n)
 	}
-	if err := makeRooted(root, "etc", c.IDBase); err != nil {
+	if !slices.Equal(n.Nameserver, old.Nameserver) || !slices.Equal(n.Search, old.Search) {
+		text, err := readRooted(root, "etc/resolv.conf")
+		if err != nil {
+			return err
+		}
+		known := &old
+		if text == "" {
+			known = nil
+		}
+		files["etc/resolv.conf"] = r.editResolver(text, known, n)
+	}
+	if len(files) == 0 {
+		return nil
+	}
+	return writeNameFiles(root, c.IDBase, n, files)
+}
+
+func writeNameFiles(root *os.Root, owner uint32, n names, files map[string]string) error {
+	if err := makeRooted(root, "etc", owner); err != nil {
 		return fmt.Errorf("write names: %w", err)
 	}
-	for _, f := range []struct{ name, text string }{
-		{"etc/hostname", host + "\n"}, {"etc/hosts", hosts}, {"etc/resolv.conf", resolv.String()},
-	} {
-		if err := writeRooted(root, f.name, f.text, c.IDBase); err != nil {
-			return fmt.Errorf("write names: %w", err)
+	for name, text := range files {
+		if err := replaceRooted(root, name, text, owner); err != nil {
+			return fmt.Errorf("write /%s: %w", name, err)
 		}
 	}
-	return nil
+	raw, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	return replaceRooted(root, namesFile, string(raw)+"\n", owner)
+}
+
+// editHosts replaces the lines for the old addresses and name. Aliases that were added to them stay with an address that stays.
+func editHosts(text string, old, n names) string {
+	own := strings.Fields(hostNames(old.Hostname) + " " + hostNames(n.Hostname))
+	aliases := map[string]string{}
+	text = keepLines(text, func(fields []string) bool {
+		if len(fields) < 2 || !slices.Contains(own, fields[1]) || !slices.Contains(old.Addresses, fields[0]) && !slices.Contains(n.Addresses, fields[0]) {
+			return true
+		}
+		for _, alias := range fields[2:] {
+			if !slices.Contains(own, alias) {
+				aliases[fields[0]] += " " + alias
+			}
+		}
+		return false
+	})
+	for _, ip := range n.Addresses {
+		text += ip + " " + hostNames(n.Hostname) + aliases[ip] + "\n"
+	}
+	return text
+}
+
+// editResolver replaces the name servers and the search domains of resolv.conf, each only if it differs from old.
+func (r *Runtime) editResolver(text string, old *names, n names) string {
+	if old == nil || !slices.Equal(old.Nameserver, n.Nameserver) {
+		text = keepLines(text, func(f []string) bool { return len(f) == 0 || f[0] != "nameserver" })
+		servers := n.Nameserver
+		if len(servers) == 0 {
+			servers = r.cfg.Nameservers
+		}
+		for _, s := range servers {
+			text += "nameserver " + s + "\n"
+		}
+	}
+	if old == nil || !slices.Equal(old.Search, n.Search) {
+		text = keepLines(text, func(f []string) bool { return len(f) == 0 || f[0] != "search" && f[0] != "domain" })
+		if len(n.Search) > 0 {
+			text += "search " + strings.Join(n.Search, " ") + "\n"
+		}
+	}
+	return text
+}
+
+// keepLines filters lines by their fields. The result has no byte order mark, and ends with a newline unless it is empty.
+func keepLines(text string, keep func(fields []string) bool) string {
+	var out strings.Builder
+	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+		if keep(strings.Fields(line)) {
+			out.WriteString(strings.TrimSuffix(line, "\n") + "\n")
+		}
+	}
+	return out.String()
+}
+
+// readRooted returns the text of a regular file; empty for anything else, such as a symlink or a FIFO.
+func readRooted(root *os.Root, name string) (string, error) {
+	const limit = 16 << 20
+	if fi, err := root.Lstat(name); err != nil || !fi.Mode().IsRegular() {
+		return "", nil
+	}
+	f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	if fi, err := f.Stat(); err != nil || !fi.Mode().IsRegular() { // the guest has swapped it
+		return "", err
+	}
+	text, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if len(text) > limit {
+		return "", fmt.Errorf("/%s is larger than 16 MiB; shorten it", name)
+	}
+	return string(text), err
+}
+
+// replaceRooted is writeRooted for a file that a running guest may be reading.
+func replaceRooted(root *os.Root, name, text string, owner uint32) error {
+	temporary := name + ".vzcluster-new"
+	if err := writeRooted(root, temporary, text, owner); err != nil {
+		_ = root.Remove(temporary)
+		return err
+	}
+	return root.Rename(temporary, name)
+}
+
+// setHostname changes the host name of the running container with process pid.
+func setHostname(pid int, name string) error {
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/uts", pid))
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	return thread.Do(func() error {
+		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWUTS); err != nil {
+			return os.NewSyscallError("setns", err)
+		}
+		return os.NewSyscallError("sethostname", unix.Sethostname([]byte(name)))
+	})
 }
 
 func hostname(c cluster.Container) string {

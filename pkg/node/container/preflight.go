@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +19,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
-	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // How long a transient condition may last before it is reported.
@@ -87,7 +87,7 @@ func (r *Runtime) hostCanDump(ctx context.Context, c cluster.Container) error {
 		return err
 	}
 	if n, networked := r.attachment(c); networked {
-		return network.CheckBridge(n.Bridge)
+		return cmp.Or(n.Check(), r.networkInForce(c))
 	}
 	if len(c.Spec.Net.Addresses) > 0 {
 		return errors.New("its network has no fixed MAC address")

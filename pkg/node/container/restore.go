@@ -266,7 +266,7 @@ func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove,
 		if !networked {
 			return nil
 		}
-		return failpoint.Do(ctx, failpoint.HostPlug, func() error { return network.Plug(n) })
+		return failpoint.Do(ctx, failpoint.HostPlug, n.Plug)
 	}
 	var g errgroup.Group
 	if a.Container.Spec.Storage == "" { // else another host may have it by now, which only the storage can tell
@@ -442,7 +442,7 @@ func (r *Runtime) resume(ctx context.Context, a migrate.Attempt, epoch cluster.E
 		return err
 	}
 	if n, ok := r.attachment(a.Container); ok {
-		if err := errors.Join(network.Plug(n), announce(ctx, n)); err != nil {
+		if err := errors.Join(n.Plug(), announce(ctx, n)); err != nil {
 			return fmt.Errorf("its files are live and its tasks run, init is %d: %w", pid, err)
 		}
 		r.calm(ctid, pid)

@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // ErrNotRunning says that an operation needs a running container.
@@ -34,6 +35,7 @@ type Runtime struct {
 	starting sync.Map // CTIDs whose init is watched by survivesStart
 	disk     diskMeter
 	steady   steadyCache
+	networks network.Host
 	keeperMu sync.Mutex // one keeper is started at a time
 }
 
@@ -50,6 +52,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, errors.New("this binary has no seccomp support: build it with -tags 'runc_nocriu seccomp'")
 	}
 	r := &Runtime{cfg: cfg, log: cfg.Log, sessions: map[string]int{}, watch: newWatcher()}
+	r.networks.Bridge, r.networks.Gateway = cfg.Bridge, cfg.Gateway
 	// The parent is closed to others: files in it carry the set-uid bits and ids of containers.
 	for _, d := range []struct {
 		path string
@@ -96,7 +99,20 @@ type keyedLocks struct {
 
 // lock locks one container and returns the unlock.
 func (k *keyedLocks) lock(ctid string) func() {
+	l := k.of(ctid)
+	l.Lock()
+	return l.Unlock
+}
+
+// tryLock is lock, unless that would wait.
+func (k *keyedLocks) tryLock(ctid string) (unlock func(), ok bool) {
+	l := k.of(ctid)
+	return l.Unlock, l.TryLock()
+}
+
+func (k *keyedLocks) of(ctid string) *sync.Mutex {
 	k.mu.Lock()
+	defer k.mu.Unlock()
 	if k.m == nil {
 		k.m = map[string]*sync.Mutex{}
 	}
@@ -105,7 +121,5 @@ func (k *keyedLocks) lock(ctid string) func() {
 		l = new(sync.Mutex)
 		k.m[ctid] = l
 	}
-	k.mu.Unlock()
-	l.Lock()
-	return l.Unlock
+	return l
 }

@@ -27,7 +27,7 @@ type sourceMove struct {
 	attempt string
 	memory  *memcopy.Copier // nil: all memory comes with the dump. The migration closes it
 	dump    *dump           // nil: none is prepared, or under way
-	holder  *network.Holder
+	holder  network.Holders
 	calls   blocked.Calls // that the freeze has interrupted
 	cpuUse  int64         // before it was slowed down, in microseconds per period; 0: it was not
 
@@ -113,7 +113,7 @@ func (r *Runtime) Arm(ctx context.Context, a migrate.Attempt) error {
 		return fmt.Errorf("arm %s: %w", a.Container.CTID, err)
 	}
 	if n, ok := r.attachment(a.Container); ok && s.holder == nil {
-		h, err := network.NewHolder(n)
+		h, err := n.Hold()
 		if err != nil {
 			s.abandon()
 			return fmt.Errorf("arm %s: %w", a.Container.CTID, err)
@@ -177,7 +177,7 @@ func (r *Runtime) freeze(ctx context.Context, a migrate.Attempt) error {
 	if !networked {
 		return nil
 	}
-	if err := failpoint.Do(ctx, failpoint.HostUnplug, func() error { return network.ClosePort(n) }); err != nil {
+	if err := failpoint.Do(ctx, failpoint.HostUnplug, n.Close); err != nil {
 		return err
 	}
 	return s.holder.Loosen()
@@ -251,7 +251,7 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 	r.abortUnits(ctid, s)
 	n, networked := r.attachment(a.Container)
 	if networked {
-		errs = append(errs, network.OpenPort(n))
+		errs = append(errs, n.Open())
 	}
 	if err := r.Throttle(ctx, a, 1); err != nil { // a wrong quota must not keep the abort open and the container locked
 		r.log.Error("cannot restore the CPU limit; 'set --cpus' or a restart applies it again", "ctid", ctid, "migration", a.ID, "err", err)
@@ -275,9 +275,9 @@ func (r *Runtime) Forward(_ context.Context, a migrate.Attempt) error {
 	if !networked {
 		return nil
 	}
-	err := network.Forget(n)
+	err := n.Forget()
 	if s := r.moves.source(a); s.holder != nil {
-		held, dropped, perr := s.holder.PutBack()
+		held, dropped, perr := s.holder.Forward()
 		err = errors.Join(err, perr)
 		r.log.Debug("frames forwarded", "ctid", a.Container.CTID, "migration", a.ID, "held", held, "dropped", dropped)
 	}

@@ -76,6 +76,9 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
 	if err := errors.Join(r.clean(c.CTID), lazypages.Forget(r.memoryRecord(c.CTID))); err != nil { // what a former life left
 		return err
 	}
+	if err := r.planNetwork(c); err != nil {
+		return errors.Join(err, r.clean(c.CTID))
+	}
 	if err := r.watchOver(ctx, c); err != nil {
 		return errors.Join(err, r.clean(c.CTID))
 	}
@@ -111,6 +114,9 @@ func (r *Runtime) heldFor(c cluster.Container) (Record, error) {
 func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 	if err := r.mountRoot(c.CTID, r.rootDir(c.CTID)); err != nil {
 		return err
+	}
+	if err := r.updateNames(r.mountPoint(c.CTID), c, c); err != nil { // a full disk must not keep it from starting
+		r.log.Warn("the guest's host name and DNS files are out of date", "ctid", c.CTID, "err", err)
 	}
 	if err := r.makeDevices(c.CTID, c.IDBase); err != nil {
 		return err
@@ -171,11 +177,8 @@ func (r *Runtime) finishStart(ctx context.Context, c cluster.Container, lc *libc
 	if err != nil {
 		return err
 	}
-	if n := r.netConfig(c); n.MAC != "" { // the leader gives every container that is to have a network its MAC
-		if err := network.Attach(ctx, n, s.InitProcessPid); err != nil {
-			return err
-		}
-	} else if err := network.Loopback(s.InitProcessPid); err != nil {
+	n, _ := r.attachment(c)
+	if err := n.Attach(ctx, s.InitProcessPid, nil); err != nil {
 		return err
 	}
 	if err := r.claim(ctx, c); err != nil { // again, right before its first instruction: what came before may have taken long
@@ -185,7 +188,7 @@ func (r *Runtime) finishStart(ctx context.Context, c cluster.Container, lc *libc
 		return fmt.Errorf("run %q: %w", initArgs(c), err)
 	}
 	r.watch.add(c.CTID, s.InitProcessPid)
-	if n, ok := r.attachment(c); ok && c.Spec.Storage != "" { // it may have run elsewhere before
+	if c.Spec.Storage != "" || c.Spec.Net.Needs() != nil { // it, or an address from a pool, may have been elsewhere before
 		if err := announce(ctx, n); err != nil {
 			r.log.Warn("container not announced; its network learns it from its traffic", "ctid", c.CTID, "err", err)
 		}
@@ -193,21 +196,8 @@ func (r *Runtime) finishStart(ctx context.Context, c cluster.Container, lc *libc
 	return nil
 }
 
-// netConfig completes a container's network by the host's defaults.
-func (r *Runtime) netConfig(c cluster.Container) network.Config {
-	n := c.Spec.Net
-	cfg := network.Config{Bridge: n.Bridge, Host: network.HostName(c.CTID), MAC: n.MAC, Addresses: n.Addresses, Gateway: n.Gateway}
-	if cfg.Bridge == "" {
-		cfg.Bridge = r.cfg.Bridge
-	}
-	if cfg.Gateway == "" && len(n.Addresses) > 0 {
-		cfg.Gateway = r.cfg.Gateway
-	}
-	return cfg
-}
-
 // announce tells the network where the container is.
-func announce(ctx context.Context, n network.Config) error {
+func announce(ctx context.Context, n network.Interfaces) error {
 	ctx = context.WithoutCancel(ctx)
-	return failpoint.Do(ctx, failpoint.HostAnnounce, func() error { return network.Announce(ctx, n) })
+	return failpoint.Do(ctx, failpoint.HostAnnounce, func() error { return n.Announce(ctx) })
 }

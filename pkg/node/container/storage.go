@@ -176,7 +176,7 @@ func (r *Runtime) watchOver(ctx context.Context, c cluster.Container) error {
 	}
 	e := guard.Entry{CTID: c.CTID, Cgroup: r.outerFreezer(c.CTID), Storage: r.cfg.Storage[c.Spec.Storage]}
 	if n, ok := r.attachment(c); ok {
-		e.Device, e.MAC = n.Host, n.MAC
+		e.Device, e.MAC, e.Attachment = n[0].Host, n[0].MAC, r.attachmentFile(c.CTID)
 	}
 	return r.guard.Watch(ctx, e)
 }

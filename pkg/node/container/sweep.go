@@ -99,6 +99,9 @@ func (r *Runtime) remains() (map[string]bool, error) {
 			}
 		}
 	}
+	for _, ctid := range r.attached() {
+		ids[ctid] = true
+	}
 	links, err := netlink.LinkList()
 	if err != nil {
 		errs = append(errs, fmt.Errorf("list network devices: %w", err))

@@ -177,17 +177,19 @@ func (r *Runtime) prepare(ctx context.Context, a migrate.Attempt, memory *pagest
 	if err := r.mayReceive(a); err != nil {
 		return nil, err
 	}
-	if n, networked := r.attachment(a.Container); networked {
-		if err := network.CheckBridge(n.Bridge); err != nil {
-			return nil, err
-		}
-	}
 	// What a killed agent left of an earlier try must not come among the restored.
 	if err := r.endWork(ctx, a.ID, roleTarget); err != nil {
 		return nil, err
 	}
 	if err := r.clean(ctid); err != nil {
 		return nil, err
+	}
+	if err := r.planNetwork(a.Container); err != nil {
+		return nil, errors.Join(err, r.clean(ctid))
+	}
+	n, _ := r.attachment(a.Container)
+	if err := errors.Join(n.Check(), n.Prepare()); err != nil {
+		return nil, errors.Join(err, r.clean(ctid))
 	}
 	t, err := r.makeReady(ctx, a, root, memory)
 	if err != nil {

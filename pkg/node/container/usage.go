@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -49,8 +48,9 @@ const (
 
 // usageMeter samples one run of a container.
 type usageMeter struct {
-	root, device string
-	cgroup       cgstat.Dirs // nil: it is stopped
+	root       string
+	interfaces func() network.Interfaces
+	cgroup     cgstat.Dirs // nil: it is stopped
 
 	mu   sync.Mutex
 	last cluster.Usage // the last full sample
@@ -59,7 +59,7 @@ type usageMeter struct {
 
 // newUsageMeter returns a meter for a stopped container along with an error.
 func (r *Runtime) newUsageMeter(ctid string) (m *usageMeter, err error) {
-	m = &usageMeter{root: r.rootDir(ctid), device: network.HostName(ctid)}
+	m = &usageMeter{root: r.rootDir(ctid), interfaces: func() network.Interfaces { return r.interfacesOf(ctid) }}
 	if to, err := os.Readlink(m.root); err == nil { // on shared storage
 		m.root = to
 	}
@@ -85,12 +85,7 @@ func (m *usageMeter) sample() (u cluster.Usage, err error) {
 	u.MemoryBytes, u.AnonBytes = m.cgroup.Memory()
 	u.ReadBytes, u.WriteBytes = m.cgroup.IO()
 	u.Pids = m.cgroup.Pids()
-	// What the host's end sends, the container receives.
-	if l, err := netlink.LinkByName(m.device); err == nil {
-		if s := l.Attrs().Statistics; s != nil {
-			u.NetRxBytes, u.NetTxBytes = s.TxBytes, s.RxBytes
-		}
-	}
+	u.NetRxBytes, u.NetTxBytes = m.interfaces().Traffic()
 	m.last, m.at = u, time.Now()
 	return u, nil
 }

@@ -12,12 +12,14 @@ import (
 
 // Entry is what the guard must know of a container to stop it.
 type Entry struct {
-	CTID    string `json:"ctid"`
-	Cgroup  string `json:"cgroup"`           // directory of the outer cgroup in the hierarchy that can freeze
-	Device  string `json:"device,omitempty"` // the host's end of its network device; empty: it has none
-	MAC     string `json:"mac,omitempty"`
-	Storage string `json:"storage,omitempty"` // a path on the file system that its root is on
-	Order   Order  `json:"order,omitempty"`
+	CTID   string `json:"ctid"`
+	Cgroup string `json:"cgroup"`           // directory of the outer cgroup in the hierarchy that can freeze
+	Device string `json:"device,omitempty"` // the host's end of its network device; empty: it has none
+	MAC    string `json:"mac,omitempty"`
+	// Attachment is the file that lists all its interfaces, which may change while it runs. Without the file, Device is the only one.
+	Attachment string `json:"attachment,omitempty"`
+	Storage    string `json:"storage,omitempty"` // a path on the file system that its root is on
+	Order      Order  `json:"order,omitempty"`
 	// Life is the boot time at which it was put under guard: a container that was started again is another one.
 	Life time.Duration `json:"life"`
 }

@@ -33,29 +33,50 @@ func (k kernel) thaw(e Entry) error {
 	return setFrozen(e.Cgroup, false)
 }
 
-// cut closes the bridge port. One that is closed already belongs to a migration, which opens it itself.
+// interfaces lists the container's interfaces that are bridge ports.
+func interfaces(e Entry) (all, open network.Interfaces) {
+	listed := network.Interfaces{{Host: e.Device, MAC: e.MAC}}
+	if a, err := network.LoadAttachment(e.Attachment); err == nil {
+		listed = a.Interfaces
+	}
+	for _, c := range listed {
+		state, err := os.ReadFile(filepath.Join("/sys/class/net", c.Host, "brport/state"))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue
+		}
+		if all = append(all, c); strings.TrimSpace(string(state)) != "0" {
+			open = append(open, c)
+		}
+	}
+	return all, open
+}
+
+// cut closes the bridge ports and withdraws the routes to them. Ports that are closed already belong to a migration, which opens them itself.
 func (k kernel) cut(e Entry) error {
 	if e.Device == "" || marked(k.dir, markCut, e.CTID) {
 		return nil
 	}
-	state, err := os.ReadFile(filepath.Join("/sys/class/net", e.Device, "brport/state"))
-	if errors.Is(err, fs.ErrNotExist) || strings.TrimSpace(string(state)) == "0" {
+	_, open := interfaces(e)
+	if len(open) == 0 {
 		return nil
 	}
 	if err := mark(k.dir, markCut, e.CTID); err != nil {
 		return err
 	}
-	return network.ClosePort(network.Config{Host: e.Device})
+	var errs []error
+	for _, c := range open {
+		errs = append(errs, network.ClosePort(c))
+	}
+	return errors.Join(append(errs, open.Withdraw())...)
 }
 
 func (k kernel) join(e Entry) error {
 	if !marked(k.dir, markCut, e.CTID) {
 		return nil
 	}
-	if _, err := os.Stat(filepath.Join("/sys/class/net", e.Device, "brport")); err == nil {
-		if err := network.OpenPort(network.Config{Host: e.Device, MAC: e.MAC}); err != nil {
-			return err
-		}
+	all, _ := interfaces(e)
+	if err := all.Open(); err != nil {
+		return err
 	}
 	return unmark(k.dir, markCut, e.CTID)
 }
@@ -71,6 +92,9 @@ func (k kernel) kill(e Entry) (left int, err error) {
 	}
 	for _, p := range pids {
 		_ = unix.Kill(p, unix.SIGKILL) // ESRCH is the aim
+	}
+	if a, err := network.LoadAttachment(e.Attachment); err == nil {
+		_ = a.Interfaces.Withdraw() // what cut has left to a migration; a failure must not delay the kill
 	}
 	if err := thawTree(e.Cgroup); err != nil {
 		return len(pids), err

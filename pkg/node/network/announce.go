@@ -1,14 +1,17 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"time"
 
+	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
 )
 
@@ -25,11 +28,14 @@ func Announce(ctx context.Context, c Config) error {
 	if c.MAC == "" {
 		return nil
 	}
-	frames, err := announcementsOf(c)
+	br, err := netlink.LinkByName(cmp.Or(c.Uplink, c.Bridge))
 	if err != nil {
 		return fmt.Errorf("announce %s: %w", c.Host, err)
 	}
-	br, err := net.InterfaceByName(c.Bridge)
+	if c.Uplink != "" { // the host speaks for the container
+		c.MAC = br.Attrs().HardwareAddr.String()
+	}
+	frames, err := announcementsOf(c)
 	if err != nil {
 		return fmt.Errorf("announce %s: %w", c.Host, err)
 	}
@@ -41,7 +47,7 @@ func Announce(ctx context.Context, c Config) error {
 		var errs []error
 		for _, f := range frames {
 			// The bridge itself sends: to all its ports, the uplink among them.
-			errs = append(errs, unix.Sendto(fd, f, 0, &unix.SockaddrLinklayer{Ifindex: br.Index}))
+			errs = append(errs, unix.Sendto(fd, f, 0, &unix.SockaddrLinklayer{Ifindex: br.Attrs().Index}))
 		}
 		return errors.Join(errs...)
 	}
@@ -79,7 +85,7 @@ func announcementsOf(c Config) ([][]byte, error) {
 		if p.Addr().Is4() {
 			frames = append(frames, gratuitousARP(mac, p.Addr()))
 		} else {
-			frames = append(frames, unsolicitedNA(mac, p.Addr()))
+			frames = append(frames, unsolicitedNA(mac, p.Addr(), c.router))
 		}
 	}
 	if len(frames) == 0 {
@@ -115,22 +121,25 @@ func rarp(mac net.HardwareAddr) []byte {
 }
 
 // unsolicitedNA is a neighbour advertisement to all nodes with the override flag (RFC 4861, 7.2.6).
-func unsolicitedNA(mac net.HardwareAddr, ip netip.Addr) []byte {
-	allNodes := netip.MustParseAddr("ff02::1")
-	icmp := []byte{136, 0, 0, 0, 0x20, 0, 0, 0}
+func unsolicitedNA(mac net.HardwareAddr, ip netip.Addr, router bool) []byte {
+	icmp := []byte{neighbourAdvert, 0, 0, 0, 0x20, 0, 0, 0}
+	if router { // without this flag receivers stop using it as one
+		icmp[4] |= 0x80
+	}
 	icmp = append(icmp, ip.AsSlice()...)
-	icmp = append(append(icmp, 2, 1), mac...)
+	return discoveryFrame(mac, ip, netip.IPv6LinkLocalAllNodes(), append(append(icmp, 2, 1), mac...))
+}
 
-	pseudo := append(append([]byte{}, ip.AsSlice()...), allNodes.AsSlice()...)
-	pseudo = append(binary.BigEndian.AppendUint32(pseudo, uint32(len(icmp))), 0, 0, 0, 58)
+// discoveryFrame wraps a neighbour discovery message to a multicast group, and fills its checksum in.
+func discoveryFrame(mac net.HardwareAddr, from, group netip.Addr, icmp []byte) []byte {
+	ends := append(from.AsSlice(), group.AsSlice()...)
+	pseudo := append(binary.BigEndian.AppendUint32(slices.Clone(ends), uint32(len(icmp))), 0, 0, 0, 58)
 	binary.BigEndian.PutUint16(icmp[2:], checksum(append(pseudo, icmp...)))
 
-	f := ether([]byte{0x33, 0x33, 0, 0, 0, 1}, mac, 0x86dd)
+	f := ether(append([]byte{0x33, 0x33}, group.AsSlice()[12:]...), mac, 0x86dd)
 	f = append(f, 0x60, 0, 0, 0)
 	f = binary.BigEndian.AppendUint16(f, uint16(len(icmp)))
-	f = append(f, 58, 255)
-	f = append(append(f, ip.AsSlice()...), allNodes.AsSlice()...)
-	return append(f, icmp...)
+	return slices.Concat(f, []byte{58, 255}, ends, icmp)
 }
 
 // checksum is the Internet checksum of an even number of bytes.

@@ -1,7 +1,8 @@
 // Package network makes a container's network device, fences it off while the container is moved, and announces it where it
 // has gone to.
 //
-// The host's end of the device is a port of a bridge. A move goes so:
+// The host's end of each device is a port of a bridge. A driver connects that bridge to the network: bridged, routed or vxlan. [Host]
+// keeps the cluster's networks set up. A move goes so:
 //
 //	source: NewHolder; Redirect -> (freeze the tasks) -> ClosePort -> Loosen ... then one of
 //	        back:    OpenPort -> PutBack -> Close       (frames go to the container)

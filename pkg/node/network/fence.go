@@ -48,6 +48,9 @@ func openPort(c Config, index int) error {
 	if err := steer(c.MAC, index, netlink.NUD_REACHABLE, 0); err != nil {
 		return fmt.Errorf("open port %s: %w", c.Host, err)
 	}
+	if err := driverOf(c.Driver).publish(c); err != nil {
+		return fmt.Errorf("open port %s: %w", c.Host, err)
+	}
 	return nil
 }
 
@@ -62,7 +65,7 @@ func Plug(c Config) error {
 		return fmt.Errorf("plug in %s: bridge %s: %w", c.Host, c.Bridge, err)
 	}
 	if host.Attrs().MasterIndex != br.Attrs().Index {
-		if err := netlink.LinkSetMaster(host, br); err != nil {
+		if err := join(c, host, br); err != nil {
 			return fmt.Errorf("plug in %s: %w", c.Host, err)
 		}
 	}

@@ -3,6 +3,7 @@ package network
 import (
 	"bytes"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -34,14 +35,17 @@ type Holder struct {
 	held    [][]byte
 	bytes   int
 	dropped int
-	passing bool // put frames back at once
+	passing bool             // put frames back at once
+	router  net.HardwareAddr // to put them back to; nil: to the container's address
 
 	draining bool     // see Drain
 	direct   *os.File // for that; nil until then
 }
 
+const holderPrefix = "vh"
+
 // holderName is the name of the tap device.
-func holderName(c Config) string { return "vh" + c.Host[min(2, len(c.Host)):] }
+func holderName(c Config) string { return holderPrefix + c.Host[min(2, len(c.Host)):] }
 
 // NewHolder makes the holder of a container. Nothing reaches it before [Holder.Redirect].
 func NewHolder(c Config) (*Holder, error) {
@@ -231,17 +235,18 @@ func (h *Holder) PutBack() (held, dropped int, err error) {
 // put gives one frame to the bridge, as coming from the holder itself: under its sender's address every switch on its way would learn
 // that the sender is here, and the container's answer to it would be lost.
 func (h *Holder) put(frame []byte) error {
+	copy(frame[:6], h.router)
 	copy(frame[6:12], h.own)
 	_, err := h.file.Write(frame)
 	return err
 }
 
-// Forget removes the bridge's forwarding entry of the container: it is no longer here.
+// Forget removes the bridge's forwarding entry of the container, and the host's routes to it: it is no longer here.
 func Forget(c Config) error {
 	if c.MAC == "" {
 		return nil
 	}
-	if err := unsteer(c.MAC, c.Bridge); err != nil {
+	if err := errors.Join(driverOf(c.Driver).withdraw(c), unsteer(c.MAC, c.Bridge)); err != nil {
 		return fmt.Errorf("forget %s: %w", c.MAC, err)
 	}
 	return nil

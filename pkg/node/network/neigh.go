@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -8,10 +9,12 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -30,7 +33,8 @@ const mostNeighbours = 256
 // Neighbour is where frames to an address go. With those that a container knew before it was moved, it has to ask for none when it talks again.
 type Neighbour struct {
 	Address, MAC string
-	Permanent    bool // somebody has entered it
+	Permanent    bool   // somebody has entered it
+	Device       string `json:",omitempty"` // empty: eth0
 }
 
 // Neighbours are those that the container with this process knows.
@@ -41,32 +45,41 @@ func Neighbours(pid int) ([]Neighbour, error) {
 	}
 	defer ns.Close()
 	defer h.Close()
-	eth, err := h.LinkByName(guestName)
+	links, err := h.LinkList()
 	if err != nil {
 		return nil, fmt.Errorf("neighbours of %d: %w", pid, err)
 	}
-	all, err := h.NeighList(eth.Attrs().Index, netlink.FAMILY_ALL)
+	devices := map[int]string{}
+	for _, l := range links {
+		if _, ok := cluster.InterfaceNumber(l.Attrs().Name); ok {
+			devices[l.Attrs().Index] = strings.TrimPrefix(l.Attrs().Name, guestName)
+		}
+	}
+	all, err := h.NeighList(0, netlink.FAMILY_ALL)
 	if err != nil {
 		return nil, fmt.Errorf("neighbours of %d: %w", pid, err)
 	}
 	var out []Neighbour
 	for _, n := range all {
 		const known = netlink.NUD_REACHABLE | netlink.NUD_STALE | netlink.NUD_DELAY | netlink.NUD_PROBE | netlink.NUD_PERMANENT
-		if n.State&known != 0 && len(n.HardwareAddr) > 0 && len(out) < mostNeighbours {
-			out = append(out, Neighbour{n.IP.String(), n.HardwareAddr.String(), n.State&netlink.NUD_PERMANENT != 0})
+		if device, ok := devices[n.LinkIndex]; ok && n.State&known != 0 && len(n.HardwareAddr) > 0 && len(out) < mostNeighbours {
+			out = append(out, Neighbour{n.IP.String(), n.HardwareAddr.String(), n.State&netlink.NUD_PERMANENT != 0, device})
 		}
 	}
 	return out, nil
 }
 
 // introduce enters neighbours, who may have gone or changed since: the kernel asks them when it has used what is entered here.
-func introduce(h *netlink.Handle, all []Neighbour) error {
-	eth, err := h.LinkByName(guestName)
+func introduce(h *netlink.Handle, device string, all []Neighbour) error {
+	eth, err := h.LinkByName(device)
 	if err != nil {
 		return err
 	}
 	var errs []error
 	for _, n := range all {
+		if cmp.Or(n.Device, guestName) != device {
+			continue
+		}
 		mac, err := net.ParseMAC(n.MAC)
 		if err == nil {
 			entry := &netlink.Neigh{LinkIndex: eth.Attrs().Index, State: netlink.NUD_STALE, IP: net.ParseIP(n.Address), HardwareAddr: mac}
@@ -94,11 +107,14 @@ func Calm(pid int) error {
 		for _, family := range []string{"ipv4", "ipv6"} {
 			for _, name := range []string{"retrans_time_ms", "mcast_solicit"} {
 				v, err := os.ReadFile(neighPath(family, untouched, name))
-				if err == nil {
-					err = os.WriteFile(neighPath(family, guestName, name), v, 0)
-				}
-				if !errors.Is(err, fs.ErrNotExist) { // no such family, or no device any more
-					errs = append(errs, err)
+				for number := range cluster.MaxInterfaces {
+					failure := err
+					if err == nil {
+						failure = os.WriteFile(neighPath(family, cluster.InterfaceName(number), name), v, 0)
+					}
+					if !errors.Is(failure, fs.ErrNotExist) { // no such family or device
+						errs = append(errs, failure)
+					}
 				}
 			}
 		}
@@ -107,12 +123,12 @@ func Calm(pid int) error {
 }
 
 // hasten is the contrary of [Calm].
-func hasten(ns netns.NsHandle) error {
+func hasten(ns netns.NsHandle, device string) error {
 	return within(ns, func() error {
 		var errs []error
 		for _, family := range []string{"ipv4", "ipv6"} {
 			for name, v := range map[string]int{"retrans_time_ms": hastyRetransMS, "mcast_solicit": hastySolicits} {
-				err := os.WriteFile(neighPath(family, guestName, name), []byte(strconv.Itoa(v)), 0)
+				err := os.WriteFile(neighPath(family, device, name), []byte(strconv.Itoa(v)), 0)
 				if !errors.Is(err, fs.ErrNotExist) {
 					errs = append(errs, err)
 				}

@@ -1,17 +1,21 @@
 package network
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// Config is one container's attachment to a bridge.
+// Config is the attachment of one of a container's interfaces to a bridge.
 type Config struct {
 	Bridge    string   // must exist
 	Host      string   // name of the host's end: [HostName]
@@ -21,36 +25,48 @@ type Config struct {
 	Unplugged bool     // Attach leaves the host's end out of the bridge; see Plug and Calm
 	// Neighbours are what the container knows from the beginning. Those that can't be entered it has to ask for.
 	Neighbours []Neighbour
+
+	Guest        string                // name of the container's end; empty: eth0
+	Driver       cluster.NetworkDriver // empty: the node's own bridge
+	Uplink       string                // the device on which the host answers for the addresses; empty: the container does
+	Routes       []Route               // beside Gateway
+	AntiSpoofing bool
+	Rate         uint64 // bits per second in each direction; 0: no limit
+
+	router bool // the addresses are a gateway's, not a container's
 }
 
-const guestName = "eth0"
+// Route is a route inside a container.
+type Route struct {
+	To  netip.Prefix
+	Via netip.Addr
+}
 
-// HostName is the name of the host's end of a container's device.
-func HostName(ctid string) string { return "vz" + ctid }
+const (
+	guestName  = "eth0"
+	hostPrefix = "vz"
+)
+
+func (c Config) guest() string { return cmp.Or(c.Guest, guestName) }
+
+// HostName is the name of the host's end of a container's eth0. That of ethN has the suffix ".N".
+func HostName(ctid string) string { return hostPrefix + ctid }
 
 // Attach makes the device, with the container's end in the network namespace of pid, configured and up. A device of the same name is
 // replaced: it belonged to a former life of the container.
 //
 // The container's end is made where it belongs, not moved there: a move makes the kernel wait for grace periods, some 20 ms during which a
 // restored container would stand still.
-func Attach(ctx context.Context, c Config, pid int) error {
-	addrs, gw, err := c.parse()
-	if err != nil {
-		return fmt.Errorf("network of %s: %w", c.Host, err)
-	}
-	return attach(ctx, c, pid, func(h *netlink.Handle) error { return configure(h, addrs, gw) })
-}
+func Attach(ctx context.Context, c Config, pid int) error { return Interfaces{c}.Attach(ctx, pid, nil) }
 
 // AttachWith is [Attach] for a caller that sets the links up and adds addresses and routes itself, in setup.
 func AttachWith(ctx context.Context, c Config, pid int, setup func() error) error {
-	return attach(ctx, c, pid, func(*netlink.Handle) error { return setup() })
+	return Interfaces{c}.Attach(ctx, pid, setup)
 }
 
-func attach(ctx context.Context, c Config, pid int, setup func(*netlink.Handle) error) error {
+// Attach is [AttachWith] for all interfaces, or [Attach] if setup is nil.
+func (all Interfaces) Attach(ctx context.Context, pid int, setup func() error) error {
 	if err := ctx.Err(); err != nil {
-		return err
-	}
-	if err := Detach(c.Host); err != nil {
 		return err
 	}
 	ns, h, err := enter(pid)
@@ -59,46 +75,68 @@ func attach(ctx context.Context, c Config, pid int, setup func(*netlink.Handle) 
 	}
 	defer ns.Close()
 	defer h.Close()
-	if err := create(c, ns); err != nil {
-		return err
+	if setup == nil {
+		setup = func() error { return cmp.Or(loopback(h), all.each(func(c Config) error { return configure(h, c) })) }
 	}
-	err = setup(h)
-	if err == nil && len(c.Neighbours) > 0 {
-		_ = introduce(h, c.Neighbours)
+	if err = all.each(func(c Config) error { return create(c, ns) }); err == nil {
+		err = setup()
 	}
-	if err == nil && c.Unplugged {
-		err = hasten(ns)
+	if err == nil {
+		err = all.each(func(c Config) error {
+			_ = introduce(h, c.guest(), c.Neighbours)
+			if c.Unplugged {
+				return hasten(ns, c.guest())
+			}
+			return driverOf(c.Driver).publish(c)
+		})
 	}
-	if err != nil {
-		return errors.Join(fmt.Errorf("network of %s: %w", c.Host, err), Detach(c.Host))
+	if err != nil && len(all) > 0 {
+		return errors.Join(fmt.Errorf("network of %s: %w", all[0].Host, err), all.Detach())
 	}
-	return nil
+	return err
 }
 
 // create makes the pair, with the host's end up, and in the bridge unless c says otherwise.
 func create(c Config, ns netns.NsHandle) error {
+	if err := Detach(c.Host); err != nil {
+		return err
+	}
 	br, err := netlink.LinkByName(c.Bridge)
 	if err != nil {
 		return fmt.Errorf("bridge %s: %w", c.Bridge, err)
 	}
 	attrs := netlink.NewLinkAttrs()
 	attrs.Name, attrs.MTU, attrs.HardwareAddr = c.Host, br.Attrs().MTU, portMAC()
-	if !c.Unplugged {
-		attrs.MasterIndex = br.Attrs().Index
-	}
-	veth := &netlink.Veth{LinkAttrs: attrs, PeerName: guestName, PeerMTU: uint32(br.Attrs().MTU), PeerNamespace: netlink.NsFd(ns)}
+	veth := &netlink.Veth{LinkAttrs: attrs, PeerName: c.guest(), PeerMTU: uint32(br.Attrs().MTU), PeerNamespace: netlink.NsFd(ns)}
 	if c.MAC != "" {
 		if veth.PeerHardwareAddr, err = net.ParseMAC(c.MAC); err != nil {
-			return fmt.Errorf("network of %s: %w", c.Host, err)
+			return err
 		}
 	}
 	if err := netlink.LinkAdd(veth); err != nil {
 		return fmt.Errorf("make %s: %w", c.Host, err)
 	}
+	// Outside a bridge this end would answer ARP for the host's addresses, and the host might then route for a container that is fenced.
+	if err := cmp.Or(netlink.LinkSetARPOff(veth), protect(veth, c), limit(veth, c)); err != nil {
+		return err
+	}
+	if !c.Unplugged {
+		if err := join(c, veth, br); err != nil {
+			return fmt.Errorf("add %s to %s: %w", c.Host, c.Bridge, err)
+		}
+	}
 	if err := netlink.LinkSetUp(veth); err != nil {
-		return errors.Join(fmt.Errorf("set %s up: %w", c.Host, err), Detach(c.Host))
+		return fmt.Errorf("set %s up: %w", c.Host, err)
 	}
 	return nil
+}
+
+// join makes the host's end a port. Routed containers reach each other only through the host, and so through its firewall.
+func join(c Config, host, br netlink.Link) error {
+	if err := netlink.LinkSetMaster(host, br); err != nil || c.Driver != cluster.DriverRouted {
+		return err
+	}
+	return setPort(host.Attrs().Index, map[int]uint8{unix.IFLA_BRPORT_ISOLATED: 1})
 }
 
 // Loopback sets lo up in the network namespace of pid: all that a container without a device has. [Attach] does it, too.
@@ -136,11 +174,13 @@ func loopback(h *netlink.Handle) error {
 	return nil
 }
 
-func configure(h *netlink.Handle, addrs []*netlink.Addr, gw net.IP) error {
-	if err := loopback(h); err != nil {
+// configure adds the addresses and routes that the container's end lacks.
+func configure(h *netlink.Handle, c Config) error {
+	addrs, routes, err := c.parse()
+	if err != nil {
 		return err
 	}
-	eth, err := h.LinkByName(guestName)
+	eth, err := h.LinkByName(c.guest())
 	if err != nil {
 		return err
 	}
@@ -149,20 +189,21 @@ func configure(h *netlink.Handle, addrs []*netlink.Addr, gw net.IP) error {
 		if a.IP.To4() == nil {
 			a.Flags = unix.IFA_F_NODAD
 		}
-		if err := h.AddrAdd(eth, a); err != nil {
+		if c.Driver == cluster.DriverRouted { // nothing but the gateway is on the link
+			a.Flags |= unix.IFA_F_NOPREFIXROUTE
+		}
+		if err := h.AddrAdd(eth, a); err != nil && !errors.Is(err, unix.EEXIST) {
 			return fmt.Errorf("add %s: %w", a.IPNet, err)
 		}
 	}
 	if err := h.LinkSetUp(eth); err != nil {
-		return fmt.Errorf("set %s up: %w", guestName, err)
+		return fmt.Errorf("set %s up: %w", c.guest(), err)
 	}
-	if gw == nil {
-		return nil
-	}
-	// On link: the gateway need not be in the address's network (a /32 is routed as well).
-	rt := &netlink.Route{LinkIndex: eth.Attrs().Index, Gw: gw, Flags: int(netlink.FLAG_ONLINK)}
-	if err := h.RouteAdd(rt); err != nil {
-		return fmt.Errorf("default route by %s: %w", gw, err)
+	for _, r := range routes {
+		r.LinkIndex = eth.Attrs().Index
+		if err := h.RouteAdd(r); err != nil && !errors.Is(err, unix.EEXIST) {
+			return fmt.Errorf("route by %s: %w", r.Gw, err)
+		}
 	}
 	return nil
 }
@@ -170,8 +211,7 @@ func configure(h *netlink.Handle, addrs []*netlink.Addr, gw net.IP) error {
 // Detach removes a device; it is no error if there is none.
 func Detach(name string) error {
 	l, err := netlink.LinkByName(name)
-	var missing netlink.LinkNotFoundError
-	if errors.As(err, &missing) {
+	if notFound(err) {
 		return nil
 	}
 	if err != nil {
@@ -183,8 +223,7 @@ func Detach(name string) error {
 	return nil
 }
 
-func (c Config) parse() ([]*netlink.Addr, net.IP, error) {
-	var addrs []*netlink.Addr
+func (c Config) parse() (addrs []*netlink.Addr, routes []*netlink.Route, err error) {
 	for _, s := range c.Addresses {
 		a, err := netlink.ParseAddr(s)
 		if err != nil {
@@ -192,12 +231,17 @@ func (c Config) parse() ([]*netlink.Addr, net.IP, error) {
 		}
 		addrs = append(addrs, a)
 	}
+	// On link: a gateway need not be in the address's network (a /32 is routed as well).
+	const onLink = int(netlink.FLAG_ONLINK)
+	for _, r := range c.Routes {
+		routes = append(routes, &netlink.Route{Dst: ipNet(r.To), Gw: r.Via.AsSlice(), Flags: onLink})
+	}
 	if c.Gateway == "" {
-		return addrs, nil, nil
+		return addrs, routes, nil
 	}
 	gw := net.ParseIP(c.Gateway)
 	if gw == nil {
 		return nil, nil, fmt.Errorf("gateway %q is not an address", c.Gateway)
 	}
-	return addrs, gw, nil
+	return addrs, append(routes, &netlink.Route{Gw: gw, Flags: onLink}), nil
 }

@@ -85,7 +85,7 @@ func (u *Unit) load(c *nlmsg.Conn) error {
 func (*Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	rules, err := readRules(g)
 	if err == nil && !rules.empty() {
-		err = thread.Do(rules.trial)
+		err = thread.Do(func() error { return rules.trial(g.Container.Spec.Net.All()) })
 	}
 	if err != nil { // also if they were just being changed; the second look then finds nothing
 		reason := "its firewall cannot be restored: " + err.Error()
@@ -94,12 +94,14 @@ func (*Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	return nil, nil
 }
 
-func (u *Unit) trial() error {
+func (u *Unit) trial(interfaces []cluster.Interface) error {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return os.NewSyscallError("unshare", err)
 	}
-	if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: "eth0"}, PeerName: "peer"}); err != nil {
-		return err
+	for _, f := range interfaces {
+		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: netlink.LinkAttrs{Name: f.Name}, PeerName: "peer-" + f.Name}); err != nil {
+			return err
+		}
 	}
 	c, err := nlmsg.Open(unix.NETLINK_NETFILTER)
 	if err != nil {

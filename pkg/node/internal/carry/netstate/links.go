@@ -20,7 +20,7 @@ var native = binary.NativeEndian
 
 const (
 	device = "eth0"
-	// savedIndex stands for the device's index in saved state. The real one depends on the host's kernel modules.
+	// savedIndex stands for eth0's index in saved state. The real one depends on the host's kernel modules.
 	savedIndex = 1 << 30
 	linkFlags  = unix.IFF_UP | unix.IFF_NOARP | unix.IFF_PROMISC | unix.IFF_ALLMULTI | unix.IFF_MULTICAST | unix.IFF_DYNAMIC
 )
@@ -66,13 +66,34 @@ func (l link) restore(c *nlmsg.Conn) error {
 	return nil
 }
 
-// DeviceIndex is the index of the container's Ethernet device, 0 if it has none.
-func DeviceIndex(g *carry.Guest) (uint32, error) {
-	all, err := links(g)
-	if i := slices.IndexFunc(all, func(l link) bool { return l.Name == device }); i >= 0 {
-		return all[i].index, nil
+// Indexes holds the indexes of a container's Ethernet devices by their numbers; 0: it has no such device.
+type Indexes [cluster.MaxInterfaces]uint32
+
+// savedIndexes stand for them in saved state.
+var savedIndexes = func() (all Indexes) {
+	for i := range all {
+		all[i] = savedIndex + uint32(i)
 	}
-	return 0, err
+	return all
+}()
+
+// Translate returns the index that a device has in to; any other index stays.
+func (from Indexes) Translate(index uint32, to Indexes) uint32 {
+	if i := slices.Index(from[:], index); i >= 0 && index != 0 {
+		return to[i]
+	}
+	return index
+}
+
+// DeviceIndexes finds the container's Ethernet devices.
+func DeviceIndexes(g *carry.Guest) (indexes Indexes, err error) {
+	all, err := links(g)
+	for _, l := range all {
+		if number, ok := cluster.InterfaceNumber(l.Name); ok {
+			indexes[number] = l.index
+		}
+	}
+	return indexes, err
 }
 
 // Detect finds network state that no unit restores.
@@ -84,16 +105,22 @@ func (*Routing) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	mac, _ := net.ParseMAC(g.Container.Spec.Net.MAC)
+	macs := map[string]net.HardwareAddr{}
+	for i, f := range g.Container.Spec.Net.All() {
+		macs[f.Name], _ = net.ParseMAC(f.MAC)
+		if i > 0 && !slices.ContainsFunc(all, func(l link) bool { return l.Name == f.Name }) {
+			block("it has removed or renamed %s", f.Name)
+		}
+	}
 	for _, l := range all {
-		switch {
+		switch mac, given := macs[l.Name]; {
 		case l.Name == "lo":
-		case l.Name != device:
+		case !given:
 			block("it has made a network device of its own, %q", l.Name)
 		case l.Flags&unix.IFF_UP == 0:
-			block("it has set %s down", device)
+			block("it has set %s down", l.Name)
 		case mac != nil && !bytes.Equal(l.mac, mac):
-			block("the MAC address of %s was changed, and is not %s", device, mac)
+			block("the MAC address of %s was changed, and is not %s", l.Name, mac)
 		}
 	}
 	const sizeofTcmsg, tcaKind = 20, 1

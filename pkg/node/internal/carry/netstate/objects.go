@@ -163,11 +163,11 @@ func (k kind) queries() [][]byte {
 }
 
 // reindex returns a copy of m that names another device.
-func (k kind) reindex(m nlmsg.Message, from, to uint32) nlmsg.Message {
+func (k kind) reindex(m nlmsg.Message, from, to Indexes) nlmsg.Message {
 	m.Header, m.Attrs = bytes.Clone(m.Header), bytes.Clone(m.Attrs)
 	for _, field := range k.indexes(m) {
-		if len(field) >= 4 && from != 0 && native.Uint32(field) == from {
-			native.PutUint32(field, to)
+		if len(field) >= 4 {
+			native.PutUint32(field, from.Translate(native.Uint32(field), to))
 		}
 	}
 	return m

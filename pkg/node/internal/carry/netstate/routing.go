@@ -23,7 +23,7 @@ type Routing struct {
 func (*Routing) Name() string { return "routing" }
 
 func list(g *carry.Guest, kinds ...kind) (all []nlmsg.Message, err error) {
-	index, err := DeviceIndex(g)
+	index, err := DeviceIndexes(g)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func list(g *carry.Guest, kinds ...kind) (all []nlmsg.Message, err error) {
 			}
 			for _, m := range dump {
 				if m.Type = k.add; k.request(&m) {
-					all = append(all, k.reindex(m, index, savedIndex))
+					all = append(all, k.reindex(m, index, savedIndexes))
 				}
 			}
 		}
@@ -69,7 +69,7 @@ func madeInside(m nlmsg.Message, record cluster.Network) bool {
 	case unix.RTM_NEWADDR:
 		addr, _ := netip.AddrFromSlice(m.Attrs.Get(unix.IFA_ADDRESS))
 		recorded := func(s string) bool { p, _ := netip.ParsePrefix(s); return p.Addr() == addr }
-		return m.Header[3] == unix.RT_SCOPE_UNIVERSE && !slices.ContainsFunc(record.Addresses, recorded)
+		return m.Header[3] == unix.RT_SCOPE_UNIVERSE && !slices.ContainsFunc(record.AllAddresses(), recorded)
 	case unix.RTM_NEWROUTE:
 		recorded := m.Header[1] == 0 && native.Uint32(m.Header[8:]) == unix.RTNH_F_ONLINK // the agent's default route
 		return m.Header[5] != unix.RTPROT_KERNEL && !recorded
@@ -95,8 +95,10 @@ func (u *Routing) Restore(g *carry.Guest, stage carry.Stage) error {
 	if err := u.reconcile(g, c, kinds[:1]); err != nil {
 		return err
 	}
-	if err := u.restoreLink(c, device); err != nil {
-		return err
+	for number := range cluster.MaxInterfaces {
+		if err := u.restoreLink(c, cluster.InterfaceName(number)); err != nil {
+			return err
+		}
 	}
 	return u.reconcile(g, c, kinds[1:])
 }
@@ -110,7 +112,7 @@ func (u *Routing) restoreLink(c *nlmsg.Conn, name string) error {
 
 // reconcile deletes what the kernel has created and the source does not have, and adds the rest.
 func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
-	index, err := DeviceIndex(g)
+	index, err := DeviceIndexes(g)
 	if err != nil {
 		return err
 	}
@@ -123,7 +125,7 @@ func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
 		step := func(m nlmsg.Message, typ, flags uint16) {
 			m.Type, m.Flags = typ, flags
 			steps = append(steps, func() error {
-				if err := c.Do(k.reindex(m, savedIndex, index)); err != nil && !errors.Is(err, unix.EEXIST) {
+				if err := c.Do(k.reindex(m, savedIndexes, index)); err != nil && !errors.Is(err, unix.EEXIST) {
 					return fmt.Errorf("%s: %w", k.key(m), err)
 				}
 				return nil

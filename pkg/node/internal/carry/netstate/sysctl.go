@@ -142,7 +142,7 @@ func (u *Sysctls) Save(g *carry.Guest) error {
 	return g.Inside(func() error { // some handlers look at the reader's namespace
 		u.Values = readSysctls(u.files)
 		for i, s := range u.Values {
-			standard, known := u.defaults[s.Name]
+			standard, known := u.defaults[s.asEth0()]
 			u.Values[i].Custom = s.Value != standard && (known || path.Base(s.Name) == "stable_secret")
 			if u.Values[i].Custom {
 				g.Require(u, "the sysctl net/"+s.Name)
@@ -152,6 +152,14 @@ func (u *Sysctls) Save(g *carry.Guest) error {
 	})
 }
 
+// asEth0 returns the name of the same setting of eth0, if this is one of another interface.
+func (s setting) asEth0() string {
+	if before, after, ok := strings.Cut(s.Name, "/eth"); ok && len(after) > 1 && after[1] == '/' {
+		return before + "/" + device + after[1:]
+	}
+	return s.Name
+}
+
 // stage tells when to write a setting.
 func (s setting) stage() carry.Stage {
 	switch base := path.Base(s.Name); {
@@ -159,7 +167,7 @@ func (s setting) stage() carry.Stage {
 		return carry.Mounted
 	case s.Name == pingGroups:
 		return carry.Restored
-	case strings.Contains(s.Name, "/neigh/"+device+"/") && (base == "retrans_time_ms" || base == "mcast_solicit"):
+	case strings.Contains(s.asEth0(), "/neigh/"+device+"/") && (base == "retrans_time_ms" || base == "mcast_solicit"):
 		return carry.Released // package network uses them until then
 	}
 	return carry.Network
@@ -203,7 +211,7 @@ func (u *Sysctls) Restore(g *carry.Guest, stage carry.Stage) error {
 }
 
 func (u *Sysctls) differs(s setting) bool {
-	standard, known := u.defaults[s.Name]
+	standard, known := u.defaults[s.asEth0()]
 	return s.Custom || known && s.Value != standard
 }
 

@@ -28,7 +28,7 @@ func (u *NonLocal) Save(g *carry.Guest) error {
 		name, err := unix.Getsockname(fd)
 		if a := packet.AddrPort(name).Addr(); a.Is4() && !a.IsUnspecified() && !a.IsLoopback() {
 			recorded := func(prefix string) bool { return strings.HasPrefix(prefix, a.String()+"/") }
-			u.Needed = u.Needed || !slices.ContainsFunc(g.Container.Spec.Net.Addresses, recorded)
+			u.Needed = u.Needed || !slices.ContainsFunc(g.Container.Spec.Net.AllAddresses(), recorded)
 		}
 		return err
 	})

@@ -18,7 +18,8 @@ import (
 // Options is the unit for socket options, multicast memberships, socket owners and the identifiers of ping sockets.
 type Options struct {
 	Sockets []settings
-	Device  uint32 // the index of the container's device on the source
+	Device  uint32           // the index of the container's device on the source
+	Devices netstate.Indexes // of all interfaces; an older source sends only Device
 
 	defaults    map[carry.Kind][]option
 	peekOffsets map[uint64][]byte
@@ -115,9 +116,10 @@ func (u *Options) Frozen(g *carry.Guest) error {
 
 // Save implements [carry.Saver].
 func (u *Options) Save(g *carry.Guest) (err error) {
-	if u.Device, err = netstate.DeviceIndex(g); err != nil {
+	if u.Devices, err = netstate.DeviceIndexes(g); err != nil {
 		return err
 	}
+	u.Device = u.Devices[0]
 	buf := make([]byte, longestOption)
 	return g.EachSocket(func(*carry.Socket) bool { return true }, func(s *carry.Socket, fd int) error {
 		defaults, err := u.defaultsOf(g, s.Kind)
@@ -160,14 +162,15 @@ func (u *Options) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Restored || len(u.Sockets) == 0 {
 		return nil
 	}
-	device, err := netstate.DeviceIndex(g)
+	devices, err := netstate.DeviceIndexes(g)
 	if err != nil {
 		return err
 	}
+	u.Devices[0] = u.Device
 	for _, s := range u.Sockets {
 		err := g.With(s.Ref, func(fd int) error {
 			for _, o := range s.Options {
-				o.reindex(u.Device, device)
+				o.reindex(u.Devices, devices)
 				if err := carry.SetOption(fd, o.Level, o.Name, o.Value); err != nil {
 					return fmt.Errorf("option %d of level %d: %w", o.Name, o.Level, err)
 				}
@@ -182,18 +185,20 @@ func (u *Options) Restore(g *carry.Guest, stage carry.Stage) error {
 }
 
 // reindex adapts an option whose value begins with a device index.
-func (o option) reindex(from, to uint32) {
+func (o option) reindex(from, to netstate.Indexes) {
 	switch [2]int{o.Level, o.Name} {
 	case [2]int{unix.SOL_IP, unix.IP_UNICAST_IF}, [2]int{unix.SOL_IPV6, unix.IPV6_UNICAST_IF}:
-		from, to = bits.ReverseBytes32(from), bits.ReverseBytes32(to)
+		for i := range from {
+			from[i], to[i] = bits.ReverseBytes32(from[i]), bits.ReverseBytes32(to[i])
+		}
 	case [2]int{unix.SOL_IP, unix.MCAST_JOIN_GROUP}, [2]int{unix.SOL_IPV6, unix.MCAST_JOIN_GROUP}:
 	case [2]int{unix.SOL_IP, unix.MCAST_MSFILTER}, [2]int{unix.SOL_IPV6, unix.MCAST_MSFILTER}:
 	case [2]int{unix.SOL_IPV6, unix.IPV6_MULTICAST_IF}:
 	default:
 		return
 	}
-	if len(o.Value) >= 4 && native.Uint32(o.Value) == from {
-		native.PutUint32(o.Value, to)
+	if len(o.Value) >= 4 {
+		native.PutUint32(o.Value, from.Translate(native.Uint32(o.Value), to))
 	}
 }
 

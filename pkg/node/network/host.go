@@ -1,0 +1,204 @@
+package network
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Host keeps the cluster's networks set up on this host.
+type Host struct {
+	Bridge  string // the default bridge
+	Gateway string // of containers on it that name none
+
+	defs atomic.Pointer[[]cluster.NodeNetwork]
+
+	mu    sync.Mutex // held while devices are changed
+	facts hostFacts
+}
+
+// Define says which networks the host is to have. It does not block; see [Host.Sync].
+func (h *Host) Define(networks []cluster.NodeNetwork) { h.defs.Store(&networks) }
+
+// Defined returns what Define was last given; ok is false before that.
+func (h *Host) Defined() (networks []cluster.NodeNetwork, ok bool) {
+	if p := h.defs.Load(); p != nil {
+		return *p, true
+	}
+	return nil, false
+}
+
+// Sync sets up or repairs every network, and removes the devices of those that are gone, which is all that the error is about.
+// underlay is the node's address.
+func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.facts = hostFacts{bridge: h.Bridge, underlay: underlay}
+	if l, err := linkWith(underlay); err == nil {
+		h.facts.mtu = l.Attrs().MTU
+	}
+	status := cluster.NodeNet{Networks: []string{cluster.DefaultNetwork}, Underlay: underlay, MTU: h.facts.mtu, Bridge: prefixesOf(h.Bridge)}
+	networks, known := h.Defined()
+	var err error
+	if known {
+		err = removeOthers(networks) // first: a new network may have the VNI or VLAN of one that is gone
+	}
+	for _, n := range networks {
+		_, err := h.setUp(n)
+		if err == nil {
+			status.Networks = append(status.Networks, n.Name)
+			continue
+		}
+		if status.Problems == nil {
+			status.Problems = map[string]string{}
+		}
+		status.Problems[n.Name] = fmt.Sprintf("%.200s", strings.ReplaceAll(err.Error(), "\n", "; "))
+	}
+	return status, err
+}
+
+// setUp tries again after a dump that a concurrent change of devices has interrupted. mu is held.
+func (h *Host) setUp(n cluster.NodeNetwork) (s segment, err error) {
+	if err := n.Validate(); err != nil { // of a newer release, perhaps
+		return s, err
+	}
+	h.facts.bridge = h.Bridge
+	return redump(func() (segment, error) { return driverOf(n.Driver).setUp(n, h.facts) })
+}
+
+func redump[T any](dump func() (T, error)) (v T, err error) {
+	for range 10 {
+		if v, err = dump(); !errors.Is(err, netlink.ErrDumpInterrupted) {
+			break
+		}
+	}
+	return v, err
+}
+
+// removeOthers deletes the devices of networks that are not listed, unless a container is still attached.
+func removeOthers(networks []cluster.NodeNetwork) error {
+	links, err := redump(netlink.LinkList)
+	errs := []error{err}
+	for _, br := range links {
+		number, ok := strings.CutPrefix(br.Attrs().Name, bridgePrefix)
+		id, err := strconv.ParseUint(number, 10, 64)
+		if !ok || err != nil || br.Type() != "bridge" || slices.ContainsFunc(networks, func(n cluster.NodeNetwork) bool { return n.ID == id }) {
+			continue
+		}
+		port := deviceName(portPrefix, id)
+		if !slices.ContainsFunc(ports(links, br), func(l netlink.Link) bool { return l.Attrs().Name != port }) {
+			errs = append(errs, resignGateway(id, br), Detach(port), Detach(br.Attrs().Name))
+		}
+	}
+	return errors.Join(errs...)
+}
+
+// linkWith finds the device that has an address.
+func linkWith(ip netip.Addr) (netlink.Link, error) {
+	all, err := redump(func() ([]netlink.Addr, error) { return netlink.AddrList(nil, netlink.FAMILY_ALL) })
+	if i := slices.IndexFunc(all, func(a netlink.Addr) bool { return addrOf(a.IP) == ip }); i >= 0 {
+		return netlink.LinkByIndex(all[i].LinkIndex)
+	}
+	return nil, cmp.Or(err, fmt.Errorf("no device has the address %s", ip))
+}
+
+// prefixesOf lists the first few lasting global addresses of a device.
+func prefixesOf(device string) (all []netip.Prefix) {
+	const most = 16
+	l, err := netlink.LinkByName(device)
+	if err != nil {
+		return nil
+	}
+	addrs, _ := redump(func() ([]netlink.Addr, error) { return netlink.AddrList(l, netlink.FAMILY_ALL) })
+	for _, a := range addrs {
+		temporary := a.IP.To4() == nil && a.Flags&unix.IFA_F_TEMPORARY != 0
+		if bits, _ := a.Mask.Size(); a.Scope == unix.RT_SCOPE_UNIVERSE && !temporary && len(all) < most {
+			all = append(all, netip.PrefixFrom(addrOf(a.IP), bits))
+		}
+	}
+	return all
+}
+
+// find returns a network, set up. The empty name is the given bridge, or the default one.
+func (h *Host) find(name, bridge string) (cluster.NetworkDef, segment, error) {
+	if name == "" {
+		return cluster.NetworkDef{AllowSpoofing: true}, segment{bridge: cmp.Or(bridge, h.Bridge)}, nil
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	networks, _ := h.Defined()
+	i := slices.IndexFunc(networks, func(n cluster.NodeNetwork) bool { return n.Name == name })
+	if i < 0 {
+		return cluster.NetworkDef{}, segment{}, fmt.Errorf("this node does not have the network %s", name)
+	}
+	s, err := h.setUp(networks[i])
+	if err != nil {
+		err = fmt.Errorf("network %s: %w", name, err)
+	}
+	return networks[i].NetworkDef, s, err
+}
+
+// Interfaces works out how a container is attached here. One without a MAC address has no interfaces.
+func (h *Host) Interfaces(ctid string, n cluster.Network) (all Interfaces, err error) {
+	if n.MAC == "" {
+		return nil, nil
+	}
+	var defaults []netip.Addr // the gateways of the default routes so far
+	for _, f := range n.All() {
+		number, _ := cluster.InterfaceNumber(f.Name)
+		c := Config{Host: HostName(ctid), MAC: f.MAC, Addresses: f.Addresses, Rate: n.Rate}
+		if number == 0 {
+			c.Bridge, c.Gateway = n.Bridge, n.Gateway
+		} else {
+			c.Host, c.Guest = c.Host+"."+strconv.Itoa(number), f.Name
+		}
+		def, s, failure := h.find(f.Network, c.Bridge)
+		err = errors.Join(err, failure)
+		c.Bridge, c.Uplink, c.Driver, c.AntiSpoofing = s.bridge, s.uplink, def.Driver, !def.AllowSpoofing
+		if number == 0 && f.Network == "" && len(f.Addresses) > 0 {
+			c.Gateway = cmp.Or(c.Gateway, h.Gateway)
+		}
+		if gw, err := netip.ParseAddr(c.Gateway); err == nil {
+			defaults = append(defaults, gw)
+		}
+		c.Routes = routesOf(def, f.Addresses, &defaults)
+		all = append(all, c)
+	}
+	return all, err
+}
+
+// routesOf returns an interface's routes. The first interface that has a gateway of a family gets its default route.
+func routesOf(def cluster.NetworkDef, addresses []string, defaults *[]netip.Addr) (routes []Route) {
+	for _, a := range addresses {
+		ip := cluster.AddrOf(a)
+		subnet, _ := def.SubnetOf(ip)
+		via, anywhere := subnet.Gateway, netip.IPv4Unspecified()
+		if ip.Is6() {
+			anywhere = netip.IPv6Unspecified()
+		}
+		if def.Driver == cluster.DriverRouted {
+			if via = routedGateway4.Addr(); ip.Is6() {
+				via = routedGateway6.Addr()
+			}
+			if r := (Route{subnet.Prefix, via}); r.To.IsValid() && !slices.Contains(routes, r) {
+				routes = append(routes, r)
+			}
+		}
+		if via.IsValid() && !slices.ContainsFunc(*defaults, func(gw netip.Addr) bool { return gw.Is6() == ip.Is6() }) {
+			*defaults = append(*defaults, via)
+			routes = append(routes, Route{netip.PrefixFrom(anywhere, 0), via})
+		}
+	}
+	return routes
+}
