@@ -54,6 +54,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.networkCommand(),
 		a.migrateCommand(), a.checkCommand(), a.migrationsCommand(), a.historyCommand(),
 		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
+		a.layoutCommand(),
 		a.evacuateCommand(), a.restoreNodeCommand(), a.rollingCommand(),
 		a.contextCommand(), a.userCommand(), a.auditCommand(), a.tokenCommand(), a.caCommand(), a.gossipCommand(),
 	)

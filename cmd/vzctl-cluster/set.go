@@ -104,6 +104,12 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err := a.setLogins(ctx, d, &s.logins); err != nil {
 		return partly(err, "container "+cli.Title(&d.Container)+" was changed, but not its logins", o.key())
 	}
+	if d, err = a.awaitDisk(ctx, o, d); err != nil {
+		return err
+	}
+	if d.Spec.DiskInodes != next.DiskInodes {
+		return a.result(d, "container %s was changed; its inodes grew with the image, to %d", cli.Title(&d.Container), d.Spec.DiskInodes)
+	}
 	if d.State == cluster.ContainerRunning {
 		if later := append(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields)...); len(later) > 0 {
 			return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), strings.Join(later, ", "))

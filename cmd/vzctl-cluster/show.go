@@ -13,20 +13,25 @@ import (
 )
 
 func (a *app) showCommand() *cobra.Command {
-	var why bool
+	var why, resources bool
 	cmd := &cobra.Command{
-		Use:   "show CTID [--why]",
+		Use:   "show CTID [--why | --resources]",
 		Short: "everything about one container",
 		Args:  operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if why {
 				return a.why(cmd.Context(), args[0])
 			}
+			if resources {
+				return a.showResources(cmd.Context(), args[0])
+			}
 			return a.show(cmd.Context(), args[0])
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
 	cmd.Flags().BoolVar(&why, "why", false, "why it is where it is: the nodes that could take it with their scores (less is better), and why others can't")
+	cmd.Flags().BoolVar(&resources, "resources", false, "what it holds of each resource, the peak, the limit and how often it hit the limit")
+	cmd.MarkFlagsMutuallyExclusive("why", "resources")
 	return cmd
 }
 
@@ -43,9 +48,9 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"ctid", d.CTID}, {"name", d.Name}, {"node", d.Node}, {"status", d.status()}, {"wanted", string(d.Want)},
 		{"reason", d.Reason}, {"migration", d.Migration}, {"epoch", fmt.Sprint(d.Epoch)},
 		{"ostemplate", s.Template}, {"hostname", s.Hostname},
-		{"cpus", cli.FormatThousandths(s.Resources.CPUMilli)}, {"cpuunits", nonzero(s.CPUUnits, "")}, {"cpulimit", nonzero(s.CPULimit, "%")},
-		{"ram", cli.FormatSize(s.Resources.MemoryBytes)}, {"swap", cli.FormatSize(s.SwapBytes)}, {"diskspace", cli.FormatSize(s.Resources.DiskBytes)},
-		{"numproc", nonzero(s.NumProc, "")}, {"ip", strings.Join(s.Net.Addresses, " ")}, {"gateway", s.Net.Gateway},
+	}
+	rows = append(append(rows, limitRows(d)...), [][2]string{
+		{"ip", strings.Join(s.Net.Addresses, " ")}, {"gateway", s.Net.Gateway},
 		{"nameserver", strings.Join(s.Net.Nameserver, " ")}, {"bridge", s.Net.Bridge}, {"mac", s.Net.MAC},
 		{"description", s.Description}, {"bootorder", nonzero(s.BootOrder, "")},
 		{"network", s.Net.Name}, {"netif", interfacesText(s.Net)}, {"rate", cluster.FormatRate(s.Net.Rate)}, {"searchdomain", strings.Join(s.Net.Search, " ")},
@@ -56,8 +61,11 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"anti-affinity", strings.Join(s.Rules.AntiAffinity, " ")}, {"spread", strings.Join(s.Rules.Spread, " ")},
 		{"storage", s.Storage}, {"ha", haText(d.Container)},
 		{"id range", idRange(d.IDBase)}, {"created", stamp(d.Created)}, {"changed", stamp(d.Changed)},
-	}
+	}...)
 	if u := d.Usage; u != nil {
+		if c := u.Counters; c != nil { // over all nodes
+			u.CPUNanos, u.NetRxBytes, u.NetTxBytes = c.CPUNanos, c.NetRxBytes, c.NetTxBytes
+		}
 		rows = append(rows, [][2]string{
 			{"processes", fmt.Sprint(u.Pids)}, {"ram used", cli.HumanSize(u.MemoryBytes)}, {"disk used", cli.HumanSize(u.DiskBytes)},
 			{"cpu time", seconds(u.CPUNanos)}, {"received", cli.HumanSize(u.NetRxBytes)}, {"sent", cli.HumanSize(u.NetTxBytes)},

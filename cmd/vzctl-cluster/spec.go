@@ -29,11 +29,12 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	s.registerRules(f)
 	s.logins.register(f)
 	s.registerNetwork(f)
+	s.registerLimits(f)
 	s.number(f, "cpuunits", "N", cluster.FieldCPUUnits, &s.spec.CPUUnits, cli.ParseCount, "CPU weight; 1000 is a plain container")
-	s.number(f, "cpulimit", "PERCENT", cluster.FieldCPULimit, &s.spec.CPULimit, parsePercent, "at most this much CPU, in per cent of one CPU; 0: only as --cpus says")
-	s.number(f, "swap", "SIZE", cluster.FieldSwap, &s.spec.SwapBytes, pair(cli.Byte), "swap on top of memory; plain numbers are bytes")
+	s.number(f, "cpulimit", "PERCENT", cluster.FieldCPULimit, &s.spec.CPULimit, orUnlimited(0, parsePercent), "at most this much CPU, in per cent of one CPU; 0 or unlimited: only as --cpus says")
+	s.number(f, "swap", "SIZE", cluster.FieldSwap, &s.spec.SwapBytes, orUnlimited(cluster.MaxBytes, pair(cli.Byte)), "swap on top of memory; plain numbers are bytes; or unlimited")
 	s.number(f, "numproc", "N[:N]", cluster.FieldNumProc, &s.spec.NumProc,
-		func(v string) (uint64, error) { return cli.ParsePair(v, cli.ParseCount) }, "number of processes and threads; 0: the default")
+		orUnlimited(cluster.MaxNumProc, countPair), "number of processes and threads; 0: the default; or unlimited")
 	s.param(f, "ipadd", "ADDR[/LEN]|auto", "", func(v string) error { return parseAddress(v, &s.add) },
 		"add an address to eth0, by default with its network's prefix length; auto, auto4, auto6: from the network's pool; can be repeated")
 	s.param(f, "hostname", "NAME", cluster.FieldHostname, func(v string) error { s.spec.Hostname = v; return nonempty(v) }, "host name inside")
@@ -78,9 +79,12 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 
 // registerSize adds what is promised and counted at placement.
 func (s *specFlags) registerSize(f *pflag.FlagSet) {
-	s.number(f, "cpus", "N", cluster.FieldCPU, &s.spec.Resources.CPUMilli, cli.ParseThousandths, "number of CPUs; up to three decimals")
-	s.number(f, "ram", "SIZE", cluster.FieldMemory, &s.spec.Resources.MemoryBytes, pair(cli.Byte), "memory; B K M G T, plain numbers are bytes")
-	s.number(f, "diskspace", "SIZE[:SIZE]", cluster.FieldDisk, &s.spec.Resources.DiskBytes, pair(cli.KiB), "disk space; plain numbers are KiB, as in vzctl; of barrier:limit the limit counts")
+	s.amount(f, "cpus", "N", cluster.FieldCPU, &s.spec.Resources.CPUMilli, cluster.FieldUnlimitedCPU, &s.spec.Unlimited.CPU,
+		cli.ParseThousandths, "number of CPUs; up to three decimals")
+	s.amount(f, "ram", "SIZE", cluster.FieldMemory, &s.spec.Resources.MemoryBytes, cluster.FieldUnlimitedMemory, &s.spec.Unlimited.Memory,
+		pair(cli.Byte), "memory; B K M G T, plain numbers are bytes")
+	s.amount(f, "diskspace", "SIZE[:SIZE]", cluster.FieldDisk, &s.spec.Resources.DiskBytes, cluster.FieldUnlimitedDisk, &s.spec.Unlimited.Disk,
+		pair(cli.KiB), "disk space; plain numbers are KiB, as in vzctl; of barrier:limit the limit counts")
 }
 
 // registerRules adds the rules of placement. A list is given anew as a whole; none empties it.

@@ -143,6 +143,7 @@ func (o *options) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	exporter.ExportCounters(m.Counters)
 	slog.Info("vzmaster", "version", cluster.Version, "id", o.id, "api", o.advertise, "store", o.store.kind, "raft", o.raftAdvertise)
 	return runObserved(ctx, m, exporter)
 }

@@ -15,6 +15,7 @@ depends:
   - vzcluster-criu (= ${VERSION})
   - libc6 (>= ${GLIBC})
   - libseccomp2 (>= 2.5)
+  - e2fsprogs (>= 1.47)
   - init-system-helpers
   - iproute2
   - nftables

@@ -65,6 +65,15 @@ type Spec struct {
 	BootOrder uint64 `json:"bootorder,omitempty"`
 	// Description is the operator's note. Format 4.
 	Description string `json:"description,omitempty"`
+	// The disk and further limits. Store format 4.
+	Layout     Layout    `json:"layout,omitempty"`
+	DiskInodes uint64    `json:"diskinodes,omitempty"` // 0: as many as the file system holds
+	CPUMask    string    `json:"cpumask,omitempty"`    // CPUs of the node, as 0-3,8; empty: all
+	IOPrio     *int      `json:"ioprio,omitempty"`     // 0 to 7; nil: DefaultIOPrio
+	IOLimit    uint64    `json:"iolimit,omitempty"`    // bytes per second in each direction; 0: no limit
+	IOPSLimit  uint64    `json:"iopslimit,omitempty"`  // operations, likewise
+	Unlimited  Unlimited `json:"unlimited,omitzero"`
+
 	// AllowInodeChange permits a live migration although a workload is known to depend on inode numbers. Format 4.
 	AllowInodeChange bool `json:"allow_inode_change,omitempty"`
 	// FullSandbox lets the guest use isolation features that CRIU cannot restore. It then migrates by restart only. Store format 4.
@@ -97,6 +106,11 @@ type Container struct {
 	Adopt bool `json:"adopt,omitempty"`
 	// BootID is the boot of its node in which the container was last ordered to run; another boot of that node means that it is down.
 	BootID string `json:"boot_id,omitempty"`
+	// DiskBefore is set while the node changes the root file system. The spec gets these values back if that fails. Store format 4.
+	DiskBefore *Disk `json:"disk_before,omitempty"`
+	// Counters are those of the nodes that it has left, and OOMKills is the count over all nodes. Store format 4.
+	Counters *Counters `json:"counters,omitempty"`
+	OOMKills uint64    `json:"oom_kills,omitempty"`
 	// HAPending: HA was switched on while it ran, and its node has not confirmed yet that it stops the container when its lease ends.
 	// Until then it is started nowhere else.
 	HAPending bool      `json:"ha_pending,omitempty"`
@@ -152,4 +166,6 @@ type Usage struct {
 	ReadBytes   uint64 `json:"read_bytes"` // from disks, since start
 	WriteBytes  uint64 `json:"write_bytes"`
 	AnonBytes   uint64 `json:"anon_bytes,omitempty"` // the part of MemoryBytes that only swap can free
+	// Counters outlast restarts and moves. nil: the agent keeps none.
+	Counters *Counters `json:"counters,omitempty"`
 }

@@ -25,6 +25,11 @@ type Features struct {
 	NotLive string `json:"not_live,omitempty"`
 	// XSaveSize is the size of the CPU's register state in bytes; 0: not reported. Since [Format4].
 	XSaveSize uint32 `json:"xsave_size,omitempty"`
+	// Format is the newest store format whose parameters the agent applies; 0: one before [Format4], from which on these four are stored.
+	Format  int    `json:"format,omitempty"`
+	CPUs    string `json:"cpus,omitempty"`     // that containers can run on, as 0-3,8
+	Quota   string `json:"quota,omitempty"`    // what limits a directory: project or qgroup; empty: nothing
+	NoImage string `json:"no_image,omitempty"` // why it cannot hold the image layout
 }
 
 // NodeInfo is what an agent says about its host when its session begins.

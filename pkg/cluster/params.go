@@ -35,6 +35,16 @@ const (
 	FieldFallback    = "fallback"
 	FieldInodes      = "allow_inode_change"
 
+	FieldLayout          = "layout"
+	FieldDiskInodes      = "diskinodes"
+	FieldCPUMask         = "cpumask"
+	FieldIOPrio          = "ioprio"
+	FieldIOLimit         = "iolimit"
+	FieldIOPSLimit       = "iopslimit"
+	FieldUnlimitedCPU    = "unlimited.cpus"
+	FieldUnlimitedMemory = "unlimited.ram"
+	FieldUnlimitedDisk   = "unlimited.diskspace"
+
 	FieldPool         = "rules.pool"
 	FieldConstraints  = "rules.constraints"
 	FieldAffinity     = "rules.affinity"
@@ -78,6 +88,15 @@ var params = []Param{
 	{FieldGateway, "gateway", EffectLive, Format1, func(s *Spec) any { return &s.Net.Gateway }, optional(checkNetwork)},
 	{FieldNameserver, "nameserver", EffectLive, Format1, func(s *Spec) any { return &s.Net.Nameserver }, optional(checkNetwork)},
 	{FieldBridge, "bridge", EffectLive, Format1, func(s *Spec) any { return &s.Net.Bridge }, optional(checkNetwork)},
+	{FieldDiskInodes, "diskinodes", EffectLive, Format4, func(s *Spec) any { return &s.DiskInodes }, optional(between(MinDiskInodes, MaxDiskInodes, "inodes", "200000"))},
+	{FieldLayout, "layout", EffectLive, Format4, func(s *Spec) any { return &s.Layout }, checkLayout},
+	{FieldCPUMask, "cpumask", EffectLive, Format4, func(s *Spec) any { return &s.CPUMask }, optional(checkCPUMask)},
+	{FieldIOPrio, "ioprio", EffectLive, Format4, func(s *Spec) any { return &s.IOPrio }, checkIOPrio},
+	{FieldIOLimit, "iolimit", EffectLive, Format4, func(s *Spec) any { return &s.IOLimit }, optional(between(MinIOLimit, MaxBytes, "bytes per second", "10M"))},
+	{FieldIOPSLimit, "iopslimit", EffectLive, Format4, func(s *Spec) any { return &s.IOPSLimit }, optional(between(MinIOPSLimit, MaxIOPSLimit, "operations per second", "500"))},
+	{FieldUnlimitedCPU, "cpus unlimited", EffectLive, Format4, func(s *Spec) any { return &s.Unlimited.CPU }, nil},
+	{FieldUnlimitedMemory, "ram unlimited", EffectLive, Format4, func(s *Spec) any { return &s.Unlimited.Memory }, nil},
+	{FieldUnlimitedDisk, "diskspace unlimited", EffectLive, Format4, func(s *Spec) any { return &s.Unlimited.Disk }, nil},
 	{"net.mac", "mac", EffectFixed, Format1, func(s *Spec) any { return &s.Net.MAC }, optional(checkNetwork)},
 	{FieldNetwork, "network", EffectLive, Format4, func(s *Spec) any { return &s.Net.Name }, optional(checkNetwork)},
 	{FieldInterfaces, "netif", EffectLive, Format4, func(s *Spec) any { return &s.Net.Interfaces }, optional(checkNetwork)},
@@ -138,6 +157,10 @@ func (s Spec) Take(o Spec, fields []string) (Spec, error) {
 			return s, err
 		}
 		p.value(&s).Set(p.value(&o))
+		if lift, ok := unlimitedBy[f]; ok && !slices.Contains(fields, lift) { // a new amount is a limit again
+			p, _ = changeable(lift)
+			p.value(&s).SetZero()
+		}
 	}
 	return s, nil
 }

@@ -18,6 +18,7 @@ func full() Spec {
 		Fallback: FallbackStop, AllowInodeChange: true,
 		Net: Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"},
 			Name: "lan", Search: []string{"example.com"}, Rate: 1e6, Interfaces: []Interface{{Name: "eth1"}}},
+		Layout: LayoutImage, DiskInodes: 1000, CPUMask: "0", IOPrio: new(0), IOLimit: 1 << 20, IOPSLimit: 9, Unlimited: Unlimited{true, true, true},
 		Rules: Rules{Pool: "p", Constraints: []string{"disk=ssd"}, Affinity: []string{"a"}, AntiAffinity: []string{"b"}, Spread: []string{"b"}},
 	}
 }

@@ -76,7 +76,8 @@ func (r Rebalance) Validate() error {
 
 // Setting is the record of what operators have set for the whole cluster.
 type Setting struct {
-	Name      string          `json:"name"` // [SettingRebalance] or [SettingMigration]
+	Name      string          `json:"name"` // which of the following it has
+	Layout    Layout          `json:"layout,omitempty"`
 	Rebalance Rebalance       `json:"rebalance,omitzero"`
 	Migration MigrationLimits `json:"migration,omitzero"`
 	Changed   time.Time       `json:"changed"`

@@ -66,7 +66,7 @@ type agent struct {
 func newAgent(name string) *agent {
 	return &agent{name: name, who: identitytest.Node(name), boot: "boot-" + name, starts: 1, migrations: map[string]*vzpb.MigrationReport{}, news: make(chan struct{}, 1), stuck: map[string]bool{},
 		info: cluster.NodeInfo{Address: name + ":7710", Capacity: cluster.Resources{CPUMilli: 4000, MemoryBytes: 4 << 30, DiskBytes: 100 << 30},
-			Features: cluster.Features{Kernel: "6.12.1", CRIU: "4.2.1", CRIUVersion: 40201, Cgroup: "v2", Arch: "amd64", CPUFlags: []string{"sse", "avx"}, Transfer: []int32{1}}}}
+			Features: cluster.Features{Format: cluster.Format4, Kernel: "6.12.1", CRIU: "4.2.1", CRIUVersion: 40201, Cgroup: "v2", Arch: "amd64", CPUFlags: []string{"sse", "avx"}, Transfer: []int32{1}}}}
 }
 
 // do changes the agent from outside and has it report.

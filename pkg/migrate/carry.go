@@ -15,14 +15,27 @@ type Carrier interface {
 	UnlinkedBytes(ctx context.Context, a Attempt) (uint64, error)
 }
 
-func carrierOf(engine any) (Carrier, bool) {
+// InodeKeeper is an optional interface of a source's engine whose roots may be images.
+type InodeKeeper interface {
+	// KeepsInodes tells whether the files are to have the same inode numbers on the target.
+	KeepsInodes(a Attempt) bool
+}
+
+func (s *Source) keepsInodes() bool {
+	k, ok := optional[InodeKeeper](s.cfg.Engine)
+	return ok && k.KeepsInodes(s.attempt)
+}
+
+func carrierOf(engine any) (Carrier, bool) { return optional[Carrier](engine) }
+
+func optional[T any](engine any) (T, bool) {
 	switch e := engine.(type) {
 	case sourceSteps:
 		engine = e.SourceEngine
 	case targetSteps:
 		engine = e.TargetEngine
 	}
-	c, ok := engine.(Carrier)
+	c, ok := engine.(T)
 	return c, ok
 }
 

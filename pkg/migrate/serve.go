@@ -284,7 +284,7 @@ func (r *receiving) roundEnd(last uint64) error {
 		return err
 	}
 	if round.Final {
-		return nil
+		return r.tree.CheckInodes()
 	}
 	if err := r.tree.Sync(r.ctx); err != nil {
 		return err

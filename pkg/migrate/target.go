@@ -442,13 +442,14 @@ func (t *Target) endTree() {
 
 // rootLimits are what the stream may write here: what was reserved, and a tenth more for the other file system's way of keeping it.
 func (t *Target) rootLimits() rootsync.Limits {
-	disk := t.attempt.Container.Spec.Resources.DiskBytes
-	return rootsync.Limits{Bytes: disk + disk/10, Inodes: maxInodes}
+	spec := t.attempt.Container.Spec
+	disk := spec.Limits().DiskBytes
+	return rootsync.Limits{Bytes: disk + disk/10, Inodes: max(maxInodes, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage}
 }
 
 func (t *Target) imageLimit() uint64 {
 	spec := t.attempt.Container.Spec
-	if spec.Resources.MemoryBytes == 0 {
+	if spec.Limits().MemoryBytes == 0 {
 		return math.MaxInt64
 	}
 	return spec.Resources.MemoryBytes + spec.SwapBytes + imageSlack

@@ -54,13 +54,7 @@ func (a *Agent) refresh(ctx context.Context) (changed bool) {
 	}
 	next := make(map[string][]seenCopy)
 	for _, c := range found {
-		s := seenCopy{Copy: c}
-		if c.State == cluster.CopyRunning {
-			if u, err := a.cfg.Runtime.Usage(ctx, c.CTID); err == nil {
-				s.usage = usagePB(u)
-			}
-		}
-		next[c.CTID] = append(next[c.CTID], s)
+		next[c.CTID] = append(next[c.CTID], seenCopy{c, a.usageOf(ctx, c)})
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -148,7 +142,7 @@ func differ(a, b map[string][]seenCopy) bool {
 
 func usagePB(u cluster.Usage) *vzpb.Usage {
 	return &vzpb.Usage{CpuNs: u.CPUNanos, MemoryBytes: u.MemoryBytes, DiskBytes: u.DiskBytes, Pids: u.Pids, NetRxBytes: u.NetRxBytes, NetTxBytes: u.NetTxBytes,
-		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes}
+		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes, Counters: countersPB(u.Counters)}
 }
 
 // measureHost looks at the host as a whole, if the runtime can and the host is this node's alone.

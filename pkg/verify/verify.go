@@ -29,7 +29,8 @@ type Snapshot struct {
 	Masters    []cluster.MasterInfo
 	Nodes      []Node
 	Containers []cluster.Container
-	Migrations []cluster.Migration // open ones
+	Counters   map[string]*cluster.Counters // by CTID, as its node reports them
+	Migrations []cluster.Migration          // open ones
 	Gone       map[string]cluster.Gone
 	Gossip     []cluster.Gossip    // everybody that was heard of; nil: this master takes no part
 	Keys       *cluster.GossipKeys // nil: there are none
@@ -60,7 +61,7 @@ type found func(cluster.Finding)
 type check func(s *Snapshot, f found)
 
 var checks = []check{
-	quorum, silentMasters, alarms, nodesDown, fullDisks, clocks, versions,
+	quorum, silentMasters, alarms, nodesDown, fullDisks, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts,

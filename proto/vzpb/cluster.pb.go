@@ -583,6 +583,138 @@ func (x *MigrationLimits) GetOutbound() uint32 {
 	return 0
 }
 
+type GetDefaultLayoutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDefaultLayoutRequest) Reset() {
+	*x = GetDefaultLayoutRequest{}
+	mi := &file_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDefaultLayoutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDefaultLayoutRequest) ProtoMessage() {}
+
+func (x *GetDefaultLayoutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDefaultLayoutRequest.ProtoReflect.Descriptor instead.
+func (*GetDefaultLayoutRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+type SetDefaultLayoutRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Layout        string                 `protobuf:"bytes,2,opt,name=layout,proto3" json:"layout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetDefaultLayoutRequest) Reset() {
+	*x = SetDefaultLayoutRequest{}
+	mi := &file_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetDefaultLayoutRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetDefaultLayoutRequest) ProtoMessage() {}
+
+func (x *SetDefaultLayoutRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetDefaultLayoutRequest.ProtoReflect.Descriptor instead.
+func (*SetDefaultLayoutRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SetDefaultLayoutRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *SetDefaultLayoutRequest) GetLayout() string {
+	if x != nil {
+		return x.Layout
+	}
+	return ""
+}
+
+type DefaultLayout struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Layout        string                 `protobuf:"bytes,1,opt,name=layout,proto3" json:"layout,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DefaultLayout) Reset() {
+	*x = DefaultLayout{}
+	mi := &file_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DefaultLayout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DefaultLayout) ProtoMessage() {}
+
+func (x *DefaultLayout) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DefaultLayout.ProtoReflect.Descriptor instead.
+func (*DefaultLayout) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *DefaultLayout) GetLayout() string {
+	if x != nil {
+		return x.Layout
+	}
+	return ""
+}
+
 type WatchEventsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
@@ -592,7 +724,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_cluster_proto_msgTypes[10]
+	mi := &file_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +736,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[10]
+	mi := &file_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +749,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{10}
+	return file_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *WatchEventsRequest) GetAfter() uint64 {
@@ -638,7 +770,7 @@ type WatchEventsResponse struct {
 
 func (x *WatchEventsResponse) Reset() {
 	*x = WatchEventsResponse{}
-	mi := &file_cluster_proto_msgTypes[11]
+	mi := &file_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -650,7 +782,7 @@ func (x *WatchEventsResponse) String() string {
 func (*WatchEventsResponse) ProtoMessage() {}
 
 func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[11]
+	mi := &file_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -663,7 +795,7 @@ func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEventsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{11}
+	return file_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *WatchEventsResponse) GetJson() []byte {
@@ -695,7 +827,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_proto_msgTypes[12]
+	mi := &file_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -707,7 +839,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[12]
+	mi := &file_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -720,7 +852,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{12}
+	return file_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 type StatusResponse struct {
@@ -732,7 +864,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -744,7 +876,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -757,7 +889,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StatusResponse) GetJson() []byte {
@@ -777,7 +909,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -789,7 +921,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -802,7 +934,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ListNodesRequest) GetName() string {
@@ -829,7 +961,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -841,7 +973,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -854,7 +986,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeResponse {
@@ -882,7 +1014,7 @@ type NodeResponse struct {
 
 func (x *NodeResponse) Reset() {
 	*x = NodeResponse{}
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -894,7 +1026,7 @@ func (x *NodeResponse) String() string {
 func (*NodeResponse) ProtoMessage() {}
 
 func (x *NodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -907,7 +1039,7 @@ func (x *NodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResponse.ProtoReflect.Descriptor instead.
 func (*NodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeResponse) GetJson() []byte {
@@ -943,7 +1075,7 @@ type CordonNodeRequest struct {
 
 func (x *CordonNodeRequest) Reset() {
 	*x = CordonNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1087,7 @@ func (x *CordonNodeRequest) String() string {
 func (*CordonNodeRequest) ProtoMessage() {}
 
 func (x *CordonNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1100,7 @@ func (x *CordonNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonNodeRequest.ProtoReflect.Descriptor instead.
 func (*CordonNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CordonNodeRequest) GetOpKey() string {
@@ -1007,7 +1139,7 @@ type ListTemplatesRequest struct {
 
 func (x *ListTemplatesRequest) Reset() {
 	*x = ListTemplatesRequest{}
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1019,7 +1151,7 @@ func (x *ListTemplatesRequest) String() string {
 func (*ListTemplatesRequest) ProtoMessage() {}
 
 func (x *ListTemplatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1032,7 +1164,7 @@ func (x *ListTemplatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTemplatesRequest.ProtoReflect.Descriptor instead.
 func (*ListTemplatesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 type ListTemplatesResponse struct {
@@ -1044,7 +1176,7 @@ type ListTemplatesResponse struct {
 
 func (x *ListTemplatesResponse) Reset() {
 	*x = ListTemplatesResponse{}
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1056,7 +1188,7 @@ func (x *ListTemplatesResponse) String() string {
 func (*ListTemplatesResponse) ProtoMessage() {}
 
 func (x *ListTemplatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1069,7 +1201,7 @@ func (x *ListTemplatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTemplatesResponse.ProtoReflect.Descriptor instead.
 func (*ListTemplatesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ListTemplatesResponse) GetTemplates() []*TemplateResponse {
@@ -1088,7 +1220,7 @@ type TemplateResponse struct {
 
 func (x *TemplateResponse) Reset() {
 	*x = TemplateResponse{}
-	mi := &file_cluster_proto_msgTypes[20]
+	mi := &file_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1232,7 @@ func (x *TemplateResponse) String() string {
 func (*TemplateResponse) ProtoMessage() {}
 
 func (x *TemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[20]
+	mi := &file_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1245,7 @@ func (x *TemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateResponse.ProtoReflect.Descriptor instead.
 func (*TemplateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *TemplateResponse) GetJson() []byte {
@@ -1133,7 +1265,7 @@ type RemoveTemplateRequest struct {
 
 func (x *RemoveTemplateRequest) Reset() {
 	*x = RemoveTemplateRequest{}
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1145,7 +1277,7 @@ func (x *RemoveTemplateRequest) String() string {
 func (*RemoveTemplateRequest) ProtoMessage() {}
 
 func (x *RemoveTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1158,7 +1290,7 @@ func (x *RemoveTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTemplateRequest.ProtoReflect.Descriptor instead.
 func (*RemoveTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveTemplateRequest) GetOpKey() string {
@@ -1183,7 +1315,7 @@ type RemoveTemplateResponse struct {
 
 func (x *RemoveTemplateResponse) Reset() {
 	*x = RemoveTemplateResponse{}
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1195,7 +1327,7 @@ func (x *RemoveTemplateResponse) String() string {
 func (*RemoveTemplateResponse) ProtoMessage() {}
 
 func (x *RemoveTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1208,7 +1340,7 @@ func (x *RemoveTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTemplateResponse.ProtoReflect.Descriptor instead.
 func (*RemoveTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 type ImportTemplateRequest struct {
@@ -1224,7 +1356,7 @@ type ImportTemplateRequest struct {
 
 func (x *ImportTemplateRequest) Reset() {
 	*x = ImportTemplateRequest{}
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1368,7 @@ func (x *ImportTemplateRequest) String() string {
 func (*ImportTemplateRequest) ProtoMessage() {}
 
 func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1381,7 @@ func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ImportTemplateRequest) GetPart() isImportTemplateRequest_Part {
@@ -1308,7 +1440,7 @@ type CreateContainerRequest struct {
 
 func (x *CreateContainerRequest) Reset() {
 	*x = CreateContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1320,7 +1452,7 @@ func (x *CreateContainerRequest) String() string {
 func (*CreateContainerRequest) ProtoMessage() {}
 
 func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1333,7 +1465,7 @@ func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateContainerRequest.ProtoReflect.Descriptor instead.
 func (*CreateContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CreateContainerRequest) GetOpKey() string {
@@ -1399,7 +1531,7 @@ type ContainerResponse struct {
 
 func (x *ContainerResponse) Reset() {
 	*x = ContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1411,7 +1543,7 @@ func (x *ContainerResponse) String() string {
 func (*ContainerResponse) ProtoMessage() {}
 
 func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1424,7 +1556,7 @@ func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerResponse.ProtoReflect.Descriptor instead.
 func (*ContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ContainerResponse) GetJson() []byte {
@@ -1480,7 +1612,7 @@ type ListContainersRequest struct {
 
 func (x *ListContainersRequest) Reset() {
 	*x = ListContainersRequest{}
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1492,7 +1624,7 @@ func (x *ListContainersRequest) String() string {
 func (*ListContainersRequest) ProtoMessage() {}
 
 func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1505,7 +1637,7 @@ func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersRequest.ProtoReflect.Descriptor instead.
 func (*ListContainersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListContainersRequest) GetName() string {
@@ -1539,7 +1671,7 @@ type ListContainersResponse struct {
 
 func (x *ListContainersResponse) Reset() {
 	*x = ListContainersResponse{}
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1551,7 +1683,7 @@ func (x *ListContainersResponse) String() string {
 func (*ListContainersResponse) ProtoMessage() {}
 
 func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1564,7 +1696,7 @@ func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersResponse.ProtoReflect.Descriptor instead.
 func (*ListContainersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListContainersResponse) GetContainers() []*ContainerResponse {
@@ -1590,7 +1722,7 @@ type WatchContainerRequest struct {
 
 func (x *WatchContainerRequest) Reset() {
 	*x = WatchContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1602,7 +1734,7 @@ func (x *WatchContainerRequest) String() string {
 func (*WatchContainerRequest) ProtoMessage() {}
 
 func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1615,7 +1747,7 @@ func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchContainerRequest.ProtoReflect.Descriptor instead.
 func (*WatchContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *WatchContainerRequest) GetName() string {
@@ -1639,7 +1771,7 @@ type SetContainerRequest struct {
 
 func (x *SetContainerRequest) Reset() {
 	*x = SetContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1651,7 +1783,7 @@ func (x *SetContainerRequest) String() string {
 func (*SetContainerRequest) ProtoMessage() {}
 
 func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1664,7 +1796,7 @@ func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetContainerRequest.ProtoReflect.Descriptor instead.
 func (*SetContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SetContainerRequest) GetOpKey() string {
@@ -1721,7 +1853,7 @@ type ListEdit struct {
 
 func (x *ListEdit) Reset() {
 	*x = ListEdit{}
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1865,7 @@ func (x *ListEdit) String() string {
 func (*ListEdit) ProtoMessage() {}
 
 func (x *ListEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1878,7 @@ func (x *ListEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEdit.ProtoReflect.Descriptor instead.
 func (*ListEdit) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListEdit) GetField() string {
@@ -1790,7 +1922,7 @@ type ContainerOpRequest struct {
 
 func (x *ContainerOpRequest) Reset() {
 	*x = ContainerOpRequest{}
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +1934,7 @@ func (x *ContainerOpRequest) String() string {
 func (*ContainerOpRequest) ProtoMessage() {}
 
 func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +1947,7 @@ func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerOpRequest.ProtoReflect.Descriptor instead.
 func (*ContainerOpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *ContainerOpRequest) GetOpKey() string {
@@ -1869,7 +2001,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2013,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2026,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ExecRequest) GetPart() isExecRequest_Part {
@@ -1997,7 +2129,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2009,7 +2141,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2022,7 +2154,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExecResponse) GetPart() isExecResponse_Part {
@@ -2091,7 +2223,7 @@ type ConsoleLogRequest struct {
 
 func (x *ConsoleLogRequest) Reset() {
 	*x = ConsoleLogRequest{}
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2103,7 +2235,7 @@ func (x *ConsoleLogRequest) String() string {
 func (*ConsoleLogRequest) ProtoMessage() {}
 
 func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2116,7 +2248,7 @@ func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogRequest.ProtoReflect.Descriptor instead.
 func (*ConsoleLogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ConsoleLogRequest) GetName() string {
@@ -2142,7 +2274,7 @@ type ConsoleLogResponse struct {
 
 func (x *ConsoleLogResponse) Reset() {
 	*x = ConsoleLogResponse{}
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2154,7 +2286,7 @@ func (x *ConsoleLogResponse) String() string {
 func (*ConsoleLogResponse) ProtoMessage() {}
 
 func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2167,7 +2299,7 @@ func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogResponse.ProtoReflect.Descriptor instead.
 func (*ConsoleLogResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ConsoleLogResponse) GetData() []byte {
@@ -2187,7 +2319,7 @@ type CheckContainerRequest struct {
 
 func (x *CheckContainerRequest) Reset() {
 	*x = CheckContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2331,7 @@ func (x *CheckContainerRequest) String() string {
 func (*CheckContainerRequest) ProtoMessage() {}
 
 func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2344,7 @@ func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerRequest.ProtoReflect.Descriptor instead.
 func (*CheckContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *CheckContainerRequest) GetName() string {
@@ -2238,7 +2370,7 @@ type CheckContainerResponse struct {
 
 func (x *CheckContainerResponse) Reset() {
 	*x = CheckContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2250,7 +2382,7 @@ func (x *CheckContainerResponse) String() string {
 func (*CheckContainerResponse) ProtoMessage() {}
 
 func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2263,7 +2395,7 @@ func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerResponse.ProtoReflect.Descriptor instead.
 func (*CheckContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *CheckContainerResponse) GetJson() []byte {
@@ -2290,7 +2422,7 @@ type MigrateRequest struct {
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2434,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2447,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *MigrateRequest) GetOpKey() string {
@@ -2391,7 +2523,7 @@ type MigrationResponse struct {
 
 func (x *MigrationResponse) Reset() {
 	*x = MigrationResponse{}
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2403,7 +2535,7 @@ func (x *MigrationResponse) String() string {
 func (*MigrationResponse) ProtoMessage() {}
 
 func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2416,7 +2548,7 @@ func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationResponse.ProtoReflect.Descriptor instead.
 func (*MigrationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *MigrationResponse) GetJson() []byte {
@@ -2444,7 +2576,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2456,7 +2588,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2469,7 +2601,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ListMigrationsRequest) GetName() string {
@@ -2503,7 +2635,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2515,7 +2647,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2528,7 +2660,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
@@ -2554,7 +2686,7 @@ type WatchMigrationRequest struct {
 
 func (x *WatchMigrationRequest) Reset() {
 	*x = WatchMigrationRequest{}
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2566,7 +2698,7 @@ func (x *WatchMigrationRequest) String() string {
 func (*WatchMigrationRequest) ProtoMessage() {}
 
 func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2579,7 +2711,7 @@ func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMigrationRequest.ProtoReflect.Descriptor instead.
 func (*WatchMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WatchMigrationRequest) GetId() string {
@@ -2598,7 +2730,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2742,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2755,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *GetOperationRequest) GetOpKey() string {
@@ -2642,7 +2774,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2654,7 +2786,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2667,7 +2799,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *GetOperationResponse) GetJson() []byte {
@@ -2689,7 +2821,7 @@ type AddMasterRequest struct {
 
 func (x *AddMasterRequest) Reset() {
 	*x = AddMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2701,7 +2833,7 @@ func (x *AddMasterRequest) String() string {
 func (*AddMasterRequest) ProtoMessage() {}
 
 func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2714,7 +2846,7 @@ func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterRequest.ProtoReflect.Descriptor instead.
 func (*AddMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AddMasterRequest) GetId() string {
@@ -2753,7 +2885,7 @@ type AddMasterResponse struct {
 
 func (x *AddMasterResponse) Reset() {
 	*x = AddMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2765,7 +2897,7 @@ func (x *AddMasterResponse) String() string {
 func (*AddMasterResponse) ProtoMessage() {}
 
 func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2778,7 +2910,7 @@ func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterResponse.ProtoReflect.Descriptor instead.
 func (*AddMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 type ListMastersRequest struct {
@@ -2789,7 +2921,7 @@ type ListMastersRequest struct {
 
 func (x *ListMastersRequest) Reset() {
 	*x = ListMastersRequest{}
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2801,7 +2933,7 @@ func (x *ListMastersRequest) String() string {
 func (*ListMastersRequest) ProtoMessage() {}
 
 func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2814,7 +2946,7 @@ func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersRequest.ProtoReflect.Descriptor instead.
 func (*ListMastersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 type ListMastersResponse struct {
@@ -2826,7 +2958,7 @@ type ListMastersResponse struct {
 
 func (x *ListMastersResponse) Reset() {
 	*x = ListMastersResponse{}
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2838,7 +2970,7 @@ func (x *ListMastersResponse) String() string {
 func (*ListMastersResponse) ProtoMessage() {}
 
 func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2851,7 +2983,7 @@ func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersResponse.ProtoReflect.Descriptor instead.
 func (*ListMastersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ListMastersResponse) GetJson() []byte {
@@ -2873,7 +3005,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +3017,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +3030,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *RemoveMasterRequest) GetOpKey() string {
@@ -2939,7 +3071,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2951,7 +3083,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2964,7 +3096,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *StepDownRequest) GetOpKey() string {
@@ -2990,7 +3122,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3002,7 +3134,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3015,7 +3147,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *StepDownResponse) GetWas() string {
@@ -3033,7 +3165,7 @@ type MasterStateRequest struct {
 
 func (x *MasterStateRequest) Reset() {
 	*x = MasterStateRequest{}
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3045,7 +3177,7 @@ func (x *MasterStateRequest) String() string {
 func (*MasterStateRequest) ProtoMessage() {}
 
 func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3058,7 +3190,7 @@ func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateRequest.ProtoReflect.Descriptor instead.
 func (*MasterStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 type MasterStateResponse struct {
@@ -3070,7 +3202,7 @@ type MasterStateResponse struct {
 
 func (x *MasterStateResponse) Reset() {
 	*x = MasterStateResponse{}
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3082,7 +3214,7 @@ func (x *MasterStateResponse) String() string {
 func (*MasterStateResponse) ProtoMessage() {}
 
 func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3095,7 +3227,7 @@ func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateResponse.ProtoReflect.Descriptor instead.
 func (*MasterStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *MasterStateResponse) GetJson() []byte {
@@ -3114,7 +3246,7 @@ type AdmitMasterRequest struct {
 
 func (x *AdmitMasterRequest) Reset() {
 	*x = AdmitMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3126,7 +3258,7 @@ func (x *AdmitMasterRequest) String() string {
 func (*AdmitMasterRequest) ProtoMessage() {}
 
 func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3139,7 +3271,7 @@ func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *AdmitMasterRequest) GetPresenceJson() []byte {
@@ -3159,7 +3291,7 @@ type AdmitMasterResponse struct {
 
 func (x *AdmitMasterResponse) Reset() {
 	*x = AdmitMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3171,7 +3303,7 @@ func (x *AdmitMasterResponse) String() string {
 func (*AdmitMasterResponse) ProtoMessage() {}
 
 func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3184,7 +3316,7 @@ func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *AdmitMasterResponse) GetRefusal() string {
@@ -3209,7 +3341,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3221,7 +3353,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3234,7 +3366,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 type SaveSnapshotResponse struct {
@@ -3246,7 +3378,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3258,7 +3390,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3271,7 +3403,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -3295,7 +3427,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3307,7 +3439,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3320,7 +3452,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *CreateTokenRequest) GetOpKey() string {
@@ -3375,7 +3507,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3519,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3532,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *CreateTokenResponse) GetJson() []byte {
@@ -3425,7 +3557,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3437,7 +3569,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3450,7 +3582,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 type ListTokensResponse struct {
@@ -3462,7 +3594,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3474,7 +3606,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3487,7 +3619,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *ListTokensResponse) GetJson() []byte {
@@ -3507,7 +3639,7 @@ type DeleteTokenRequest struct {
 
 func (x *DeleteTokenRequest) Reset() {
 	*x = DeleteTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3519,7 +3651,7 @@ func (x *DeleteTokenRequest) String() string {
 func (*DeleteTokenRequest) ProtoMessage() {}
 
 func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3532,7 +3664,7 @@ func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *DeleteTokenRequest) GetOpKey() string {
@@ -3557,7 +3689,7 @@ type DeleteTokenResponse struct {
 
 func (x *DeleteTokenResponse) Reset() {
 	*x = DeleteTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3569,7 +3701,7 @@ func (x *DeleteTokenResponse) String() string {
 func (*DeleteTokenResponse) ProtoMessage() {}
 
 func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3582,7 +3714,7 @@ func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 type RemoveNodeRequest struct {
@@ -3596,7 +3728,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3740,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3753,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *RemoveNodeRequest) GetOpKey() string {
@@ -3654,7 +3786,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3666,7 +3798,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3679,7 +3811,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *RemoveNodeResponse) GetForgotten() []string {
@@ -3697,7 +3829,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3709,7 +3841,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3722,7 +3854,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 type ListAuthoritiesResponse struct {
@@ -3734,7 +3866,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3746,7 +3878,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3759,7 +3891,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ListAuthoritiesResponse) GetJson() []byte {
@@ -3778,7 +3910,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3790,7 +3922,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3803,7 +3935,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RotateAuthorityRequest) GetOpKey() string {
@@ -3824,7 +3956,7 @@ type DropAuthorityRequest struct {
 
 func (x *DropAuthorityRequest) Reset() {
 	*x = DropAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3836,7 +3968,7 @@ func (x *DropAuthorityRequest) String() string {
 func (*DropAuthorityRequest) ProtoMessage() {}
 
 func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3849,7 +3981,7 @@ func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*DropAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *DropAuthorityRequest) GetOpKey() string {
@@ -3881,7 +4013,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3893,7 +4025,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3906,7 +4038,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 type GossipKeysResponse struct {
@@ -3918,7 +4050,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3930,7 +4062,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3943,7 +4075,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *GossipKeysResponse) GetJson() []byte {
@@ -3964,7 +4096,7 @@ type ChangeGossipKeyRequest struct {
 
 func (x *ChangeGossipKeyRequest) Reset() {
 	*x = ChangeGossipKeyRequest{}
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3976,7 +4108,7 @@ func (x *ChangeGossipKeyRequest) String() string {
 func (*ChangeGossipKeyRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3989,7 +4121,7 @@ func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ChangeGossipKeyRequest) GetOpKey() string {
@@ -4021,7 +4153,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4033,7 +4165,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4046,7 +4178,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 type VerifyResponse struct {
@@ -4058,7 +4190,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4070,7 +4202,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4083,7 +4215,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *VerifyResponse) GetJson() []byte {
@@ -4104,7 +4236,7 @@ type SetHARequest struct {
 
 func (x *SetHARequest) Reset() {
 	*x = SetHARequest{}
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4116,7 +4248,7 @@ func (x *SetHARequest) String() string {
 func (*SetHARequest) ProtoMessage() {}
 
 func (x *SetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4129,7 +4261,7 @@ func (x *SetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHARequest.ProtoReflect.Descriptor instead.
 func (*SetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *SetHARequest) GetOpKey() string {
@@ -4161,7 +4293,7 @@ type GetHARequest struct {
 
 func (x *GetHARequest) Reset() {
 	*x = GetHARequest{}
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4305,7 @@ func (x *GetHARequest) String() string {
 func (*GetHARequest) ProtoMessage() {}
 
 func (x *GetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4318,7 @@ func (x *GetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHARequest.ProtoReflect.Descriptor instead.
 func (*GetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 type HAStatusResponse struct {
@@ -4198,7 +4330,7 @@ type HAStatusResponse struct {
 
 func (x *HAStatusResponse) Reset() {
 	*x = HAStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4210,7 +4342,7 @@ func (x *HAStatusResponse) String() string {
 func (*HAStatusResponse) ProtoMessage() {}
 
 func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4223,7 +4355,7 @@ func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAStatusResponse.ProtoReflect.Descriptor instead.
 func (*HAStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *HAStatusResponse) GetJson() []byte {
@@ -4245,7 +4377,7 @@ type LabelNodeRequest struct {
 
 func (x *LabelNodeRequest) Reset() {
 	*x = LabelNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4257,7 +4389,7 @@ func (x *LabelNodeRequest) String() string {
 func (*LabelNodeRequest) ProtoMessage() {}
 
 func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4270,7 +4402,7 @@ func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelNodeRequest.ProtoReflect.Descriptor instead.
 func (*LabelNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *LabelNodeRequest) GetOpKey() string {
@@ -4310,7 +4442,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4322,7 +4454,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4335,7 +4467,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *ExplainPlacementRequest) GetName() string {
@@ -4354,7 +4486,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4366,7 +4498,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4379,7 +4511,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *ExplainPlacementResponse) GetJson() []byte {
@@ -4401,7 +4533,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4413,7 +4545,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4426,7 +4558,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *RebalanceRequest) GetOpKey() string {
@@ -4466,7 +4598,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4478,7 +4610,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4491,7 +4623,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *PlanResponse) GetJson() []byte {
@@ -4512,7 +4644,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4524,7 +4656,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4537,7 +4669,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -4570,7 +4702,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4582,7 +4714,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4595,7 +4727,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -4614,7 +4746,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4626,7 +4758,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4639,7 +4771,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -4660,7 +4792,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4672,7 +4804,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4685,7 +4817,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -4717,7 +4849,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4729,7 +4861,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4742,7 +4874,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{87}
+	return file_cluster_proto_rawDescGZIP(), []int{90}
 }
 
 type DumpResponse struct {
@@ -4754,7 +4886,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4766,7 +4898,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4779,7 +4911,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{88}
+	return file_cluster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -4800,7 +4932,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4812,7 +4944,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4825,7 +4957,7 @@ func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest_Header.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest_Header) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{23, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{26, 0}
 }
 
 func (x *ImportTemplateRequest_Header) GetOpKey() string {
@@ -4863,7 +4995,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[91]
+	mi := &file_cluster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4875,7 +5007,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[91]
+	mi := &file_cluster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4888,7 +5020,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{32, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{35, 0}
 }
 
 func (x *ExecRequest_Start) GetName() string {
@@ -4943,7 +5075,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[92]
+	mi := &file_cluster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4955,7 +5087,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[92]
+	mi := &file_cluster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4968,7 +5100,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{32, 1}
+	return file_cluster_proto_rawDescGZIP(), []int{35, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() uint32 {
@@ -5028,7 +5160,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\boutbound\x18\x03 \x01(\rR\boutbound\"G\n" +
 	"\x0fMigrationLimits\x12\x18\n" +
 	"\ainbound\x18\x01 \x01(\rR\ainbound\x12\x1a\n" +
-	"\boutbound\x18\x02 \x01(\rR\boutbound\"*\n" +
+	"\boutbound\x18\x02 \x01(\rR\boutbound\"\x19\n" +
+	"\x17GetDefaultLayoutRequest\"H\n" +
+	"\x17SetDefaultLayoutRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x16\n" +
+	"\x06layout\x18\x02 \x01(\tR\x06layout\"'\n" +
+	"\rDefaultLayout\x12\x16\n" +
+	"\x06layout\x18\x01 \x01(\tR\x06layout\"*\n" +
 	"\x12WatchEventsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"U\n" +
 	"\x13WatchEventsResponse\x12\x12\n" +
@@ -5291,7 +5429,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xd21\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x823\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5336,7 +5474,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\tCancelJob\x12\x17.vz.v1.CancelJobRequest\x1a\x12.vz.v1.JobResponse\"\f\xea\xe0\x18\b\b\x020\x02:\x02id\x12o\n" +
 	"\vCreateBatch\x12\x19.vz.v1.CreateBatchRequest\x1a\x1a.vz.v1.CreateBatchResponse\")\xea\xe0\x18%\b\x020\x02:\x04nameB\x02onB\x05countB\x05startB\adry_run\x12X\n" +
 	"\x12GetMigrationLimits\x12 .vz.v1.GetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\b\xea\xe0\x18\x04\b\x010\x01\x12k\n" +
-	"\x12SetMigrationLimits\x12 .vz.v1.SetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\x1b\xea\xe0\x18\x17\b\x030\x02B\ainboundB\boutbound\x12P\n" +
+	"\x12SetMigrationLimits\x12 .vz.v1.SetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\x1b\xea\xe0\x18\x17\b\x030\x02B\ainboundB\boutbound\x12R\n" +
+	"\x10GetDefaultLayout\x12\x1e.vz.v1.GetDefaultLayoutRequest\x1a\x14.vz.v1.DefaultLayout\"\b\xea\xe0\x18\x04\b\x010\x01\x12Z\n" +
+	"\x10SetDefaultLayout\x12\x1e.vz.v1.SetDefaultLayoutRequest\x1a\x14.vz.v1.DefaultLayout\"\x10\xea\xe0\x18\f\b\x030\x02B\x06layout\x12P\n" +
 	"\vWatchEvents\x12\x19.vz.v1.WatchEventsRequest\x1a\x1a.vz.v1.WatchEventsResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12Q\n" +
 	"\fGetOperation\x12\x1a.vz.v1.GetOperationRequest\x1a\x1b.vz.v1.GetOperationResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12g\n" +
 	"\tAddMaster\x12\x17.vz.v1.AddMasterRequest\x1a\x18.vz.v1.AddMasterResponse\"'\xea\xe0\x18#\b\x03\x10\x01*\x02id0\x02:\x02idB\bapi_addrB\traft_addr\x12P\n" +
@@ -5395,7 +5535,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 94)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
 var file_cluster_proto_goTypes = []any{
 	(*Page)(nil),                         // 0: vz.v1.Page
 	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
@@ -5407,280 +5547,287 @@ var file_cluster_proto_goTypes = []any{
 	(*GetMigrationLimitsRequest)(nil),    // 7: vz.v1.GetMigrationLimitsRequest
 	(*SetMigrationLimitsRequest)(nil),    // 8: vz.v1.SetMigrationLimitsRequest
 	(*MigrationLimits)(nil),              // 9: vz.v1.MigrationLimits
-	(*WatchEventsRequest)(nil),           // 10: vz.v1.WatchEventsRequest
-	(*WatchEventsResponse)(nil),          // 11: vz.v1.WatchEventsResponse
-	(*StatusRequest)(nil),                // 12: vz.v1.StatusRequest
-	(*StatusResponse)(nil),               // 13: vz.v1.StatusResponse
-	(*ListNodesRequest)(nil),             // 14: vz.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),            // 15: vz.v1.ListNodesResponse
-	(*NodeResponse)(nil),                 // 16: vz.v1.NodeResponse
-	(*CordonNodeRequest)(nil),            // 17: vz.v1.CordonNodeRequest
-	(*ListTemplatesRequest)(nil),         // 18: vz.v1.ListTemplatesRequest
-	(*ListTemplatesResponse)(nil),        // 19: vz.v1.ListTemplatesResponse
-	(*TemplateResponse)(nil),             // 20: vz.v1.TemplateResponse
-	(*RemoveTemplateRequest)(nil),        // 21: vz.v1.RemoveTemplateRequest
-	(*RemoveTemplateResponse)(nil),       // 22: vz.v1.RemoveTemplateResponse
-	(*ImportTemplateRequest)(nil),        // 23: vz.v1.ImportTemplateRequest
-	(*CreateContainerRequest)(nil),       // 24: vz.v1.CreateContainerRequest
-	(*ContainerResponse)(nil),            // 25: vz.v1.ContainerResponse
-	(*ListContainersRequest)(nil),        // 26: vz.v1.ListContainersRequest
-	(*ListContainersResponse)(nil),       // 27: vz.v1.ListContainersResponse
-	(*WatchContainerRequest)(nil),        // 28: vz.v1.WatchContainerRequest
-	(*SetContainerRequest)(nil),          // 29: vz.v1.SetContainerRequest
-	(*ListEdit)(nil),                     // 30: vz.v1.ListEdit
-	(*ContainerOpRequest)(nil),           // 31: vz.v1.ContainerOpRequest
-	(*ExecRequest)(nil),                  // 32: vz.v1.ExecRequest
-	(*ExecResponse)(nil),                 // 33: vz.v1.ExecResponse
-	(*ConsoleLogRequest)(nil),            // 34: vz.v1.ConsoleLogRequest
-	(*ConsoleLogResponse)(nil),           // 35: vz.v1.ConsoleLogResponse
-	(*CheckContainerRequest)(nil),        // 36: vz.v1.CheckContainerRequest
-	(*CheckContainerResponse)(nil),       // 37: vz.v1.CheckContainerResponse
-	(*MigrateRequest)(nil),               // 38: vz.v1.MigrateRequest
-	(*MigrationResponse)(nil),            // 39: vz.v1.MigrationResponse
-	(*ListMigrationsRequest)(nil),        // 40: vz.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),       // 41: vz.v1.ListMigrationsResponse
-	(*WatchMigrationRequest)(nil),        // 42: vz.v1.WatchMigrationRequest
-	(*GetOperationRequest)(nil),          // 43: vz.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),         // 44: vz.v1.GetOperationResponse
-	(*AddMasterRequest)(nil),             // 45: vz.v1.AddMasterRequest
-	(*AddMasterResponse)(nil),            // 46: vz.v1.AddMasterResponse
-	(*ListMastersRequest)(nil),           // 47: vz.v1.ListMastersRequest
-	(*ListMastersResponse)(nil),          // 48: vz.v1.ListMastersResponse
-	(*RemoveMasterRequest)(nil),          // 49: vz.v1.RemoveMasterRequest
-	(*StepDownRequest)(nil),              // 50: vz.v1.StepDownRequest
-	(*StepDownResponse)(nil),             // 51: vz.v1.StepDownResponse
-	(*MasterStateRequest)(nil),           // 52: vz.v1.MasterStateRequest
-	(*MasterStateResponse)(nil),          // 53: vz.v1.MasterStateResponse
-	(*AdmitMasterRequest)(nil),           // 54: vz.v1.AdmitMasterRequest
-	(*AdmitMasterResponse)(nil),          // 55: vz.v1.AdmitMasterResponse
-	(*SaveSnapshotRequest)(nil),          // 56: vz.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 57: vz.v1.SaveSnapshotResponse
-	(*CreateTokenRequest)(nil),           // 58: vz.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),          // 59: vz.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),            // 60: vz.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),           // 61: vz.v1.ListTokensResponse
-	(*DeleteTokenRequest)(nil),           // 62: vz.v1.DeleteTokenRequest
-	(*DeleteTokenResponse)(nil),          // 63: vz.v1.DeleteTokenResponse
-	(*RemoveNodeRequest)(nil),            // 64: vz.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 65: vz.v1.RemoveNodeResponse
-	(*ListAuthoritiesRequest)(nil),       // 66: vz.v1.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),      // 67: vz.v1.ListAuthoritiesResponse
-	(*RotateAuthorityRequest)(nil),       // 68: vz.v1.RotateAuthorityRequest
-	(*DropAuthorityRequest)(nil),         // 69: vz.v1.DropAuthorityRequest
-	(*GossipKeysRequest)(nil),            // 70: vz.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),           // 71: vz.v1.GossipKeysResponse
-	(*ChangeGossipKeyRequest)(nil),       // 72: vz.v1.ChangeGossipKeyRequest
-	(*VerifyRequest)(nil),                // 73: vz.v1.VerifyRequest
-	(*VerifyResponse)(nil),               // 74: vz.v1.VerifyResponse
-	(*SetHARequest)(nil),                 // 75: vz.v1.SetHARequest
-	(*GetHARequest)(nil),                 // 76: vz.v1.GetHARequest
-	(*HAStatusResponse)(nil),             // 77: vz.v1.HAStatusResponse
-	(*LabelNodeRequest)(nil),             // 78: vz.v1.LabelNodeRequest
-	(*ExplainPlacementRequest)(nil),      // 79: vz.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),     // 80: vz.v1.ExplainPlacementResponse
-	(*RebalanceRequest)(nil),             // 81: vz.v1.RebalanceRequest
-	(*PlanResponse)(nil),                 // 82: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 83: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 84: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 85: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 86: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 87: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 88: vz.v1.DumpResponse
-	nil,                                  // 89: vz.v1.CreateBatchResponse.NodesEntry
-	(*ImportTemplateRequest_Header)(nil), // 90: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 91: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 92: vz.v1.ExecRequest.Resize
-	nil,                                  // 93: vz.v1.LabelNodeRequest.SetEntry
-	(*Progress)(nil),                     // 94: vz.v1.Progress
-	(*CreateNetworkRequest)(nil),         // 95: vz.v1.CreateNetworkRequest
-	(*ListNetworksRequest)(nil),          // 96: vz.v1.ListNetworksRequest
-	(*SetNetworkRequest)(nil),            // 97: vz.v1.SetNetworkRequest
-	(*RemoveNetworkRequest)(nil),         // 98: vz.v1.RemoveNetworkRequest
-	(*EvacuateRequest)(nil),              // 99: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 100: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 101: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 102: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 103: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 104: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 105: vz.v1.ControlRollingRequest
-	(*AddUserRequest)(nil),               // 106: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 107: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 108: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 109: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 110: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 111: vz.v1.ReadAuditRequest
-	(*NetworkResponse)(nil),              // 112: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 113: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 114: vz.v1.RemoveNetworkResponse
-	(*MaintenanceResponse)(nil),          // 115: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 116: vz.v1.RollingResponse
-	(*UserResponse)(nil),                 // 117: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 118: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 119: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 120: vz.v1.ReadAuditResponse
+	(*GetDefaultLayoutRequest)(nil),      // 10: vz.v1.GetDefaultLayoutRequest
+	(*SetDefaultLayoutRequest)(nil),      // 11: vz.v1.SetDefaultLayoutRequest
+	(*DefaultLayout)(nil),                // 12: vz.v1.DefaultLayout
+	(*WatchEventsRequest)(nil),           // 13: vz.v1.WatchEventsRequest
+	(*WatchEventsResponse)(nil),          // 14: vz.v1.WatchEventsResponse
+	(*StatusRequest)(nil),                // 15: vz.v1.StatusRequest
+	(*StatusResponse)(nil),               // 16: vz.v1.StatusResponse
+	(*ListNodesRequest)(nil),             // 17: vz.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),            // 18: vz.v1.ListNodesResponse
+	(*NodeResponse)(nil),                 // 19: vz.v1.NodeResponse
+	(*CordonNodeRequest)(nil),            // 20: vz.v1.CordonNodeRequest
+	(*ListTemplatesRequest)(nil),         // 21: vz.v1.ListTemplatesRequest
+	(*ListTemplatesResponse)(nil),        // 22: vz.v1.ListTemplatesResponse
+	(*TemplateResponse)(nil),             // 23: vz.v1.TemplateResponse
+	(*RemoveTemplateRequest)(nil),        // 24: vz.v1.RemoveTemplateRequest
+	(*RemoveTemplateResponse)(nil),       // 25: vz.v1.RemoveTemplateResponse
+	(*ImportTemplateRequest)(nil),        // 26: vz.v1.ImportTemplateRequest
+	(*CreateContainerRequest)(nil),       // 27: vz.v1.CreateContainerRequest
+	(*ContainerResponse)(nil),            // 28: vz.v1.ContainerResponse
+	(*ListContainersRequest)(nil),        // 29: vz.v1.ListContainersRequest
+	(*ListContainersResponse)(nil),       // 30: vz.v1.ListContainersResponse
+	(*WatchContainerRequest)(nil),        // 31: vz.v1.WatchContainerRequest
+	(*SetContainerRequest)(nil),          // 32: vz.v1.SetContainerRequest
+	(*ListEdit)(nil),                     // 33: vz.v1.ListEdit
+	(*ContainerOpRequest)(nil),           // 34: vz.v1.ContainerOpRequest
+	(*ExecRequest)(nil),                  // 35: vz.v1.ExecRequest
+	(*ExecResponse)(nil),                 // 36: vz.v1.ExecResponse
+	(*ConsoleLogRequest)(nil),            // 37: vz.v1.ConsoleLogRequest
+	(*ConsoleLogResponse)(nil),           // 38: vz.v1.ConsoleLogResponse
+	(*CheckContainerRequest)(nil),        // 39: vz.v1.CheckContainerRequest
+	(*CheckContainerResponse)(nil),       // 40: vz.v1.CheckContainerResponse
+	(*MigrateRequest)(nil),               // 41: vz.v1.MigrateRequest
+	(*MigrationResponse)(nil),            // 42: vz.v1.MigrationResponse
+	(*ListMigrationsRequest)(nil),        // 43: vz.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),       // 44: vz.v1.ListMigrationsResponse
+	(*WatchMigrationRequest)(nil),        // 45: vz.v1.WatchMigrationRequest
+	(*GetOperationRequest)(nil),          // 46: vz.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),         // 47: vz.v1.GetOperationResponse
+	(*AddMasterRequest)(nil),             // 48: vz.v1.AddMasterRequest
+	(*AddMasterResponse)(nil),            // 49: vz.v1.AddMasterResponse
+	(*ListMastersRequest)(nil),           // 50: vz.v1.ListMastersRequest
+	(*ListMastersResponse)(nil),          // 51: vz.v1.ListMastersResponse
+	(*RemoveMasterRequest)(nil),          // 52: vz.v1.RemoveMasterRequest
+	(*StepDownRequest)(nil),              // 53: vz.v1.StepDownRequest
+	(*StepDownResponse)(nil),             // 54: vz.v1.StepDownResponse
+	(*MasterStateRequest)(nil),           // 55: vz.v1.MasterStateRequest
+	(*MasterStateResponse)(nil),          // 56: vz.v1.MasterStateResponse
+	(*AdmitMasterRequest)(nil),           // 57: vz.v1.AdmitMasterRequest
+	(*AdmitMasterResponse)(nil),          // 58: vz.v1.AdmitMasterResponse
+	(*SaveSnapshotRequest)(nil),          // 59: vz.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 60: vz.v1.SaveSnapshotResponse
+	(*CreateTokenRequest)(nil),           // 61: vz.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),          // 62: vz.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),            // 63: vz.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),           // 64: vz.v1.ListTokensResponse
+	(*DeleteTokenRequest)(nil),           // 65: vz.v1.DeleteTokenRequest
+	(*DeleteTokenResponse)(nil),          // 66: vz.v1.DeleteTokenResponse
+	(*RemoveNodeRequest)(nil),            // 67: vz.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 68: vz.v1.RemoveNodeResponse
+	(*ListAuthoritiesRequest)(nil),       // 69: vz.v1.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),      // 70: vz.v1.ListAuthoritiesResponse
+	(*RotateAuthorityRequest)(nil),       // 71: vz.v1.RotateAuthorityRequest
+	(*DropAuthorityRequest)(nil),         // 72: vz.v1.DropAuthorityRequest
+	(*GossipKeysRequest)(nil),            // 73: vz.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),           // 74: vz.v1.GossipKeysResponse
+	(*ChangeGossipKeyRequest)(nil),       // 75: vz.v1.ChangeGossipKeyRequest
+	(*VerifyRequest)(nil),                // 76: vz.v1.VerifyRequest
+	(*VerifyResponse)(nil),               // 77: vz.v1.VerifyResponse
+	(*SetHARequest)(nil),                 // 78: vz.v1.SetHARequest
+	(*GetHARequest)(nil),                 // 79: vz.v1.GetHARequest
+	(*HAStatusResponse)(nil),             // 80: vz.v1.HAStatusResponse
+	(*LabelNodeRequest)(nil),             // 81: vz.v1.LabelNodeRequest
+	(*ExplainPlacementRequest)(nil),      // 82: vz.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),     // 83: vz.v1.ExplainPlacementResponse
+	(*RebalanceRequest)(nil),             // 84: vz.v1.RebalanceRequest
+	(*PlanResponse)(nil),                 // 85: vz.v1.PlanResponse
+	(*SetRebalanceRequest)(nil),          // 86: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 87: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 88: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 89: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 90: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 91: vz.v1.DumpResponse
+	nil,                                  // 92: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 93: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 94: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 95: vz.v1.ExecRequest.Resize
+	nil,                                  // 96: vz.v1.LabelNodeRequest.SetEntry
+	(*Progress)(nil),                     // 97: vz.v1.Progress
+	(*CreateNetworkRequest)(nil),         // 98: vz.v1.CreateNetworkRequest
+	(*ListNetworksRequest)(nil),          // 99: vz.v1.ListNetworksRequest
+	(*SetNetworkRequest)(nil),            // 100: vz.v1.SetNetworkRequest
+	(*RemoveNetworkRequest)(nil),         // 101: vz.v1.RemoveNetworkRequest
+	(*EvacuateRequest)(nil),              // 102: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 103: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 104: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 105: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 106: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 107: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 108: vz.v1.ControlRollingRequest
+	(*AddUserRequest)(nil),               // 109: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 110: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 111: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 112: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 113: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 114: vz.v1.ReadAuditRequest
+	(*NetworkResponse)(nil),              // 115: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 116: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 117: vz.v1.RemoveNetworkResponse
+	(*MaintenanceResponse)(nil),          // 118: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 119: vz.v1.RollingResponse
+	(*UserResponse)(nil),                 // 120: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 121: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 122: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 123: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
 	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
-	89,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	92,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
 	0,   // 3: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
-	16,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
-	20,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	90,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	19,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
+	23,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
+	93,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
 	0,   // 7: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
-	25,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
-	30,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
-	91,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	92,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	94,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	28,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
+	33,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
+	94,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	95,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	97,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
 	0,   // 13: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
-	39,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	93,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	92,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
-	12,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
-	14,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
-	17,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	95,  // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
-	96,  // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
-	97,  // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
-	98,  // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
-	99,  // 24: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	100, // 25: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	101, // 26: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	102, // 27: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	103, // 28: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	104, // 29: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	105, // 30: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
-	18,  // 31: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	23,  // 32: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	21,  // 33: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
-	24,  // 34: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	26,  // 35: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	28,  // 36: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	29,  // 37: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	31,  // 38: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	31,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	31,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	32,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	34,  // 42: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	36,  // 43: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	38,  // 44: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	40,  // 45: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	42,  // 46: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	42,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
+	96,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	95,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	15,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
+	17,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
+	20,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
+	98,  // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
+	99,  // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
+	100, // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
+	101, // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
+	102, // 24: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	103, // 25: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	104, // 26: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	105, // 27: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	106, // 28: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	107, // 29: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	108, // 30: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	21,  // 31: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	26,  // 32: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	24,  // 33: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	27,  // 34: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	29,  // 35: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	31,  // 36: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	32,  // 37: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	34,  // 38: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	34,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	34,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	35,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	37,  // 42: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	39,  // 43: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	41,  // 44: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	43,  // 45: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	45,  // 46: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
 	1,   // 47: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
 	4,   // 48: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
 	5,   // 49: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
 	7,   // 50: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
 	8,   // 51: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 52: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	43,  // 53: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	45,  // 54: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	47,  // 55: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	49,  // 56: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	50,  // 57: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	52,  // 58: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	54,  // 59: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	75,  // 60: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	76,  // 61: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	56,  // 62: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	106, // 63: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	107, // 64: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	108, // 65: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	109, // 66: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	110, // 67: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	111, // 68: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	111, // 69: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	58,  // 70: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	60,  // 71: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	62,  // 72: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	64,  // 73: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	66,  // 74: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	68,  // 75: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	69,  // 76: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	70,  // 77: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	72,  // 78: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	73,  // 79: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	78,  // 80: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	24,  // 81: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	79,  // 82: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	81,  // 83: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	83,  // 84: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	84,  // 85: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	86,  // 86: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	87,  // 87: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	13,  // 88: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	15,  // 89: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	16,  // 90: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	112, // 91: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	113, // 92: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	112, // 93: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	114, // 94: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	115, // 95: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	115, // 96: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	115, // 97: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	115, // 98: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	116, // 99: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	116, // 100: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	116, // 101: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	19,  // 102: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	20,  // 103: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	22,  // 104: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	25,  // 105: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	27,  // 106: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	25,  // 107: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 108: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 109: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 110: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	25,  // 111: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 112: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	35,  // 113: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	37,  // 114: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	39,  // 115: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	41,  // 116: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	39,  // 117: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 118: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 119: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 120: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 121: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 122: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	11,  // 123: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	44,  // 124: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	46,  // 125: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	48,  // 126: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	48,  // 127: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	51,  // 128: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	53,  // 129: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	55,  // 130: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	77,  // 131: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	77,  // 132: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	57,  // 133: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	117, // 134: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	117, // 135: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	117, // 136: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	118, // 137: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	119, // 138: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	120, // 139: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	120, // 140: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	59,  // 141: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	61,  // 142: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	63,  // 143: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	65,  // 144: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	67,  // 145: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	67,  // 146: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	67,  // 147: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	71,  // 148: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	71,  // 149: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	74,  // 150: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	16,  // 151: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	27,  // 152: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	80,  // 153: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	82,  // 154: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	85,  // 155: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	85,  // 156: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	82,  // 157: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	88,  // 158: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	88,  // [88:159] is the sub-list for method output_type
-	17,  // [17:88] is the sub-list for method input_type
+	10,  // 52: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	11,  // 53: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	13,  // 54: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	46,  // 55: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	48,  // 56: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	50,  // 57: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	52,  // 58: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	53,  // 59: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	55,  // 60: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	57,  // 61: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	78,  // 62: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	79,  // 63: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	59,  // 64: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	109, // 65: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	110, // 66: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	111, // 67: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	112, // 68: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	113, // 69: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	114, // 70: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	114, // 71: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	61,  // 72: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	63,  // 73: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	65,  // 74: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	67,  // 75: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	69,  // 76: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	71,  // 77: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	72,  // 78: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	73,  // 79: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	75,  // 80: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	76,  // 81: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	81,  // 82: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	27,  // 83: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	82,  // 84: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	84,  // 85: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	86,  // 86: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	87,  // 87: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	89,  // 88: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	90,  // 89: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	16,  // 90: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	18,  // 91: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	19,  // 92: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	115, // 93: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	116, // 94: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	115, // 95: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	117, // 96: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	118, // 97: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	118, // 98: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	118, // 99: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	118, // 100: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	119, // 101: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	119, // 102: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	119, // 103: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	22,  // 104: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	23,  // 105: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	25,  // 106: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	28,  // 107: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	30,  // 108: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	28,  // 109: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 110: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 111: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 112: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 113: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 114: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	38,  // 115: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	40,  // 116: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	42,  // 117: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	44,  // 118: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	42,  // 119: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 120: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 121: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 122: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 123: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 124: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 125: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 126: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	14,  // 127: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	47,  // 128: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	49,  // 129: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	51,  // 130: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	51,  // 131: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	54,  // 132: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	56,  // 133: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	58,  // 134: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	80,  // 135: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	80,  // 136: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	60,  // 137: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	120, // 138: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	120, // 139: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	120, // 140: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	121, // 141: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	122, // 142: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	123, // 143: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	123, // 144: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	62,  // 145: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	64,  // 146: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	66,  // 147: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	68,  // 148: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	70,  // 149: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	70,  // 150: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	70,  // 151: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	74,  // 152: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	74,  // 153: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	77,  // 154: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	19,  // 155: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	30,  // 156: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	83,  // 157: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	85,  // 158: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	88,  // 159: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	88,  // 160: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	85,  // 161: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	91,  // 162: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	90,  // [90:163] is the sub-list for method output_type
+	17,  // [17:90] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5696,18 +5843,18 @@ func file_cluster_proto_init() {
 	file_maintenance_proto_init()
 	file_network_proto_init()
 	file_user_proto_init()
-	file_cluster_proto_msgTypes[23].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[26].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),
 		(*ImportTemplateRequest_Data)(nil),
 	}
-	file_cluster_proto_msgTypes[32].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[35].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_cluster_proto_msgTypes[33].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[36].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
@@ -5718,7 +5865,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   94,
+			NumMessages:   97,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

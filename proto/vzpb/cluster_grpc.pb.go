@@ -63,6 +63,8 @@ const (
 	Cluster_CreateBatch_FullMethodName        = "/vz.v1.Cluster/CreateBatch"
 	Cluster_GetMigrationLimits_FullMethodName = "/vz.v1.Cluster/GetMigrationLimits"
 	Cluster_SetMigrationLimits_FullMethodName = "/vz.v1.Cluster/SetMigrationLimits"
+	Cluster_GetDefaultLayout_FullMethodName   = "/vz.v1.Cluster/GetDefaultLayout"
+	Cluster_SetDefaultLayout_FullMethodName   = "/vz.v1.Cluster/SetDefaultLayout"
 	Cluster_WatchEvents_FullMethodName        = "/vz.v1.Cluster/WatchEvents"
 	Cluster_GetOperation_FullMethodName       = "/vz.v1.Cluster/GetOperation"
 	Cluster_AddMaster_FullMethodName          = "/vz.v1.Cluster/AddMaster"
@@ -159,6 +161,10 @@ type ClusterClient interface {
 	GetMigrationLimits(ctx context.Context, in *GetMigrationLimitsRequest, opts ...grpc.CallOption) (*MigrationLimits, error)
 	// SetMigrationLimits changes how many migrations each node takes part in at a time.
 	SetMigrationLimits(ctx context.Context, in *SetMigrationLimitsRequest, opts ...grpc.CallOption) (*MigrationLimits, error)
+	// GetDefaultLayout tells the layout of containers that are created without one.
+	GetDefaultLayout(ctx context.Context, in *GetDefaultLayoutRequest, opts ...grpc.CallOption) (*DefaultLayout, error)
+	// SetDefaultLayout changes it. Existing containers keep theirs.
+	SetDefaultLayout(ctx context.Context, in *SetDefaultLayoutRequest, opts ...grpc.CallOption) (*DefaultLayout, error)
 	// WatchEvents sends the buffered events, then new ones until the client ends it.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
 	// GetOperation finds out how an operation ended, by its key.
@@ -614,6 +620,26 @@ func (c *clusterClient) SetMigrationLimits(ctx context.Context, in *SetMigration
 	return out, nil
 }
 
+func (c *clusterClient) GetDefaultLayout(ctx context.Context, in *GetDefaultLayoutRequest, opts ...grpc.CallOption) (*DefaultLayout, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DefaultLayout)
+	err := c.cc.Invoke(ctx, Cluster_GetDefaultLayout_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetDefaultLayout(ctx context.Context, in *SetDefaultLayoutRequest, opts ...grpc.CallOption) (*DefaultLayout, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DefaultLayout)
+	err := c.cc.Invoke(ctx, Cluster_SetDefaultLayout_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[4], Cluster_WatchEvents_FullMethodName, cOpts...)
@@ -1059,6 +1085,10 @@ type ClusterServer interface {
 	GetMigrationLimits(context.Context, *GetMigrationLimitsRequest) (*MigrationLimits, error)
 	// SetMigrationLimits changes how many migrations each node takes part in at a time.
 	SetMigrationLimits(context.Context, *SetMigrationLimitsRequest) (*MigrationLimits, error)
+	// GetDefaultLayout tells the layout of containers that are created without one.
+	GetDefaultLayout(context.Context, *GetDefaultLayoutRequest) (*DefaultLayout, error)
+	// SetDefaultLayout changes it. Existing containers keep theirs.
+	SetDefaultLayout(context.Context, *SetDefaultLayoutRequest) (*DefaultLayout, error)
 	// WatchEvents sends the buffered events, then new ones until the client ends it.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
 	// GetOperation finds out how an operation ended, by its key.
@@ -1244,6 +1274,12 @@ func (UnimplementedClusterServer) GetMigrationLimits(context.Context, *GetMigrat
 }
 func (UnimplementedClusterServer) SetMigrationLimits(context.Context, *SetMigrationLimitsRequest) (*MigrationLimits, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetMigrationLimits not implemented")
+}
+func (UnimplementedClusterServer) GetDefaultLayout(context.Context, *GetDefaultLayoutRequest) (*DefaultLayout, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetDefaultLayout not implemented")
+}
+func (UnimplementedClusterServer) SetDefaultLayout(context.Context, *SetDefaultLayoutRequest) (*DefaultLayout, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetDefaultLayout not implemented")
 }
 func (UnimplementedClusterServer) WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchEvents not implemented")
@@ -1964,6 +2000,42 @@ func _Cluster_SetMigrationLimits_Handler(srv interface{}, ctx context.Context, d
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).SetMigrationLimits(ctx, req.(*SetMigrationLimitsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetDefaultLayout_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetDefaultLayoutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetDefaultLayout(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetDefaultLayout_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetDefaultLayout(ctx, req.(*GetDefaultLayoutRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetDefaultLayout_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetDefaultLayoutRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetDefaultLayout(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetDefaultLayout_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetDefaultLayout(ctx, req.(*SetDefaultLayoutRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -2725,6 +2797,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetMigrationLimits",
 			Handler:    _Cluster_SetMigrationLimits_Handler,
+		},
+		{
+			MethodName: "GetDefaultLayout",
+			Handler:    _Cluster_GetDefaultLayout_Handler,
+		},
+		{
+			MethodName: "SetDefaultLayout",
+			Handler:    _Cluster_SetDefaultLayout_Handler,
 		},
 		{
 			MethodName: "GetOperation",

@@ -96,6 +96,7 @@ type Usage struct {
 	DiskReadBytes  uint64                 `protobuf:"varint,60,opt,name=disk_read_bytes,json=diskReadBytes,proto3" json:"disk_read_bytes,omitempty"` // since start
 	DiskWriteBytes uint64                 `protobuf:"varint,61,opt,name=disk_write_bytes,json=diskWriteBytes,proto3" json:"disk_write_bytes,omitempty"`
 	AnonBytes      uint64                 `protobuf:"varint,62,opt,name=anon_bytes,json=anonBytes,proto3" json:"anon_bytes,omitempty"` // the part of memory_bytes that only swap can free
+	Counters       *Counters              `protobuf:"bytes,63,opt,name=counters,proto3" json:"counters,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -193,6 +194,150 @@ func (x *Usage) GetAnonBytes() uint64 {
 	return 0
 }
 
+func (x *Usage) GetCounters() *Counters {
+	if x != nil {
+		return x.Counters
+	}
+	return nil
+}
+
+// Counters is a cluster.Counters, since the container came to this node.
+type Counters struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Resources        []*Counter             `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`   // in the order of its Resources
+	Totals           []uint64               `protobuf:"varint,2,rep,packed,name=totals,proto3" json:"totals,omitempty"` // in the order of its Totals: OOM kills first
+	IoprioUnenforced bool                   `protobuf:"varint,3,opt,name=ioprio_unenforced,json=ioprioUnenforced,proto3" json:"ioprio_unenforced,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Counters) Reset() {
+	*x = Counters{}
+	mi := &file_common_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Counters) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Counters) ProtoMessage() {}
+
+func (x *Counters) ProtoReflect() protoreflect.Message {
+	mi := &file_common_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Counters.ProtoReflect.Descriptor instead.
+func (*Counters) Descriptor() ([]byte, []int) {
+	return file_common_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Counters) GetResources() []*Counter {
+	if x != nil {
+		return x.Resources
+	}
+	return nil
+}
+
+func (x *Counters) GetTotals() []uint64 {
+	if x != nil {
+		return x.Totals
+	}
+	return nil
+}
+
+func (x *Counters) GetIoprioUnenforced() bool {
+	if x != nil {
+		return x.IoprioUnenforced
+	}
+	return false
+}
+
+type Counter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Held          uint64                 `protobuf:"varint,1,opt,name=held,proto3" json:"held,omitempty"`
+	Peak          uint64                 `protobuf:"varint,2,opt,name=peak,proto3" json:"peak,omitempty"`
+	Limit         uint64                 `protobuf:"varint,3,opt,name=limit,proto3" json:"limit,omitempty"`
+	Failures      uint64                 `protobuf:"varint,4,opt,name=failures,proto3" json:"failures,omitempty"`
+	Unenforced    bool                   `protobuf:"varint,5,opt,name=unenforced,proto3" json:"unenforced,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Counter) Reset() {
+	*x = Counter{}
+	mi := &file_common_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Counter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Counter) ProtoMessage() {}
+
+func (x *Counter) ProtoReflect() protoreflect.Message {
+	mi := &file_common_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Counter.ProtoReflect.Descriptor instead.
+func (*Counter) Descriptor() ([]byte, []int) {
+	return file_common_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Counter) GetHeld() uint64 {
+	if x != nil {
+		return x.Held
+	}
+	return 0
+}
+
+func (x *Counter) GetPeak() uint64 {
+	if x != nil {
+		return x.Peak
+	}
+	return 0
+}
+
+func (x *Counter) GetLimit() uint64 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
+func (x *Counter) GetFailures() uint64 {
+	if x != nil {
+		return x.Failures
+	}
+	return 0
+}
+
+func (x *Counter) GetUnenforced() bool {
+	if x != nil {
+		return x.Unenforced
+	}
+	return false
+}
+
 // StageTime is one timed step of a migration as one side saw it.
 type StageTime struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -205,7 +350,7 @@ type StageTime struct {
 
 func (x *StageTime) Reset() {
 	*x = StageTime{}
-	mi := &file_common_proto_msgTypes[2]
+	mi := &file_common_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -217,7 +362,7 @@ func (x *StageTime) String() string {
 func (*StageTime) ProtoMessage() {}
 
 func (x *StageTime) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[2]
+	mi := &file_common_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -230,7 +375,7 @@ func (x *StageTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageTime.ProtoReflect.Descriptor instead.
 func (*StageTime) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{2}
+	return file_common_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *StageTime) GetStage() string {
@@ -269,7 +414,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_common_proto_msgTypes[3]
+	mi := &file_common_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -281,7 +426,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[3]
+	mi := &file_common_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -294,7 +439,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{3}
+	return file_common_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Progress) GetWhat() string {
@@ -348,7 +493,7 @@ const file_common_proto_rawDesc = "" +
 	"\tcpu_milli\x18\x01 \x01(\x04R\bcpuMilli\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\xa9\x02\n" +
+	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\xd6\x02\n" +
 	"\x05Usage\x12\x15\n" +
 	"\x06cpu_ns\x18\x01 \x01(\x04R\x05cpuNs\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
@@ -362,7 +507,20 @@ const file_common_proto_rawDesc = "" +
 	"\x0fdisk_read_bytes\x18< \x01(\x04R\rdiskReadBytes\x12(\n" +
 	"\x10disk_write_bytes\x18= \x01(\x04R\x0ediskWriteBytes\x12\x1d\n" +
 	"\n" +
-	"anon_bytes\x18> \x01(\x04R\tanonBytes\"f\n" +
+	"anon_bytes\x18> \x01(\x04R\tanonBytes\x12+\n" +
+	"\bcounters\x18? \x01(\v2\x0f.vz.v1.CountersR\bcounters\"}\n" +
+	"\bCounters\x12,\n" +
+	"\tresources\x18\x01 \x03(\v2\x0e.vz.v1.CounterR\tresources\x12\x16\n" +
+	"\x06totals\x18\x02 \x03(\x04R\x06totals\x12+\n" +
+	"\x11ioprio_unenforced\x18\x03 \x01(\bR\x10ioprioUnenforced\"\x83\x01\n" +
+	"\aCounter\x12\x12\n" +
+	"\x04held\x18\x01 \x01(\x04R\x04held\x12\x12\n" +
+	"\x04peak\x18\x02 \x01(\x04R\x04peak\x12\x14\n" +
+	"\x05limit\x18\x03 \x01(\x04R\x05limit\x12\x1a\n" +
+	"\bfailures\x18\x04 \x01(\x04R\bfailures\x12\x1e\n" +
+	"\n" +
+	"unenforced\x18\x05 \x01(\bR\n" +
+	"unenforced\"f\n" +
 	"\tStageTime\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\tR\x05stage\x12\"\n" +
 	"\rstart_unix_ns\x18\x02 \x01(\x03R\vstartUnixNs\x12\x1f\n" +
@@ -392,19 +550,23 @@ func file_common_proto_rawDescGZIP() []byte {
 	return file_common_proto_rawDescData
 }
 
-var file_common_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_common_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_common_proto_goTypes = []any{
 	(*Resources)(nil), // 0: vz.v1.Resources
 	(*Usage)(nil),     // 1: vz.v1.Usage
-	(*StageTime)(nil), // 2: vz.v1.StageTime
-	(*Progress)(nil),  // 3: vz.v1.Progress
+	(*Counters)(nil),  // 2: vz.v1.Counters
+	(*Counter)(nil),   // 3: vz.v1.Counter
+	(*StageTime)(nil), // 4: vz.v1.StageTime
+	(*Progress)(nil),  // 5: vz.v1.Progress
 }
 var file_common_proto_depIdxs = []int32{
-	0, // [0:0] is the sub-list for method output_type
-	0, // [0:0] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	2, // 0: vz.v1.Usage.counters:type_name -> vz.v1.Counters
+	3, // 1: vz.v1.Counters.resources:type_name -> vz.v1.Counter
+	2, // [2:2] is the sub-list for method output_type
+	2, // [2:2] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_common_proto_init() }
@@ -418,7 +580,7 @@ func file_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_common_proto_rawDesc), len(file_common_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

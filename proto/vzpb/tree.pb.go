@@ -287,6 +287,7 @@ type TreeEntry struct {
 	Extents       []uint64 `protobuf:"varint,11,rep,packed,name=extents,proto3" json:"extents,omitempty"`
 	Parked        uint32   `protobuf:"varint,12,opt,name=parked,proto3" json:"parked,omitempty"` // from 1
 	Known         []byte   `protobuf:"bytes,13,opt,name=known,proto3" json:"known,omitempty"`    // the content of the only extent is not in the batch: it has this digest and was offered by a TransferKnown
+	Inode         uint64   `protobuf:"varint,14,opt,name=inode,proto3" json:"inode,omitempty"`   // of an entry that is made: the number that it is to have; 0: any
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -412,6 +413,13 @@ func (x *TreeEntry) GetKnown() []byte {
 	return nil
 }
 
+func (x *TreeEntry) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
 type TreeXattr struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -478,7 +486,7 @@ const file_tree_proto_rawDesc = "" +
 	"\tdata_size\x18\x05 \x01(\rR\bdataSize\x12\x18\n" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"9\n" +
 	"\vTreeEntries\x12*\n" +
-	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xcb\x02\n" +
+	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xe1\x02\n" +
 	"\tTreeEntry\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.vz.v1.TreeActionR\x06action\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\fR\x04path\x12\x12\n" +
@@ -493,7 +501,8 @@ const file_tree_proto_rawDesc = "" +
 	" \x03(\v2\x10.vz.v1.TreeXattrR\x06xattrs\x12\x18\n" +
 	"\aextents\x18\v \x03(\x04R\aextents\x12\x16\n" +
 	"\x06parked\x18\f \x01(\rR\x06parked\x12\x14\n" +
-	"\x05known\x18\r \x01(\fR\x05known\"5\n" +
+	"\x05known\x18\r \x01(\fR\x05known\x12\x14\n" +
+	"\x05inode\x18\x0e \x01(\x04R\x05inode\"5\n" +
 	"\tTreeXattr\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value*G\n" +

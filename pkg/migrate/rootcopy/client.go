@@ -19,6 +19,8 @@ type Config struct {
 	Dial    Dial
 	Streams int    // 0: as many as this host has processors, 4 at most
 	BWLimit uint64 // bytes per second over all streams; 0: no limit
+	// KeepInodes: see [rootsync.Sender.KeepInodes].
+	KeepInodes bool
 	// Open names the transfer to the target. Lane and session are filled in. nil for a [Server].
 	Open *vzpb.TransferOpen
 	// Reply gets what the target says besides that a round is done. It must not block. May be nil.
@@ -66,6 +68,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	var err error
 	if c.sender, err = rootsync.NewSender(cfg.Root, cfg.Tracker); err != nil {
 		return nil, err
+	}
+	if cfg.KeepInodes {
+		c.sender.KeepInodes()
 	}
 	if err := c.Connect(ctx); err != nil {
 		c.sender.Close()

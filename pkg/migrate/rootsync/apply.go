@@ -66,7 +66,7 @@ func (a *applier) entry(e *vzpb.TreeEntry) error {
 	case vzpb.TreeAction_TREE_ACTION_PUT:
 		return a.put(parent, path, name, e)
 	case vzpb.TreeAction_TREE_ACTION_BEGIN:
-		fd, err := a.create(parent, path, name, 0o600)
+		fd, err := a.create(parent, path, name, 0o600, e)
 		if err != nil {
 			return err
 		}
@@ -74,6 +74,7 @@ func (a *applier) entry(e *vzpb.TreeEntry) error {
 	case vzpb.TreeAction_TREE_ACTION_WRITE, vzpb.TreeAction_TREE_ACTION_FINISH:
 		return a.patch(parent, path, name, e)
 	case vzpb.TreeAction_TREE_ACTION_LINK:
+		defer a.r.numbers.named(parent, path, name)
 		return a.link(parent, name, string(e.Link))
 	case vzpb.TreeAction_TREE_ACTION_DELETE:
 		a.rest = true
@@ -82,6 +83,7 @@ func (a *applier) entry(e *vzpb.TreeEntry) error {
 		a.rest = true
 		return a.r.parking(func(p *parking) error { return p.take(parent, name, e.Parked) })
 	case vzpb.TreeAction_TREE_ACTION_UNPARK:
+		defer a.r.numbers.named(parent, path, name)
 		a.rest = true
 		return a.r.parking(func(p *parking) error {
 			if err := removeAll(parent, name); err != nil {
@@ -124,7 +126,7 @@ func (a *applier) put(parent int, path, name string, e *vzpb.TreeEntry) error {
 	case unix.S_IFDIR:
 		return a.directory(parent, path, name, e)
 	case unix.S_IFREG:
-		fd, err := a.create(parent, path, name, e.Mode&0o777)
+		fd, err := a.create(parent, path, name, e.Mode&0o777, e)
 		if err != nil {
 			return err
 		}
@@ -161,13 +163,26 @@ func (a *applier) make(parent int, name string, create func() error) error {
 	return err
 }
 
+// numbered returns a function that creates with the inode number of e, if that names one.
+func (a *applier) numbered(e *vzpb.TreeEntry, c creation) func() error {
+	if e.Inode == 0 {
+		return c.create
+	}
+	return func() error {
+		if !a.r.keepInodes {
+			return errors.New("inode numbers are kept only in an image")
+		}
+		return a.r.numbers.create(a.r.root, string(e.Path), e.Inode, c)
+	}
+}
+
 // create makes a new, empty regular file.
-func (a *applier) create(parent int, path, name string, mode uint32) (fd int, err error) {
+func (a *applier) create(parent int, path, name string, mode uint32, e *vzpb.TreeEntry) (fd int, err error) {
 	a.files = append(a.files, path)
-	err = a.make(parent, name, func() (err error) {
+	err = a.make(parent, name, a.numbered(e, creation{parent, name, func() (err error) {
 		fd, err = unix.Openat(parent, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 		return err
-	})
+	}, &fd}))
 	return fd, err
 }
 
@@ -297,7 +312,7 @@ func (a *applier) directory(parent int, path, name string, e *vzpb.TreeEntry) er
 	const flags = unix.O_RDONLY | unix.O_DIRECTORY
 	fd, err := beneath(parent, name, flags)
 	if gone(err) {
-		if err := a.make(parent, name, func() error { return unix.Mkdirat(parent, name, 0o700) }); err != nil {
+		if err := a.make(parent, name, a.numbered(e, creation{parent, name, func() error { return unix.Mkdirat(parent, name, 0o700) }, nil})); err != nil {
 			return err
 		}
 		fd, err = beneath(parent, name, flags)
@@ -329,7 +344,7 @@ func (a *applier) symlink(parent int, name string, e *vzpb.TreeEntry) error {
 		return fmt.Errorf("symbolic link of %d bytes", len(e.Link))
 	}
 	target := string(e.Link) // any text: nothing on this host ever follows it
-	if err := a.make(parent, name, func() error { return unix.Symlinkat(target, parent, name) }); err != nil {
+	if err := a.make(parent, name, a.numbered(e, creation{parent, name, func() error { return unix.Symlinkat(target, parent, name) }, nil})); err != nil {
 		return err
 	}
 	if err := unix.Fchownat(parent, name, int(e.Uid), int(e.Gid), unix.AT_SYMLINK_NOFOLLOW); err != nil {
@@ -349,7 +364,7 @@ func (a *applier) symlink(parent int, name string, e *vzpb.TreeEntry) error {
 }
 
 func (a *applier) special(parent int, name string, e *vzpb.TreeEntry, rdev uint64) error {
-	err := a.make(parent, name, func() error { return unix.Mknodat(parent, name, e.Mode&unix.S_IFMT|0o600, int(rdev)) })
+	err := a.make(parent, name, a.numbered(e, creation{parent, name, func() error { return unix.Mknodat(parent, name, e.Mode&unix.S_IFMT|0o600, int(rdev)) }, nil}))
 	if err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ func (r *Receiver) parking(f func(*parking) error) error {
 			return err
 		}
 		p := &parking{root: r.root, name: ".parked-" + hex.EncodeToString(id[:])}
-		if err := unix.Mkdirat(p.root, p.name, 0o700); err != nil {
+		if err := r.numbers.aside(creation{p.root, p.name, func() error { return unix.Mkdirat(p.root, p.name, 0o700) }, nil}); err != nil {
 			return err
 		}
 		var err error

@@ -33,10 +33,23 @@ func TestTreesBecomeEqual(t *testing.T) {
 				defer os.RemoveAll(filepath.Dir(src))
 				must(t, os.MkdirAll(src, 0o755))
 				must(t, os.MkdirAll(dst, 0o755))
-				roundsMakeEqual(t, src, dst, tracked)
+				roundsMakeEqual(t, src, dst, tracked, false)
 			})
 		})
 	}
+}
+
+// On file systems of their own, the trees also get the same inode numbers.
+func TestInodeNumbersBecomeEqual(t *testing.T) {
+	src, dst := rootsync.Image(t, "8192"), rootsync.Image(t, "8192")
+	rapid.Check(t, func(t *rapid.T) {
+		entries, err := os.ReadDir(src)
+		must(t, err)
+		for _, e := range entries {
+			must(t, os.RemoveAll(filepath.Join(src, e.Name())))
+		}
+		roundsMakeEqual(t, src, dst, rapid.Bool().Draw(t, "tracked"), true)
+	})
 }
 
 func must(t *rapid.T, err error) {
@@ -64,7 +77,7 @@ func (l *cutLane) Send(ctx context.Context, b *vzpb.TreeBatch) error {
 	return l.Lane.Send(ctx, b)
 }
 
-func roundsMakeEqual(t *rapid.T, src, dst string, tracked bool) {
+func roundsMakeEqual(t *rapid.T, src, dst string, tracked, keepInodes bool) {
 	choices := treetest.Draw(t)
 	must(t, treetest.Grow(choices, src, rapid.IntRange(0, 40).Draw(t, "before")))
 	m, err := treetest.NewMutator(choices, src)
@@ -87,7 +100,10 @@ func roundsMakeEqual(t *rapid.T, src, dst string, tracked bool) {
 	s, err := rootsync.NewSender(src, tracker)
 	must(t, err)
 	defer s.Close()
-	r, err := rootsync.NewReceiver(dst, rootsync.Limits{})
+	if keepInodes {
+		s.KeepInodes()
+	}
+	r, err := rootsync.NewReceiver(dst, rootsync.Limits{OwnFileSystem: keepInodes})
 	must(t, err)
 	defer r.Close()
 	if rapid.Bool().Draw(t, "content is known") { // and changes, since it is the source's own
@@ -125,4 +141,8 @@ func roundsMakeEqual(t *rapid.T, src, dst string, tracked bool) {
 	s.Looked(nil)
 	round(true)
 	must(t, treetest.Compare(src, dst, treetest.Options{}))
+	if keepInodes {
+		must(t, r.CheckInodes())
+		rootsync.SameInodes(t, src, dst)
+	}
 }

@@ -168,7 +168,7 @@ func (w *worker) whole(ctx context.Context, it *item) error {
 	if err := w.p.room(ctx, 0); err != nil {
 		return err
 	}
-	e := &vzpb.TreeEntry{Path: []byte(it.path), Mode: m.mode, Uid: m.uid, Gid: m.gid, MtimeNs: m.mtimeNs}
+	e := &vzpb.TreeEntry{Path: []byte(it.path), Mode: m.mode, Uid: m.uid, Gid: m.gid, MtimeNs: m.mtimeNs, Inode: w.s.inodeOf(n)}
 	switch m.kind() {
 	case unix.S_IFLNK:
 		buf := make([]byte, maxPath+1)
@@ -240,7 +240,7 @@ func (w *worker) small(ctx context.Context, it *item, fd int) error {
 		return nil // only its times had been no proof
 	}
 	if n.file == nil {
-		e.Action = vzpb.TreeAction_TREE_ACTION_PUT
+		e.Action, e.Inode = vzpb.TreeAction_TREE_ACTION_PUT, w.s.inodeOf(n)
 		n.has(&file{blocks: []blockHash{h}})
 	} else if !same {
 		n.file.blocks[0], n.file.brought = h, 0

@@ -23,6 +23,9 @@ type Receiver struct {
 	room *room
 	sums digests
 
+	keepInodes bool
+	numbers    numbering
+
 	mu       sync.Mutex
 	changed  *sync.Cond
 	applied  uint64          // all batches up to this number
@@ -47,7 +50,7 @@ func NewReceiver(root string, limits Limits) (*Receiver, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("empty %s: %w", root, err)
 	}
-	r := &Receiver{root: fd, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[string]int64{}, touched: map[string]struct{}{}, syncDirs: map[string]struct{}{}}
+	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[string]int64{}, touched: map[string]struct{}{}, syncDirs: map[string]struct{}{}}
 	r.changed = sync.NewCond(&r.mu)
 	return r, nil
 }
@@ -85,7 +88,7 @@ func (r *Receiver) Close() error {
 	r.fail(errors.New("the receiver is closed"))
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return errors.Join(r.park.close(), r.endOffer(), unix.Close(r.root))
+	return errors.Join(r.park.close(), r.numbers.close(), r.endOffer(), unix.Close(r.root))
 }
 
 // Sum names everything up to the first gap: what a sender would not send again after a cut.
@@ -272,6 +275,9 @@ func (r *Receiver) EndRound(ctx context.Context, last uint64) error {
 	park := r.park
 	r.park = nil
 	if err := park.close(); err != nil {
+		return err
+	}
+	if err := r.renumber(); err != nil {
 		return err
 	}
 	for path := range r.touched {

@@ -13,6 +13,8 @@ import (
 type Limits struct {
 	Bytes  uint64 // allocated on disk
 	Inodes uint64
+	// OwnFileSystem: nothing else is on the tree's file system, so the stream may choose inode numbers. See [Sender.KeepInodes].
+	OwnFileSystem bool
 }
 
 // LimitError says that the stream wants more than was reserved.
@@ -68,7 +70,7 @@ func (r *room) take(n Limits) error {
 	if err != nil {
 		return fmt.Errorf("measure the tree: %w", err)
 	}
-	r.used = Limits{used.Bytes + n.Bytes, used.Inodes + n.Inodes}
+	r.used = Limits{Bytes: used.Bytes + n.Bytes, Inodes: used.Inodes + n.Inodes}
 	switch {
 	case r.used.Bytes > r.limits.Bytes:
 		return &LimitError{"bytes", r.limits.Bytes}

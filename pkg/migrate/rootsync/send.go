@@ -36,6 +36,8 @@ type Sender struct {
 	known   *known       // nil: nothing
 	hashes  atomic.Int64 // in the index
 
+	keepInodes bool
+
 	// complete: a look at the whole tree has been delivered, so that the tracker's word is enough.
 	complete    bool
 	undelivered []string // names that the last round could not send
@@ -374,7 +376,7 @@ func (r *sending) begin(ctx context.Context, p *packer, it *item, moved []move) 
 		if err := p.room(ctx, 0); err != nil {
 			return err
 		}
-		e := &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_BEGIN, Path: []byte(it.path)}
+		e := &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_BEGIN, Path: []byte(it.path), Inode: r.s.inodeOf(n)}
 		if i := slices.IndexFunc(moved, func(m move) bool { return m.to == n }); i >= 0 {
 			e.Action, e.Parked = vzpb.TreeAction_TREE_ACTION_UNPARK, uint32(i+1)
 			n.has(&file{blockLog: moved[i].file.blockLog, blocks: moved[i].file.blocks, longer: moved[i].file.longer})

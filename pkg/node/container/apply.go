@@ -44,6 +44,23 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		if err := lc.Set(cfg); err != nil {
 			return err
 		}
+		m, _, err := r.newCgroups(c)
+		if err != nil {
+			return err
+		}
+		if err := r.setHostLimits(m.GetPaths(), c, rec.Spec.Spec); err != nil {
+			return err
+		}
+	}
+	if old := rec.Spec.Spec.Disk(); c.DiskBefore != nil || old != c.Spec.Disk() {
+		// The epoch must not wait for a change that may fail. SpecGen does, so that a next agent finishes it.
+		rec.Epoch, rec.Spec = c.Epoch, c
+		if err := r.record(ctx, rec); err != nil {
+			return err
+		}
+		if err := r.changeDisk(ctx, c, st == libcontainer.Stopped); err != nil {
+			return err
+		}
 	}
 	old := rec
 	rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
@@ -99,7 +116,7 @@ func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch) 
 		// What a Create of this epoch or an interrupted Remove left.
 		stage := r.stageDir(ctid, createAttempt)
 		if half, err := readRecord(stageRecord(stage)); err == nil && half.Epoch == epoch {
-			if err := os.RemoveAll(stage); err != nil {
+			if err := r.removeStage(stage); err != nil {
 				return err
 			}
 		}
@@ -110,7 +127,7 @@ func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch) 
 		if errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
-		return errors.Join(err, os.RemoveAll(r.retiredDir(ctid, epoch)))
+		return errors.Join(err, r.roots.Remove(r.retiredDir(ctid, epoch)))
 	}
 	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.clean(ctid) }); err != nil {
 		return err
@@ -123,7 +140,7 @@ func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch) 
 		return err
 	}
 	r.log.Info("container removed", "ctid", ctid, "epoch", epoch)
-	return os.RemoveAll(retired)
+	return r.roots.Remove(retired)
 }
 
 func (r *Runtime) retiredDir(ctid string, epoch cluster.Epoch) string {
@@ -133,7 +150,7 @@ func (r *Runtime) retiredDir(ctid string, epoch cluster.Epoch) string {
 // retire takes the root of a copy out of its place, which is the moment from which on the copy no longer counts. Nothing may run in it.
 func (r *Runtime) retire(ctid string, epoch cluster.Epoch) (string, error) {
 	to := r.retiredDir(ctid, epoch)
-	if err := os.RemoveAll(to); err != nil {
+	if err := r.roots.Remove(to); err != nil {
 		return "", err
 	}
 	if err := renameDurably(r.rootDir(ctid), to); err != nil {
@@ -144,6 +161,9 @@ func (r *Runtime) retire(ctid string, epoch cluster.Epoch) (string, error) {
 
 // forget removes a copy's record and log, after its root is gone.
 func (r *Runtime) forget(ctid string) error {
+	r.account(ctid).Close()
+	defer r.accounts.Delete(ctid)
+	defer r.stoppedMeters.Delete(ctid)
 	if err := os.RemoveAll(filepath.Dir(r.consoleLog(ctid))); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func (r *Runtime) units() []carry.Unit {
 }
 
 func (r *Runtime) guest(c cluster.Container, m cgroups.Manager, init int) *carry.Guest {
-	g := &carry.Guest{Container: c, Init: init, Pids: func() ([]int, error) { return pids(m) }, StableInodes: c.Spec.Storage != ""}
+	g := &carry.Guest{Container: c, Init: init, Pids: func() ([]int, error) { return pids(m) }, StableInodes: c.Spec.Storage != "" || r.keepsInodes(c)}
 	g.Isolate = func() error {
 		n, _ := r.attachment(c)
 		return n.Close()

@@ -34,7 +34,7 @@ func (r *Runtime) Create(ctx context.Context, c cluster.Container, templateTar s
 		return nil
 	}
 	stage := r.stageDir(c.CTID, createAttempt)
-	if err := os.RemoveAll(stage); err != nil {
+	if err := r.removeStage(stage); err != nil {
 		return fmt.Errorf("create %s: %w", c.CTID, err)
 	}
 	if err := r.create(ctx, c, templateTar, stage); err != nil {
@@ -62,7 +62,7 @@ func (r *Runtime) create(ctx context.Context, c cluster.Container, templateTar, 
 	if err := os.MkdirAll(stage, 0o755); err != nil {
 		return err
 	}
-	root, err := r.newRoot(c, stage)
+	root, err := r.newRoot(ctx, c, stage)
 	if err != nil {
 		return err
 	}
@@ -74,8 +74,7 @@ func (r *Runtime) create(ctx context.Context, c cluster.Container, templateTar, 
 	if err := writeRecord(stageRecord(stage), rec); err != nil {
 		return err
 	}
-	opt := unpack.Options{IDBase: c.IDBase, IDRange: cluster.IDRange, MaxBytes: c.Spec.Resources.DiskBytes}
-	if err := unpack.File(ctx, templateTar, root, opt); err != nil {
+	if err := r.populate(ctx, c, templateTar, root); err != nil {
 		return fmt.Errorf("unpack template: %w", err)
 	}
 	if err := r.writeNames(root, c); err != nil {
@@ -87,10 +86,25 @@ func (r *Runtime) create(ctx context.Context, c cluster.Container, templateTar, 
 	return r.goLive(ctx, stage, rec)
 }
 
+// populate fills a new root from its template.
+func (r *Runtime) populate(ctx context.Context, c cluster.Container, templateTar, root string) error {
+	limit := c.Spec.Limits().DiskBytes
+	into := func(dir string, idBase uint32) error {
+		return unpack.File(ctx, templateTar, dir, unpack.Options{IDBase: idBase, IDRange: cluster.IDRange, MaxBytes: limit})
+	}
+	if c.Spec.Storage != "" || c.Spec.Layout == cluster.LayoutImage || limit > 0 && uint64(fileSize(templateTar)) > limit { // unpack checks the limit
+		return into(root, c.IDBase)
+	}
+	return r.roots.Populate(ctx, root, c.Digest, c.IDBase, into)
+}
+
 // newRoot makes the directory that a new container's files go into, on the file system that they are to stay on.
-func (r *Runtime) newRoot(c cluster.Container, stage string) (string, error) {
+func (r *Runtime) newRoot(ctx context.Context, c cluster.Container, stage string) (string, error) {
 	if c.Spec.Storage == "" {
-		return stageRoot(stage), os.MkdirAll(stageRoot(stage), 0o755)
+		if err := r.roots.Driver(c.Spec.Layout).Create(ctx, stageRoot(stage), c.Spec.Disk()); err != nil {
+			return "", err
+		}
+		return r.files(ctx, stageRoot(stage))
 	}
 	s, err := r.storage(c.Spec.Storage)
 	if err != nil {
@@ -101,7 +115,7 @@ func (r *Runtime) newRoot(c cluster.Container, stage string) (string, error) {
 
 // unstage removes what a failed create has made.
 func (r *Runtime) unstage(c cluster.Container, stage string) error {
-	err := os.RemoveAll(stage)
+	err := r.removeStage(stage)
 	if c.Spec.Storage != "" {
 		if s, serr := r.storage(c.Spec.Storage); serr == nil {
 			err = errors.Join(err, s.Unstage(c.CTID, c.Epoch))
@@ -128,7 +142,7 @@ func (r *Runtime) publish(ctx context.Context, c cluster.Container, rec Record, 
 	if err := r.link(c.CTID, s); err != nil {
 		return err
 	}
-	return os.RemoveAll(stage)
+	return r.removeStage(stage)
 }
 
 // goLive makes a complete staging directory the live copy: its files are synced, then the record is written, then the root is renamed into
@@ -142,7 +156,7 @@ func (r *Runtime) goLive(ctx context.Context, stage string, rec Record) error {
 		if err := r.record(ctx, rec); err != nil {
 			return err
 		}
-		return os.RemoveAll(stage)
+		return r.removeStage(stage)
 	}
 	if err := syncFS(root); err != nil {
 		return err
@@ -153,7 +167,7 @@ func (r *Runtime) goLive(ctx context.Context, stage string, rec Record) error {
 	if err := failpoint.Do(ctx, failpoint.HostLive, func() error { return renameDurably(root, r.rootDir(rec.CTID)) }); err != nil {
 		return fmt.Errorf("put the root in place: %w", err)
 	}
-	return os.RemoveAll(stage)
+	return r.removeStage(stage)
 }
 
 // syncFS makes everything durable on the file system that holds path.

@@ -6,12 +6,14 @@
 // All paths are under [Config.DataDir] (/vz) and [Config.RunDir] (/run/vzcluster, gone after a boot):
 //
 //	private/CTID                     the root, owned by ids shifted by Container.IDBase
+//	private/.images/                 the images that roots of that layout are links into: see package storage
 //	private/.staging/CTID.ATTEMPT/   a copy that is being made: root/ and record.json
 //	private/.former/CTID.ATTEMPT/    files that an aborted migration had brought: no copy, and kept for the next attempt for a while
 //	private/.retired/CTID.EPOCH/     a dead copy that is being removed
 //	conf/CTID.json                   the durable [Record]: epoch, generations, the container as last ordered
 //	root/CTID                        where the root is mounted while the container runs
 //	log/CTID/console.log             what init wrote to /dev/console
+//	log/CTID/counters.json           peaks and fail counts
 //	run: runc/CTID                   libcontainer's state
 //	run: dev/CTID/{dev,shm,mask}     a tmpfs made by the host, bind-mounted as the container's /dev and /dev/shm
 //

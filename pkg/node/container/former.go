@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
 	"golang.org/x/sys/unix"
@@ -19,7 +20,7 @@ const formerFor = 15 * time.Minute
 // keepFormer takes the files of an aborted attempt out of its staging directory, if the disk has room for them and the next attempt.
 func (r *Runtime) keepFormer(a migrate.Attempt) error {
 	root, to := stageRoot(r.stageDir(a.Container.CTID, a.ID)), r.formerDir(a.Container.CTID, a.ID)
-	if a.Container.Spec.Storage != "" {
+	if a.Container.Spec.Storage != "" || a.Container.Spec.Layout == cluster.LayoutImage {
 		return nil
 	}
 	if err := os.Remove(root); err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -44,7 +45,7 @@ func (r *Runtime) keepFormer(a migrate.Attempt) error {
 }
 
 func (r *Runtime) dropFormer(dir string) {
-	if err := os.RemoveAll(dir); err != nil {
+	if err := r.roots.Remove(dir); err != nil {
 		r.log.Warn("files of an aborted migration stay behind until the agent's next start", "dir", dir, "err", err)
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cpuid"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
 )
 
@@ -28,6 +29,11 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 	f := &info.Features
 	f.Kernel, f.Arch, f.Cgroup, f.CPUFlags = unix.ByteSliceToString(uts.Release[:]), runtime.GOARCH, cgroupMode(), cpuFlags()
 	f.XSaveSize = cpuid.XSaveSize()
+	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // without it any mask is tried
+	f.CPUs, f.Quota = strings.TrimSpace(string(online)), r.roots.Quota()
+	if err := storage.CheckImages(); err != nil {
+		f.NoImage = err.Error()
+	}
 	if c, err := r.probeLive(ctx); err != nil {
 		f.NotLive = err.Error()
 		r.log.Error("no live migration from or to this host", "err", err)

@@ -82,7 +82,11 @@ func (r *Runtime) afterExit(ctid string) {
 
 // clean removes everything that a container has while it runs: processes, cgroups, network device, mounts, state. Idempotent.
 func (r *Runtime) clean(ctid string) error {
+	book := r.lastReading(ctid)
 	err := r.destroyCgroups(ctid)
+	if err == nil {
+		book()
+	}
 	if err == nil { // else something may still run
 		err = r.unwatch(context.Background(), ctid, false)
 	}

@@ -51,7 +51,7 @@ func ownMemory(stat string) (sum uint64) {
 // cannot be shared between processes. received are the images as they came, restored those that CRIU has read.
 func (r *Runtime) postCopyFits(a migrate.Attempt, received, restored string) error {
 	spec := a.Container.Spec
-	if _, err := os.Stat(filepath.Join(received, migrate.LeftFile)); err != nil || spec.Resources.MemoryBytes == 0 {
+	if _, err := os.Stat(filepath.Join(received, migrate.LeftFile)); err != nil || spec.Limits().MemoryBytes == 0 {
 		return nil
 	}
 	used, err := r.MemoryUsed(a)

@@ -406,7 +406,8 @@ func (r *Runtime) endRelease(a migrate.Attempt) error {
 	if err := syncDir(stage); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return os.RemoveAll(stage)
+	r.limitRoot(a.Container)
+	return r.removeStage(stage)
 }
 
 // resume carries a release on that another agent, or another boot of this host, has begun. It restores nothing.

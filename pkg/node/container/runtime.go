@@ -11,6 +11,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
@@ -22,6 +23,7 @@ type Runtime struct {
 	cfg Config
 	log *slog.Logger
 
+	roots *storage.Store
 	locks keyedLocks
 	watch *watcher
 	guard *guard.Client // nil: nothing here may be started elsewhere
@@ -29,6 +31,8 @@ type Runtime struct {
 
 	mu       sync.Mutex
 	sessions map[string]int // running Exec calls by CTID
+
+	accounts, stoppedMeters sync.Map // *account.Account and stoppedMeter, by CTID
 
 	oldParents []string // other cgroup parents, under which a previous agent started containers
 
@@ -66,6 +70,9 @@ func New(cfg Config) (*Runtime, error) {
 		if err := os.MkdirAll(d.path, d.mode); err != nil {
 			return nil, fmt.Errorf("make the runtime's directories: %w", err)
 		}
+	}
+	if r.roots, err = storage.Open(r.privateDir()); err != nil {
+		return nil, err
 	}
 	if err := r.openCgroupParent(); err != nil {
 		return nil, err

@@ -52,7 +52,12 @@ func (r *Runtime) Root(a migrate.Attempt) string {
 	if a.Container.Spec.Storage != "" {
 		return r.nothing() // the files are there already
 	}
-	return r.rootDir(a.Container.CTID)
+	dir, err := r.files(context.Background(), r.rootDir(a.Container.CTID))
+	if err != nil {
+		r.log.Error("an image cannot be mounted", "ctid", a.Container.CTID, "err", err)
+		return r.rootDir(a.Container.CTID) // a link, which no transfer follows
+	}
+	return dir
 }
 
 // ConsoleLog implements [migrate.SourceEngine].
@@ -153,6 +158,9 @@ func (r *Runtime) freeze(ctx context.Context, a migrate.Attempt) error {
 	s := r.moves.source(a)
 	if !s.dump.alive() {
 		return ErrNotRunning
+	}
+	if err := r.liftIOLimits(s.dump.cgroup.GetPaths(), a.Container); err != nil {
+		return err
 	}
 	// First nothing comes in any more, so that the kernel acknowledges nothing that no process will see. Then the tasks stop. Then nothing
 	// goes out: what they had sent has left, for the frames of a device pair are handed over as they are sent.
@@ -256,6 +264,7 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 	if err := r.Throttle(ctx, a, 1); err != nil { // a wrong quota must not keep the abort open and the container locked
 		r.log.Error("cannot restore the CPU limit; 'set --cpus' or a restart applies it again", "ctid", ctid, "migration", a.ID, "err", err)
 	}
+	r.restoreIOLimits(m.GetPaths(), a.Container)
 	errs = append(errs, failpoint.Do(ctx, failpoint.HostThaw, func() error { return s.thawTasks(fr, m) }))
 	if s.holder != nil {
 		held, dropped, err := s.holder.PutBack()

@@ -65,10 +65,10 @@ func initArgs(c cluster.Container) []string {
 	return []string{"/sbin/init"}
 }
 
-// resources are the limits of the cgroups. Disk space is not among them: it is measured, not limited.
+// resources are the limits of the cgroups. The CPU set and I/O limits depend on the host: see setHostLimits.
 func resources(s cluster.Spec) *cgroups.Resources {
 	res := &cgroups.Resources{Devices: deviceRules(), Memory: -1, MemorySwap: -1, CpuQuota: -1, CpuPeriod: cpuPeriod}
-	if s.Resources.MemoryBytes > 0 {
+	if s.Limits().MemoryBytes > 0 {
 		res.Memory = clampInt64(s.Resources.MemoryBytes)
 		res.MemorySwap = clampInt64(s.Resources.MemoryBytes + min(s.SwapBytes, 1<<62))
 	}
@@ -100,7 +100,7 @@ const (
 // cpuMilli is the stricter of the promise and the limit; 0 means no limit.
 func cpuMilli(s cluster.Spec) uint64 {
 	limit := min(s.CPULimit, 1<<32) * 10
-	promise := min(s.Resources.CPUMilli, 1<<32)
+	promise := min(s.Limits().CPUMilli, 1<<32)
 	if limit == 0 || (promise != 0 && promise < limit) {
 		return promise
 	}

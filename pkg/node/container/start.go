@@ -41,7 +41,10 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 	}
 	// The epoch is durable before anything of the container is touched (R8), the order only when it was carried out: if the agent dies in between,
 	// the next one carries it out.
-	rec.Epoch, rec.SpecGen, rec.Spec = c.Epoch, c.SpecGen, c
+	rec.Epoch, rec.Spec = c.Epoch, c
+	if c.DiskBefore == nil { // else only Apply can tell that it is done
+		rec.SpecGen = c.SpecGen
+	}
 	if st == libcontainer.Stopped && r.wantsReboot(rec, 0) {
 		rec.RunGen--
 	}
@@ -112,6 +115,9 @@ func (r *Runtime) heldFor(c cluster.Container) (Record, error) {
 
 // launch makes everything that a running container has, up to its running init.
 func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
+	if _, err := r.files(ctx, r.rootDir(c.CTID)); err != nil {
+		return err
+	}
 	if err := r.mountRoot(c.CTID, r.rootDir(c.CTID)); err != nil {
 		return err
 	}
@@ -140,6 +146,9 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 	}
 	s, err := lc.State()
 	if err != nil {
+		return err
+	}
+	if err := r.setHostLimits(s.CgroupPaths, c, cluster.Spec{}); err != nil {
 		return err
 	}
 	if err := r.setUpGuest(ctx, c, systemd, s.InitProcessPid, s.CgroupPaths[""]); err != nil {

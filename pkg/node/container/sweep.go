@@ -28,10 +28,12 @@ func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
 			attempt, _, _ := strings.Cut(name, ".")
 			return keep[attempt]
 		}),
-		removeEntries(r.retiredBase(), func(string) bool { return false }),
-		removeEntries(r.formerBase(), func(string) bool { return false }),
+		sweepRoots(r.retiredBase(), r.roots.Remove, func(string) bool { return false }),
+		r.roots.Sweep(),
+		sweepRoots(r.formerBase(), r.roots.Remove, func(string) bool { return false }),
 		r.sweepRecords(busy),
 	}
+	r.mountImages(ctx)
 	remains, err := r.remains()
 	errs = append(errs, err)
 	for ctid := range remains {
@@ -48,7 +50,7 @@ func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
 // sweepStaging removes staging directories of attempts that are not kept and returns the containers of those that are.
 func (r *Runtime) sweepStaging(keep map[string]bool) (busy map[string]bool, err error) {
 	busy = map[string]bool{}
-	err = removeEntries(r.stagingBase(), func(name string) bool {
+	err = sweepRoots(r.stagingBase(), r.removeStage, func(name string) bool {
 		ctid, attempt, _ := strings.Cut(name, ".")
 		if keep[attempt] && attempt != createAttempt {
 			busy[ctid] = true
@@ -144,15 +146,5 @@ func isCTID(s string) bool {
 
 // removeEntries empties a directory but for what is kept.
 func removeEntries(dir string, keep func(name string) bool) error {
-	es, err := os.ReadDir(dir)
-	if err != nil {
-		return err
-	}
-	var errs []error
-	for _, e := range es {
-		if !keep(e.Name()) {
-			errs = append(errs, os.RemoveAll(filepath.Join(dir, e.Name())))
-		}
-	}
-	return errors.Join(errs...)
+	return sweepRoots(dir, os.RemoveAll, keep)
 }

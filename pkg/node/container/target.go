@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
@@ -56,19 +57,22 @@ type targetMove struct {
 }
 
 // Reserve implements [migrate.TargetEngine].
-func (r *Runtime) Reserve(_ context.Context, a migrate.Attempt) (string, error) {
+func (r *Runtime) Reserve(ctx context.Context, a migrate.Attempt) (string, error) {
 	ctid := a.Container.CTID
 	defer r.locks.lock(ctid)()
 	if err := r.mayReceive(a); err != nil {
 		return "", fmt.Errorf("reserve %s: %w", ctid, err)
 	}
 	stage := r.stageDir(ctid, a.ID)
-	root := stageRoot(stage)
-	if err := os.MkdirAll(root, 0o755); err != nil {
+	if err := os.MkdirAll(stage, 0o700); err != nil {
 		return "", fmt.Errorf("reserve %s: %w", ctid, err)
 	}
 	// The parent is closed to everybody: the root's own permissions come with the transfer.
 	if err := os.Chmod(stage, 0o700); err != nil {
+		return "", fmt.Errorf("reserve %s: %w", ctid, err)
+	}
+	root, err := r.reserveRoot(ctx, a.Container, stageRoot(stage))
+	if err != nil {
 		return "", fmt.Errorf("reserve %s: %w", ctid, err)
 	}
 	if err := writeRecord(stageRecord(stage), recordOf(a.Container)); err != nil {
@@ -113,7 +117,7 @@ func (r *Runtime) mayReceive(a migrate.Attempt) error {
 // Staged implements [migrate.TargetEngine].
 func (r *Runtime) Staged(a migrate.Attempt) (string, bool) {
 	root := stageRoot(r.stageDir(a.Container.CTID, a.ID))
-	fi, err := os.Lstat(root)
+	fi, err := os.Stat(root)
 	return root, err == nil && fi.IsDir()
 }
 
@@ -228,6 +232,9 @@ func (r *Runtime) makeReady(ctx context.Context, a migrate.Attempt, root string,
 		return nil, err
 	}
 	if err := r.mountRoot(ctid, root); err != nil {
+		return nil, err
+	}
+	if err := r.setHostLimits(t.manager.GetPaths(), a.Container, cluster.Spec{}); err != nil {
 		return nil, err
 	}
 	if err := r.makeDevices(ctid, a.Container.IDBase); err != nil {
@@ -349,7 +356,7 @@ func (r *Runtime) Discard(ctx context.Context, a migrate.Attempt) error {
 	if !ok && !other && err == nil {
 		errs = append(errs, r.clean(ctid), removeIfThere(r.confPath(ctid)), removeIfThere(r.statusFile(ctid)))
 	}
-	errs = append(errs, r.keepFormer(a), os.RemoveAll(r.stageDir(ctid, a.ID)), os.RemoveAll(r.imageDir(a.ID)))
+	errs = append(errs, r.keepFormer(a), r.removeStage(r.stageDir(ctid, a.ID)), os.RemoveAll(r.imageDir(a.ID)))
 	if err := errors.Join(errs...); err != nil {
 		return fmt.Errorf("discard %s of %s: %w", a.ID, ctid, err)
 	}

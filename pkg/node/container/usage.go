@@ -14,26 +14,28 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
-// Usage implements [node.Runtime]. Disk space is counted by walking the root beside this, seldom enough to cost little: the figure is the older the more files the host has,
-// and is 0 until it was counted once. A stopped container uses disk space only.
+// Usage implements [node.Runtime]. Where the file system does not count a root's disk space, the root is walked beside this, seldom enough to cost little: the figure
+// is the older the more files the host has, and is 0 until it was counted once. A stopped container uses disk space only.
 func (r *Runtime) Usage(_ context.Context, ctid string) (cluster.Usage, error) {
-	var m *usageMeter
-	var u cluster.Usage
-	var err error
 	if e := r.steady.get(ctid); e != nil {
-		m = e.meter
-		u, err = m.sample()
-	}
-	if m == nil || err != nil { // not cached, or stopped since
-		if m, err = r.newUsageMeter(ctid); err == nil {
-			u, err = m.sample()
+		if u, err := r.sample(e.meter); err == nil { // else it has stopped since
+			return u, nil
 		}
 	}
-	u.DiskBytes = r.disk.usage(ctid, m.root)
+	m, err := r.newUsageMeter(ctid)
+	if err == nil && m.cgroup == nil {
+		return r.StoppedUsage(ctid), nil
+	}
+	var u cluster.Usage
+	if err == nil {
+		u, err = r.sample(m)
+	}
 	if err != nil {
 		return u, fmt.Errorf("usage of %s: %w", ctid, err)
 	}
@@ -48,9 +50,11 @@ const (
 
 // usageMeter samples one run of a container.
 type usageMeter struct {
-	root       string
+	ctid, root string
+	spec       cluster.Spec
 	interfaces func() network.Interfaces
 	cgroup     cgstat.Dirs // nil: it is stopped
+	disks      []string    // that hold its root, as MAJOR:MINOR
 
 	mu   sync.Mutex
 	last cluster.Usage // the last full sample
@@ -58,40 +62,65 @@ type usageMeter struct {
 }
 
 // newUsageMeter returns a meter for a stopped container along with an error.
-func (r *Runtime) newUsageMeter(ctid string) (m *usageMeter, err error) {
-	m = &usageMeter{root: r.rootDir(ctid), interfaces: func() network.Interfaces { return r.interfacesOf(ctid) }}
-	if to, err := os.Readlink(m.root); err == nil { // on shared storage
-		m.root = to
-	}
-	m.cgroup, err = r.cgroupDirs(ctid)
-	return m, err
+func (r *Runtime) newUsageMeter(ctid string) (*usageMeter, error) {
+	cgroup, err := r.cgroupDirs(ctid)
+	rec, _, _ := r.held(ctid) // without it the limits are unknown
+	rec.CTID = ctid
+	return r.meterOf(rec, cgroup), err
 }
 
-func (m *usageMeter) sample() (u cluster.Usage, err error) {
-	if m.cgroup == nil {
-		return u, nil
+func (r *Runtime) meterOf(rec Record, cgroup cgstat.Dirs) *usageMeter {
+	m := &usageMeter{ctid: rec.CTID, root: r.rootDir(rec.CTID), spec: rec.Spec.Spec, cgroup: cgroup}
+	m.interfaces = func() network.Interfaces { return r.interfacesOf(m.ctid) }
+	if cgroup != nil && m.spec.Storage == "" { // shared storage may not answer
+		m.disks = cglimit.Numbers(storage.Disks(m.root))
 	}
+	if to, err := os.Readlink(m.root); err == nil { // on shared storage, or in an image
+		m.root = to
+	}
+	return m
+}
+
+// sample measures a running container.
+func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	cpu, err := m.cgroup.CPU()
+	if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < idleInterval {
+		u.CPUNanos = cpu
+		return u, err
+	}
+	account := r.account(m.ctid)
+	run := account.Run()
+	u, err := m.read()
 	if err != nil {
 		return u, err
 	}
-	u = m.last
-	u.CPUNanos = cpu
-	if cpu-m.last.CPUNanos < uint64(idleCPU) && time.Since(m.at) < idleInterval {
-		return u, nil
+	reading := m.reading(u)
+	reading.Run = run
+	u.Counters = account.Update(r.limits(m), reading, time.Now())
+	u.DiskBytes = u.Counters.DiskSpace.Held
+	if m.spec.Layout == cluster.LayoutImage { // the host's disk below would count it again
+		u.ReadBytes, u.WriteBytes = reading.IO.ReadBytes, reading.IO.WriteBytes
+	}
+	m.last, m.at = u, time.Now()
+	return u, nil
+}
+
+func (m *usageMeter) read() (u cluster.Usage, err error) {
+	if u.CPUNanos, err = m.cgroup.CPU(); err != nil {
+		return u, err
 	}
 	u.MemoryBytes, u.AnonBytes = m.cgroup.Memory()
 	u.ReadBytes, u.WriteBytes = m.cgroup.IO()
 	u.Pids = m.cgroup.Pids()
 	u.NetRxBytes, u.NetTxBytes = m.interfaces().Traffic()
-	m.last, m.at = u, time.Now()
 	return u, nil
 }
 
 const (
 	diskInterval = 30 * time.Second // between two walks of one root
+	diskStopped  = 10 * time.Minute // the same while its container is stopped
 	diskShare    = 400              // all walks together take at most one part in so many of a CPU
 	diskSpare    = 3 * time.Second  // before the first walk after a move
 )
@@ -103,42 +132,48 @@ type diskMeter struct {
 }
 
 type diskFigure struct {
-	bytes uint64
-	next  time.Time     // when it is looked at again
-	cost  time.Duration // CPU time of the last walk
+	bytes, inodes uint64
+	stopped       bool          // the container was when the walk began
+	next          time.Time     // when it is looked at again
+	cost          time.Duration // CPU time of the last walk
 }
 
 const never = 1000 * time.Hour
 
 // usage returns what was last found, and looks again in the background when that is old: a large root, or shared storage, may not answer for long.
-func (d *diskMeter) usage(ctid, root string) uint64 {
+func (d *diskMeter) usage(ctid, root string, stopped bool) diskFigure {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, start := d.m[ctid], time.Now()
-	if start.Before(f.next) {
-		return f.bytes
+	if walking := f.next.Sub(start) > never/2; walking || start.Before(f.next) && f.stopped == stopped {
+		return f
 	}
-	d.put(ctid, diskFigure{f.bytes, start.Add(never), f.cost}) // nobody else walks it meanwhile
+	next := f
+	next.stopped, next.next = stopped, start.Add(never) // nobody else walks it meanwhile
+	d.put(ctid, next)
 	go func() {
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		before := threadCPU()
-		n, err := occupied(root)
-		took := threadCPU() - before
+		if bytes, inodes, err := occupied(root); err == nil { // else the last figure stays
+			next.bytes, next.inodes = bytes, inodes
+		}
+		next.cost = threadCPU() - before
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if err != nil { // the last figure stays
-			n = f.bytes
-		}
 		if _, ok := d.m[ctid]; ok { // else it was forgotten
-			all := took - f.cost
+			all, interval := next.cost-f.cost, diskInterval
 			for _, other := range d.m {
 				all += other.cost
 			}
-			d.put(ctid, diskFigure{n, start.Add(max(diskInterval, diskShare*all)), took})
+			if stopped {
+				interval = diskStopped
+			}
+			next.next = start.Add(max(interval, diskShare*all))
+			d.put(ctid, next)
 		}
 	}()
-	return f.bytes
+	return f
 }
 
 func threadCPU() time.Duration {
@@ -168,10 +203,9 @@ func (d *diskMeter) put(ctid string, f diskFigure) {
 }
 
 // occupied is what a tree takes on the disk: blocks, not lengths; each inode once.
-func occupied(root string) (uint64, error) {
-	var sum uint64
+func occupied(root string) (sum, inodes uint64, err error) {
 	seen := map[uint64]bool{}
-	err := filepath.WalkDir(root, func(p string, _ fs.DirEntry, err error) error {
+	err = filepath.WalkDir(root, func(p string, _ fs.DirEntry, err error) error {
 		var st unix.Stat_t
 		if err == nil {
 			err = unix.Lstat(p, &st)
@@ -188,8 +222,8 @@ func occupied(root string) (uint64, error) {
 			}
 			seen[st.Ino] = true
 		}
-		sum += uint64(st.Blocks) * 512
+		sum, inodes = sum+uint64(st.Blocks)*512, inodes+1
 		return nil
 	})
-	return sum, err
+	return sum, inodes, err
 }

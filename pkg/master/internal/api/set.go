@@ -44,7 +44,11 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := hostRoot(ctx, record.Label(c), c.Spec.Privileged || spec.Privileged); err != nil {
 			return "", err
 		}
-		if err := cmp.Or(checkChange(tx, c, spec, voters), checkShrink(c, spec, t.Registry.Of(c.Node).UsageOf(c))); err != nil {
+		used := t.Registry.Of(c.Node).UsageOf(c)
+		if err := cmp.Or(spec.Validate(), changeDisk(tx.State(), &c, &spec, used)); err != nil {
+			return "", err
+		}
+		if err := cmp.Or(checkChange(tx, c, spec, voters), checkShrink(c, spec, used)); err != nil {
 			return "", err
 		}
 		if r.Rename != "" {
@@ -83,6 +87,11 @@ func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, vote
 	}
 	if err := record.RequireSpecFormat(tx.State(), spec); err != nil {
 		return err
+	}
+	if n, ok := tx.State().Nodes().Get(c.Node); ok && c.Spec.UnsupportedBy(n.Info.Features) == "" {
+		if err := placement.CheckSupport(spec, n); err != nil {
+			return err
+		}
 	}
 	if spec.Resources.Sub(c.Spec.Resources) != (cluster.Resources{}) {
 		if err := tx.CheckResize(c, spec.Resources); err != nil {

@@ -9,7 +9,8 @@ import (
 // checkShrink refuses a memory limit below the last reported usage. The node checks again when it applies the limit.
 func checkShrink(c cluster.Container, spec cluster.Spec, used *cluster.Usage) error {
 	limit := spec.Resources.MemoryBytes + spec.SwapBytes
-	if used == nil || c.State != cluster.ContainerRunning || limit >= c.Spec.Resources.MemoryBytes+c.Spec.SwapBytes || limit > used.AnonBytes {
+	lower := c.Spec.Unlimited.Memory || limit < c.Spec.Resources.MemoryBytes+c.Spec.SwapBytes
+	if used == nil || c.State != cluster.ContainerRunning || spec.Unlimited.Memory || !lower || limit > used.AnonBytes {
 		return nil
 	}
 	return rpcerr.Refuse("container %s uses %d MiB of memory that cannot be reclaimed, and the new limit is %d MiB; free memory in it, or stop it first",

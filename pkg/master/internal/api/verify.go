@@ -37,7 +37,9 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 		}
 		out.Nodes = append(out.Nodes, one)
 	}
+	out.Counters = map[string]*cluster.Counters{}
 	for c := range st.Containers().All() {
+		out.Counters[c.CTID] = seen.Nodes[c.Node].CountersOf(c.CTID)
 		out.Containers = append(out.Containers, c)
 	}
 	for mig := range st.Migrations().All() {

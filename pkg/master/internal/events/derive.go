@@ -22,6 +22,7 @@ func between(old, st *store.State, now time.Time) []cluster.Event {
 	all := slices.Concat(
 		changes("node", old.Nodes(), st.Nodes(), nodeStatus),
 		changes("container", old.Containers(), st.Containers(), containerStatus),
+		oomKills(old.Containers(), st.Containers()),
 		changes("migration", old.Migrations(), st.Migrations(), migrationStatus),
 		changes("plan", old.Plans(), st.Plans(), planStatus),
 		changes("batch", old.Batches(), st.Batches(), batchStatus),
@@ -73,7 +74,7 @@ var requestKinds = map[string]string{
 	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
 	"Evacuate": "maintenance", "RestoreNode": "maintenance", "ControlMaintenance": "maintenance", "StartRolling": "rolling", "ControlRolling": "rolling",
-	"SetHA": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
+	"SetHA": "setting", "SetDefaultLayout": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
 	"ImportTemplate": "template", "RemoveTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
 	"CancelJob": "", // its object has the kind in it
 }

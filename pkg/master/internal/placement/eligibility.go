@@ -64,8 +64,16 @@ func (tx *Txn) precheck(r Request) error {
 	if r.Node != "" && !known {
 		return rpcerr.UnknownNode(r.Node)
 	}
+	if r.Node != "" {
+		if err := CheckSupport(r.Container.Spec, target); err != nil {
+			return err
+		}
+	}
 	if r.Arrival == Fresh {
 		return nil
+	}
+	if err := record.DiskSettled(r.Container); err != nil {
+		return err
 	}
 	c, name := r.Container, record.Label(r.Container)
 	source, _ := tx.State().Nodes().Get(c.Node)
@@ -102,6 +110,7 @@ func (a Arrival) incompatible(source, target cluster.Node) string {
 
 // query translates r for the scheduler. The model is changed for it until restore is called.
 func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
+	r.Exclude = tx.withUnsupported(r)
 	c, measured := r.Container, tx.a.container(r.Container)
 	source, _ := tx.State().Nodes().Get(c.Node)
 	q = scheduler.Request{Need: c.Spec.Resources, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
@@ -121,6 +130,28 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	}
 	maps.Copy(q.Refuse, r.Exclude)
 	return q, func() {}
+}
+
+// CheckSupport refuses a node that would not apply all of spec.
+func CheckSupport(spec cluster.Spec, n cluster.Node) error {
+	if why := spec.UnsupportedBy(n.Info.Features); why != "" {
+		return rpcerr.Refuse("node %s cannot run the container: %s; change that parameter, or use another node", n.Name, why)
+	}
+	return nil
+}
+
+// withUnsupported returns r.Exclude with the nodes that would not apply all of the container's spec.
+func (tx *Txn) withUnsupported(r Request) map[string]string {
+	spec := r.Container.Spec
+	if r.Node != "" || spec.NeedsNewAgent() == "" {
+		return r.Exclude
+	}
+	out := map[string]string{}
+	for n := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return spec.UnsupportedBy(n.Info.Features) != "" }) {
+		out[n.Name] = spec.UnsupportedBy(n.Info.Features)
+	}
+	maps.Copy(out, r.Exclude)
+	return out
 }
 
 func refusal(err error) error {

@@ -21,7 +21,8 @@ func Label(c cluster.Container) string {
 // SameContainer tells whether nothing that is stored has changed.
 func SameContainer(a, b cluster.Container) bool {
 	return a.State == b.State && a.Want == b.Want && a.RunGen == b.RunGen && a.Epoch == b.Epoch && a.Reason == b.Reason &&
-		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending
+		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
+		a.OOMKills == b.OOMKills && (a.DiskBefore == nil) == (b.DiskBefore == nil)
 }
 
 // Getter reads records: from a snapshot or inside a transaction.
@@ -50,6 +51,14 @@ func Unlocked(tx *store.Tx, c cluster.Container) error {
 			advice += fmt.Sprintf(" or abort it with 'migrate %s --cancel'", c.CTID)
 		}
 		return rpcerr.RefuseForNow("container %s: migration %s to %s is open (phase %s); %s", Label(c), m.ID, m.Target, m.Phase, advice)
+	}
+	return nil
+}
+
+// DiskSettled refuses what needs the root file system while the node converts or resizes it.
+func DiskSettled(c cluster.Container) error {
+	if c.DiskBefore != nil {
+		return rpcerr.RefuseForNow("container %s: node %s is still changing its disk; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)
 	}
 	return nil
 }

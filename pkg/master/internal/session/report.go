@@ -149,7 +149,7 @@ func essence(r *vzpb.Report) string {
 	r = proto.CloneOf(r)
 	r.Seq, r.MaxTerm, r.Host, r.HostJson = 0, 0, nil, nil
 	for _, c := range r.Copies {
-		c.Usage, c.ExecSessions = nil, 0
+		c.Usage, c.ExecSessions = oomKills(c.Usage), 0
 	}
 	for _, m := range r.Migrations {
 		m.Progress, m.StatsJson, m.Advancing = nil, nil, false
@@ -224,7 +224,7 @@ func (r *Report) Seen(n cluster.Node, m cluster.Migration, role string) migrate.
 func usage(u *vzpb.Usage) cluster.Usage {
 	return cluster.Usage{CPUNanos: u.GetCpuNs(), MemoryBytes: u.GetMemoryBytes(), DiskBytes: u.GetDiskBytes(), Pids: u.GetPids(),
 		NetRxBytes: u.GetNetRxBytes(), NetTxBytes: u.GetNetTxBytes(),
-		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes(), AnonBytes: u.GetAnonBytes()}
+		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes(), AnonBytes: u.GetAnonBytes(), Counters: counters(u.GetCounters())}
 }
 
 // samples are the running containers' figures for the meter.

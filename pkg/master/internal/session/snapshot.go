@@ -30,6 +30,7 @@ func (s Snapshot) Mentions(id string) bool {
 func (s Snapshot) UsageOf(c cluster.Container) *cluster.Usage {
 	if r := s.Nodes[c.Node]; r != nil {
 		if cp, ok := r.Find(c.CTID); ok {
+			cp.Usage.Counters = cp.Usage.Counters.After(c.Counters)
 			return &cp.Usage
 		}
 	}

@@ -108,5 +108,7 @@ func storable(r *session.Report, format int) *session.Report {
 	older := *r
 	older.Info.Features.XSaveSize = 0
 	older.Info.Net = cluster.NodeNet{}
+	f := &older.Info.Features
+	f.Format, f.CPUs, f.Quota, f.NoImage = 0, "", "", ""
 	return &older
 }

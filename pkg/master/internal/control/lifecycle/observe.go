@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -59,6 +60,8 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 		return out
 	}
 	out.wake = observeCopy(&out.c, cp, now)
+	observeDisk(&out.c, cp)
+	observeOOM(&out.c, owner, cp)
 	out.torn = cp.Torn && out.c.Epoch > c.Epoch
 	return out
 }
@@ -163,7 +166,7 @@ func observeError(c *cluster.Container, cp session.CopyReport) {
 	asWanted := running == (c.Want == cluster.WantRunning)
 	switch {
 	case cp.State == cluster.CopyFailed && cp.Epoch == c.Epoch && c.Failover.Order == c.RunGen, // it could not even take the disk over
-		cp.ErrorGen == c.RunGen && (!asWanted || c.RunGen != c.SpecGen):
+		cp.ErrorGen == c.RunGen && !strings.HasPrefix(cp.Error, applyFailed) && (!asWanted || c.RunGen != c.SpecGen):
 		if c.Failed != c.RunGen { // else the reason may say more by now
 			c.Failed, c.Reason = c.RunGen, cp.Error
 		}

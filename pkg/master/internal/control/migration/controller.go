@@ -56,6 +56,9 @@ func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes
 			if err := migrate.Apply(m, c, ch, now); err != nil {
 				return changed, taken, now.Add(time.Second), err
 			}
+			if ch.To == cluster.PhaseCommitted && sourceNode.Info.Features.Format >= cluster.Format4 { // the target counts from zero
+				c.Counters = seen.Nodes[m.Source].CountersOf(m.CTID).After(c.Counters).History()
+			}
 		}
 		changed, taken = true, append(taken, steps...)
 	}

@@ -72,7 +72,14 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 // newContainer builds and places one record.
 func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, now time.Time) (cluster.Container, error) {
 	c := cluster.Container{Name: r.Alias, Spec: r.Spec, Want: cluster.WantStopped, State: cluster.ContainerCreating, Epoch: 1, SpecGen: 1, Created: now, Changed: now}
-	if err := record.RequireSpecFormat(tx.State(), r.Spec); err != nil {
+	if d, _ := tx.State().Settings().Get(cluster.SettingLayout); d.Layout != "" && c.Spec.Layout == "" && c.Spec.Storage == "" && !c.Spec.Unlimited.Disk {
+		c.Spec.Layout = d.Layout
+		if err := c.Spec.Validate(); err != nil {
+			return c, err
+		}
+	}
+	c.Spec.Layout = c.Spec.Layout.Stored()
+	if err := record.RequireSpecFormat(tx.State(), c.Spec); err != nil {
 		return c, err
 	}
 	if ctl.held == nil || time.Since(ctl.heldAt) >= ctl.period {

@@ -29,7 +29,7 @@ func (*Inodes) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			}
 			found = append(found, f.Process.Blocker("inode",
 				fmt.Sprintf("has the SQLite database %q open, which becomes read-only when its inode number changes", f.Link),
-				"use shared storage, "+carry.RestartRemedy+", or accept that with `set --allow-inode-change yes`"))
+				"use `--layout image` or shared storage, "+carry.RestartRemedy+", or accept that with `set --allow-inode-change yes`"))
 			return nil
 		})
 	})

@@ -33,7 +33,7 @@ func (*Unit) Name() string { return "mappings" }
 func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	spec := g.Container.Spec
 	all, err := g.Processes()
-	if err != nil || spec.Resources.MemoryBytes == 0 {
+	if err != nil || spec.Limits().MemoryBytes == 0 {
 		return nil, err
 	}
 	used, err := u.used(g.Container)

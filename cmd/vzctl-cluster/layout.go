@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func (a *app) layoutCommand() *cobra.Command {
+	var o order
+	var layout string
+	cmd := &cobra.Command{
+		Use: "layout [--default dir|image]", Args: operands(),
+		Short: "show or set the layout of containers that are created without --layout",
+		RunE: runE(func(cmd *cobra.Command, _ []string) (err error) {
+			var l *vzpb.DefaultLayout
+			if layout == "" {
+				l, err = query(cmd.Context(), a, vzpb.ClusterClient.GetDefaultLayout, &vzpb.GetDefaultLayoutRequest{})
+			} else {
+				l, err = submit(cmd.Context(), a, vzpb.ClusterClient.SetDefaultLayout, &vzpb.SetDefaultLayoutRequest{OpKey: o.key(), Layout: layout})
+			}
+			if err != nil {
+				return err
+			}
+			return a.result(map[string]string{"default": l.Layout}, "the default layout is %s", l.Layout)
+		}),
+	}
+	cmd.Flags().Var(&param{typ: "dir|image", set: func(v string) error {
+		if layout = v; v == "" {
+			return nonempty(v)
+		}
+		return cluster.Layout(v).Validate()
+	}}, "default", "the layout of new containers; initially dir")
+	o.register(cmd.Flags())
+	return cmd
+}
+
+// awaitDisk waits until the node has given a container the disk of its record d.
+func (a *app) awaitDisk(ctx context.Context, o *order, d containerDoc) (containerDoc, error) {
+	if d.DiskBefore == nil {
+		return d, nil
+	}
+	if d.DiskBefore.Layout != d.Spec.Layout && !a.json {
+		fmt.Fprintf(a.err, "converting container %s to the layout %s\n", cli.Title(&d.Container), d.Spec.Layout.OrDir())
+	}
+	done, err := a.await(ctx, o, d.CTID, "the change of the disk of "+cli.Title(&d.Container), func(c *cluster.Container) (bool, error) {
+		if c.SpecGen < d.SpecGen || c.DiskBefore != nil {
+			return false, nil
+		}
+		if c.Spec.Disk() != d.Spec.Disk() {
+			return false, cli.Errorf(cli.Conflict, "container %s keeps its disk as it was: %s", cli.Title(c), c.Reason)
+		}
+		return true, nil
+	})
+	done.Op = d.Op
+	return done, err
+}
+
+// noteQuota tells the creator of a container that its disk limits are not enforced.
+func (a *app) noteQuota(d containerDoc) {
+	if u := d.Usage; u != nil && u.Counters != nil && !a.json && (u.Counters.DiskSpace.Unenforced || u.Counters.DiskInodes.Unenforced) {
+		advice := "; --layout image enforces them anywhere"
+		if d.Spec.Storage != "" {
+			advice = " on shared storage"
+		}
+		fmt.Fprintf(a.err, "note: %s measures the disk use of container %s, but cannot enforce its limits%s\n", d.Node, cli.Title(&d.Container), advice)
+	}
+}

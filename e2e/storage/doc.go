@@ -1,0 +1,2 @@
+// Package storage tests layouts, limits and counters with real containers, before and after migrations.
+package storage

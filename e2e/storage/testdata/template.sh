@@ -1,0 +1,13 @@
+#!/bin/bash
+# template.sh BUSYBOX.tar DIR: writes DIR/tools.tar, which adds an SQLite client and the host's tail, top and free, in /tools.
+set -euo pipefail
+root=$2/root
+mkdir -p "$root/tools"
+tar -xf "$1" -C "$root"
+gcc -Wall -o "$root/tools/sqlite-open" "$(dirname "${BASH_SOURCE[0]}")/sqlite-open.c" -lsqlite3
+for tool in tail top free; do
+	cp "$(command -v "$tool")" "$root/tools/"
+done
+mapfile -t libraries < <(ldd "$root"/tools/* | grep -oP '/\S+(?= \(0x)' | sort -u)
+cp --parents -L "${libraries[@]}" "$root"
+tar -cf "$2/tools.tar" -C "$root" .

@@ -1,0 +1,110 @@
+package cluster
+
+import (
+	"fmt"
+	"math/big"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// Unlimited names the resources that a container may use beyond what it is promised. Placement still counts [Spec.Resources].
+type Unlimited struct {
+	CPU    bool `json:"cpus,omitempty"`
+	Memory bool `json:"ram,omitempty"`
+	Disk   bool `json:"diskspace,omitempty"`
+}
+
+// unlimitedBy maps an amount to the field that lifts its limit.
+var unlimitedBy = map[string]string{FieldCPU: FieldUnlimitedCPU, FieldMemory: FieldUnlimitedMemory, FieldDisk: FieldUnlimitedDisk}
+
+// Limits returns what the container may use at most; 0 is no limit.
+func (s Spec) Limits() Resources {
+	l := s.Resources
+	if s.Unlimited.CPU {
+		l.CPUMilli = 0
+	}
+	if s.Unlimited.Memory {
+		l.MemoryBytes = 0
+	}
+	if s.Unlimited.Disk {
+		l.DiskBytes = 0
+	}
+	return l
+}
+
+// Bounds of the I/O and CPU parameters.
+const (
+	MaxIOPrio     = 7
+	DefaultIOPrio = 4
+	MinIOLimit    = 64 << 10 // bytes per second
+	MinIOPSLimit  = 2        // the kernel takes no less
+	MaxIOPSLimit  = 1 << 30
+	maxCPU        = 8191 // the kernel's highest
+	maxCPUList    = 1024 // bytes
+)
+
+// parseCPUs reads a list such as 0-3,8 into a bit set.
+func parseCPUs(list string) (*big.Int, bool) {
+	set := new(big.Int)
+	for part := range strings.SplitSeq(list, ",") {
+		from, to, isRange := strings.Cut(part, "-")
+		if !isRange {
+			to = from
+		}
+		first, err1 := strconv.ParseUint(from, 10, 16)
+		last, err2 := strconv.ParseUint(to, 10, 16)
+		if err1 != nil || err2 != nil || first > last || last > maxCPU {
+			return nil, false
+		}
+		for cpu := first; cpu <= last; cpu++ {
+			set.SetBit(set, int(cpu), 1)
+		}
+	}
+	return set, true
+}
+
+func checkCPUMask(p Param, s *Spec) error {
+	if len(s.CPUMask) <= maxCPUList {
+		if _, ok := parseCPUs(s.CPUMask); ok {
+			return nil
+		}
+	}
+	return &InvalidError{p.Flag, s.CPUMask, fmt.Sprintf("not a list of CPU numbers from 0 to %d, of at most %d characters", maxCPU, maxCPUList), "for example 0-3,8"}
+}
+
+func checkIOPrio(p Param, s *Spec) error {
+	if s.IOPrio != nil && (*s.IOPrio < 0 || *s.IOPrio > MaxIOPrio) {
+		return &InvalidError{p.Flag, strconv.Itoa(*s.IOPrio), "out of range: 0 to 7", "for example --ioprio 4"}
+	}
+	return nil
+}
+
+// mastersOnly are the parameters of [Format4] that no agent reads.
+var mastersOnly = []string{FieldFallback, FieldDescription}
+
+// NeedsNewAgent returns the flag of a parameter that an agent before [Format4] would ignore; empty if there is none.
+func (s Spec) NeedsNewAgent() string {
+	for _, p := range params {
+		if p.Format >= Format4 && !slices.Contains(mastersOnly, p.Field) && !strings.HasPrefix(p.Field, "net.") && p.IsSet(&s) { // NodeNet covers those
+			return p.Flag
+		}
+	}
+	return ""
+}
+
+// UnsupportedBy tells why a node cannot run a container with this spec; empty if it can.
+func (s Spec) UnsupportedBy(f Features) string {
+	if flag := s.NeedsNewAgent(); flag != "" && f.Format < Format4 {
+		return "its agent is too old for --" + flag
+	}
+	if s.Layout == LayoutImage && f.NoImage != "" {
+		return "it cannot hold images: " + f.NoImage
+	}
+	if want, ok := parseCPUs(s.CPUMask); ok {
+		if have, known := parseCPUs(f.CPUs); known && want.AndNot(want, have).Sign() != 0 {
+			return "it has only the CPUs " + f.CPUs
+		}
+	}
+	return ""
+}

@@ -1,0 +1,34 @@
+package lifecycle
+
+import (
+	"strings"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+)
+
+// applyFailed begins an agent's error about a spec. Its generation alone could also be that of a start or stop.
+const applyFailed = "apply: "
+
+// observeDisk ends a change of the disk parameters. If the node could not make it, the record gets the old ones back.
+func observeDisk(c *cluster.Container, cp session.CopyReport) {
+	if c.DiskBefore == nil {
+		return
+	}
+	if why, applying := strings.CutPrefix(cp.Error, applyFailed); applying && cp.ErrorGen == c.SpecGen {
+		c.Spec, c.DiskBefore, c.Reason = c.Spec.WithDisk(*c.DiskBefore), nil, why
+		c.SpecGen++
+	} else if cp.SpecGen >= c.SpecGen {
+		c.DiskBefore, c.Reason = nil, ""
+	}
+}
+
+// observeOOM records the number of OOM kills, which makes each increase an event.
+func observeOOM(c *cluster.Container, owner cluster.Node, cp session.CopyReport) {
+	if cp.Usage.Counters != nil && owner.Info.Features.Format >= cluster.Format4 { // the node's record has it once that format is in force
+		c.OOMKills = cp.Usage.Counters.OOMKills
+		if c.Counters != nil {
+			c.OOMKills += c.Counters.OOMKills
+		}
+	}
+}

@@ -1,0 +1,204 @@
+package rootsync
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// renumber copies each misplaced entry to its own number, if that is free by now. Called with mu held, when no batch is being applied.
+func (r *Receiver) renumber() error {
+	n := &r.numbers
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.goal == nil {
+		return nil
+	}
+	// An entry may sit on the number of another. Moving it frees that; in a cycle one has to step aside first.
+	stepped := map[*misplaced]bool{}
+	for progress := true; progress; {
+		progress = false
+		for _, have := range slices.Sorted(maps.Keys(n.misplaced)) {
+			if m := n.misplaced[have]; m != nil {
+				moved, err := r.relocate(have, m, false)
+				if err != nil {
+					return fmt.Errorf("give %q its inode number: %w", m.paths[0], err)
+				}
+				progress = progress || moved
+			}
+		}
+		for _, m := range n.misplaced {
+			if blocker := n.misplaced[m.want]; !progress && blocker != nil && !stepped[blocker] {
+				stepped[blocker], progress = true, true
+				if _, err := r.relocate(m.want, blocker, true); err != nil {
+					return fmt.Errorf("give %q its inode number: %w", m.paths[0], err)
+				}
+			}
+		}
+	}
+	if len(n.misplaced) == 0 {
+		n.spare = 0
+	}
+	return n.aim(0)
+}
+
+// relocate replaces the entry that has a number by a copy with the number that it wants; with aside, with any other. It tells whether
+// the number that it had is free now.
+func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, err error) {
+	n := &r.numbers
+	paths, st := r.namesOf(have, m.paths)
+	if len(paths) == 0 {
+		delete(n.misplaced, have)
+		return true, nil
+	}
+	m.paths = paths
+	dir, name := split(paths[0])
+	parent, err := beneath(r.root, dir, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return false, err
+	}
+	defer unix.Close(parent)
+	temp := ".renumber-" + rand.Text()
+	c := creation{parent: parent, name: temp, create: func() error { return makeLike(parent, name, temp, &st) }}
+	goal := m.want
+	if aside {
+		goal = n.nextSpare()
+	}
+	r.touched[dir], r.rest = struct{}{}, true
+	got, err := n.at(goal, c)
+	if err != nil {
+		return false, err
+	}
+	if got != m.want && !aside {
+		return false, c.undo()
+	}
+	if err := takeOver(parent, name, temp, &st); err != nil {
+		return false, err
+	}
+	for _, path := range paths[1:] {
+		if err := r.relink(parent, temp, path); err != nil {
+			return false, err
+		}
+	}
+	if delete(n.misplaced, have); got != m.want {
+		n.misplaced[got] = m
+	}
+	return true, unix.Renameat(parent, temp, parent, name)
+}
+
+// namesOf returns those of paths that still lead to an inode.
+func (r *Receiver) namesOf(inode uint64, paths []string) (names []string, st unix.Stat_t) {
+	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
+		fd, err := beneath(r.root, path, unix.O_PATH)
+		if err != nil {
+			continue
+		}
+		var now unix.Stat_t
+		if unix.Fstat(fd, &now) == nil && now.Ino == inode {
+			names, st = append(names, path), now
+		}
+		unix.Close(fd)
+	}
+	return names, st
+}
+
+// relink makes path a name of what is called name in parent.
+func (r *Receiver) relink(parent int, name, path string) error {
+	dir, base := split(path)
+	other, err := beneath(r.root, dir, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(other)
+	r.touched[dir] = struct{}{}
+	if err := unix.Unlinkat(other, base, 0); err != nil {
+		return err
+	}
+	return unix.Linkat(parent, name, other, base, 0)
+}
+
+// makeLike makes an empty entry of the kind of another.
+func makeLike(parent int, old, name string, st *unix.Stat_t) error {
+	switch kind := st.Mode & unix.S_IFMT; kind {
+	case unix.S_IFDIR:
+		return unix.Mkdirat(parent, name, 0o700)
+	case unix.S_IFLNK:
+		buf := make([]byte, maxPath)
+		n, err := unix.Readlinkat(parent, old, buf)
+		if err != nil {
+			return err
+		}
+		return unix.Symlinkat(string(buf[:n]), parent, name)
+	default:
+		return unix.Mknodat(parent, name, kind|0o600, int(st.Rdev))
+	}
+}
+
+// takeOver gives the entry name the content and metadata of old.
+func takeOver(parent int, old, name string, st *unix.Stat_t) error {
+	kind := st.Mode & unix.S_IFMT
+	read, write := uint64(unix.O_PATH), uint64(unix.O_PATH)
+	switch kind {
+	case unix.S_IFDIR:
+		read, write = unix.O_RDONLY, unix.O_RDONLY
+	case unix.S_IFREG:
+		read, write = unix.O_RDONLY, unix.O_WRONLY
+	}
+	from, err := beneath(parent, old, read)
+	if err != nil {
+		return err
+	}
+	src := os.NewFile(uintptr(from), old)
+	defer src.Close()
+	to, err := beneath(parent, name, write)
+	if err != nil {
+		return err
+	}
+	dst := os.NewFile(uintptr(to), name)
+	defer dst.Close()
+	switch kind {
+	case unix.S_IFDIR:
+		err = moveEntries(src, dst)
+	case unix.S_IFREG:
+		err = copyData(src, dst, st.Size)
+	}
+	if err != nil {
+		return err
+	}
+	var a applier
+	e, only := &vzpb.TreeEntry{Mode: st.Mode, Uid: st.Uid, Gid: st.Gid}, read == unix.O_PATH
+	if e.Xattrs, err = a.xattrs.read(from, only); err != nil {
+		return err
+	}
+	if err := a.setMeta(to, only, false, e); err != nil {
+		return err
+	}
+	return unix.UtimesNanoAt(parent, name, timesOf(st.Mtim.Nano()), unix.AT_SYMLINK_NOFOLLOW)
+}
+
+func moveEntries(from, to *os.File) error {
+	names, err := from.Readdirnames(-1)
+	for _, name := range names {
+		err = errors.Join(err, unix.Renameat(int(from.Fd()), name, int(to.Fd()), name))
+	}
+	return err
+}
+
+// copyData keeps holes.
+func copyData(from, to *os.File, size int64) error {
+	holes := holeFinder{fd: int(from.Fd())}
+	for at := int64(0); at < size && !holes.covers(at, size); at = holes.end {
+		if _, err := io.Copy(io.NewOffsetWriter(to, holes.start), io.NewSectionReader(from, holes.start, holes.end-holes.start)); err != nil {
+			return err
+		}
+	}
+	return to.Truncate(size)
+}

@@ -1,0 +1,87 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// From linux/btrfs.h.
+const (
+	btrfsCreateSubvolume = 0x5000940e // BTRFS_IOC_SUBVOL_CREATE
+	btrfsLookupInode     = 0xd0009412 // BTRFS_IOC_INO_LOOKUP
+	btrfsInfo            = 0x8400941f // BTRFS_IOC_FS_INFO
+	btrfsLimitQgroup     = 0x8030942b // BTRFS_IOC_QGROUP_LIMIT
+	limitReferenced      = 1          // BTRFS_QGROUP_LIMIT_MAX_RFER
+	subvolumeInode       = 256        // of every subvolume's top directory
+)
+
+// btrfsSysfs returns the directory in /sys of the file system that dir is on; empty if that is no btrfs.
+func btrfsSysfs(dir int) string {
+	var info struct {
+		_, _ uint64
+		id   [16]byte
+		_    [992]byte
+	}
+	var st unix.Statfs_t
+	if unix.Fstatfs(dir, &st) != nil || st.Type != unix.BTRFS_SUPER_MAGIC || ioctl(dir, btrfsInfo, &info) != nil {
+		return ""
+	}
+	id := info.id[:]
+	return fmt.Sprintf("/sys/fs/btrfs/%x-%x-%x-%x-%x", id[:4], id[4:6], id[6:8], id[8:10], id[10:])
+}
+
+// qgroups makes each root a subvolume, whose quota group limits its bytes. btrfs does not count inodes.
+type qgroups struct{ sysfs string }
+
+func (qgroups) name() string { return "qgroup" }
+
+func (qgroups) mkdir(path string) error {
+	var args struct {
+		_    int64
+		name [4088]byte
+	}
+	copy(args.name[:len(args.name)-1], filepath.Base(path))
+	return withDir(filepath.Dir(path), func(parent int) error { return ioctl(parent, btrfsCreateSubvolume, &args) })
+}
+
+func subvolumeOf(dir int) (uint64, error) {
+	var st unix.Stat_t
+	if err := unix.Fstat(dir, &st); err != nil || st.Ino != subvolumeInode {
+		return 0, cmp.Or(err, errNoQuota)
+	}
+	args := struct {
+		tree, inode uint64
+		_           [4080]byte
+	}{inode: subvolumeInode}
+	err := ioctl(dir, btrfsLookupInode, &args)
+	return args.tree, err
+}
+
+func (qgroups) limit(dir int, bytes, _ uint64) error {
+	id, err := subvolumeOf(dir)
+	if err != nil {
+		return err
+	}
+	args := struct{ qgroup, flags, referenced, _, _, _ uint64 }{qgroup: id, flags: limitReferenced, referenced: cmp.Or(bytes, math.MaxUint64)}
+	return ioctl(dir, btrfsLimitQgroup, &args)
+}
+
+func (q qgroups) usage(dir int) (Usage, error) {
+	id, err := subvolumeOf(dir)
+	read := func(name string) uint64 {
+		b, rerr := os.ReadFile(fmt.Sprintf("%s/qgroups/0_%d/%s", q.sysfs, id, name))
+		n, perr := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
+		err = errors.Join(err, rerr, perr)
+		return n
+	}
+	u := Usage{Bytes: read("referenced") + read("rsv_data"), MaxBytes: read("max_referenced")} // rsv_data is not on the disk yet
+	return u, err
+}
