@@ -12,7 +12,7 @@ GOBUILD = go build -tags $(GOTAGS) -ldflags '-X $(MODULE)/pkg/cluster.Version=$(
 PROGRAMS := vzmaster=./cmd/vzmaster vznode=./cmd/vznode vzctl-cluster=./cmd/vzctl-cluster \
 	vzlab=./e2e/lab/vzlab vzetcd=./e2e/lab/vzetcd vzprobe=./e2e/redisprobe/vzprobe vzdemo=./e2e/demo vzbench=./e2e/bench/migrate vzmemcheck=./e2e/memcheck \
 	vzbenchstore=./e2e/bench/store vzbenchrootfs=./e2e/bench/rootfs vzbenchsched=./e2e/bench/scheduler \
-	vzbenchqueue=./e2e/bench/queue vzbenchevacuate=./e2e/bench/evacuate vzsoak=./e2e/soak \
+	vzbenchbackup=./e2e/bench/backup vzbenchqueue=./e2e/bench/queue vzbenchevacuate=./e2e/bench/evacuate vzsoak=./e2e/soak \
 	vzbenchnetwork=./e2e/bench/network
 
 # make test GOTEST_ARGS='-run Migrate -v'
@@ -25,7 +25,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -67,7 +67,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, govulnche
 
 # Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
 # not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|guests|faults|fidelity|storage|balance|maintenance|network|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
+REAL := ^$(MODULE)/e2e/(real|guests|backup|faults|fidelity|storage|balance|maintenance|network|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
 PACKAGES := go list -tags $(GOTAGS) ./...
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
@@ -120,6 +120,9 @@ bench-migrate: deps build ## what a client sees of a migration, beside runc chec
 
 bench-queue: deps build ## downtime of 20 migrations ordered at once, beside the same ones one by one (root)
 	bin/vzbenchqueue
+
+bench-backup: deps build ## the pause of a backup beside a migration's, and its memory at 10 GiB beside 1 GiB (root)
+	bin/vzbenchbackup
 
 bench-evacuate: deps build ## an evacuation of 40 containers over capped links, beside bytes / link rate (root)
 	bin/vzbenchevacuate

@@ -19,6 +19,7 @@ test_packages=(iptables ipset shellcheck mmdebstrap busybox-static patchelf redi
 test_packages+=(lzop squashfs-tools-ng) # template formats
 run_packages+=(e2fsprogs)        # the image layout
 test_packages+=(libsqlite3-dev)
+test_packages+=(restic zstd) # backups
 
 [[ $EUID == 0 ]] || die 'make deps needs root: it installs packages and CRIU. Run it as root once; `make build` and `make test-unit` need none.'
 for tool in apt-get dpkg-query; do

@@ -28,6 +28,9 @@ func (d containerDoc) status() string {
 	if d.Frozen {
 		return "frozen"
 	}
+	if d.IsSuspended() && d.State == cluster.ContainerStopped {
+		return "suspended"
+	}
 	if d.State == cluster.ContainerRunning && d.NodeState != "" && d.NodeState != cluster.NodeOnline {
 		return "unknown"
 	}

@@ -53,6 +53,8 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 			return err
 		}
 		return a.migrated(d)
+	case "SuspendContainer", "CreateContainerSnapshot", "RestoreContainerSnapshot", "BackupToRepository":
+		return a.jobAwaitTask(ctx, o, op)
 	case "CreateContainer":
 		return a.jobAwait(ctx, o, op, "the creation", "was made", cli.Created)
 	case "StartContainer":

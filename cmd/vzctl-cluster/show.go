@@ -62,6 +62,7 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"storage", s.Storage}, {"ha", haText(d.Container)},
 		{"id range", idRange(d.IDBase)}, {"created", stamp(d.Created)}, {"changed", stamp(d.Changed)},
 	}...)
+	rows = append(rows, taskRows(d.Container)...)
 	if u := d.Usage; u != nil {
 		if c := u.Counters; c != nil { // over all nodes
 			u.CPUNanos, u.NetRxBytes, u.NetTxBytes = c.CPUNanos, c.NetRxBytes, c.NetTxBytes

@@ -117,6 +117,12 @@ type Container struct {
 	Failover  Failover  `json:"failover,omitzero"`
 	Created   time.Time `json:"created"`
 	Changed   time.Time `json:"changed"`
+
+	// Store format 4.
+	Task      Task           `json:"task,omitzero"`
+	Snapshots []Snapshot     `json:"snapshots,omitempty"` // oldest first
+	Suspended Snapshot       `json:"suspended,omitzero"`  // the processes that its next start resumes
+	Backups   BackupSchedule `json:"backups,omitzero"`
 }
 
 // IDRange is how many user and group ids each container has.

@@ -42,6 +42,8 @@ type NodeInfo struct {
 	Certificate CertificateInfo `json:"certificate,omitzero"`
 	Storage     []Storage       `json:"storage,omitempty"` // shared with other hosts
 	Net         NodeNet         `json:"net,omitzero"`
+	// Tasks: the agent carries out a container's [Task] and keeps its snapshots. Since [Format4].
+	Tasks bool `json:"tasks,omitempty"`
 }
 
 // Node is the record of one host.

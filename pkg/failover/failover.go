@@ -38,6 +38,8 @@ func Doomed(c cluster.Container, owner cluster.Node, m *cluster.Migration, heard
 		return false, "its node had not confirmed yet that it stops it when its lease ends", time.Time{}
 	case m != nil && !m.Phase.Decided():
 		return false, "its migration " + m.ID + " is still open", time.Time{}
+	case c.Task.Open && c.Task.Kind == cluster.TaskRestoreSnapshot:
+		return false, "its node may be replacing its files with a snapshot's; 'cancel " + c.CTID + "' gives that up", time.Time{}
 	case c.Failover.Count >= maxCount && now.Sub(c.Failover.At) < Calm:
 		return false, fmt.Sprintf("it was started elsewhere %d times within %v: does it harm its hosts?", c.Failover.Count, Calm), c.Failover.At.Add(Calm)
 	}
@@ -50,6 +52,9 @@ func Doomed(c cluster.Container, owner cluster.Node, m *cluster.Migration, heard
 // Give gives c to another node, with the next epoch.
 func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	from := c.Node
+	if c.Task.Open {
+		c.CloseTask(cluster.TaskResult{Error: "its node " + from + " died"}, now)
+	}
 	if c.State == cluster.ContainerRunning {
 		_ = c.Move(cluster.ContainerStopped, "") // an edge of the table
 	}

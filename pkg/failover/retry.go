@@ -25,7 +25,7 @@ const (
 
 // Failed tells whether the start that came with c's last fail-over has failed, and something is to follow from that: see [Leave].
 func Failed(c cluster.Container) bool {
-	return c.Spec.HA && !c.Adopt && c.Migration == "" && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped &&
+	return c.Spec.HA && !c.Adopt && c.Migration == "" && !c.Task.Open && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped &&
 		c.Failover.Order == c.RunGen && c.Failed == c.RunGen && !c.Failover.Leaving && len(c.Failover.Tried) < maxTries
 }
 

@@ -31,6 +31,7 @@ var steps = map[string][]Step{
 		AgentForget,
 
 		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostAdopt, HostKill, HostRetire, HostFill,
+		HostCapture, HostArchive, HostResume,
 	},
 	Master: {
 		LeaderCreate, LeaderCall, LeaderFailover,

@@ -39,8 +39,11 @@ const (
 	HostAnnounce Step = "host.announce"
 	HostAdopt    Step = "host.adopt" // restored tasks, which run, become known as a container
 	HostKill     Step = "host.kill"
-	HostRetire   Step = "host.retire" // a root leaves its place
-	HostFill     Step = "host.fill"   // of a process's memory, while it runs; by a process of its own
+	HostRetire   Step = "host.retire"  // a root leaves its place
+	HostFill     Step = "host.fill"    // of a process's memory, while it runs; by a process of its own
+	HostCapture  Step = "host.capture" // the last round of a backup or snapshot, under the freeze
+	HostArchive  Step = "host.archive" // an archive of a snapshot or suspension gets its name
+	HostResume   Step = "host.resume"  // a suspended container's memory archive is used up
 
 	// Transactions of the masters' leader.
 

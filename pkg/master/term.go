@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -101,6 +102,7 @@ func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 		"fail-over":   failover.Failovers,
 		"retry":       failover.Retries,
 		"maintenance": t.Maintenance.Jobs,
+		"backups":     schedule.Backups,
 	}
 	if cfg.Gossip != nil {
 		all["keyring"] = m.peers.ReconcileKeyring

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/journal"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"google.golang.org/grpc"
 )
 
@@ -30,6 +31,8 @@ type SourceConfig struct {
 	Settled func(ctx context.Context)
 	// Quiesce is called before the freeze: nobody may enter the container from then on. An error is a wish to abort. May be nil.
 	Quiesce func() error
+	// SendSnapshots copies the container's snapshots to the target. It is repeated after [rootcopy.ErrBroken]. May be nil.
+	SendSnapshots func(ctx context.Context, c cluster.Container, a Assignment, sent func(bytes int)) error
 	// WaitLease waits until this agent's lease is valid: without one nothing is frozen.
 	WaitLease func(ctx context.Context) error
 	Streams   int // of the transfer; see rootcopy.Config
@@ -55,10 +58,11 @@ type Source struct {
 	copying   atomic.Pointer[memoryProgress] // nil: no round of memory is under way
 	early     []File                         // images that were sent during the dump
 	frozen    time.Time
-	hasty     atomic.Bool // it stands still, and nobody has asked for a long freeze: the masters' deadline counts
-	way       headway     // with mu held
-	rungs     int         // of the ladder
-	unlinked  uint64      // bytes: see Carrier
+	hasty     atomic.Bool    // it stands still, and nobody has asked for a long freeze: the masters' deadline counts
+	way       headway        // with mu held
+	snapshots *vzpb.Progress // with mu held; nil: none are sent
+	rungs     int            // of the ladder
+	unlinked  uint64         // bytes: see Carrier
 	stats     cluster.MigrationStats
 }
 

@@ -37,7 +37,10 @@ func (s *Source) copy(ctx context.Context, a Assignment) error {
 func (s *Source) copyRounds(ctx context.Context, a Assignment) error {
 	defer s.tellProgress()()
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
-		err := s.connect(ctx, a)
+		err := s.sendSnapshots(ctx, a)
+		if err == nil {
+			err = s.connect(ctx, a)
+		}
 		if err == nil {
 			err = s.runningRounds(ctx, a.Migration)
 		}

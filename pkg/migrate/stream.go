@@ -89,7 +89,7 @@ func (s *Source) progress() (p *vzpb.Progress, advancing bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.out == nil {
-		return nil, false
+		return s.snapshotProgress()
 	}
 	files := s.out.Progress()
 	advancing = s.way.made([3]uint64{s.out.Moved(), files.Files, files.Bytes}, time.Now()) && !s.hasty.Load()

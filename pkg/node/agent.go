@@ -92,7 +92,9 @@ type Agent struct {
 	failures   map[string]failure    // by CTID: why the last order failed
 	wanted     map[string]wanted     // by CTID
 	discards   []*vzpb.Discard
-	busy       map[string]*job // by CTID: what a worker does
+	busy       map[string]*job      // by CTID: what a worker does
+	running    map[string]*task     // by CTID: open tasks, until the masters have their result
+	pruned     map[string][3]uint64 // by CTID: see startPrune
 	migrations map[string]*migration
 	desired    map[string]desiredMigration
 	sessions   map[string][]*execSession  // by CTID
@@ -165,6 +167,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
 		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, busy: map[string]*job{},
+		running: map[string]*task{}, pruned: map[string][3]uint64{},
 		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string][]*execSession{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{},
 	}, nil
@@ -209,6 +212,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.info.Address = a.advertise(lis.Addr())
 	a.info.Version = cluster.Version
 	a.info.Features.Format = cluster.Format4
+	_, a.info.Tasks = a.cfg.Runtime.(TaskRunner)
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}
 	a.syncNetworks(ctx)
 	if a.cfg.Gossip != nil {
@@ -328,6 +332,9 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	r.Host = a.host
+	if r.Tasks, err = a.taskReports(); err != nil {
+		return nil, err
+	}
 	for ctid, list := range a.copies {
 		for _, c := range list {
 			cr := &vzpb.CopyReport{

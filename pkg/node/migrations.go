@@ -185,7 +185,7 @@ func (a *Agent) makeRunner(m *migration) error {
 		source, err = migrate.NewSource(migrate.SourceConfig{
 			Engine: a.cfg.Runtime, JournalDir: a.journalDir(), ImagesDir: a.imagesDir(), Notify: a.wake, Settled: settled,
 			Dial: dial, Quiesce: func() error { defer a.recount(m.begin.Attempt.Container.CTID); return a.quiesce(m) },
-			WaitLease: a.lease.wait, Streams: a.cfg.Streams, Log: a.log,
+			WaitLease: a.lease.wait, Streams: a.cfg.Streams, SendSnapshots: a.sendSnapshots, Log: a.log,
 		}, m.begin.Attempt)
 		r = source
 	} else {

@@ -63,6 +63,8 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		return nil // what others can reach is touched only by who is sure to own it
 	case !have && c.Spec.Storage != "" && (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning):
 		return a.nextAttach(c)
+	case !have && c.Task.Open:
+		return nil // its files come from an archive
 	case !have:
 		return a.nextCreate(c)
 	case live.State == cluster.CopyFrozen, live.State == cluster.CopyCreating, live.State == cluster.CopyFailed:
@@ -145,6 +147,7 @@ func (a *Agent) reconcile() {
 		return
 	}
 	a.startMigrations()
+	a.settleTasks()
 	inHands := a.inHands()
 	ctids := make(map[string]bool, len(a.wanted))
 	for ctid := range a.wanted {
@@ -172,6 +175,9 @@ func (a *Agent) reconcile() {
 				a.work(ctid, act, j)
 				return nil
 			})
+		} else if owned && !w.destroy {
+			a.startTask(w.c)
+			a.startPrune(w.c)
 		}
 	}
 }
@@ -224,6 +230,9 @@ func (a *Agent) enter(ctid string, s *execSession) error {
 		if m.begin.Attempt.Container.CTID == ctid && m.closedDoor() {
 			return errExec
 		}
+	}
+	if t := a.running[ctid]; t != nil && t.quiesced {
+		return errTaskExec
 	}
 	a.sessions[ctid] = append(a.sessions[ctid], s)
 	return nil

@@ -129,6 +129,8 @@ func ContainerOf(c cluster.Container) Container {
 	switch {
 	case c.Migration != "":
 		out.Fixed = "is migrating"
+	case c.Task.Open:
+		out.Fixed = "is locked by its " + string(c.Task.Kind)
 	case c.Adopt:
 		out.Fixed = "is being looked for"
 	case c.State != cluster.ContainerRunning || c.Want != cluster.WantRunning:

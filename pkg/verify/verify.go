@@ -63,6 +63,7 @@ type check func(s *Snapshot, f found)
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
+	backups,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts,
 	certificates, authorities, highAvailability,

@@ -5121,7 +5121,7 @@ var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\n" +
+	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\n" +
 	"user.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
@@ -5429,7 +5429,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x823\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x9c;\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5463,7 +5463,24 @@ const file_cluster_proto_rawDesc = "" +
 	"\rStopContainer\x12\x19.vz.v1.ContainerOpRequest\x1a\x18.vz.v1.ContainerResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x05forceB\adry_run\x12g\n" +
 	"\x10DestroyContainer\x12\x19.vz.v1.ContainerOpRequest\x1a\x18.vz.v1.ContainerResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x05forceB\adry_run\x12I\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\x14\xea\xe0\x18\x10\b\x020\x02:\n" +
-	"start.name(\x010\x01\x12K\n" +
+	"start.name(\x010\x01\x12P\n" +
+	"\x10SuspendContainer\x12\x12.vz.v1.TaskRequest\x1a\x18.vz.v1.ContainerResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x020\x02:\x04name\x12v\n" +
+	"\x17CreateContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\" \xea\xe0\x18\x1c\b\x020\x02:\x04nameB\bsnapshotB\x06memory\x12z\n" +
+	"\x18RestoreContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"#\xea\xe0\x18\x1f\b\x020\x02:\x04nameB\bsnapshotB\tno_memory\x12n\n" +
+	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"\x18\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\x12d\n" +
+	"\x12BackupToRepository\x12\x18.vz.v1.RepositoryRequest\x1a\x18.vz.v1.ContainerResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nameB\n" +
+	"repository\x12m\n" +
+	"\x11SetBackupSchedule\x12\x18.vz.v1.RepositoryRequest\x1a\x18.vz.v1.ContainerResponse\"$\xea\xe0\x18 \b\x020\x02:\x04nameB\n" +
+	"repositoryB\bschedule\x12J\n" +
+	"\n" +
+	"CancelTask\x12\x12.vz.v1.TaskRequest\x1a\x18.vz.v1.ContainerResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x020\x02:\x04name\x12C\n" +
+	"\tWatchTask\x12\x17.vz.v1.WatchTaskRequest\x1a\x11.vz.v1.TaskStatus\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12A\n" +
+	"\x06Backup\x12\x12.vz.v1.TaskRequest\x1a\x11.vz.v1.TaskStatus\"\x0e\xea\xe0\x18\n" +
+	"\b\x020\x02:\x04name0\x01\x12j\n" +
+	"\rRestoreBackup\x12\x1b.vz.v1.RestoreBackupRequest\x1a\x18.vz.v1.ContainerResponse\" \xea\xe0\x18\x1c\b\x020\x02:\vheader.nameB\theader.on(\x01\x12M\n" +
+	"\x05Clone\x12\x13.vz.v1.CloneRequest\x1a\x11.vz.v1.TaskStatus\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nameB\x06clonesB\x02on0\x01\x12K\n" +
 	"\n" +
 	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12W\n" +
 	"\x0eCheckContainer\x12\x1c.vz.v1.CheckContainerRequest\x1a\x1d.vz.v1.CheckContainerResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12]\n" +
@@ -5646,21 +5663,28 @@ var file_cluster_proto_goTypes = []any{
 	(*StartRollingRequest)(nil),          // 106: vz.v1.StartRollingRequest
 	(*GetRollingRequest)(nil),            // 107: vz.v1.GetRollingRequest
 	(*ControlRollingRequest)(nil),        // 108: vz.v1.ControlRollingRequest
-	(*AddUserRequest)(nil),               // 109: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 110: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 111: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 112: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 113: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 114: vz.v1.ReadAuditRequest
-	(*NetworkResponse)(nil),              // 115: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 116: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 117: vz.v1.RemoveNetworkResponse
-	(*MaintenanceResponse)(nil),          // 118: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 119: vz.v1.RollingResponse
-	(*UserResponse)(nil),                 // 120: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 121: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 122: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 123: vz.v1.ReadAuditResponse
+	(*TaskRequest)(nil),                  // 109: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),     // 110: vz.v1.ContainerSnapshotRequest
+	(*RepositoryRequest)(nil),            // 111: vz.v1.RepositoryRequest
+	(*WatchTaskRequest)(nil),             // 112: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 113: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 114: vz.v1.CloneRequest
+	(*AddUserRequest)(nil),               // 115: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 116: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 117: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 118: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 119: vz.v1.ListUsersRequest
+	(*ReadAuditRequest)(nil),             // 120: vz.v1.ReadAuditRequest
+	(*NetworkResponse)(nil),              // 121: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 122: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 123: vz.v1.RemoveNetworkResponse
+	(*MaintenanceResponse)(nil),          // 124: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 125: vz.v1.RollingResponse
+	(*TaskStatus)(nil),                   // 126: vz.v1.TaskStatus
+	(*UserResponse)(nil),                 // 127: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 128: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 129: vz.v1.ListUsersResponse
+	(*ReadAuditResponse)(nil),            // 130: vz.v1.ReadAuditResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -5705,129 +5729,151 @@ var file_cluster_proto_depIdxs = []int32{
 	34,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
 	34,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
 	35,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	37,  // 42: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	39,  // 43: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	41,  // 44: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	43,  // 45: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	45,  // 46: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 47: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 48: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 49: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 50: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 51: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 52: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	11,  // 53: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	13,  // 54: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	46,  // 55: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	48,  // 56: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	50,  // 57: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	52,  // 58: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	53,  // 59: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	55,  // 60: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	57,  // 61: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	78,  // 62: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	79,  // 63: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	59,  // 64: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	109, // 65: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	110, // 66: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	111, // 67: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	112, // 68: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	113, // 69: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	114, // 70: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	114, // 71: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	61,  // 72: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	63,  // 73: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	65,  // 74: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	67,  // 75: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	69,  // 76: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	71,  // 77: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	72,  // 78: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	73,  // 79: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	75,  // 80: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	76,  // 81: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	81,  // 82: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	27,  // 83: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	82,  // 84: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	84,  // 85: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	86,  // 86: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	87,  // 87: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	89,  // 88: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	90,  // 89: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	16,  // 90: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	18,  // 91: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	19,  // 92: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	115, // 93: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	116, // 94: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	115, // 95: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	117, // 96: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	118, // 97: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	118, // 98: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	118, // 99: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	118, // 100: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	119, // 101: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	119, // 102: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	119, // 103: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	22,  // 104: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	23,  // 105: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	25,  // 106: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	28,  // 107: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	30,  // 108: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	28,  // 109: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 110: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 111: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 112: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 113: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 114: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	38,  // 115: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	40,  // 116: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	42,  // 117: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	44,  // 118: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	42,  // 119: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 120: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 121: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 122: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 123: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 124: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 125: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 126: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	14,  // 127: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	47,  // 128: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	49,  // 129: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	51,  // 130: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	51,  // 131: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	54,  // 132: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	56,  // 133: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	58,  // 134: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	80,  // 135: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	80,  // 136: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	60,  // 137: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	120, // 138: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	120, // 139: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	120, // 140: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	121, // 141: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	122, // 142: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	123, // 143: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	123, // 144: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	62,  // 145: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	64,  // 146: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	66,  // 147: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	68,  // 148: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	70,  // 149: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	70,  // 150: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	70,  // 151: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	74,  // 152: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	74,  // 153: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	77,  // 154: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	19,  // 155: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	30,  // 156: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	83,  // 157: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	85,  // 158: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	88,  // 159: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	88,  // 160: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	85,  // 161: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	91,  // 162: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	90,  // [90:163] is the sub-list for method output_type
-	17,  // [17:90] is the sub-list for method input_type
+	109, // 42: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
+	110, // 43: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	110, // 44: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	110, // 45: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	111, // 46: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	111, // 47: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	109, // 48: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	112, // 49: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	109, // 50: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	113, // 51: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	114, // 52: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	37,  // 53: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	39,  // 54: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	41,  // 55: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	43,  // 56: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	45,  // 57: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 58: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 59: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 60: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 61: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 62: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 63: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	11,  // 64: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	13,  // 65: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	46,  // 66: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	48,  // 67: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	50,  // 68: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	52,  // 69: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	53,  // 70: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	55,  // 71: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	57,  // 72: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	78,  // 73: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	79,  // 74: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	59,  // 75: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	115, // 76: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	116, // 77: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	117, // 78: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	118, // 79: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	119, // 80: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	120, // 81: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	120, // 82: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	61,  // 83: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	63,  // 84: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	65,  // 85: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	67,  // 86: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	69,  // 87: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	71,  // 88: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	72,  // 89: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	73,  // 90: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	75,  // 91: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	76,  // 92: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	81,  // 93: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	27,  // 94: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	82,  // 95: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	84,  // 96: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	86,  // 97: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	87,  // 98: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	89,  // 99: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	90,  // 100: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	16,  // 101: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	18,  // 102: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	19,  // 103: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	121, // 104: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	122, // 105: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	121, // 106: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	123, // 107: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	124, // 108: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	124, // 109: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	124, // 110: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	124, // 111: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	125, // 112: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	125, // 113: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	125, // 114: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	22,  // 115: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	23,  // 116: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	25,  // 117: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	28,  // 118: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	30,  // 119: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	28,  // 120: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 121: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 122: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 123: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 124: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 125: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	28,  // 126: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 127: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	28,  // 128: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	28,  // 129: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	28,  // 130: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	28,  // 131: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	28,  // 132: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	126, // 133: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	126, // 134: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	28,  // 135: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	126, // 136: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	38,  // 137: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	40,  // 138: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	42,  // 139: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	44,  // 140: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	42,  // 141: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 142: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 143: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 144: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 145: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 146: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 147: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 148: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	14,  // 149: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	47,  // 150: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	49,  // 151: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	51,  // 152: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	51,  // 153: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	54,  // 154: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	56,  // 155: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	58,  // 156: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	80,  // 157: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	80,  // 158: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	60,  // 159: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	127, // 160: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	127, // 161: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	127, // 162: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	128, // 163: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	129, // 164: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	130, // 165: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	130, // 166: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	62,  // 167: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	64,  // 168: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	66,  // 169: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	68,  // 170: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	70,  // 171: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	70,  // 172: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	70,  // 173: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	74,  // 174: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	74,  // 175: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	77,  // 176: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	19,  // 177: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	30,  // 178: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	83,  // 179: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	85,  // 180: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	88,  // 181: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	88,  // 182: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	85,  // 183: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	91,  // 184: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	101, // [101:185] is the sub-list for method output_type
+	17,  // [17:101] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5839,6 +5885,7 @@ func file_cluster_proto_init() {
 		return
 	}
 	file_access_proto_init()
+	file_backup_proto_init()
 	file_common_proto_init()
 	file_maintenance_proto_init()
 	file_network_proto_init()

@@ -28,79 +28,90 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Cluster_Status_FullMethodName             = "/vz.v1.Cluster/Status"
-	Cluster_ListNodes_FullMethodName          = "/vz.v1.Cluster/ListNodes"
-	Cluster_CordonNode_FullMethodName         = "/vz.v1.Cluster/CordonNode"
-	Cluster_CreateNetwork_FullMethodName      = "/vz.v1.Cluster/CreateNetwork"
-	Cluster_ListNetworks_FullMethodName       = "/vz.v1.Cluster/ListNetworks"
-	Cluster_SetNetwork_FullMethodName         = "/vz.v1.Cluster/SetNetwork"
-	Cluster_RemoveNetwork_FullMethodName      = "/vz.v1.Cluster/RemoveNetwork"
-	Cluster_Evacuate_FullMethodName           = "/vz.v1.Cluster/Evacuate"
-	Cluster_RestoreNode_FullMethodName        = "/vz.v1.Cluster/RestoreNode"
-	Cluster_GetMaintenance_FullMethodName     = "/vz.v1.Cluster/GetMaintenance"
-	Cluster_ControlMaintenance_FullMethodName = "/vz.v1.Cluster/ControlMaintenance"
-	Cluster_StartRolling_FullMethodName       = "/vz.v1.Cluster/StartRolling"
-	Cluster_GetRolling_FullMethodName         = "/vz.v1.Cluster/GetRolling"
-	Cluster_ControlRolling_FullMethodName     = "/vz.v1.Cluster/ControlRolling"
-	Cluster_ListTemplates_FullMethodName      = "/vz.v1.Cluster/ListTemplates"
-	Cluster_ImportTemplate_FullMethodName     = "/vz.v1.Cluster/ImportTemplate"
-	Cluster_RemoveTemplate_FullMethodName     = "/vz.v1.Cluster/RemoveTemplate"
-	Cluster_CreateContainer_FullMethodName    = "/vz.v1.Cluster/CreateContainer"
-	Cluster_ListContainers_FullMethodName     = "/vz.v1.Cluster/ListContainers"
-	Cluster_WatchContainer_FullMethodName     = "/vz.v1.Cluster/WatchContainer"
-	Cluster_SetContainer_FullMethodName       = "/vz.v1.Cluster/SetContainer"
-	Cluster_StartContainer_FullMethodName     = "/vz.v1.Cluster/StartContainer"
-	Cluster_StopContainer_FullMethodName      = "/vz.v1.Cluster/StopContainer"
-	Cluster_DestroyContainer_FullMethodName   = "/vz.v1.Cluster/DestroyContainer"
-	Cluster_Exec_FullMethodName               = "/vz.v1.Cluster/Exec"
-	Cluster_ConsoleLog_FullMethodName         = "/vz.v1.Cluster/ConsoleLog"
-	Cluster_CheckContainer_FullMethodName     = "/vz.v1.Cluster/CheckContainer"
-	Cluster_Migrate_FullMethodName            = "/vz.v1.Cluster/Migrate"
-	Cluster_ListMigrations_FullMethodName     = "/vz.v1.Cluster/ListMigrations"
-	Cluster_WatchMigration_FullMethodName     = "/vz.v1.Cluster/WatchMigration"
-	Cluster_ListJobs_FullMethodName           = "/vz.v1.Cluster/ListJobs"
-	Cluster_CancelJob_FullMethodName          = "/vz.v1.Cluster/CancelJob"
-	Cluster_CreateBatch_FullMethodName        = "/vz.v1.Cluster/CreateBatch"
-	Cluster_GetMigrationLimits_FullMethodName = "/vz.v1.Cluster/GetMigrationLimits"
-	Cluster_SetMigrationLimits_FullMethodName = "/vz.v1.Cluster/SetMigrationLimits"
-	Cluster_GetDefaultLayout_FullMethodName   = "/vz.v1.Cluster/GetDefaultLayout"
-	Cluster_SetDefaultLayout_FullMethodName   = "/vz.v1.Cluster/SetDefaultLayout"
-	Cluster_WatchEvents_FullMethodName        = "/vz.v1.Cluster/WatchEvents"
-	Cluster_GetOperation_FullMethodName       = "/vz.v1.Cluster/GetOperation"
-	Cluster_AddMaster_FullMethodName          = "/vz.v1.Cluster/AddMaster"
-	Cluster_ListMasters_FullMethodName        = "/vz.v1.Cluster/ListMasters"
-	Cluster_RemoveMaster_FullMethodName       = "/vz.v1.Cluster/RemoveMaster"
-	Cluster_StepDown_FullMethodName           = "/vz.v1.Cluster/StepDown"
-	Cluster_MasterState_FullMethodName        = "/vz.v1.Cluster/MasterState"
-	Cluster_AdmitMaster_FullMethodName        = "/vz.v1.Cluster/AdmitMaster"
-	Cluster_SetHA_FullMethodName              = "/vz.v1.Cluster/SetHA"
-	Cluster_GetHA_FullMethodName              = "/vz.v1.Cluster/GetHA"
-	Cluster_SaveSnapshot_FullMethodName       = "/vz.v1.Cluster/SaveSnapshot"
-	Cluster_AddUser_FullMethodName            = "/vz.v1.Cluster/AddUser"
-	Cluster_RenewUser_FullMethodName          = "/vz.v1.Cluster/RenewUser"
-	Cluster_SetUserRole_FullMethodName        = "/vz.v1.Cluster/SetUserRole"
-	Cluster_RemoveUser_FullMethodName         = "/vz.v1.Cluster/RemoveUser"
-	Cluster_ListUsers_FullMethodName          = "/vz.v1.Cluster/ListUsers"
-	Cluster_ReadAudit_FullMethodName          = "/vz.v1.Cluster/ReadAudit"
-	Cluster_MasterAudit_FullMethodName        = "/vz.v1.Cluster/MasterAudit"
-	Cluster_CreateToken_FullMethodName        = "/vz.v1.Cluster/CreateToken"
-	Cluster_ListTokens_FullMethodName         = "/vz.v1.Cluster/ListTokens"
-	Cluster_DeleteToken_FullMethodName        = "/vz.v1.Cluster/DeleteToken"
-	Cluster_RemoveNode_FullMethodName         = "/vz.v1.Cluster/RemoveNode"
-	Cluster_ListAuthorities_FullMethodName    = "/vz.v1.Cluster/ListAuthorities"
-	Cluster_RotateAuthority_FullMethodName    = "/vz.v1.Cluster/RotateAuthority"
-	Cluster_DropAuthority_FullMethodName      = "/vz.v1.Cluster/DropAuthority"
-	Cluster_GossipKeys_FullMethodName         = "/vz.v1.Cluster/GossipKeys"
-	Cluster_ChangeGossipKey_FullMethodName    = "/vz.v1.Cluster/ChangeGossipKey"
-	Cluster_Verify_FullMethodName             = "/vz.v1.Cluster/Verify"
-	Cluster_LabelNode_FullMethodName          = "/vz.v1.Cluster/LabelNode"
-	Cluster_CreateContainers_FullMethodName   = "/vz.v1.Cluster/CreateContainers"
-	Cluster_ExplainPlacement_FullMethodName   = "/vz.v1.Cluster/ExplainPlacement"
-	Cluster_Rebalance_FullMethodName          = "/vz.v1.Cluster/Rebalance"
-	Cluster_SetRebalance_FullMethodName       = "/vz.v1.Cluster/SetRebalance"
-	Cluster_RebalanceStatus_FullMethodName    = "/vz.v1.Cluster/RebalanceStatus"
-	Cluster_ControlPlan_FullMethodName        = "/vz.v1.Cluster/ControlPlan"
-	Cluster_Dump_FullMethodName               = "/vz.v1.Cluster/Dump"
+	Cluster_Status_FullMethodName                   = "/vz.v1.Cluster/Status"
+	Cluster_ListNodes_FullMethodName                = "/vz.v1.Cluster/ListNodes"
+	Cluster_CordonNode_FullMethodName               = "/vz.v1.Cluster/CordonNode"
+	Cluster_CreateNetwork_FullMethodName            = "/vz.v1.Cluster/CreateNetwork"
+	Cluster_ListNetworks_FullMethodName             = "/vz.v1.Cluster/ListNetworks"
+	Cluster_SetNetwork_FullMethodName               = "/vz.v1.Cluster/SetNetwork"
+	Cluster_RemoveNetwork_FullMethodName            = "/vz.v1.Cluster/RemoveNetwork"
+	Cluster_Evacuate_FullMethodName                 = "/vz.v1.Cluster/Evacuate"
+	Cluster_RestoreNode_FullMethodName              = "/vz.v1.Cluster/RestoreNode"
+	Cluster_GetMaintenance_FullMethodName           = "/vz.v1.Cluster/GetMaintenance"
+	Cluster_ControlMaintenance_FullMethodName       = "/vz.v1.Cluster/ControlMaintenance"
+	Cluster_StartRolling_FullMethodName             = "/vz.v1.Cluster/StartRolling"
+	Cluster_GetRolling_FullMethodName               = "/vz.v1.Cluster/GetRolling"
+	Cluster_ControlRolling_FullMethodName           = "/vz.v1.Cluster/ControlRolling"
+	Cluster_ListTemplates_FullMethodName            = "/vz.v1.Cluster/ListTemplates"
+	Cluster_ImportTemplate_FullMethodName           = "/vz.v1.Cluster/ImportTemplate"
+	Cluster_RemoveTemplate_FullMethodName           = "/vz.v1.Cluster/RemoveTemplate"
+	Cluster_CreateContainer_FullMethodName          = "/vz.v1.Cluster/CreateContainer"
+	Cluster_ListContainers_FullMethodName           = "/vz.v1.Cluster/ListContainers"
+	Cluster_WatchContainer_FullMethodName           = "/vz.v1.Cluster/WatchContainer"
+	Cluster_SetContainer_FullMethodName             = "/vz.v1.Cluster/SetContainer"
+	Cluster_StartContainer_FullMethodName           = "/vz.v1.Cluster/StartContainer"
+	Cluster_StopContainer_FullMethodName            = "/vz.v1.Cluster/StopContainer"
+	Cluster_DestroyContainer_FullMethodName         = "/vz.v1.Cluster/DestroyContainer"
+	Cluster_Exec_FullMethodName                     = "/vz.v1.Cluster/Exec"
+	Cluster_SuspendContainer_FullMethodName         = "/vz.v1.Cluster/SuspendContainer"
+	Cluster_CreateContainerSnapshot_FullMethodName  = "/vz.v1.Cluster/CreateContainerSnapshot"
+	Cluster_RestoreContainerSnapshot_FullMethodName = "/vz.v1.Cluster/RestoreContainerSnapshot"
+	Cluster_DeleteContainerSnapshot_FullMethodName  = "/vz.v1.Cluster/DeleteContainerSnapshot"
+	Cluster_BackupToRepository_FullMethodName       = "/vz.v1.Cluster/BackupToRepository"
+	Cluster_SetBackupSchedule_FullMethodName        = "/vz.v1.Cluster/SetBackupSchedule"
+	Cluster_CancelTask_FullMethodName               = "/vz.v1.Cluster/CancelTask"
+	Cluster_WatchTask_FullMethodName                = "/vz.v1.Cluster/WatchTask"
+	Cluster_Backup_FullMethodName                   = "/vz.v1.Cluster/Backup"
+	Cluster_RestoreBackup_FullMethodName            = "/vz.v1.Cluster/RestoreBackup"
+	Cluster_Clone_FullMethodName                    = "/vz.v1.Cluster/Clone"
+	Cluster_ConsoleLog_FullMethodName               = "/vz.v1.Cluster/ConsoleLog"
+	Cluster_CheckContainer_FullMethodName           = "/vz.v1.Cluster/CheckContainer"
+	Cluster_Migrate_FullMethodName                  = "/vz.v1.Cluster/Migrate"
+	Cluster_ListMigrations_FullMethodName           = "/vz.v1.Cluster/ListMigrations"
+	Cluster_WatchMigration_FullMethodName           = "/vz.v1.Cluster/WatchMigration"
+	Cluster_ListJobs_FullMethodName                 = "/vz.v1.Cluster/ListJobs"
+	Cluster_CancelJob_FullMethodName                = "/vz.v1.Cluster/CancelJob"
+	Cluster_CreateBatch_FullMethodName              = "/vz.v1.Cluster/CreateBatch"
+	Cluster_GetMigrationLimits_FullMethodName       = "/vz.v1.Cluster/GetMigrationLimits"
+	Cluster_SetMigrationLimits_FullMethodName       = "/vz.v1.Cluster/SetMigrationLimits"
+	Cluster_GetDefaultLayout_FullMethodName         = "/vz.v1.Cluster/GetDefaultLayout"
+	Cluster_SetDefaultLayout_FullMethodName         = "/vz.v1.Cluster/SetDefaultLayout"
+	Cluster_WatchEvents_FullMethodName              = "/vz.v1.Cluster/WatchEvents"
+	Cluster_GetOperation_FullMethodName             = "/vz.v1.Cluster/GetOperation"
+	Cluster_AddMaster_FullMethodName                = "/vz.v1.Cluster/AddMaster"
+	Cluster_ListMasters_FullMethodName              = "/vz.v1.Cluster/ListMasters"
+	Cluster_RemoveMaster_FullMethodName             = "/vz.v1.Cluster/RemoveMaster"
+	Cluster_StepDown_FullMethodName                 = "/vz.v1.Cluster/StepDown"
+	Cluster_MasterState_FullMethodName              = "/vz.v1.Cluster/MasterState"
+	Cluster_AdmitMaster_FullMethodName              = "/vz.v1.Cluster/AdmitMaster"
+	Cluster_SetHA_FullMethodName                    = "/vz.v1.Cluster/SetHA"
+	Cluster_GetHA_FullMethodName                    = "/vz.v1.Cluster/GetHA"
+	Cluster_SaveSnapshot_FullMethodName             = "/vz.v1.Cluster/SaveSnapshot"
+	Cluster_AddUser_FullMethodName                  = "/vz.v1.Cluster/AddUser"
+	Cluster_RenewUser_FullMethodName                = "/vz.v1.Cluster/RenewUser"
+	Cluster_SetUserRole_FullMethodName              = "/vz.v1.Cluster/SetUserRole"
+	Cluster_RemoveUser_FullMethodName               = "/vz.v1.Cluster/RemoveUser"
+	Cluster_ListUsers_FullMethodName                = "/vz.v1.Cluster/ListUsers"
+	Cluster_ReadAudit_FullMethodName                = "/vz.v1.Cluster/ReadAudit"
+	Cluster_MasterAudit_FullMethodName              = "/vz.v1.Cluster/MasterAudit"
+	Cluster_CreateToken_FullMethodName              = "/vz.v1.Cluster/CreateToken"
+	Cluster_ListTokens_FullMethodName               = "/vz.v1.Cluster/ListTokens"
+	Cluster_DeleteToken_FullMethodName              = "/vz.v1.Cluster/DeleteToken"
+	Cluster_RemoveNode_FullMethodName               = "/vz.v1.Cluster/RemoveNode"
+	Cluster_ListAuthorities_FullMethodName          = "/vz.v1.Cluster/ListAuthorities"
+	Cluster_RotateAuthority_FullMethodName          = "/vz.v1.Cluster/RotateAuthority"
+	Cluster_DropAuthority_FullMethodName            = "/vz.v1.Cluster/DropAuthority"
+	Cluster_GossipKeys_FullMethodName               = "/vz.v1.Cluster/GossipKeys"
+	Cluster_ChangeGossipKey_FullMethodName          = "/vz.v1.Cluster/ChangeGossipKey"
+	Cluster_Verify_FullMethodName                   = "/vz.v1.Cluster/Verify"
+	Cluster_LabelNode_FullMethodName                = "/vz.v1.Cluster/LabelNode"
+	Cluster_CreateContainers_FullMethodName         = "/vz.v1.Cluster/CreateContainers"
+	Cluster_ExplainPlacement_FullMethodName         = "/vz.v1.Cluster/ExplainPlacement"
+	Cluster_Rebalance_FullMethodName                = "/vz.v1.Cluster/Rebalance"
+	Cluster_SetRebalance_FullMethodName             = "/vz.v1.Cluster/SetRebalance"
+	Cluster_RebalanceStatus_FullMethodName          = "/vz.v1.Cluster/RebalanceStatus"
+	Cluster_ControlPlan_FullMethodName              = "/vz.v1.Cluster/ControlPlan"
+	Cluster_Dump_FullMethodName                     = "/vz.v1.Cluster/Dump"
 )
 
 // ClusterClient is the client API for Cluster service.
@@ -144,6 +155,25 @@ type ClusterClient interface {
 	DestroyContainer(ctx context.Context, in *ContainerOpRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// Exec runs a command in a running container; the master relays the stream to the node.
 	Exec(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ExecRequest, ExecResponse], error)
+	// SuspendContainer opens a task that saves the processes to disk and ends them. StartContainer resumes them.
+	SuspendContainer(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// CreateContainerSnapshot opens a task. The container's record lists its snapshots.
+	CreateContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	RestoreContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	DeleteContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// BackupToRepository opens a task that backs the container up with restic.
+	BackupToRepository(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	SetBackupSchedule(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// CancelTask asks the node to end the container's open task.
+	CancelTask(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// WatchTask sends a task's progress, and the container's record when the task has ended.
+	WatchTask(ctx context.Context, in *WatchTaskRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error)
+	// Backup streams an archive of a container. It is complete only if the call succeeds.
+	Backup(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error)
+	// RestoreBackup makes a stopped container from an archive. After a failure nothing remains of it.
+	RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreBackupRequest, ContainerResponse], error)
+	// Clone makes stopped copies of a container, each with an identity of its own.
+	Clone(ctx context.Context, in *CloneRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error)
 	// ConsoleLog returns the last bytes that the container's init wrote to its console.
 	ConsoleLog(ctx context.Context, in *ConsoleLogRequest, opts ...grpc.CallOption) (*ConsoleLogResponse, error)
 	// CheckContainer lists what prevents a live migration. It shows names of processes and files inside the container.
@@ -511,6 +541,146 @@ func (c *clusterClient) Exec(ctx context.Context, opts ...grpc.CallOption) (grpc
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_ExecClient = grpc.BidiStreamingClient[ExecRequest, ExecResponse]
 
+func (c *clusterClient) SuspendContainer(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_SuspendContainer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CreateContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_CreateContainerSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RestoreContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_RestoreContainerSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) DeleteContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_DeleteContainerSnapshot_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) BackupToRepository(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_BackupToRepository_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetBackupSchedule(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_SetBackupSchedule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) CancelTask(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_CancelTask_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) WatchTask(ctx context.Context, in *WatchTaskRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[3], Cluster_WatchTask_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WatchTaskRequest, TaskStatus]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_WatchTaskClient = grpc.ServerStreamingClient[TaskStatus]
+
+func (c *clusterClient) Backup(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[4], Cluster_Backup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[TaskRequest, TaskStatus]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_BackupClient = grpc.ServerStreamingClient[TaskStatus]
+
+func (c *clusterClient) RestoreBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[RestoreBackupRequest, ContainerResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[5], Cluster_RestoreBackup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[RestoreBackupRequest, ContainerResponse]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_RestoreBackupClient = grpc.ClientStreamingClient[RestoreBackupRequest, ContainerResponse]
+
+func (c *clusterClient) Clone(ctx context.Context, in *CloneRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[6], Cluster_Clone_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[CloneRequest, TaskStatus]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_CloneClient = grpc.ServerStreamingClient[TaskStatus]
+
 func (c *clusterClient) ConsoleLog(ctx context.Context, in *ConsoleLogRequest, opts ...grpc.CallOption) (*ConsoleLogResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ConsoleLogResponse)
@@ -553,7 +723,7 @@ func (c *clusterClient) ListMigrations(ctx context.Context, in *ListMigrationsRe
 
 func (c *clusterClient) WatchMigration(ctx context.Context, in *WatchMigrationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MigrationResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[3], Cluster_WatchMigration_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[7], Cluster_WatchMigration_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -642,7 +812,7 @@ func (c *clusterClient) SetDefaultLayout(ctx context.Context, in *SetDefaultLayo
 
 func (c *clusterClient) WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[4], Cluster_WatchEvents_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[8], Cluster_WatchEvents_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -751,7 +921,7 @@ func (c *clusterClient) GetHA(ctx context.Context, in *GetHARequest, opts ...grp
 
 func (c *clusterClient) SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[5], Cluster_SaveSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[9], Cluster_SaveSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1010,7 +1180,7 @@ func (c *clusterClient) ControlPlan(ctx context.Context, in *ControlPlanRequest,
 
 func (c *clusterClient) Dump(ctx context.Context, in *DumpRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[DumpResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[6], Cluster_Dump_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[10], Cluster_Dump_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1068,6 +1238,25 @@ type ClusterServer interface {
 	DestroyContainer(context.Context, *ContainerOpRequest) (*ContainerResponse, error)
 	// Exec runs a command in a running container; the master relays the stream to the node.
 	Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error
+	// SuspendContainer opens a task that saves the processes to disk and ends them. StartContainer resumes them.
+	SuspendContainer(context.Context, *TaskRequest) (*ContainerResponse, error)
+	// CreateContainerSnapshot opens a task. The container's record lists its snapshots.
+	CreateContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
+	RestoreContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
+	DeleteContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
+	// BackupToRepository opens a task that backs the container up with restic.
+	BackupToRepository(context.Context, *RepositoryRequest) (*ContainerResponse, error)
+	SetBackupSchedule(context.Context, *RepositoryRequest) (*ContainerResponse, error)
+	// CancelTask asks the node to end the container's open task.
+	CancelTask(context.Context, *TaskRequest) (*ContainerResponse, error)
+	// WatchTask sends a task's progress, and the container's record when the task has ended.
+	WatchTask(*WatchTaskRequest, grpc.ServerStreamingServer[TaskStatus]) error
+	// Backup streams an archive of a container. It is complete only if the call succeeds.
+	Backup(*TaskRequest, grpc.ServerStreamingServer[TaskStatus]) error
+	// RestoreBackup makes a stopped container from an archive. After a failure nothing remains of it.
+	RestoreBackup(grpc.ClientStreamingServer[RestoreBackupRequest, ContainerResponse]) error
+	// Clone makes stopped copies of a container, each with an identity of its own.
+	Clone(*CloneRequest, grpc.ServerStreamingServer[TaskStatus]) error
 	// ConsoleLog returns the last bytes that the container's init wrote to its console.
 	ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error)
 	// CheckContainer lists what prevents a live migration. It shows names of processes and files inside the container.
@@ -1244,6 +1433,39 @@ func (UnimplementedClusterServer) DestroyContainer(context.Context, *ContainerOp
 }
 func (UnimplementedClusterServer) Exec(grpc.BidiStreamingServer[ExecRequest, ExecResponse]) error {
 	return status.Error(codes.Unimplemented, "method Exec not implemented")
+}
+func (UnimplementedClusterServer) SuspendContainer(context.Context, *TaskRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SuspendContainer not implemented")
+}
+func (UnimplementedClusterServer) CreateContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateContainerSnapshot not implemented")
+}
+func (UnimplementedClusterServer) RestoreContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreContainerSnapshot not implemented")
+}
+func (UnimplementedClusterServer) DeleteContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteContainerSnapshot not implemented")
+}
+func (UnimplementedClusterServer) BackupToRepository(context.Context, *RepositoryRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method BackupToRepository not implemented")
+}
+func (UnimplementedClusterServer) SetBackupSchedule(context.Context, *RepositoryRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetBackupSchedule not implemented")
+}
+func (UnimplementedClusterServer) CancelTask(context.Context, *TaskRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CancelTask not implemented")
+}
+func (UnimplementedClusterServer) WatchTask(*WatchTaskRequest, grpc.ServerStreamingServer[TaskStatus]) error {
+	return status.Error(codes.Unimplemented, "method WatchTask not implemented")
+}
+func (UnimplementedClusterServer) Backup(*TaskRequest, grpc.ServerStreamingServer[TaskStatus]) error {
+	return status.Error(codes.Unimplemented, "method Backup not implemented")
+}
+func (UnimplementedClusterServer) RestoreBackup(grpc.ClientStreamingServer[RestoreBackupRequest, ContainerResponse]) error {
+	return status.Error(codes.Unimplemented, "method RestoreBackup not implemented")
+}
+func (UnimplementedClusterServer) Clone(*CloneRequest, grpc.ServerStreamingServer[TaskStatus]) error {
+	return status.Error(codes.Unimplemented, "method Clone not implemented")
 }
 func (UnimplementedClusterServer) ConsoleLog(context.Context, *ConsoleLogRequest) (*ConsoleLogResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ConsoleLog not implemented")
@@ -1830,6 +2052,172 @@ func _Cluster_Exec_Handler(srv interface{}, stream grpc.ServerStream) error {
 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Cluster_ExecServer = grpc.BidiStreamingServer[ExecRequest, ExecResponse]
+
+func _Cluster_SuspendContainer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SuspendContainer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SuspendContainer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SuspendContainer(ctx, req.(*TaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CreateContainerSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ContainerSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CreateContainerSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CreateContainerSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CreateContainerSnapshot(ctx, req.(*ContainerSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RestoreContainerSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ContainerSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RestoreContainerSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RestoreContainerSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RestoreContainerSnapshot(ctx, req.(*ContainerSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_DeleteContainerSnapshot_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ContainerSnapshotRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).DeleteContainerSnapshot(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_DeleteContainerSnapshot_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).DeleteContainerSnapshot(ctx, req.(*ContainerSnapshotRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_BackupToRepository_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepositoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).BackupToRepository(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_BackupToRepository_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).BackupToRepository(ctx, req.(*RepositoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetBackupSchedule_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RepositoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetBackupSchedule(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetBackupSchedule_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetBackupSchedule(ctx, req.(*RepositoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_CancelTask_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TaskRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CancelTask(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CancelTask_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CancelTask(ctx, req.(*TaskRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_WatchTask_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(WatchTaskRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServer).WatchTask(m, &grpc.GenericServerStream[WatchTaskRequest, TaskStatus]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_WatchTaskServer = grpc.ServerStreamingServer[TaskStatus]
+
+func _Cluster_Backup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(TaskRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServer).Backup(m, &grpc.GenericServerStream[TaskRequest, TaskStatus]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_BackupServer = grpc.ServerStreamingServer[TaskStatus]
+
+func _Cluster_RestoreBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(ClusterServer).RestoreBackup(&grpc.GenericServerStream[RestoreBackupRequest, ContainerResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_RestoreBackupServer = grpc.ClientStreamingServer[RestoreBackupRequest, ContainerResponse]
+
+func _Cluster_Clone_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(CloneRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(ClusterServer).Clone(m, &grpc.GenericServerStream[CloneRequest, TaskStatus]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Cluster_CloneServer = grpc.ServerStreamingServer[TaskStatus]
 
 func _Cluster_ConsoleLog_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ConsoleLogRequest)
@@ -2763,6 +3151,34 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_DestroyContainer_Handler,
 		},
 		{
+			MethodName: "SuspendContainer",
+			Handler:    _Cluster_SuspendContainer_Handler,
+		},
+		{
+			MethodName: "CreateContainerSnapshot",
+			Handler:    _Cluster_CreateContainerSnapshot_Handler,
+		},
+		{
+			MethodName: "RestoreContainerSnapshot",
+			Handler:    _Cluster_RestoreContainerSnapshot_Handler,
+		},
+		{
+			MethodName: "DeleteContainerSnapshot",
+			Handler:    _Cluster_DeleteContainerSnapshot_Handler,
+		},
+		{
+			MethodName: "BackupToRepository",
+			Handler:    _Cluster_BackupToRepository_Handler,
+		},
+		{
+			MethodName: "SetBackupSchedule",
+			Handler:    _Cluster_SetBackupSchedule_Handler,
+		},
+		{
+			MethodName: "CancelTask",
+			Handler:    _Cluster_CancelTask_Handler,
+		},
+		{
 			MethodName: "ConsoleLog",
 			Handler:    _Cluster_ConsoleLog_Handler,
 		},
@@ -2955,6 +3371,26 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _Cluster_Exec_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "WatchTask",
+			Handler:       _Cluster_WatchTask_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "Backup",
+			Handler:       _Cluster_Backup_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "RestoreBackup",
+			Handler:       _Cluster_RestoreBackup_Handler,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "Clone",
+			Handler:       _Cluster_Clone_Handler,
+			ServerStreams: true,
 		},
 		{
 			StreamName:    "WatchMigration",

@@ -256,7 +256,7 @@ var File_node_proto protoreflect.FileDescriptor
 const file_node_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0etransfer.proto\"&\n" +
+	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0etransfer.proto\"&\n" +
 	"\x10NodeCheckRequest\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
@@ -267,7 +267,7 @@ const file_node_proto_rawDesc = "" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xf9\x04\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xc3\x06\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
 	"\n" +
@@ -275,7 +275,11 @@ const file_node_proto_rawDesc = "" +
 	"\x05Check\x12\x17.vz.v1.NodeCheckRequest\x1a\x18.vz.v1.NodeCheckResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12W\n" +
 	"\x0eProbeAddresses\x12\x1c.vz.v1.ProbeAddressesRequest\x1a\x1d.vz.v1.ProbeAddressesResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12S\n" +
 	"\vPutTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x1a.vz.v1.PutTemplateResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12J\n" +
-	"\vGetTemplate\x12\x19.vz.v1.GetTemplateRequest\x1a\x14.vz.v1.TemplateChunk\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12Q\n" +
+	"\vGetTemplate\x12\x19.vz.v1.GetTemplateRequest\x1a\x14.vz.v1.TemplateChunk\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12<\n" +
+	"\n" +
+	"ReadBackup\x12\x0f.vz.v1.NodeTask\x1a\x11.vz.v1.TaskStatus\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12D\n" +
+	"\vWriteBackup\x12\x19.vz.v1.WriteBackupRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12D\n" +
+	"\vPutSnapshot\x12\x19.vz.v1.PutSnapshotRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x18\x010\x01(\x01\x12Q\n" +
 	"\bTransfer\x12\x14.vz.v1.TransferFrame\x1a\x14.vz.v1.TransferReply\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.source0\x01(\x010\x01\x12R\n" +
 	"\vFetchMemory\x12\x14.vz.v1.MemoryRequest\x1a\x12.vz.v1.MemoryBatch\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.target0\x01(\x010\x01B+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
 
@@ -302,13 +306,18 @@ var file_node_proto_goTypes = []any{
 	(*ConsoleLogRequest)(nil),      // 6: vz.v1.ConsoleLogRequest
 	(*ProbeAddressesRequest)(nil),  // 7: vz.v1.ProbeAddressesRequest
 	(*ImportTemplateRequest)(nil),  // 8: vz.v1.ImportTemplateRequest
-	(*TransferFrame)(nil),          // 9: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),          // 10: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),           // 11: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),     // 12: vz.v1.ConsoleLogResponse
-	(*ProbeAddressesResponse)(nil), // 13: vz.v1.ProbeAddressesResponse
-	(*TransferReply)(nil),          // 14: vz.v1.TransferReply
-	(*MemoryBatch)(nil),            // 15: vz.v1.MemoryBatch
+	(*NodeTask)(nil),               // 9: vz.v1.NodeTask
+	(*WriteBackupRequest)(nil),     // 10: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),     // 11: vz.v1.PutSnapshotRequest
+	(*TransferFrame)(nil),          // 12: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),          // 13: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),           // 14: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),     // 15: vz.v1.ConsoleLogResponse
+	(*ProbeAddressesResponse)(nil), // 16: vz.v1.ProbeAddressesResponse
+	(*TaskStatus)(nil),             // 17: vz.v1.TaskStatus
+	(*Written)(nil),                // 18: vz.v1.Written
+	(*TransferReply)(nil),          // 19: vz.v1.TransferReply
+	(*MemoryBatch)(nil),            // 20: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
 	5,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
@@ -317,18 +326,24 @@ var file_node_proto_depIdxs = []int32{
 	7,  // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
 	8,  // 4: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
 	3,  // 5: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
-	9,  // 6: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	10, // 7: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	11, // 8: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	12, // 9: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	1,  // 10: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
-	13, // 11: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
-	2,  // 12: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	4,  // 13: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	14, // 14: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	15, // 15: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	8,  // [8:16] is the sub-list for method output_type
-	0,  // [0:8] is the sub-list for method input_type
+	9,  // 6: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
+	10, // 7: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
+	11, // 8: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
+	12, // 9: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	13, // 10: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	14, // 11: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	15, // 12: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 13: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	16, // 14: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
+	2,  // 15: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	4,  // 16: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	17, // 17: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
+	18, // 18: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
+	18, // 19: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
+	19, // 20: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	20, // 21: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	11, // [11:22] is the sub-list for method output_type
+	0,  // [0:11] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -340,6 +355,7 @@ func file_node_proto_init() {
 		return
 	}
 	file_access_proto_init()
+	file_backup_proto_init()
 	file_cluster_proto_init()
 	file_memory_proto_init()
 	file_network_proto_init()

@@ -27,6 +27,9 @@ const (
 	Node_ProbeAddresses_FullMethodName = "/vz.v1.Node/ProbeAddresses"
 	Node_PutTemplate_FullMethodName    = "/vz.v1.Node/PutTemplate"
 	Node_GetTemplate_FullMethodName    = "/vz.v1.Node/GetTemplate"
+	Node_ReadBackup_FullMethodName     = "/vz.v1.Node/ReadBackup"
+	Node_WriteBackup_FullMethodName    = "/vz.v1.Node/WriteBackup"
+	Node_PutSnapshot_FullMethodName    = "/vz.v1.Node/PutSnapshot"
 	Node_Transfer_FullMethodName       = "/vz.v1.Node/Transfer"
 	Node_FetchMemory_FullMethodName    = "/vz.v1.Node/FetchMemory"
 )
@@ -46,6 +49,12 @@ type NodeClient interface {
 	PutTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, PutTemplateResponse], error)
 	// GetTemplate sends a template's content to another agent.
 	GetTemplate(ctx context.Context, in *GetTemplateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TemplateChunk], error)
+	// ReadBackup takes the archive of an open backup task.
+	ReadBackup(ctx context.Context, in *NodeTask, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error)
+	// WriteBackup gives an open import task its archive.
+	WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error)
+	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
+	PutSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutSnapshotRequest, Written], error)
 	// Transfer carries one migration attempt from the source (client) to the target (server).
 	Transfer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TransferFrame, TransferReply], error)
 	// FetchMemory brings to the target of a post-copy (client) what was left in the frozen container at the source (server). Each request but the first one
@@ -136,9 +145,54 @@ func (c *nodeClient) GetTemplate(ctx context.Context, in *GetTemplateRequest, op
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Node_GetTemplateClient = grpc.ServerStreamingClient[TemplateChunk]
 
+func (c *nodeClient) ReadBackup(ctx context.Context, in *NodeTask, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[3], Node_ReadBackup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[NodeTask, TaskStatus]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_ReadBackupClient = grpc.ServerStreamingClient[TaskStatus]
+
+func (c *nodeClient) WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[4], Node_WriteBackup_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[WriteBackupRequest, Written]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_WriteBackupClient = grpc.ClientStreamingClient[WriteBackupRequest, Written]
+
+func (c *nodeClient) PutSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutSnapshotRequest, Written], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[5], Node_PutSnapshot_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[PutSnapshotRequest, Written]{ClientStream: stream}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_PutSnapshotClient = grpc.ClientStreamingClient[PutSnapshotRequest, Written]
+
 func (c *nodeClient) Transfer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TransferFrame, TransferReply], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[3], Node_Transfer_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_Transfer_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -151,7 +205,7 @@ type Node_TransferClient = grpc.BidiStreamingClient[TransferFrame, TransferReply
 
 func (c *nodeClient) FetchMemory(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[MemoryRequest, MemoryBatch], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[4], Node_FetchMemory_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[7], Node_FetchMemory_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -177,6 +231,12 @@ type NodeServer interface {
 	PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error
 	// GetTemplate sends a template's content to another agent.
 	GetTemplate(*GetTemplateRequest, grpc.ServerStreamingServer[TemplateChunk]) error
+	// ReadBackup takes the archive of an open backup task.
+	ReadBackup(*NodeTask, grpc.ServerStreamingServer[TaskStatus]) error
+	// WriteBackup gives an open import task its archive.
+	WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error
+	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
+	PutSnapshot(grpc.ClientStreamingServer[PutSnapshotRequest, Written]) error
 	// Transfer carries one migration attempt from the source (client) to the target (server).
 	Transfer(grpc.BidiStreamingServer[TransferFrame, TransferReply]) error
 	// FetchMemory brings to the target of a post-copy (client) what was left in the frozen container at the source (server). Each request but the first one
@@ -209,6 +269,15 @@ func (UnimplementedNodeServer) PutTemplate(grpc.ClientStreamingServer[ImportTemp
 }
 func (UnimplementedNodeServer) GetTemplate(*GetTemplateRequest, grpc.ServerStreamingServer[TemplateChunk]) error {
 	return status.Error(codes.Unimplemented, "method GetTemplate not implemented")
+}
+func (UnimplementedNodeServer) ReadBackup(*NodeTask, grpc.ServerStreamingServer[TaskStatus]) error {
+	return status.Error(codes.Unimplemented, "method ReadBackup not implemented")
+}
+func (UnimplementedNodeServer) WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error {
+	return status.Error(codes.Unimplemented, "method WriteBackup not implemented")
+}
+func (UnimplementedNodeServer) PutSnapshot(grpc.ClientStreamingServer[PutSnapshotRequest, Written]) error {
+	return status.Error(codes.Unimplemented, "method PutSnapshot not implemented")
 }
 func (UnimplementedNodeServer) Transfer(grpc.BidiStreamingServer[TransferFrame, TransferReply]) error {
 	return status.Error(codes.Unimplemented, "method Transfer not implemented")
@@ -316,6 +385,31 @@ func _Node_GetTemplate_Handler(srv interface{}, stream grpc.ServerStream) error 
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Node_GetTemplateServer = grpc.ServerStreamingServer[TemplateChunk]
 
+func _Node_ReadBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(NodeTask)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodeServer).ReadBackup(m, &grpc.GenericServerStream[NodeTask, TaskStatus]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_ReadBackupServer = grpc.ServerStreamingServer[TaskStatus]
+
+func _Node_WriteBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodeServer).WriteBackup(&grpc.GenericServerStream[WriteBackupRequest, Written]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_WriteBackupServer = grpc.ClientStreamingServer[WriteBackupRequest, Written]
+
+func _Node_PutSnapshot_Handler(srv interface{}, stream grpc.ServerStream) error {
+	return srv.(NodeServer).PutSnapshot(&grpc.GenericServerStream[PutSnapshotRequest, Written]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_PutSnapshotServer = grpc.ClientStreamingServer[PutSnapshotRequest, Written]
+
 func _Node_Transfer_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).Transfer(&grpc.GenericServerStream[TransferFrame, TransferReply]{ServerStream: stream})
 }
@@ -366,6 +460,21 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 			StreamName:    "GetTemplate",
 			Handler:       _Node_GetTemplate_Handler,
 			ServerStreams: true,
+		},
+		{
+			StreamName:    "ReadBackup",
+			Handler:       _Node_ReadBackup_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "WriteBackup",
+			Handler:       _Node_WriteBackup_Handler,
+			ClientStreams: true,
+		},
+		{
+			StreamName:    "PutSnapshot",
+			Handler:       _Node_PutSnapshot_Handler,
+			ClientStreams: true,
 		},
 		{
 			StreamName:    "Transfer",

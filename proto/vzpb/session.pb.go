@@ -37,6 +37,7 @@ type Report struct {
 	InfoJson      []byte                 `protobuf:"bytes,5,opt,name=info_json,json=infoJson,proto3" json:"info_json,omitempty"`           // cluster.NodeInfo: address, capacity, versions, features
 	Copies        []*CopyReport          `protobuf:"bytes,6,rep,name=copies,proto3" json:"copies,omitempty"`
 	Migrations    []*MigrationReport     `protobuf:"bytes,7,rep,name=migrations,proto3" json:"migrations,omitempty"`
+	Tasks         []*TaskReport          `protobuf:"bytes,90,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                // digests of templates held
 	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`    // the highest leader term that the agent obeyed
 	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"` // cluster.HostNow: what changes all the time, and is news to nobody
@@ -122,6 +123,13 @@ func (x *Report) GetCopies() []*CopyReport {
 func (x *Report) GetMigrations() []*MigrationReport {
 	if x != nil {
 		return x.Migrations
+	}
+	return nil
+}
+
+func (x *Report) GetTasks() []*TaskReport {
+	if x != nil {
+		return x.Tasks
 	}
 	return nil
 }
@@ -1025,7 +1033,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fcommon.proto\"\x9a\x03\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xc3\x03\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1035,7 +1043,8 @@ const file_session_proto_rawDesc = "" +
 	"\x06copies\x18\x06 \x03(\v2\x11.vz.v1.CopyReportR\x06copies\x126\n" +
 	"\n" +
 	"migrations\x18\a \x03(\v2\x16.vz.v1.MigrationReportR\n" +
-	"migrations\x12\x1c\n" +
+	"migrations\x12'\n" +
+	"\x05tasks\x18Z \x03(\v2\x11.vz.v1.TaskReportR\x05tasks\x12\x1c\n" +
 	"\ttemplates\x18\b \x03(\tR\ttemplates\x12\x19\n" +
 	"\bmax_term\x18\t \x01(\x04R\amaxTerm\x12\x1b\n" +
 	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12\x16\n" +
@@ -1158,29 +1167,31 @@ var file_session_proto_goTypes = []any{
 	(*Discard)(nil),             // 7: vz.v1.Discard
 	(*TemplateWant)(nil),        // 8: vz.v1.TemplateWant
 	(*HostUsage)(nil),           // 9: vz.v1.HostUsage
-	(*Usage)(nil),               // 10: vz.v1.Usage
-	(*StageTime)(nil),           // 11: vz.v1.StageTime
-	(*Progress)(nil),            // 12: vz.v1.Progress
+	(*TaskReport)(nil),          // 10: vz.v1.TaskReport
+	(*Usage)(nil),               // 11: vz.v1.Usage
+	(*StageTime)(nil),           // 12: vz.v1.StageTime
+	(*Progress)(nil),            // 13: vz.v1.Progress
 }
 var file_session_proto_depIdxs = []int32{
 	1,  // 0: vz.v1.Report.copies:type_name -> vz.v1.CopyReport
 	2,  // 1: vz.v1.Report.migrations:type_name -> vz.v1.MigrationReport
-	9,  // 2: vz.v1.Report.host:type_name -> vz.v1.HostUsage
-	10, // 3: vz.v1.CopyReport.usage:type_name -> vz.v1.Usage
-	11, // 4: vz.v1.MigrationReport.stages:type_name -> vz.v1.StageTime
-	12, // 5: vz.v1.MigrationReport.progress:type_name -> vz.v1.Progress
-	5,  // 6: vz.v1.Directive.containers:type_name -> vz.v1.Assignment
-	6,  // 7: vz.v1.Directive.migrations:type_name -> vz.v1.MigrationAssignment
-	7,  // 8: vz.v1.Directive.discards:type_name -> vz.v1.Discard
-	8,  // 9: vz.v1.Directive.templates:type_name -> vz.v1.TemplateWant
-	4,  // 10: vz.v1.Directive.identities:type_name -> vz.v1.Identities
-	0,  // 11: vz.v1.Session.Session:input_type -> vz.v1.Report
-	3,  // 12: vz.v1.Session.Session:output_type -> vz.v1.Directive
-	12, // [12:13] is the sub-list for method output_type
-	11, // [11:12] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	10, // 2: vz.v1.Report.tasks:type_name -> vz.v1.TaskReport
+	9,  // 3: vz.v1.Report.host:type_name -> vz.v1.HostUsage
+	11, // 4: vz.v1.CopyReport.usage:type_name -> vz.v1.Usage
+	12, // 5: vz.v1.MigrationReport.stages:type_name -> vz.v1.StageTime
+	13, // 6: vz.v1.MigrationReport.progress:type_name -> vz.v1.Progress
+	5,  // 7: vz.v1.Directive.containers:type_name -> vz.v1.Assignment
+	6,  // 8: vz.v1.Directive.migrations:type_name -> vz.v1.MigrationAssignment
+	7,  // 9: vz.v1.Directive.discards:type_name -> vz.v1.Discard
+	8,  // 10: vz.v1.Directive.templates:type_name -> vz.v1.TemplateWant
+	4,  // 11: vz.v1.Directive.identities:type_name -> vz.v1.Identities
+	0,  // 12: vz.v1.Session.Session:input_type -> vz.v1.Report
+	3,  // 13: vz.v1.Session.Session:output_type -> vz.v1.Directive
+	13, // [13:14] is the sub-list for method output_type
+	12, // [12:13] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_session_proto_init() }
@@ -1189,6 +1200,7 @@ func file_session_proto_init() {
 		return
 	}
 	file_access_proto_init()
+	file_backup_proto_init()
 	file_common_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

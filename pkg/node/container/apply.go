@@ -171,7 +171,7 @@ func (r *Runtime) forget(ctid string) error {
 		return err
 	}
 	r.disk.forget(ctid)
-	if err := errors.Join(lazypages.Forget(r.memoryRecord(ctid)), removeIfThere(r.statusFile(ctid))); err != nil {
+	if err := errors.Join(lazypages.Forget(r.memoryRecord(ctid)), removeIfThere(r.statusFile(ctid)), r.forgetTasks(ctid)); err != nil {
 		return err
 	}
 	return syncDir(r.confDir())

@@ -82,7 +82,11 @@ func (r *Runtime) armUnits(ctx context.Context, a migrate.Attempt, s *sourceMove
 		s.peerUnits = r.Carries()
 	}
 	if s.carry == nil {
-		s.carry, err = carry.Arm(ctx, r.guest(a.Container, s.dump.cgroup, s.dump.pid), r.units, s.peerUnits)
+		g := r.guest(a.Container, s.dump.cgroup, s.dump.pid)
+		if s.images != "" {
+			g.StableInodes = s.inPlace
+		}
+		s.carry, err = carry.Arm(ctx, g, r.units, s.peerUnits)
 	}
 	s.dump.carry = s.carry
 	return err

@@ -33,6 +33,8 @@ type Config struct {
 	Storage  map[string]string // shared storage: paths by name
 	Watchdog string            // device that the guard keeps from resetting the host; empty: none
 
+	ResticDir string // has NAME.env for each restic repository; default DefaultResticDir
+
 	Address  string            // host:port of the node-to-node server, for Info
 	Capacity cluster.Resources // a part that is 0 is probed
 

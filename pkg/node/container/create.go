@@ -19,26 +19,40 @@ const createAttempt = "create"
 
 // Create implements [node.Runtime]. The record that it leaves has run generation 0: no order to start or stop has been carried out.
 func (r *Runtime) Create(ctx context.Context, c cluster.Container, templateTar string) error {
+	err := r.createWith(ctx, c, func(root string) error {
+		if err := r.populate(ctx, c, templateTar, root); err != nil {
+			return fmt.Errorf("unpack template: %w", err)
+		}
+		return r.writeNames(root, c)
+	})
+	if err != nil {
+		return fmt.Errorf("create %s: %w", c.CTID, err)
+	}
+	return nil
+}
+
+// createWith makes a container whose files fill writes into root.
+func (r *Runtime) createWith(ctx context.Context, c cluster.Container, fill func(root string) error) error {
 	defer r.locks.lock(c.CTID)()
 	if err := checkIDs(c); err != nil {
 		return err
 	}
 	rec, ok, err := r.held(c.CTID)
 	if err != nil {
-		return fmt.Errorf("create %s: %w", c.CTID, err)
+		return err
 	}
 	if ok {
 		if rec.Epoch != c.Epoch {
-			return fmt.Errorf("create %s: this host holds a copy of epoch %d, not %d", c.CTID, rec.Epoch, c.Epoch)
+			return fmt.Errorf("this host holds a copy of epoch %d, not %d", rec.Epoch, c.Epoch)
 		}
 		return nil
 	}
 	stage := r.stageDir(c.CTID, createAttempt)
 	if err := r.removeStage(stage); err != nil {
-		return fmt.Errorf("create %s: %w", c.CTID, err)
+		return err
 	}
-	if err := r.create(ctx, c, templateTar, stage); err != nil {
-		return errors.Join(fmt.Errorf("create %s: %w", c.CTID, err), r.unstage(c, stage))
+	if err := r.create(ctx, c, fill, stage); err != nil {
+		return errors.Join(err, r.unstage(c, stage))
 	}
 	return nil
 }
@@ -58,7 +72,7 @@ func checkIDs(c cluster.Container) error {
 	return nil
 }
 
-func (r *Runtime) create(ctx context.Context, c cluster.Container, templateTar, stage string) error {
+func (r *Runtime) create(ctx context.Context, c cluster.Container, fill func(root string) error, stage string) error {
 	if err := os.MkdirAll(stage, 0o755); err != nil {
 		return err
 	}
@@ -74,10 +88,7 @@ func (r *Runtime) create(ctx context.Context, c cluster.Container, templateTar, 
 	if err := writeRecord(stageRecord(stage), rec); err != nil {
 		return err
 	}
-	if err := r.populate(ctx, c, templateTar, root); err != nil {
-		return fmt.Errorf("unpack template: %w", err)
-	}
-	if err := r.writeNames(root, c); err != nil {
+	if err := fill(root); err != nil {
 		return err
 	}
 	if c.Spec.Storage != "" {

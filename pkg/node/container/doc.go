@@ -11,6 +11,9 @@
 //	private/.former/CTID.ATTEMPT/    files that an aborted migration had brought: no copy, and kept for the next attempt for a while
 //	private/.retired/CTID.EPOCH/     a dead copy that is being removed
 //	conf/CTID.json                   the durable [Record]: epoch, generations, the container as last ordered
+//	private/.tasks/CTID.ID/          scratch space of a backup, snapshot or suspension
+//	snapshots/CTID/                  archives of snapshots, and the memory of a suspended container
+//	lib/tasks/CTID.json              the journal of its latest task
 //	root/CTID                        where the root is mounted while the container runs
 //	log/CTID/console.log             what init wrote to /dev/console
 //	log/CTID/counters.json           peaks and fail counts

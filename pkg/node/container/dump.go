@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -78,7 +79,7 @@ func (r *Runtime) prepareDump(ctx context.Context, a migrate.Attempt, memory *me
 	}
 	d := &dump{
 		memory: memory, cgroup: m, freezer: fr, pid: pid, start: init.StartTime,
-		images: filepath.Join(r.workDir(a.ID, roleSource), "images"), ended: make(chan error, 1),
+		images: cmp.Or(r.moves.source(a).images, filepath.Join(r.workDir(a.ID, roleSource), "images")), ended: make(chan error, 1),
 	}
 	fr.keepFrozen()
 	defer func() {

@@ -33,6 +33,10 @@ type sourceMove struct {
 
 	carry     *carry.Source // nil: not armed
 	peerUnits []string      // the units of the target; nil: the same as here
+
+	// Of a dump for a suspension or snapshot.
+	images  string // the directory on a disk that CRIU writes to
+	inPlace bool   // the processes come back to the same files
 }
 
 // abandon lets go of everything without touching the container.
@@ -66,17 +70,21 @@ func (r *Runtime) ConsoleLog(a migrate.Attempt) string { return r.consoleLog(a.C
 // Track starts to follow what changes in the container's root. Where the kernel or the file system can't report changes, the tracker has
 // each round look at every file.
 func (r *Runtime) Track(_ context.Context, a migrate.Attempt) (rootsync.Tracker, error) {
+	return r.track(a, r.Root(a))
+}
+
+func (r *Runtime) track(a migrate.Attempt, root string) (rootsync.Tracker, error) {
 	m, _, err := r.newCgroups(a.Container)
 	if err != nil {
 		return nil, err
 	}
 	tasks := func() ([]int, error) { return pids(m) }
-	w, err := fswatch.Start(r.Root(a), tasks)
+	w, err := fswatch.Start(root, tasks)
 	if err == nil {
 		return w, nil
 	}
 	slog.Warn("each round of copying files has to look at all of them", "migration", a.ID, "container", a.Container.CTID, "reason", err)
-	return fswatch.NewUnwatched(r.Root(a), tasks, err)
+	return fswatch.NewUnwatched(root, tasks, err)
 }
 
 // CopyMemory implements [migrate.SourceEngine].

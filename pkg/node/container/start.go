@@ -91,7 +91,7 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
 			return errors.Join(err, r.clean(c.CTID))
 		}
 	}
-	if err := r.launch(ctx, c); err != nil {
+	if err := r.launchOrResume(ctx, c); err != nil {
 		return errors.Join(err, r.clean(c.CTID))
 	}
 	r.log.Info("container started", "ctid", c.CTID, "epoch", c.Epoch, "run_gen", c.RunGen)

@@ -18,6 +18,9 @@ import (
 // Sweep implements [node.Runtime]. It is called before any order and before [Runtime.Run]. Containers with a kept attempt are left
 // alone entirely: their migration decides. A start that the agent did not live to finish is finished: init waits at its FIFO.
 func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
+	if err := r.recoverTasks(ctx); err != nil {
+		return fmt.Errorf("sweep: %w", err)
+	}
 	busy, err := r.sweepStaging(keep)
 	if err != nil {
 		return fmt.Errorf("sweep: %w", err)
@@ -32,6 +35,7 @@ func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
 		r.roots.Sweep(),
 		sweepRoots(r.formerBase(), r.roots.Remove, func(string) bool { return false }),
 		r.sweepRecords(busy),
+		r.sweepSnapshots(busy),
 	}
 	r.mountImages(ctx)
 	remains, err := r.remains()

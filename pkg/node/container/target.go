@@ -354,7 +354,7 @@ func (r *Runtime) Discard(ctx context.Context, a migrate.Attempt) error {
 	// Names of processes, devices and mounts carry no attempt: they are another's if another attempt is open, or if the container has
 	// come here by another.
 	if !ok && !other && err == nil {
-		errs = append(errs, r.clean(ctid), removeIfThere(r.confPath(ctid)), removeIfThere(r.statusFile(ctid)))
+		errs = append(errs, r.clean(ctid), removeIfThere(r.confPath(ctid)), removeIfThere(r.statusFile(ctid)), r.forgetTasks(ctid))
 	}
 	errs = append(errs, r.keepFormer(a), r.removeStage(r.stageDir(ctid, a.ID)), os.RemoveAll(r.imageDir(a.ID)))
 	if err := errors.Join(errs...); err != nil {

@@ -67,6 +67,9 @@ func reborn(key string, value []byte, term uint64) (_ []byte, keep bool, err err
 		return edit(value, func(c *cluster.Container) error {
 			c.Epoch += Jump
 			c.Adopt = true
+			if c.Task.Open && c.Task.Kind != cluster.TaskImport { // it has probably ended since, and a snapshot must not be restored twice
+				c.CloseTask(cluster.TaskResult{Error: "the cluster was restored from a snapshot"}, c.Changed)
+			}
 			return nil
 		})
 	case "maintenance": // it has probably ended since the snapshot; the operator decides

@@ -35,6 +35,17 @@ var aboutContainers = map[string]bool{
 	vzpb.Cluster_DestroyContainer_FullMethodName: true,
 	vzpb.Cluster_Exec_FullMethodName:             true,
 	vzpb.Cluster_Migrate_FullMethodName:          true,
+
+	vzpb.Cluster_SuspendContainer_FullMethodName:         true,
+	vzpb.Cluster_CreateContainerSnapshot_FullMethodName:  true,
+	vzpb.Cluster_RestoreContainerSnapshot_FullMethodName: true,
+	vzpb.Cluster_DeleteContainerSnapshot_FullMethodName:  true,
+	vzpb.Cluster_BackupToRepository_FullMethodName:       true,
+	vzpb.Cluster_SetBackupSchedule_FullMethodName:        true,
+	vzpb.Cluster_CancelTask_FullMethodName:               true,
+	vzpb.Cluster_Backup_FullMethodName:                   true,
+	vzpb.Cluster_RestoreBackup_FullMethodName:            true,
+	vzpb.Cluster_Clone_FullMethodName:                    true,
 }
 
 // objectOf is what the audit log calls the object of a request.

@@ -93,6 +93,9 @@ func (s *Server) StopContainer(ctx context.Context, r *vzpb.ContainerOpRequest) 
 		if err := record.Usable(*c); err != nil {
 			return err
 		}
+		if r.Force {
+			c.Suspended = cluster.Snapshot{}
+		}
 		if c.Want == cluster.WantStopped && (c.State != cluster.ContainerRunning || (c.Failed != c.RunGen && (c.Force || !r.Force))) {
 			return nil // it is stopped, or the order is under way
 		}

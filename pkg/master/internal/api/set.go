@@ -34,7 +34,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
 		}
-		if err := cmp.Or(record.Unlocked(tx.Tx, c), record.Usable(c)); err != nil {
+		if err := cmp.Or(record.Unlocked(tx.Tx, c), record.Usable(c), record.Awake(c)); err != nil {
 			return "", err
 		}
 		spec, err := changedSpec(c, from, r)

@@ -25,6 +25,7 @@ var watchMethods = map[string]bool{
 	vzpb.Cluster_WatchContainer_FullMethodName: true,
 	vzpb.Cluster_WatchEvents_FullMethodName:    true,
 	vzpb.Cluster_WatchMigration_FullMethodName: true,
+	vzpb.Cluster_WatchTask_FullMethodName:      true,
 }
 
 // within sends one record, and gives the reader up if it does not take it in time. A stream that was given up must be ended: only that

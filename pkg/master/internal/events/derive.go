@@ -104,7 +104,17 @@ func nodeStatus(n cluster.Node) status {
 }
 
 func containerStatus(c cluster.Container) status {
-	return status{c.CTID, string(c.State) + " on " + c.Node, c.Reason, c.Changed}
+	s := status{c.CTID, string(c.State) + " on " + c.Node, c.Reason, c.Changed}
+	if c.IsSuspended() {
+		s.what = "suspended on " + c.Node
+	}
+	switch t := c.Task; {
+	case t.Open:
+		s.what += ", " + string(t.Kind) + " under way"
+	case t.Error != "" && t.Ended.Equal(c.Changed):
+		s.what, s.why = s.what+", "+string(t.Kind)+" failed", t.Error
+	}
+	return s
 }
 
 func migrationStatus(m cluster.Migration) status {

@@ -22,6 +22,7 @@ func Label(c cluster.Container) string {
 func SameContainer(a, b cluster.Container) bool {
 	return a.State == b.State && a.Want == b.Want && a.RunGen == b.RunGen && a.Epoch == b.Epoch && a.Reason == b.Reason &&
 		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
+		a.Task.ID == b.Task.ID && a.Task.Open == b.Task.Open && a.Suspended.ID == b.Suspended.ID && len(a.Snapshots) == len(b.Snapshots) &&
 		a.OOMKills == b.OOMKills && (a.DiskBefore == nil) == (b.DiskBefore == nil)
 }
 
@@ -40,12 +41,17 @@ func OpenMigration(migrations Getter[cluster.Migration], c cluster.Container) *c
 	return &m
 }
 
-// Unlocked refuses an order while a migration is open: one operation at a time for each container, the lock is the record.
-func Unlocked(tx *store.Tx, c cluster.Container) error {
+// Unlocked refuses an order while a migration or task is open: one operation at a time for each container, the lock is the record.
+func Unlocked(tx *store.Tx, c cluster.Container) error { return unlocked(tx.Migrations(), c) }
+
+func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
+	if c.Task.Open {
+		return rpcerr.RefuseForNow("container %s: its %s is under way; wait for its end, or abort it with 'cancel %s'", Label(c), c.Task.Kind, c.CTID)
+	}
 	if c.Adopt {
 		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found", Label(c), cmp.Or(c.Reason, "the nodes are being asked"))
 	}
-	if m := OpenMigration(tx.Migrations(), c); m != nil {
+	if m := OpenMigration(migrations, c); m != nil {
 		advice := fmt.Sprintf("wait for its end ('migrations %s' shows it)", m.ID)
 		if !m.Phase.Decided() {
 			advice += fmt.Sprintf(" or abort it with 'migrate %s --cancel'", c.CTID)

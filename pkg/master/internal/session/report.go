@@ -60,6 +60,7 @@ type Report struct {
 	Info       cluster.NodeInfo
 	Copies     []CopyReport
 	Migrations map[string]SideReport // by migration id
+	Tasks      map[string]TaskReport // by CTID
 	Templates  map[string]bool       // digests
 	MaxTerm    uint64
 	Host       cluster.HostNow
@@ -115,6 +116,10 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		}
 		out.Migrations[m.Id] = s
 	}
+	var err error
+	if out.Tasks, err = decodeTasks(r.Tasks); err != nil {
+		return nil, err
+	}
 	for _, d := range r.Templates {
 		out.Templates[d] = true
 	}
@@ -158,6 +163,10 @@ func essence(r *vzpb.Report) string {
 		return cmp.Or(strings.Compare(a.Ctid, b.Ctid), cmp.Compare(a.Epoch, b.Epoch), strings.Compare(a.State, b.State))
 	})
 	slices.SortFunc(r.Migrations, func(a, b *vzpb.MigrationReport) int { return strings.Compare(a.Id, b.Id) })
+	for _, t := range r.Tasks {
+		t.Progress = nil
+	}
+	slices.SortFunc(r.Tasks, func(a, b *vzpb.TaskReport) int { return strings.Compare(a.Ctid, b.Ctid) })
 	slices.Sort(r.Templates)
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 	if err != nil {
@@ -257,5 +266,5 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 // InfoEqual compares what agents say about their hosts.
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
-		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net)
+		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net) && a.Tasks == b.Tasks
 }

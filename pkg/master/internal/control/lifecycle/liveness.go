@@ -110,5 +110,6 @@ func storable(r *session.Report, format int) *session.Report {
 	older.Info.Net = cluster.NodeNet{}
 	f := &older.Info.Features
 	f.Format, f.CPUs, f.Quota, f.NoImage = 0, "", "", ""
+	older.Info.Tasks = false
 	return &older
 }

@@ -38,6 +38,9 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 		observeCommitted(&out.c, owner, m, r)
 		return out
 	}
+	if c.Task.Open && observeTask(&out.c, owner, r, now) {
+		return out
+	}
 	if failover.Leaving(c) {
 		return out // another node is about to start it
 	}
@@ -113,6 +116,9 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 		return
 	}
 	observeError(c, cp)
+	if cp.State == cluster.CopyRunning {
+		c.Suspended = cluster.Snapshot{} // it was resumed
+	}
 	if c.HAPending && cp.Guarded && cp.SpecGen >= c.SpecGen {
 		c.HAPending = false
 	}

@@ -2,6 +2,7 @@ package migration
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -45,8 +46,13 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		return cluster.Migration{}, err
 	}
 	arrival := placement.Cold
-	if cluster.Live(mode) {
+	if cluster.Live(mode) || c.IsSuspended() {
 		arrival = placement.Live
+	}
+	if len(c.SnapshotFiles()) > 0 {
+		old := record.NodesWithoutTasks(tx.State())
+		maps.Copy(old, r.Exclude)
+		r.Exclude = old
 	}
 	target, err := tx.Choose(placement.Request{Container: c, Arrival: arrival, Node: r.Target, Exclude: r.Exclude})
 	if err != nil {
@@ -120,6 +126,8 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 	switch name := record.Label(c); {
 	case c.Spec.HA && mode == cluster.ModePostCopy:
 		return "", rpcerr.Refuse("container %s: it has high availability, and during a post-copy it would depend on two nodes; choose another mode", name)
+	case c.Suspended.NeedsInodes && c.Spec.Storage == "" && !c.Spec.AllowInodeChange:
+		return "", rpcerr.Refuse("container %s: it was suspended with an SQLite database open, which would not survive new inode numbers; resume it first", name)
 	case c.Spec.FullSandbox && running && cluster.Live(mode):
 		return "", rpcerr.Refuse("container %s: it has --sandbox full, which cannot migrate live; use --mode restart", name)
 	case mode == cluster.ModeCold && !stopped:

@@ -29,6 +29,8 @@ type Request struct {
 	Name, On string
 	Alias    string // the name of a container whose Name is a CTID
 	Spec     cluster.Spec
+	Task     cluster.Task // the import that brings its files; zero: they come from the template
+	CTID     string       // for one that has a name; empty: a free one
 }
 
 // Call is a call that makes containers, on its way through the applier.
@@ -52,7 +54,7 @@ func (c *Call) writes() int {
 	n := 1 // the operation
 	for _, w := range c.Requests {
 		n++
-		if cluster.AllDigits(w.Name) {
+		if cluster.AllDigits(w.Name) || w.CTID != "" {
 			n++ // an old container's tombstone
 		}
 	}

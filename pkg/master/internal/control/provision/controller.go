@@ -85,15 +85,21 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 	if ctl.held == nil || time.Since(ctl.heldAt) >= ctl.period {
 		ctl.held, ctl.heldAt = ctl.reported(), time.Now()
 	}
-	if err := tx.Identify(&c, r.Name, ctl.held); err != nil {
+	if err := tx.Identify(&c, cmp.Or(r.CTID, r.Name), ctl.held); err != nil {
 		return c, err
 	}
 	tmpl, ok := tx.State().Templates().Get(r.Spec.Template)
-	if !ok {
+	var exclude map[string]string
+	if r.Task.Kind != "" { // its template only saves bytes in a migration
+		if err := prepareImport(tx, &c, r, now); err != nil {
+			return c, err
+		}
+		exclude = record.NodesWithoutTasks(tx.State())
+	} else if !ok {
 		return c, rpcerr.NotFound("template %q: unknown; 'template list' shows the templates, 'template import' adds one", r.Spec.Template)
 	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
-	n, err := tx.Choose(placement.Request{Container: c, Node: r.On})
+	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: exclude})
 	if err != nil {
 		return c, err
 	}

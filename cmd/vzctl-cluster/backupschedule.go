@@ -1,0 +1,130 @@
+package main
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func registerRepository(f *pflag.FlagSet, r *vzpb.RepositoryRequest) {
+	f.StringVar(&r.Repository, "repository", "", "the restic repository that the nodes know as `NAME`")
+	f.Uint32Var(&r.Keep.Last, "keep-last", 0, "keep the last `N` backups; without any --keep flag, all are kept")
+	for unit, to := range map[string]*uint32{"hour": &r.Keep.Hourly, "day": &r.Keep.Daily, "week": &r.Keep.Weekly, "month": &r.Keep.Monthly, "year": &r.Keep.Yearly} {
+		f.Uint32Var(to, "keep-"+strings.Replace(unit, "day", "dai", 1)+"ly", 0, "keep the latest backup of each of the last `N` "+unit+"s that have one")
+	}
+}
+
+func (a *app) backupScheduleCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "backup-schedule", Short: "regular, incremental backups to a restic repository", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd.AddCommand(a.setScheduleCommand(), a.listSchedulesCommand(), a.deleteScheduleCommand())
+	return cmd
+}
+
+func (a *app) setScheduleCommand() *cobra.Command {
+	var o order
+	req := &vzpb.RepositoryRequest{Keep: &vzpb.Retention{}}
+	cmd := &cobra.Command{
+		Use:   "set CTID --repository NAME [--schedule CRON] [--keep-daily N ...]",
+		Short: "have a container backed up regularly, wherever it is",
+		Long: `have a container backed up regularly, wherever it is. This replaces its former schedule. CRON has cron's five fields, or is @hourly,
+@daily, @weekly, @monthly or '@every 6h'. Times are in UTC, unless it begins with a zone such as CRON_TZ=Europe/Berlin.`,
+		Example: "  vzctl-cluster backup-schedule set web1 --repository offsite --schedule '30 2 * * *' --keep-daily 7 --keep-weekly 4",
+		Args:    operands("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if req.Repository == "" || req.Schedule == "" {
+				return hinted(cmd, "--repository and --schedule must not be empty")
+			}
+			if err := cluster.ValidateRepository(req.Repository); err != nil {
+				return usage(err)
+			}
+			req.OpKey, req.Name = o.key(), args[0]
+			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, req)
+			if err != nil {
+				return err
+			}
+			return a.done(&o, d, "schedule", "is next backed up at "+stamp(d.Backups.Next))
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	cmd.Flags().StringVar(&req.Schedule, "schedule", "@daily", "when, as a `CRON` expression")
+	registerRepository(cmd.Flags(), req)
+	o.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) deleteScheduleCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "delete CTID",
+		Short: "end a container's regular backups; those in the repository stay",
+		Args:  operands("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, &vzpb.RepositoryRequest{OpKey: o.key(), Name: args[0]})
+			if err != nil {
+				return err
+			}
+			return a.done(&o, d, "delete", "has no scheduled backups")
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	o.register(cmd.Flags())
+	return cmd
+}
+
+// scheduleDoc is a container's schedule in JSON.
+type scheduleDoc struct {
+	CTID string `json:"ctid"`
+	Name string `json:"name,omitempty"`
+	cluster.BackupSchedule
+}
+
+func scheduleColumns() []cli.Column[scheduleDoc] {
+	type d = scheduleDoc
+	keep := func(r d) any {
+		return cmp.Or(strings.ReplaceAll(strings.Join(r.Keep.Flags(), ","), "--keep-", ""), "all")
+	}
+	return []cli.Column[d]{
+		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(r d) any { return r.CTID }},
+		{Name: "name", Title: "NAME", Help: "its name", Value: func(r d) any { return r.Name }},
+		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(r d) any { return r.Repository }},
+		{Name: "schedule", Title: "SCHEDULE", Help: "cron expression", Value: func(r d) any { return r.Schedule }},
+		{Name: "keep", Title: "KEEP", Help: "retention", Value: keep},
+		{Name: "next", Title: "NEXT", Help: "when the next backup is due", Value: func(r d) any { return stamp(r.Next) }},
+		{Name: "success", Title: "LAST_SUCCESS", Help: "when the latest good backup began", Value: func(r d) any { return stamp(r.LastSuccess) }},
+		{Name: "error", Title: "ERROR", Help: "why the latest attempt failed", Value: func(r d) any { return r.LastError }},
+	}
+}
+
+func (a *app) listSchedulesCommand() *cobra.Command {
+	const standard = "ctid,name,repository,schedule,keep,next,success,error"
+	var l listFlags
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "list the schedules, and how their last backups went",
+		Args:  operands(),
+		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+			if done, err := checkList(a, &l, scheduleColumns(), standard); done || err != nil {
+				return err
+			}
+			all, err := a.containers(cmd.Context(), "", "")
+			if err != nil {
+				return err
+			}
+			var docs []scheduleDoc
+			for _, d := range all {
+				if d.Backups.Schedule != "" {
+					docs = append(docs, scheduleDoc{d.CTID, d.Name, d.Backups})
+				}
+			}
+			return table(a, &l, scheduleColumns(), standard, docs)
+		}),
+	}
+	l.register(cmd.Flags())
+	return cmd
+}

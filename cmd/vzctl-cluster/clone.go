@@ -1,0 +1,124 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func (a *app) cloneCommand() *cobra.Command {
+	var c copyFlags
+	var count uint64
+	cmd := &cobra.Command{
+		Use:   "clone CTID NEW [--count N] [parameters]",
+		Short: "copy a container, while it runs, into new ones with identities of their own",
+		Long: fmt.Sprintf(`copy a container's files and parameters into the new container NEW, a name or a CTID. The original pauses as for a backup.
+A clone gets its own host name, MAC address, machine ID and SSH host keys, and is stopped unless --start. Its addresses come from --ipadd,
+or from the pools of the original's networks; in a network without a pool it has none. --count N makes NEW-1 to NEW-N, at most %d, and is refused unless all of them fit.`, cluster.MaxClones),
+		Example: "  vzctl-cluster clone web1 web2 --ipadd 10.0.0.6/24 --start\n  vzctl-cluster clone web1 web --count 10",
+		Args:    operands("CTID", "NEW"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if !cmd.Flags().Changed("count") {
+				return a.clone(cmd.Context(), &c, args[0], args[1:], false)
+			}
+			switch {
+			case count < 1 || count > cluster.MaxClones:
+				return hinted(cmd, fmt.Sprintf("--count is 1 to %d", cluster.MaxClones))
+			case cluster.AllDigits(args[1]):
+				return hinted(cmd, "with --count, NEW is a name and the cluster picks the CTIDs")
+			case count > 1 && c.spec.Hostname != "":
+				return hinted(cmd, "clones cannot share a --hostname; each is called by its name")
+			}
+			var names []string
+			for i := range int(count) {
+				names = append(names, cluster.Batch{Name: args[1]}.Member(i+1))
+			}
+			return a.clone(cmd.Context(), &c, args[0], names, true)
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	cmd.Flags().Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, called NEW-1, NEW-2 and so on")
+	a.registerCopy(cmd, &c)
+	return cmd
+}
+
+// clone makes the clones. With -j it prints a list if asList, else the one container.
+func (a *app) clone(ctx context.Context, c *copyFlags, name string, names []string, asList bool) error {
+	original, err := a.container(ctx, name)
+	if err != nil {
+		return err
+	}
+	spec := original.Spec
+	spec.Hostname = ""
+	if slices.Contains(c.fields, cluster.FieldNetwork) {
+		spec.Net.Name = c.spec.Net.Name
+	}
+	if spec.Net, err = a.fromPools(ctx, withoutMACs(spec.Net)); err != nil {
+		return err
+	}
+	req := &vzpb.CloneRequest{OpKey: newKey(), Name: original.CTID, Clones: names, On: c.on}
+	if req.SpecJson, err = c.apply(spec, names[len(names)-1]); err != nil {
+		return err
+	}
+	made, err := a.streamTask(ctx, func(ctx context.Context, stub vzpb.ClusterClient) (grpc.ServerStreamingClient[vzpb.TaskStatus], error) {
+		return stub.Clone(ctx, req)
+	}, func([]byte) error { return nil })
+	if err != nil && len(made) > 0 {
+		var titles []string
+		for _, d := range made {
+			titles = append(titles, cli.Title(&d.Container))
+		}
+		return partly(err, "only "+strings.Join(titles, ", ")+" could be made", req.OpKey)
+	}
+	for i := 0; i < len(made) && c.start && err == nil; i++ {
+		made[i], err = a.startCopy(ctx, made[i])
+	}
+	switch {
+	case err != nil:
+		return err
+	case a.json && asList:
+		return a.document(made)
+	}
+	for _, d := range made {
+		addresses := strings.Join(d.Spec.Net.AllAddresses(), " ")
+		if addresses == "" {
+			addresses = "no address"
+		}
+		if err := a.result(d, "container %s is a clone of %s, %s on %s with %s", cli.Title(&d.Container), original.CTID, d.State, d.Node, addresses); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fromPools replaces each address by a request for one of its family from the network's pool, or drops it if there is no such pool.
+func (a *app) fromPools(ctx context.Context, n cluster.Network) (cluster.Network, error) {
+	all := n.All()
+	for i, f := range all {
+		if all[i].Addresses = nil; f.Network == "" {
+			continue
+		}
+		found, err := a.networks(ctx, f.Network)
+		if err != nil || len(found) != 1 {
+			return n, cmp.Or(err, error(cli.Errorf(cli.NotFound, "no network %q", f.Network)))
+		}
+		for _, address := range f.Addresses {
+			v4 := cluster.AddrOf(address).Is4()
+			auto := cluster.AddressAuto + map[bool]string{true: "4", false: "6"}[v4]
+			pool := slices.ContainsFunc(found[0].Subnets, func(s cluster.Subnet) bool { return s.Prefix.Addr().Is4() == v4 })
+			if pool && !slices.Contains(all[i].Addresses, auto) {
+				all[i].Addresses = append(all[i].Addresses, auto)
+			}
+		}
+	}
+	return n.WithAll(all), nil
+}

@@ -1,0 +1,160 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func (a *app) snapshotCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "snapshot",
+		Short: "saved states of a container, to go back to",
+		Long:  "saved states of a container, to go back to. They move with it and are destroyed with it. For the cluster's own state, see 'store snapshot'.",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  group,
+	}
+	cmd.AddCommand(a.createSnapshotCommand(), a.listSnapshotsCommand(), a.restoreSnapshotCommand(), a.deleteSnapshotCommand())
+	return cmd
+}
+
+func (a *app) createSnapshotCommand() *cobra.Command {
+	var o order
+	req := &vzpb.ContainerSnapshotRequest{}
+	cmd := &cobra.Command{
+		Use:   "create CTID [NAME]",
+		Short: "save a container's files, and with --memory its processes",
+		Long: fmt.Sprintf(`save a container's files as of one moment, and with --memory its processes. It runs on after a pause. The default NAME is the
+time in UTC. A container may have %d snapshots.`, cluster.MaxSnapshots),
+		Example: "  vzctl-cluster snapshot create web1 before-upgrade --memory",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) <= 1 {
+				return operands("CTID")(cmd, args)
+			}
+			return operands("CTID", "NAME")(cmd, args)
+		},
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			req.OpKey, req.Name, req.Snapshot = o.key(), args[0], a.now().UTC().Format("20060102-150405")
+			if len(args) > 1 {
+				req.Snapshot = args[1]
+			}
+			if err := cluster.ValidateSnapshot(req.Snapshot, req.Description); err != nil {
+				return usage(err)
+			}
+			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.CreateContainerSnapshot, req)
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	cmd.Flags().BoolVar(&req.Memory, "memory", false, "save its processes too; it pauses while its memory is written")
+	cmd.Flags().StringVar(&req.Description, "description", "", "a line of `TEXT` for 'snapshot list'")
+	o.registerTask(cmd.Flags())
+	return cmd
+}
+
+func snapshotColumns() []cli.Column[cluster.Snapshot] {
+	type s = cluster.Snapshot
+	return []cli.Column[s]{
+		{Name: "name", Title: "SNAPSHOT", Help: "name", Value: func(r s) any { return r.Name }},
+		{Name: "created", Title: "CREATED", Help: "when it was begun", Value: func(r s) any { return stamp(r.Created) }},
+		{Name: "memory", Title: "MEMORY", Help: "whether it has the processes", Value: func(r s) any { return r.Memory }, Text: func(r s) string { return yesNo(r.Memory) }},
+		{Name: "size", Title: "SIZE", Help: "on the disk", Right: true, Value: func(r s) any { return r.Bytes }, Text: func(r s) string { return cli.HumanSize(r.Bytes) }},
+		{Name: "description", Title: "DESCRIPTION", Help: "as given to create", Value: func(r s) any { return r.Description }},
+	}
+}
+
+func (a *app) listSnapshotsCommand() *cobra.Command {
+	const standard = "name,created,memory,size,description"
+	var l listFlags
+	cmd := &cobra.Command{
+		Use:   "list CTID",
+		Short: "list a container's snapshots, oldest first",
+		Args:  operands("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if done, err := checkList(a, &l, snapshotColumns(), standard); done || err != nil {
+				return err
+			}
+			d, err := a.container(cmd.Context(), args[0])
+			if err != nil {
+				return err
+			}
+			l.sort = cmp.Or(l.sort, "created")
+			return table(a, &l, snapshotColumns(), standard, d.Snapshots)
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	l.register(cmd.Flags())
+	return cmd
+}
+
+// confirmed asks on a terminal, unless --yes.
+func (a *app) confirmed(format string, args ...any) error {
+	if a.yes || !isTerminal(a.in) || !isTerminal(a.err) || a.confirm(cli.Line(fmt.Sprintf(format, args...))+" [y/N] ") {
+		return nil
+	}
+	return cli.Errorf(cli.Interrupted, "not confirmed; nothing was changed")
+}
+
+func (a *app) restoreSnapshotCommand() *cobra.Command {
+	var o order
+	req := &vzpb.ContainerSnapshotRequest{}
+	cmd := &cobra.Command{
+		Use:   "restore CTID NAME",
+		Short: "take a container back to a snapshot; what it has done since is lost",
+		Long: `take a container back to a snapshot; what it has done since is lost. Its parameters and its other snapshots stay. With a snapshot that has
+memory it continues where it was then; otherwise it boots if it was running. On a terminal you are asked first, unless --yes.`,
+		Args: operands("CTID", "NAME"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if err := a.confirmed("Replace all files and processes of container %s with its snapshot %s?", args[0], args[1]); err != nil {
+				return err
+			}
+			req.OpKey, req.Name, req.Snapshot = o.key(), args[0], args[1]
+			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.RestoreContainerSnapshot, req)
+		}),
+		ValidArgsFunction: a.completeSnapshot,
+	}
+	cmd.Flags().BoolVar(&req.NoMemory, "no-memory", false, "restore only its files, although the snapshot has memory")
+	o.registerTask(cmd.Flags())
+	return cmd
+}
+
+func (a *app) deleteSnapshotCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "delete CTID NAME",
+		Short: "delete a snapshot",
+		Args:  operands("CTID", "NAME"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if err := a.confirmed("Delete the snapshot %s of container %s?", args[1], args[0]); err != nil {
+				return err
+			}
+			req := &vzpb.ContainerSnapshotRequest{OpKey: o.key(), Name: args[0], Snapshot: args[1]}
+			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.DeleteContainerSnapshot, req)
+			if err != nil {
+				return err
+			}
+			return a.done(&o, d, "delete", "has no snapshot "+args[1]+" any more")
+		}),
+		ValidArgsFunction: a.completeSnapshot,
+	}
+	o.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) completeSnapshot(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+	if len(args) != 1 {
+		return a.completeContainer(cmd, args, begun)
+	}
+	return a.suggest(cmd, func(ctx context.Context) (names []string, err error) {
+		d, err := a.container(ctx, args[0])
+		for _, s := range d.Snapshots {
+			names = append(names, s.Name)
+		}
+		return names, err
+	})
+}

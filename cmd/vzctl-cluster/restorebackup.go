@@ -1,0 +1,191 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// copyFlags say how a restored or cloned container differs from its original.
+type copyFlags struct {
+	specFlags
+	on, storage string
+	start       bool
+}
+
+func (a *app) registerCopy(cmd *cobra.Command, c *copyFlags) {
+	f := cmd.Flags()
+	c.register(f)
+	f.Lookup("ipadd").Usage = "an address of eth0 in the place of the original's, or auto; can be repeated"
+	f.Var(&param{typ: "ethN|all", set: c.netifDel}, "netif-del", "leave out one of the original's interfaces eth1 to eth7, or all of them")
+	f.StringVar(&c.storage, "storage", "", "the shared storage `NAME` to make it on; none: its node's own disk")
+	f.StringVar(&c.on, "on", "", "the `NODE` to make it on (default: the cluster chooses)")
+	f.BoolVar(&c.start, "start", false, "start it, too")
+	a.completeNodeFlag(cmd, "on")
+}
+
+// apply returns the original's spec with the given parameters, as JSON.
+func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err error) {
+	if len(c.add) > 0 {
+		spec.Net.Addresses = c.add
+	}
+	if e, ok := c.interfaceEdit(); ok {
+		if spec, err = spec.Edit(e); err != nil {
+			return nil, usage(err)
+		}
+	}
+	if spec.Storage = cmp.Or(c.storage, spec.Storage); c.storage == "none" {
+		spec.Storage, spec.HA = "", false
+	}
+	if len(c.fields) > 0 {
+		if spec, err = spec.Take(c.spec, c.fields); err != nil {
+			return nil, usage(err)
+		}
+	}
+	if err := checkCreate(name, c.on, spec); err != nil {
+		return nil, err
+	}
+	return json.Marshal(spec)
+}
+
+// startCopy starts a container that was just made.
+func (a *app) startCopy(ctx context.Context, d containerDoc) (containerDoc, error) {
+	o := order{wait: orderWait}
+	started, err := a.start(ctx, &o, d.CTID)
+	if err != nil {
+		return d, partly(err, fmt.Sprintf("container %s was made on %s but not started", cli.Title(&d.Container), d.Node), o.key())
+	}
+	return started, nil
+}
+
+func (a *app) restoreBackupCommand() *cobra.Command {
+	var c copyFlags
+	var as string
+	cmd := &cobra.Command{
+		Use:   "restore-backup FILE [--as CTID|NAME] [parameters]",
+		Short: "make a container from a backup, of this cluster or another",
+		Long: `make a container from a backup, of this cluster or another; - reads it from stdin. It gets the CTID, name, addresses and parameters that it
+had, except those that are given, and is stopped unless --start. No container is replaced: beside the original, give --as and --ipadd.
+If the archive turns out to be truncated or edited, nothing remains of the new container.`,
+		Example: "  vzctl-cluster restore-backup web1.tar.zst --as web2 --ipadd 10.0.0.6/24 --start\n" +
+			"  restic dump --host ct101 latest ct101.tar | vzctl-cluster restore-backup -",
+		Args: operands("FILE"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			d, err := a.restoreBackup(cmd.Context(), &c, args[0], as)
+			if err == nil && c.start {
+				d, err = a.startCopy(cmd.Context(), d)
+			}
+			if err != nil {
+				return err
+			}
+			return a.result(d, "container %s was restored and is %s on %s", cli.Title(&d.Container), d.State, d.Node)
+		}),
+	}
+	cmd.Flags().StringVar(&as, "as", "", "its new `CTID|NAME`")
+	a.registerCopy(cmd, &c)
+	return cmd
+}
+
+// clusterMAC begins the addresses that clusters hand out. They belong to a container's ID range, so a restored one gets a new one.
+const clusterMAC = "02:76:7a:"
+
+// withoutMACs leaves the MAC address of every interface to the cluster.
+func withoutMACs(n cluster.Network) cluster.Network {
+	all := n.All()
+	for i := range all {
+		all[i].MAC = ""
+	}
+	return n.WithAll(all)
+}
+
+func (a *app) restoreBackup(ctx context.Context, c *copyFlags, file, as string) (d containerDoc, err error) {
+	in, size := a.in, uint64(0)
+	if file != "-" {
+		f, err := os.Open(file)
+		if err != nil {
+			return d, cli.Errorf(cli.Usage, "%v", err)
+		}
+		defer f.Close()
+		if fi, err := f.Stat(); err == nil && fi.Mode().IsRegular() {
+			size = uint64(fi.Size())
+		}
+		in = f
+	}
+	var head bytes.Buffer
+	archive, err := backup.NewReader(io.TeeReader(in, &head))
+	if err != nil {
+		return d, cli.Errorf(cli.Usage, "%s: %v", file, err)
+	}
+	archive.Close()
+	m := archive.Manifest
+	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(as, m.Name, m.CTID), On: c.on}
+	if as == "" && m.Name != "" {
+		h.Ctid = m.CTID
+	}
+	if as != "" && (m.Spec.Hostname == m.Name || m.Spec.Hostname == "ct"+m.CTID) {
+		m.Spec.Hostname = "" // it was the default, and is again
+	}
+	if as != "" || strings.HasPrefix(m.Spec.Net.MAC, clusterMAC) {
+		m.Spec.Net = withoutMACs(m.Spec.Net)
+	}
+	if h.SpecJson, err = c.apply(m.Spec, h.Name); err != nil {
+		return d, err
+	}
+	resp, err := a.sendBackup(ctx, h, io.MultiReader(&head, in), size)
+	if err != nil {
+		e := cli.AsError(err)
+		if as == "" && strings.Contains(e.Message, "exists already") {
+			e.Message += " with --as"
+		}
+		return d, e
+	}
+	return containerOf(resp)
+}
+
+func (a *app) sendBackup(ctx context.Context, h *vzpb.RestoreBackupRequest_Header, in io.Reader, size uint64) (*vzpb.ContainerResponse, error) {
+	stub, err := a.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	call, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stream, err := stub.RestoreBackup(call)
+	if err != nil {
+		return nil, streamError(ctx, err)
+	}
+	m := a.newMeter()
+	defer m.close()
+	progress := &vzpb.Progress{What: "sending the archive", TotalBytes: size}
+	next := &vzpb.RestoreBackupRequest{Part: &vzpb.RestoreBackupRequest_Header_{Header: h}}
+	for stream.Send(next) == nil { // else CloseAndRecv says why
+		buf := make([]byte, 256<<10)
+		n, err := io.ReadFull(in, buf)
+		if err == io.EOF {
+			break
+		}
+		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+			return nil, cli.Errorf(cli.Conflict, "nothing was restored: %v", err)
+		}
+		progress.DoneBytes += uint64(n)
+		m.show(progress)
+		next = &vzpb.RestoreBackupRequest{Part: &vzpb.RestoreBackupRequest_Data{Data: buf[:n]}}
+	}
+	resp, err := stream.CloseAndRecv()
+	if err != nil {
+		return nil, streamError(ctx, err)
+	}
+	return resp, nil
+}

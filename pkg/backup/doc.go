@@ -1,0 +1,10 @@
+// Package backup reads and writes the archives of backups and snapshots: a POSIX tar, usually compressed with zstd.
+//
+//	backup.json    the [Manifest]; first
+//	rootfs/...     the container's files, with owners as the container sees them
+//	memory/...     instead of rootfs/ in the second archive of a snapshot: CRIU's images
+//	checksum       the BLAKE3 digest of the uncompressed tar up to this entry's header, in hex; last
+//
+// Both directions stream. A reader learns only at the end whether the archive is intact, so it must not use what it has unpacked before then.
+// The checksum finds accidents and edits; it is not a signature.
+package backup

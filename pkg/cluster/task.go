@@ -1,0 +1,86 @@
+package cluster
+
+import "time"
+
+// TaskKind says what a [Task] does.
+type TaskKind string
+
+// The kinds of tasks.
+const (
+	TaskBackup          TaskKind = "backup"           // writes an archive to a stream, or to a restic repository
+	TaskImport          TaskKind = "import"           // makes a new container from an archive: a restored backup, or a clone
+	TaskSnapshot        TaskKind = "snapshot"         // creates a snapshot
+	TaskRestoreSnapshot TaskKind = "snapshot restore" // replaces the container's files, and its memory if Task.Memory
+	TaskSuspend         TaskKind = "suspend"
+)
+
+// MaxClones is how many clones one request may make: their records share a transaction.
+const MaxClones = 50
+
+// Task is a long operation that a container's node carries out. While it is open it locks the container, as a migration does.
+// A container's record keeps its latest task. Store format 4.
+type Task struct {
+	ID     uint64   `json:"id"` // increases with each task of the container
+	Kind   TaskKind `json:"kind"`
+	Open   bool     `json:"open,omitempty"`
+	Cancel bool     `json:"cancel,omitempty"` // the operator has asked to end it
+
+	Snapshot    string `json:"snapshot,omitempty"` // the name of the snapshot to create or restore
+	Description string `json:"description,omitempty"`
+	Memory      bool   `json:"memory,omitempty"`
+
+	Repository string    `json:"repository,omitempty"` // of a backup; empty: a client reads it
+	Keep       Retention `json:"keep,omitzero"`
+
+	NewIdentity bool `json:"new_identity,omitempty"` // an import replaces the machine ID and the SSH host keys
+
+	TaskResult
+	Began time.Time `json:"began"`
+	Ended time.Time `json:"ended,omitzero"`
+}
+
+// TaskResult is what a node reports of a finished task.
+type TaskResult struct {
+	Error   string        `json:"error,omitempty"`
+	Warning string        `json:"warning,omitempty"`
+	Pause   time.Duration `json:"pause,omitempty"` // how long the container was frozen
+	Bytes   uint64        `json:"bytes,omitempty"` // written; for a repository, added to it
+	// NeedsInodes: the saved processes would break if the container's files got other inode numbers.
+	NeedsInodes bool `json:"needs_inodes,omitempty"`
+	// ResticID names the snapshot that a backup made in its repository.
+	ResticID string `json:"restic_id,omitempty"`
+}
+
+// Stops reports whether the task ends the container's processes or makes its files. The container's state is then not known until it ends.
+func (t Task) Stops() bool {
+	return t.Kind == TaskSuspend || t.Kind == TaskRestoreSnapshot || t.Kind == TaskImport
+}
+
+// OpenTask makes t the container's task. IDs follow the clock, so that none repeats after the cluster's records were restored.
+func (c *Container) OpenTask(t Task, now time.Time) {
+	t.ID, t.Open, t.Began = max(c.Task.ID+1, uint64(max(now.UnixMilli(), 0))), true, now
+	c.Task = t
+}
+
+// CloseTask ends the open task, and records what it has made.
+func (c *Container) CloseTask(r TaskResult, now time.Time) {
+	t := &c.Task
+	t.Open, t.Cancel, t.TaskResult, t.Ended = false, false, r, now
+	if t.Repository != "" && t.Repository == c.Backups.Repository {
+		if c.Backups.LastError = r.Error; r.Error == "" {
+			c.Backups.LastSuccess = t.Began
+		}
+	}
+	if r.Error != "" {
+		return
+	}
+	made := Snapshot{ID: t.ID, Name: t.Snapshot, Description: t.Description, Memory: t.Memory, Bytes: r.Bytes, NeedsInodes: r.NeedsInodes, Created: t.Began}
+	switch t.Kind {
+	case TaskSnapshot:
+		c.Snapshots = append(c.Snapshots[:len(c.Snapshots):len(c.Snapshots)], made) // the array is shared with older states of the store
+	case TaskSuspend, TaskRestoreSnapshot:
+		if c.Suspended = (Snapshot{}); t.Memory {
+			c.Suspended = made
+		}
+	}
+}

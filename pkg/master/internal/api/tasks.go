@@ -1,0 +1,196 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// openTask opens the task that plan returns for a container.
+func (s *Server) openTask(ctx context.Context, method string, r keyed, name string, plan func(*store.Tx, cluster.Container) (cluster.Task, error)) (*vzpb.ContainerResponse, error) {
+	return s.amend(ctx, method, r, name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
+		t, err := plan(tx, *c)
+		if err := cmp.Or(record.Unlocked(tx, *c), record.Usable(*c), err); err != nil {
+			return err
+		}
+		c.Changed = now
+		return record.OpenTask(tx, c, t, now)
+	})
+}
+
+// hasMemory refuses to save the processes of a container that has none, or none that can be restored.
+func hasMemory(c cluster.Container) error {
+	switch {
+	case c.IsSuspended():
+		return rpcerr.Refuse("container %s: it is suspended already", record.Label(c))
+	case c.State != cluster.ContainerRunning:
+		return rpcerr.Refuse("container %s: it is %s, so it has no memory to save", record.Label(c), c.State)
+	case c.Spec.FullSandbox:
+		return rpcerr.Refuse("container %s: it has --sandbox full, so its memory cannot be saved", record.Label(c))
+	}
+	return nil
+}
+
+// SuspendContainer implements the Cluster service.
+func (s *Server) SuspendContainer(ctx context.Context, r *vzpb.TaskRequest) (*vzpb.ContainerResponse, error) {
+	return s.openTask(ctx, "SuspendContainer", r, r.Name, func(_ *store.Tx, c cluster.Container) (cluster.Task, error) {
+		return cluster.Task{Kind: cluster.TaskSuspend, Memory: true}, hasMemory(c)
+	})
+}
+
+// CreateContainerSnapshot implements the Cluster service.
+func (s *Server) CreateContainerSnapshot(ctx context.Context, r *vzpb.ContainerSnapshotRequest) (*vzpb.ContainerResponse, error) {
+	if err := cluster.ValidateSnapshot(r.Snapshot, r.Description); err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	return s.openTask(ctx, "CreateContainerSnapshot", r, r.Name, func(_ *store.Tx, c cluster.Container) (t cluster.Task, err error) {
+		switch _, exists := c.FindSnapshot(r.Snapshot); {
+		case exists:
+			err = rpcerr.Refuse("container %s: it has a snapshot %s already; choose another name, or delete that one", record.Label(c), r.Snapshot)
+		case len(c.Snapshots) >= cluster.MaxSnapshots:
+			err = rpcerr.Refuse("container %s: it has %d snapshots, which is the limit; delete one", record.Label(c), len(c.Snapshots))
+		case r.Memory:
+			err = hasMemory(c)
+		}
+		return cluster.Task{Kind: cluster.TaskSnapshot, Snapshot: r.Snapshot, Description: r.Description, Memory: r.Memory}, err
+	})
+}
+
+func findSnapshot(c cluster.Container, name string) (cluster.Snapshot, error) {
+	snap, ok := c.FindSnapshot(name)
+	if !ok {
+		return snap, rpcerr.NotFound("container %s: it has no snapshot %.80q; 'snapshot list %s' shows them", record.Label(c), name, c.CTID)
+	}
+	return snap, nil
+}
+
+// RestoreContainerSnapshot implements the Cluster service.
+func (s *Server) RestoreContainerSnapshot(ctx context.Context, r *vzpb.ContainerSnapshotRequest) (*vzpb.ContainerResponse, error) {
+	return s.openTask(ctx, "RestoreContainerSnapshot", r, r.Name, func(tx *store.Tx, c cluster.Container) (cluster.Task, error) {
+		snap, err := findSnapshot(c, r.Snapshot)
+		t := cluster.Task{Kind: cluster.TaskRestoreSnapshot, Snapshot: snap.Name, Memory: snap.Memory && !r.NoMemory}
+		if n, _ := tx.Nodes().Get(c.Node); t.Memory && n.Maintenance.State == cluster.NodeDrained {
+			err = rpcerr.Refuse("container %s: its node %s is drained and may be powered off; 'restore %[2]s' first", record.Label(c), n.Name)
+		}
+		return t, err
+	})
+}
+
+// DeleteContainerSnapshot implements the Cluster service. The node removes the files when it sees the record.
+func (s *Server) DeleteContainerSnapshot(ctx context.Context, r *vzpb.ContainerSnapshotRequest) (*vzpb.ContainerResponse, error) {
+	return s.change(ctx, "DeleteContainerSnapshot", r, r.Name, false, func(_ *store.Tx, c *cluster.Container) error {
+		snap, err := findSnapshot(*c, r.Snapshot)
+		c.Snapshots = slices.DeleteFunc(slices.Clone(c.Snapshots), func(o cluster.Snapshot) bool { return o.ID == snap.ID })
+		return err
+	})
+}
+
+func retention(k *vzpb.Retention) cluster.Retention {
+	return cluster.Retention{Last: k.GetLast(), Hourly: k.GetHourly(), Daily: k.GetDaily(), Weekly: k.GetWeekly(), Monthly: k.GetMonthly(), Yearly: k.GetYearly()}
+}
+
+// BackupToRepository implements the Cluster service.
+func (s *Server) BackupToRepository(ctx context.Context, r *vzpb.RepositoryRequest) (*vzpb.ContainerResponse, error) {
+	if err := cluster.ValidateRepository(r.Repository); err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	return s.openTask(ctx, "BackupToRepository", r, r.Name, func(_ *store.Tx, c cluster.Container) (cluster.Task, error) {
+		return cluster.Task{Kind: cluster.TaskBackup, Repository: r.Repository, Keep: retention(r.Keep)}, hostRoot(ctx, record.Label(c), c.Spec.Privileged)
+	})
+}
+
+// amend changes a container's record, whether or not it is locked.
+func (s *Server) amend(ctx context.Context, method string, r keyed, name string, fn func(*store.Tx, *cluster.Container, time.Time) error) (*vzpb.ContainerResponse, error) {
+	st, ctid, _, err := s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
+		c, ok := tx.FindContainer(name)
+		if !ok {
+			return "", rpcerr.UnknownContainer(name)
+		}
+		if err := fn(tx, &c, now); err != nil {
+			return "", err
+		}
+		tx.Containers().Put(c)
+		return c.CTID, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.containerNow(st, ctid)
+}
+
+// SetBackupSchedule implements the Cluster service.
+func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryRequest) (*vzpb.ContainerResponse, error) {
+	return s.amend(ctx, "SetBackupSchedule", r, r.Name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
+		if err := hostRoot(ctx, record.Label(*c), c.Spec.Privileged); err != nil || r.Schedule == "" {
+			c.Backups = cluster.BackupSchedule{}
+			return err
+		}
+		next, err := schedule.Next(r.Schedule, now)
+		if err != nil {
+			return rpcerr.Invalid("schedule", r.Schedule, err.Error(), "for example '30 2 * * *', @daily or '@every 6h'")
+		}
+		if r.Repository != c.Backups.Repository {
+			c.Backups = cluster.BackupSchedule{Repository: r.Repository}
+		}
+		c.Backups.Schedule, c.Backups.Keep, c.Backups.Next = r.Schedule, retention(r.Keep), next
+		return cmp.Or(cluster.ValidateRepository(r.Repository), record.RequireFormat(tx.State(), cluster.Format4, "scheduled backups"), record.Usable(*c))
+	})
+}
+
+// CancelTask implements the Cluster service.
+func (s *Server) CancelTask(ctx context.Context, r *vzpb.TaskRequest) (*vzpb.ContainerResponse, error) {
+	return s.amend(ctx, "CancelTask", r, r.Name, func(_ *store.Tx, c *cluster.Container, _ time.Time) error {
+		if !c.Task.Open {
+			return rpcerr.Refuse("container %s: no backup, snapshot or suspension of it is under way", record.Label(*c))
+		}
+		c.Task.Cancel = true
+		return nil
+	})
+}
+
+// WatchTask implements the Cluster service.
+func (s *Server) WatchTask(r *vzpb.WatchTaskRequest, stream grpc.ServerStreamingServer[vzpb.TaskStatus]) error {
+	return s.watch(stream.Context(), progressPeriod, func(st *store.State, seen session.Snapshot, sent *string) (done bool, err error) {
+		c, ok := st.FindContainer(r.Name)
+		switch {
+		case !ok:
+			return true, rpcerr.UnknownContainer(r.Name)
+		case c.Task.ID != r.Task:
+			return true, rpcerr.NotFound("container %s: task %d is not its latest, and only that one's result is kept", record.Label(c), r.Task)
+		}
+		out := &vzpb.TaskStatus{Progress: seen.Nodes[c.Node].TaskOf(c).Progress}
+		if !c.Task.Open {
+			if out, err = taskResult(c); err != nil {
+				return true, err
+			}
+		}
+		if now := "." + out.String(); now != *sent {
+			*sent = now
+			err = within(stream.Context(), func() error { return stream.Send(out) })
+		}
+		return !c.Task.Open, err
+	})
+}
+
+func taskResult(all ...cluster.Container) (*vzpb.TaskStatus, error) {
+	out := &vzpb.TaskStatus{}
+	for _, c := range all {
+		b, err := record.Encode(c)
+		if err != nil {
+			return nil, err
+		}
+		out.ContainersJson = append(out.ContainersJson, b)
+	}
+	return out, nil
+}

@@ -1,0 +1,46 @@
+package lifecycle
+
+import (
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+)
+
+// observeTask ends a container's open task when its node has reported the result, or cannot any more. It returns false if the container is
+// to be observed as usual meanwhile.
+func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, now time.Time) bool {
+	t := c.Task
+	// Whether a silent node has ended the container's processes only the node can tell, so these two wait for it.
+	waits := (t.Kind == cluster.TaskSuspend || t.Kind == cluster.TaskRestoreSnapshot) && !t.Cancel
+	switch reported := r.TaskOf(*c); {
+	case reported.Result != nil && r.BootID == owner.BootID:
+		closeTask(c, owner, *reported.Result, now)
+	case owner.State == cluster.NodeOffline && !waits:
+		closeTask(c, owner, cluster.TaskResult{Error: "its node " + c.Node + " went offline"}, now)
+	default:
+		return t.Stops()
+	}
+	return true
+}
+
+func closeTask(c *cluster.Container, owner cluster.Node, result cluster.TaskResult, now time.Time) {
+	c.CloseTask(result, now.UTC())
+	t := c.Task
+	if t.Kind == cluster.TaskImport && t.Error != "" { // nothing remains, so that it can be tried again
+		c.RunGen++
+		_ = c.Move(cluster.ContainerDestroying, t.Error)
+	}
+	if t.Error != "" || !t.Stops() {
+		return
+	}
+	if c.State != cluster.ContainerStopped {
+		_ = c.Move(cluster.ContainerStopped, "")
+	}
+	if t.Kind == cluster.TaskRestoreSnapshot && (t.Memory || c.Want == cluster.WantRunning) {
+		record.OrderStart(c, owner)
+		return
+	}
+	c.Want, c.BootID, c.Reason = cluster.WantStopped, "", ""
+}

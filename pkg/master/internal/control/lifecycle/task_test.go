@@ -1,0 +1,57 @@
+package lifecycle
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+)
+
+// The container was running, and its node now reports it as stopped.
+func TestObserveTask(t *testing.T) {
+	ok, failed := &cluster.TaskResult{}, &cluster.TaskResult{Error: "no"}
+	suspend, restore := cluster.Task{Kind: cluster.TaskSuspend, Memory: true}, cluster.Task{Kind: cluster.TaskRestoreSnapshot}
+	for name, tc := range map[string]struct {
+		task              cluster.Task
+		result            *cluster.TaskResult
+		offline, rebooted bool
+		want              string
+	}{
+		"a suspension is no crash":         {task: suspend, want: "open running/running gen 1"},
+		"suspended":                        {task: suspend, result: ok, want: "stopped/stopped gen 1 suspended"},
+		"no boot before the result":        {task: suspend, rebooted: true, want: "open running/running gen 1"},
+		"suspended before the boot":        {task: suspend, result: ok, rebooted: true, want: "stopped/stopped gen 1 suspended"},
+		"a suspension waits for its node":  {task: suspend, offline: true, want: "open running/running gen 1"},
+		"unless it is cancelled":           {task: cluster.Task{Kind: cluster.TaskSuspend, Cancel: true}, offline: true, want: "running/running gen 1"},
+		"a backup does not":                {task: cluster.Task{Kind: cluster.TaskBackup}, offline: true, want: "running/running gen 1"},
+		"an end during a backup is seen":   {task: cluster.Task{Kind: cluster.TaskBackup}, want: "open stopped/stopped gen 1"},
+		"a restore starts it again":        {task: restore, result: ok, want: "stopped/running gen 2"},
+		"a failed restore changes nothing": {task: restore, result: failed, want: "running/running gen 1"},
+	} {
+		now := time.Unix(1e9, 0)
+		c := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, RunGen: 1, State: cluster.ContainerRunning, Want: cluster.WantRunning, BootID: "a", Spec: cluster.Spec{OnBoot: true}}
+		c.OpenTask(tc.task, now)
+		n := cluster.Node{Name: "n1", State: cluster.NodeOnline, BootID: "a"}
+		if tc.offline {
+			n.State = cluster.NodeOffline
+		}
+		if tc.rebooted {
+			n.BootID = "b"
+		}
+		r := &session.Report{BootID: n.BootID, Tasks: map[string]session.TaskReport{"101": {ID: c.Task.ID, Result: tc.result}},
+			Copies: []session.CopyReport{{CopyInfo: cluster.CopyInfo{CTID: "101", Epoch: 1, State: cluster.CopyStopped}, RunGen: 1}}}
+		c = observe(c, n, nil, r.Index(), now).c
+		got := fmt.Sprintf("%s/%s gen %d", c.State, c.Want, c.RunGen)
+		if c.Task.Open {
+			got = "open " + got
+		}
+		if c.IsSuspended() {
+			got += " suspended"
+		}
+		if got != tc.want {
+			t.Errorf("%s: %s, want %s", name, got, tc.want)
+		}
+	}
+}

@@ -1,0 +1,24 @@
+package provision
+
+import (
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+)
+
+// prepareImport opens the task of a container whose files come from an archive, and gives it its name if it was identified by its CTID.
+func prepareImport(tx *placement.Txn, c *cluster.Container, r Request, now time.Time) error {
+	if r.CTID != "" {
+		if other, taken := tx.FindContainer(r.Name); taken {
+			return status.Errorf(codes.AlreadyExists, "container %s exists already (on %s); choose another name or CTID", record.Label(other), other.Node)
+		}
+		c.Name = r.Name
+	}
+	c.OpenTask(r.Task, now)
+	return record.RequireFormat(tx.State(), cluster.Format4, "restoring backups and cloning")
+}

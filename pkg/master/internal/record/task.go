@@ -1,0 +1,55 @@
+package record
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// OpenTask gives c a task, if it and its node can have one now. The caller stores c.
+func OpenTask(tx *store.Tx, c *cluster.Container, t cluster.Task, now time.Time) error {
+	n, _ := tx.Nodes().Get(c.Node)
+	err := CanOpenTask(tx.State(), tx.Migrations(), *c, n, t.Kind)
+	if err == nil {
+		c.OpenTask(t, now)
+	}
+	return err
+}
+
+// CanOpenTask says why c, which is on n, cannot have a task now.
+func CanOpenTask(st *store.State, migrations Getter[cluster.Migration], c cluster.Container, n cluster.Node, kind cluster.TaskKind) error {
+	if err := cmp.Or(RequireFormat(st, cluster.Format4, string(kind)), unlocked(migrations, c), Usable(c)); err != nil {
+		return err
+	}
+	running := c.State == cluster.ContainerRunning
+	settled := c.State != cluster.ContainerCreating && (running == (c.Want == cluster.WantRunning) || c.Failed == c.RunGen)
+	switch {
+	case n.State != cluster.NodeOnline:
+		return rpcerr.RefuseForNow("container %s: its node %s is %s; retry when the node is online", Label(c), c.Node, n.State)
+	case !n.Info.Tasks:
+		return rpcerr.Refuse("container %s: the agent of its node %s is too old for a %s; upgrade it", Label(c), c.Node, kind)
+	case !settled:
+		return rpcerr.RefuseForNow("container %s: it is being created, started or stopped; try again in a moment", Label(c))
+	}
+	return nil
+}
+
+// NodesWithoutTasks lists the nodes that can neither import an archive nor keep snapshots, for [placement.Request.Exclude].
+func NodesWithoutTasks(st *store.State) map[string]string {
+	old := map[string]string{}
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return !n.Info.Tasks }) {
+		old[n.Name] = "its agent is too old for snapshots and backups"
+	}
+	return old
+}
+
+// Awake refuses a change that a suspended container's processes would not know of.
+func Awake(c cluster.Container) error {
+	if c.IsSuspended() {
+		return rpcerr.Refuse("container %s: it is suspended; resume it first, or give up its memory with 'stop --force %s'", Label(c), c.CTID)
+	}
+	return nil
+}

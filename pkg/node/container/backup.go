@@ -1,0 +1,122 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/restic"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
+)
+
+// DefaultResticDir is the default of [Config.ResticDir].
+const DefaultResticDir = "/etc/vzcluster/restic"
+
+type countingWriter struct {
+	io.Writer
+	n *uint64
+}
+
+func (w countingWriter) Write(p []byte) (int, error) {
+	n, err := w.Writer.Write(p)
+	*w.n += uint64(n)
+	return n, err
+}
+
+func (t *taskRun) backUp(ctx context.Context) error {
+	if t.c.Task.Repository != "" {
+		return t.backUpToRepository(ctx)
+	}
+	out, err := t.Stream(ctx)
+	if err != nil {
+		return err
+	}
+	files, err := t.capture(ctx, false)
+	if err != nil {
+		return err
+	}
+	return t.pack(ctx, countingWriter{out, &t.result.Bytes}, true, backup.ManifestOf(t.c), files, rootOptions(t.c))
+}
+
+func (t *taskRun) backUpToRepository(ctx context.Context) error {
+	repo, err := restic.Open(cmp.Or(t.cfg.ResticDir, DefaultResticDir), t.c.Task.Repository, filepath.Join(t.cfg.DataDir, "lib", "restic-cache"))
+	if err != nil {
+		return err
+	}
+	files, err := t.capture(ctx, false)
+	if err != nil {
+		return err
+	}
+	m := backup.ManifestOf(t.c)
+	made, err := repo.Backup(ctx, t.c, func(out io.Writer) error { // not compressed, so that restic finds what it has already
+		return t.pack(ctx, out, false, m, files, rootOptions(t.c))
+	})
+	if err != nil {
+		return err
+	}
+	t.Unlock()
+	t.removeScratch(t.dir)
+	t.result.ResticID, t.result.Bytes = made.ID, made.Added
+	t.Progress("removing old backups", 0, 0)
+	if err := repo.Forget(ctx, t.c, t.c.Task.Keep); err != nil {
+		t.result.Warning = "old backups were not removed: " + err.Error()
+	}
+	return nil
+}
+
+// importArchive creates the container from an archive in the place of a template.
+func (t *taskRun) importArchive(ctx context.Context) error {
+	c := t.c
+	return t.createWith(ctx, c, func(root string) error {
+		stream, err := t.Stream(ctx)
+		if err != nil {
+			return err
+		}
+		in, err := backup.NewReader(&progressReader{Reader: stream, tell: func(done uint64) { t.Progress("unpacking", done, 0) }})
+		if err != nil {
+			return err
+		}
+		defer in.Close()
+		disk := c.Spec.Limits().DiskBytes
+		if err := t.extractRoot(ctx, in, root, disk+disk/10); err != nil || !c.Task.NewIdentity { // the limit of a migration
+			return err
+		}
+		if err := guestid.Renew(root, hostname(c)); err != nil {
+			return fmt.Errorf("give it a new identity: %w", err)
+		}
+		return nil
+	})
+}
+
+// extractRoot unpacks an archive into a new root, and gives it the container's names. limit is in bytes; 0: only the disk's.
+func (t *taskRun) extractRoot(ctx context.Context, in *backup.Reader, root string, limit uint64) error {
+	disk := t.privateDir() // an image or a quota shows its own size
+	if t.c.Spec.Storage != "" {
+		disk = root
+	}
+	room, err := checkRoom(disk, 1)
+	if err != nil {
+		return err
+	}
+	opt := rootOptions(t.c)
+	opt.MaxBytes = min(room, cmp.Or(limit, room))
+	err = tartree.Extract(ctx, in, root, opt)
+	tooLarge := errors.Is(err, tartree.ErrTooLarge)
+	switch _, full := checkRoom(disk, 1); {
+	case tooLarge && opt.MaxBytes == room:
+		return fmt.Errorf("the disk is full: its files do not fit into the %d MiB that are free; free some space and try again", room>>20)
+	case tooLarge, full == nil && (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)):
+		return fmt.Errorf("its files do not fit into its --diskspace of %d MiB, or its --diskinodes; give it more", t.c.Spec.Resources.DiskBytes>>20)
+	case err != nil:
+		return err
+	}
+	return t.updateNames(root, cluster.Container{CTID: in.Manifest.CTID, Spec: in.Manifest.Spec}, t.c)
+}

@@ -1,0 +1,172 @@
+package node
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"sync/atomic"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// TaskRunner is an optional interface of a [Runtime]: backups, snapshots and suspension.
+type TaskRunner interface {
+	// RunTask carries out c.Task. Called again after a restart of the agent, it returns the first outcome.
+	RunTask(ctx context.Context, c cluster.Container, env TaskEnv) cluster.TaskResult
+	// PruneSnapshots removes the archives that c's record no longer lists. It may overlap with other calls.
+	PruneSnapshots(c cluster.Container) error
+	// OpenSnapshotFile opens one of [cluster.Container.SnapshotFiles].
+	OpenSnapshotFile(c cluster.Container, name string) (content io.ReadCloser, size int64, err error)
+	// PutSnapshotFile stores one durably, for a container that is migrating here. The error is [fs.ErrExist] if it is here already.
+	PutSnapshotFile(c cluster.Container, name string, content io.Reader, size int64) error
+}
+
+// TaskEnv is what a task needs of its agent.
+type TaskEnv struct {
+	// Progress says what the task is doing. total is 0 if it is not known.
+	Progress func(what string, done, total uint64)
+	// Quiesce keeps exec sessions out for the rest of the exclusive part. It fails if one is open.
+	Quiesce func() error
+	// Unlock ends the exclusive part: the task has a copy of the container, and other calls of the runtime may follow.
+	Unlock func()
+	// Stream waits for the master's call that takes or brings the archive.
+	Stream func(context.Context) (io.ReadWriter, error)
+}
+
+// task is this agent's run of a container's open task.
+type task struct {
+	id       uint64
+	cancel   context.CancelCauseFunc
+	progress atomic.Pointer[vzpb.Progress]
+	streams  chan io.ReadWriter
+	stopped  <-chan struct{} // closed when it is cancelled, and after done
+	done     chan struct{}   // closed when result is set
+
+	// Guarded by the agent's mu.
+	result   *cluster.TaskResult
+	quiesced bool
+}
+
+var errTaskCancelled = errors.New("it was cancelled")
+
+// settleTasks cancels the tasks that the masters no longer want, and forgets those whose result they have. Called with mu held.
+func (a *Agent) settleTasks() {
+	for ctid, t := range a.running {
+		want := a.wanted[ctid].c.Task
+		current := want.Open && want.ID == t.id
+		if !current || want.Cancel {
+			t.cancel(errTaskCancelled)
+		}
+		if !current && t.result != nil {
+			delete(a.running, ctid)
+		}
+	}
+	maps.DeleteFunc(a.pruned, func(ctid string, _ [3]uint64) bool { return a.wanted[ctid].c.Task.ID == 0 })
+}
+
+// startTask begins the container's open task, if it has one that has not begun. Called with mu held, when the container has no other work.
+func (a *Agent) startTask(c cluster.Container) {
+	rt, ok := a.cfg.Runtime.(TaskRunner)
+	if !ok || !c.Task.Open || a.running[c.CTID] != nil || c.Spec.Storage != "" && !a.lease.valid() {
+		return
+	}
+	j := &job{epoch: c.Epoch}
+	j.ctx, j.cancel = context.WithCancelCause(a.ctx)
+	if c.Task.Cancel {
+		j.cancel(errTaskCancelled)
+	}
+	t := &task{id: c.Task.ID, cancel: j.cancel, stopped: j.ctx.Done(), streams: make(chan io.ReadWriter), done: make(chan struct{})}
+	a.busy[c.CTID], a.running[c.CTID] = j, t
+	a.tasks.Go(func() error {
+		defer j.cancel(nil)
+		a.runTask(rt, c, t, j)
+		return nil
+	})
+}
+
+func (a *Agent) runTask(rt TaskRunner, c cluster.Container, t *task, j *job) {
+	released := false
+	release := func() {
+		if released {
+			return
+		}
+		released = true
+		a.mu.Lock()
+		j.ended, t.quiesced = true, false
+		a.mu.Unlock()
+		a.refresh(a.ctx) // no report has the result together with the container's state before it
+		a.release(c.CTID)
+	}
+	result := rt.RunTask(failpoint.About(j.ctx, c.CTID), c, TaskEnv{
+		Progress: func(what string, done, total uint64) {
+			t.progress.Store(&vzpb.Progress{What: what, DoneBytes: done, TotalBytes: total})
+		},
+		Quiesce: func() error { return a.quiesceFor(c.CTID, t) },
+		Unlock:  release,
+		Stream:  t.awaitStream,
+	})
+	release()
+	log := a.log.With("ctid", c.CTID, "task", c.Task.Kind, "id", t.id)
+	if result.Error != "" {
+		log.Error("task failed", "err", result.Error)
+	} else {
+		log.Info("task done", "pause", result.Pause, "bytes", result.Bytes, "warning", result.Warning)
+	}
+	a.mu.Lock()
+	t.result = &result
+	close(t.done)
+	a.mu.Unlock()
+	a.wake()
+	a.reconcile()
+}
+
+func (a *Agent) quiesceFor(ctid string, t *task) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	t.quiesced = true
+	if n := len(a.sessions[ctid]); n > 0 {
+		return fmt.Errorf("%d exec session(s) open in the container: end them first", n)
+	}
+	return nil
+}
+
+// errTaskExec says why nobody may enter a container during a task.
+var errTaskExec = errors.New("the container's memory is being saved; try again in a moment")
+
+// taskReports is called with mu held.
+func (a *Agent) taskReports() (out []*vzpb.TaskReport, err error) {
+	for ctid, t := range a.running {
+		r := &vzpb.TaskReport{Ctid: ctid, Task: t.id, Progress: t.progress.Load()}
+		if t.result != nil {
+			if r.ResultJson, err = json.Marshal(t.result); err != nil {
+				return nil, err
+			}
+		}
+		out = append(out, r)
+	}
+	return out, nil
+}
+
+// startPrune removes a container's deleted snapshots and the remains of failed ones, once after each change of its list. Called with mu held.
+func (a *Agent) startPrune(c cluster.Container) {
+	rt, ok := a.cfg.Runtime.(TaskRunner)
+	if !ok || c.Task.ID == 0 || c.Task.Open || c.Spec.Storage != "" && !a.lease.valid() {
+		return
+	}
+	list := [3]uint64{c.Task.ID, c.Suspended.ID, uint64(len(c.Snapshots))}
+	if a.pruned[c.CTID] == list {
+		return
+	}
+	a.pruned[c.CTID] = list
+	a.tasks.Go(func() error {
+		if err := rt.PruneSnapshots(c); err != nil {
+			a.log.Warn("files of deleted snapshots stay until the agent's next start", "ctid", c.CTID, "err", err)
+		}
+		return nil
+	})
+}
