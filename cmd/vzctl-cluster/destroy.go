@@ -20,8 +20,8 @@ func (a *app) destroyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "destroy CTID",
 		Aliases: []string{"delete"},
-		Short:   "take a container and all its files away",
-		Long:    "take a container and all its files away. On a terminal you are asked first, unless --yes; a script is not asked.",
+		Short:   "destroy a container and all its files",
+		Long:    "destroy a container and all its files. On a terminal you are asked first, unless --yes; a script is not asked.",
 		Args:    operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			return a.destroy(cmd.Context(), &o, args[0], force)
@@ -39,7 +39,7 @@ func (a *app) destroy(ctx context.Context, o *order, name string, force bool) er
 		if err != nil {
 			return err
 		}
-		if !a.confirm(fmt.Sprintf("Take container %s on %s and all its files away? [y/N] ", cli.Title(&d.Container), d.Node)) {
+		if !a.confirm(fmt.Sprintf("Destroy container %s on %s and all its files? [y/N] ", cli.Title(&d.Container), d.Node)) {
 			return cli.Errorf(cli.Interrupted, "not confirmed; nothing was changed")
 		}
 		name = d.CTID

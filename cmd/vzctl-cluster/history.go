@@ -17,7 +17,7 @@ const migrationStandard = "id,ctid,from,to,mode,phase,frozen,moved,took,created,
 
 func (a *app) migrationsCommand() *cobra.Command {
 	var all bool
-	cmd := a.migrationList("migrations [ID]", "list the migrations that are under way, or show one", optional("ID"),
+	cmd := a.migrationList("migrations [ID]", "list the migrations in progress, or show one", optional("ID"),
 		func(ctx context.Context, args []string) ([]migrationDoc, error) {
 			if len(args) == 0 {
 				return a.migrations(ctx, "", all)
@@ -46,7 +46,7 @@ func (a *app) historyCommand() *cobra.Command {
 		}
 		return a.printStats(docs)
 	})
-	cmd.Flags().BoolVar(&stats, "stats", false, "sum them up instead: how many, how long the containers stood still, and whether that had been foreseen")
+	cmd.Flags().BoolVar(&stats, "stats", false, "summarize instead: their number, their downtime, and how good its estimates were")
 	cmd.ValidArgsFunction = a.completeContainer
 	return cmd
 }
@@ -122,13 +122,13 @@ func migrationColumns() []cli.Column[migrationDoc] {
 		{Name: "moved", Title: "MOVED", Help: "bytes of files and memory", Right: true,
 			Value: func(r d) any { return r.Stats.Moved() },
 			Text:  func(r d) string { return cli.HumanSize(r.Stats.Moved()) }},
-		took("took", "TOOK", "from the order to its end, or to now; ns in JSON", func(r d) time.Duration { return elapsed(r.Migration, time.Now()) }),
+		took("took", "TOOK", "from the request to its end, or to now; ns in JSON", func(r d) time.Duration { return elapsed(r.Migration, time.Now()) }),
 		{Name: "closed", Title: "CLOSED", Help: "both nodes have cleaned up", Value: func(r d) any { return r.Closed }, Text: func(r d) string { return yesNo(r.Closed) }},
 		{Name: "rounds", Title: "ROUNDS", Help: "rounds of file copying", Right: true, Value: func(r d) any { return int64(r.Stats.Rounds) }},
-		text("way", "WAY", "how it went: one of the modes", func(r d) string { return r.Stats.Way }),
-		text("why", "WHY", "why it did not go better: memory could not be copied beforehand, or it writes too fast", func(r d) string { return r.Stats.Why }),
+		text("way", "WAY", "the mode that it used", func(r d) string { return r.Stats.Way }),
+		text("why", "WHY", "why the downtime was longer: pre-copy was not possible, or did not converge", func(r d) string { return r.Stats.Why }),
 		{Name: "epoch", Title: "EPOCH", Help: "of the container when it was planned", Right: true, Value: func(r d) any { return uint64(r.Epoch) }},
-		text("created", "CREATED", "when it was ordered", func(r d) string { return stamp(r.Created) }),
+		text("created", "CREATED", "when it was requested", func(r d) string { return stamp(r.Created) }),
 		text("changed", "CHANGED", "when its record changed last", func(r d) string { return stamp(r.Changed) }),
 		text("source_step", "SOURCE_STEP", "what the source reported last", func(r d) string { return fmt.Sprint(r.From.Step) }),
 		text("target_step", "TARGET_STEP", "what the target reported last", func(r d) string { return fmt.Sprint(r.To.Step) }),

@@ -86,7 +86,7 @@ func (a *app) printStats(docs []migrationDoc) error {
 	}
 	if err := a.pairs([][2]string{
 		{"moved", fmt.Sprint(d.Moved)}, {"of them started anew", fmt.Sprint(d.Lost)}, {"aborted", fmt.Sprint(d.Aborted)}, {"under way", fmt.Sprint(d.Open)},
-		{"foreseen", fmt.Sprintf("%d of %d stood still no longer than 1.5 times what was expected", d.Foreseen, d.Expected)},
+		{"foreseen", fmt.Sprintf("%d of %d had at most 1.5 times the estimated downtime", d.Foreseen, d.Expected)},
 	}); err != nil || d.Moved == 0 {
 		return err
 	}

@@ -73,9 +73,9 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.Var(&param{typ: "SIZE", set: func(v string) (err error) { m.bwlimit, err = cli.ParseSize(v, cli.Byte); return err }}, "bwlimit",
 		"at most so many bytes per second; 0: no limit")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { m.frozen, err = parseDuration(v); return err }}, "max-downtime",
-		"leave the container where it is (exit code 4) if it is expected to stand still for longer, as 200ms; without: it takes what it takes, and the masters' --migration-downtime is aimed at")
+		"abort (exit code 4) if the estimated or the actual downtime exceeds this, such as 200ms (default: no limit, and the masters' --migration-downtime is the target)")
 	f.BoolVar(&m.closeSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
-	f.BoolVar(&m.slower, "throttle", false, "give the container less CPU time while it is copied, if it writes faster than that goes over and would stand still for too long")
+	f.BoolVar(&m.slower, "throttle", false, "throttle the container's CPU if pre-copy does not converge")
 	o.registerWait(f, 0)
 	f.BoolVar(&m.cancel, "cancel", false, "abort the container's migration and leave it on its node; exit code 4 after the commit")
 	a.completeNodeFlag(cmd, "to")

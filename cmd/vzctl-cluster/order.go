@@ -36,9 +36,9 @@ func (o *order) registerWait(f *pflag.FlagSet, def time.Duration) {
 	o.register(f)
 	o.wait = def
 	f.BoolVar(&o.detach, "detach", false, "don't wait for the result")
-	text := "how long to wait for the result (default 10m); after it the order goes on"
+	text := "how long to wait for the result (default 10m); the operation continues afterwards"
 	if def == 0 {
-		text = "how long to wait for the result (default: until it is there); after it the order goes on"
+		text = "how long to wait for the result (default: until it is there); the operation continues afterwards"
 	}
 	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { o.wait, err = parseDuration(s); return err }}, "wait", text)
 	f.BoolVar(&o.dryRun, "dry-run", false, "check everything, change nothing")

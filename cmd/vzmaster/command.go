@@ -89,7 +89,7 @@ func command() *cobra.Command {
 	f.DurationVar(&o.timeouts.Prepare, "prepare-timeout", migrate.DefaultTimeouts.Prepare, "a migration is aborted if its preparation takes longer")
 	f.DurationVar(&o.timeouts.Copy, "copy-timeout", migrate.DefaultTimeouts.Copy, "a migration is aborted if copying takes longer")
 	f.DurationVar(&o.timeouts.Switch, "switch-timeout", migrate.DefaultTimeouts.Switch, "a migration is aborted if freeze, dump and restore take longer")
-	f.DurationVar(&o.downtime, "migration-downtime", 500*time.Millisecond, "for how long a live migration should have a container stand still at most: more is tried to meet it, and the result says when it was missed; 0: no matter")
+	f.DurationVar(&o.downtime, "migration-downtime", 500*time.Millisecond, "target downtime of live migrations; the result says when it was missed; 0: no target")
 	f.DurationVar(&o.timeouts.Finish, "finish-timeout", migrate.DefaultTimeouts.Finish, "an alarm is raised if a decided migration takes longer to end")
 	f.Float64Var(&o.cpu, "cpu-overcommit", scheduler.DefaultCPUOvercommit, "how many times a node's CPUs may be promised")
 	f.DurationVar(&o.window, "load-window", load.DefaultRecent, "how long the load of nodes is watched before automatic rebalancing takes it for lasting")

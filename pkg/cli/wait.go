@@ -40,7 +40,7 @@ func Created(c *cluster.Container) (bool, error) {
 	case cluster.ContainerCreating:
 		return false, nil
 	case cluster.ContainerFailed:
-		return false, Errorf(Internal, "container %s could not be made on %s: %s; take it away with 'destroy %s'", Title(c), c.Node, reason(c), c.CTID)
+		return false, Errorf(Internal, "container %s could not be made on %s: %s; remove it with 'destroy %s'", Title(c), c.Node, reason(c), c.CTID)
 	case cluster.ContainerDestroying:
 		return false, Errorf(Conflict, "container %s is being destroyed", Title(c))
 	}

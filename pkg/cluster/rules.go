@@ -95,7 +95,7 @@ func ParseLabels(args []string) (set map[string]string, del []string, err error)
 		key, value, isSet := strings.Cut(a, "=")
 		if !isSet {
 			if key = strings.TrimSuffix(a, "-"); key == a {
-				return nil, nil, &InvalidError{"label", a, "neither KEY=VALUE nor KEY-", "for example rack=r1, or rack- to take it away"}
+				return nil, nil, &InvalidError{"label", a, "neither KEY=VALUE nor KEY-", "for example rack=r1, or rack- to remove it"}
 			}
 			value = "x"
 		}
@@ -125,7 +125,7 @@ func Relabel(labels, set map[string]string, del []string) (map[string]string, er
 	}
 	maps.Copy(out, set)
 	if len(out) > maxLabels {
-		return nil, &InvalidError{"labels", fmt.Sprint(len(out)), fmt.Sprintf("more than %d on one node", maxLabels), "take some away"}
+		return nil, &InvalidError{"labels", fmt.Sprint(len(out)), fmt.Sprintf("more than %d on one node", maxLabels), "remove some"}
 	}
 	if len(out) == 0 {
 		return nil, nil

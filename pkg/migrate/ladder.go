@@ -100,17 +100,17 @@ type TooLongError struct {
 }
 
 func (e *TooLongError) Error() string {
-	advice := "allow more"
+	advice := "raise --max-downtime"
 	switch {
 	case e.Guess:
 		advice += " once: nothing was moved in this cluster yet, and what is expected of it is a guess"
 	case e.Expected > 2*e.Base:
-		advice = fmt.Sprintf("allow more, or move it when it writes to less than %.0f MiB of memory per second", e.Dirty/(1<<20))
+		advice = fmt.Sprintf("raise --max-downtime, or move it when it writes to less than %.0f MiB of memory per second", e.Dirty/(1<<20))
 		if !e.Throttled {
-			advice += ", or let it be slowed down for that"
+			advice += ", or give --throttle"
 		}
 	}
-	return fmt.Sprintf("it would stand still for up to %v, and %v is the limit; %s", e.Expected.Round(time.Millisecond), e.Limit, advice)
+	return fmt.Sprintf("the estimated downtime is up to %v, and %v is the limit; %s", e.Expected.Round(time.Millisecond), e.Limit, advice)
 }
 
 // burden says what makes the freeze long.
@@ -130,9 +130,9 @@ func (s *Source) stoppedInTime(m cluster.Migration, l ladder) error {
 	worst := m.Predicted.Worst(way.Frozen)
 	switch {
 	case l.strict && !known:
-		return fmt.Errorf("a limit was set to the time that it stands still, and nobody knows how long that will be: its memory can't be copied while it runs (%s)", s.stats.Why)
+		return fmt.Errorf("the downtime is limited and cannot be estimated: its memory can't be copied while it runs (%s)", s.stats.Why)
 	case l.strict && worst > l.limit, !longOrdered(m) && way.Frozen > unasked:
-		return fmt.Errorf("it would stand still for up to %v, and %v is the limit: its memory can't be copied while it runs (%s); allow more",
+		return fmt.Errorf("the estimated downtime is up to %v, and %v is the limit: its memory can't be copied while it runs (%s); raise --max-downtime",
 			worst.Round(time.Millisecond), l.bound(), s.stats.Why)
 	}
 	return nil
@@ -172,7 +172,7 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 		case r.freeze:
 			if l.limit > 0 && s.stats.Expected > l.limit {
 				s.stats.Why = fmt.Sprintf("%v was aimed at, and %s", l.limit, s.burden(m, dirty))
-				s.log.Warn("the container will stand still for longer than wished", "expected", s.stats.Expected, "aim", l.limit, "dirty", uint64(dirty), "rate", uint64(rate))
+				s.log.Warn("the estimated downtime exceeds the target", "expected", s.stats.Expected, "aim", l.limit, "dirty", uint64(dirty), "rate", uint64(rate))
 			}
 			return nil
 		case r.widen:

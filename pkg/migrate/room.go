@@ -126,7 +126,7 @@ func (t *Target) settleRestoreMode(ctx context.Context) error {
 	}
 	store := t.memory.coming()
 	if store == nil || store.Bytes() == 0 {
-		return errors.New("its memory does not fit twice, and was not copied beforehand: choose another target")
+		return errors.New("its memory does not fit twice, and pre-copy was not possible: choose another target")
 	}
 	store.SetLowMemory()
 	return nil

@@ -68,7 +68,7 @@ func (p *memoryProgress) progress() *vzpb.Progress {
 		RateBps: uint64(float64(bytes) / max(time.Since(p.began).Seconds(), .001)),
 	}
 	if p.expected > 0 {
-		out.What += fmt.Sprintf("; it would stand still for %v now", p.expected.Round(time.Millisecond))
+		out.What += fmt.Sprintf("; estimated downtime %v", p.expected.Round(time.Millisecond))
 	}
 	return out
 }
@@ -84,7 +84,7 @@ func (s *Source) startMemory(ctx context.Context, mode string) {
 	}
 	err := errors.New("that was asked for")
 	if mode != cluster.ModeStopCopy {
-		if err = errors.New("the target does not take memory beforehand"); s.out.TakesMemory() {
+		if err = errors.New("the target does not support pre-copy"); s.out.TakesMemory() {
 			s.mem.source, err = s.cfg.Engine.CopyMemory(ctx, s.attempt)
 		}
 	}

@@ -43,9 +43,9 @@ func newMetrics(view View) *metrics {
 	m := &metrics{
 		registry: reg,
 		migrations: auto.NewCounterVec(prometheus.CounterOpts{Name: "vzcluster_migrations_total",
-			Help: "Migrations that this master has closed, by outcome and by the way they went."}, []string{"outcome", "way"}),
+			Help: "Migrations that this master has closed, by outcome and by the mode used."}, []string{"outcome", "way"}),
 		frozen: histogram("vzcluster_migration_frozen_seconds",
-			"How long containers stood still: until they ran at the target, or at the source again.", frozenBuckets, "outcome"),
+			"Downtime of migrations: until they ran at the target, or at the source again.", frozenBuckets, "outcome"),
 		duration: histogram("vzcluster_migration_duration_seconds",
 			"How long migrations took, from the order until both nodes had cleaned up.", durationBuckets, "outcome"),
 		stage: histogram("vzcluster_migration_stage_seconds",

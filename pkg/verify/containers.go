@@ -32,7 +32,7 @@ func copies(s *Snapshot, f found) {
 			case !known && destroyed && cp.Epoch <= gone.Epoch:
 				f(cluster.Finding{Code: "stale-copy", Object: "container " + cp.CTID, Passing: true,
 					Text: fmt.Sprintf("it was destroyed, and node %s still has a copy (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
-					Do:   "nothing: it is taken away as soon as the node can; if it stays, see the agent's log there"})
+					Do:   "nothing: it is removed as soon as the node can; if it stays, see the agent's log there"})
 			case !known:
 				f(cluster.Finding{Code: "orphan", Object: "container " + cp.CTID, Passing: true,
 					Text: fmt.Sprintf("node %s has a copy that no record explains (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
@@ -43,7 +43,7 @@ func copies(s *Snapshot, f found) {
 			case c.Node != n.Name || cp.Epoch < c.Epoch:
 				f(cluster.Finding{Code: "stale-copy", Object: title(c), Passing: true,
 					Text: fmt.Sprintf("node %s has an older copy (epoch %d, %s); the container is on %s with epoch %d", n.Name, cp.Epoch, cp.State, c.Node, c.Epoch),
-					Do:   fmt.Sprintf("nothing: it is taken away once %s reports the container itself as complete", c.Node)})
+					Do:   fmt.Sprintf("nothing: it is removed once %s reports the container itself as complete", c.Node)})
 			case cp.Epoch > c.Epoch:
 				f(cluster.Finding{Code: "newer-copy", Object: title(c), Passing: true,
 					Text: fmt.Sprintf("node %s has a newer copy (epoch %d, %s) than the records know (%d): they are older than the hosts", n.Name, cp.Epoch, cp.State, c.Epoch),

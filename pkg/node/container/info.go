@@ -46,7 +46,7 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 			r.log.Warn("/run is not a tmpfs: each freeze takes about 40 ms more")
 		}
 		if err := memtrack.CanWatch(); err != nil {
-			r.log.Warn("memory can't be watched, and is compared: a container that is moved from here stands still for 0.3 s longer for each GiB that it has",
+			r.log.Warn("dirty pages cannot be tracked, so memory is compared: migrations from here have 0.3 s more downtime per GiB",
 				"err", err)
 		}
 	}
