@@ -25,7 +25,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -39,6 +39,7 @@ build: ## bin/: every program
 	@set -e; for p in $(PROGRAMS); do \
 		$(GOBUILD) -o "bin/$${p%%=*}" "$${p#*=}"; \
 	done
+	@for p in vzctl vzlist vzmigrate; do ln -sf vzctl-cluster bin/$$p; done
 	@CGO_ENABLED=0 $(GOBUILD) -o bin/vzwork ./e2e/workload/vzwork # runs in containers, which need not have a C library
 	@echo "bin/: $(foreach p,$(PROGRAMS),$(firstword $(subst =, ,$(p)))) $(VERSION)"
 
@@ -67,7 +68,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, govulnche
 
 # Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
 # not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|guests|backup|faults|fidelity|storage|balance|maintenance|network|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
+REAL := ^$(MODULE)/e2e/(real|guests|backup|faults|fidelity|storage|balance|maintenance|openvz|network|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
 PACKAGES := go list -tags $(GOTAGS) ./...
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
@@ -129,6 +130,10 @@ bench-evacuate: deps build ## an evacuation of 40 containers over capped links, 
 
 bench-network: deps build ## the network drivers: gap of a migration, throughput beside a bare veth pair, rate limits (root)
 	bin/vzbenchnetwork
+
+bench-containers: deps build ## a full node: the idle agent, 200 creations beside LXC, work in a container beside the host (root)
+	@scripts/lxc.sh
+	go run -tags $(GOTAGS) ./e2e/bench/containers
 
 bench-rootfs: deps build ## copying root file systems between agents, beside rsync (root)
 	bin/vzbenchrootfs

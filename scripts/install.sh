@@ -42,7 +42,10 @@ program() {
 
 for part; do
 	case $part in
-	cli) program bin vzctl-cluster 1 'run system containers on a cluster and migrate them live' ;;
+	cli)
+		program bin vzctl-cluster 1 'run system containers on a cluster and migrate them live'
+		for name in vzctl vzlist vzmigrate; do ln -sf vzctl-cluster "$to/bin/$name"; done
+		;;
 	daemons)
 		program sbin vzmaster 8 'vzcluster master'
 		program sbin vznode 8 'vzcluster agent'

@@ -39,6 +39,7 @@ type app struct {
 	config      string // a context's file
 	contextName string
 	json        bool
+	quiet       bool          // no line for a result
 	yes         bool          // don't ask
 	timeout     time.Duration // 0: the default of the kind of call
 	stale       bool          // any master's own answer will do
@@ -53,22 +54,36 @@ type exitError int
 
 func (e exitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
+// ExitCode is that of the command.
+func (e exitError) ExitCode() int { return int(e) }
+
 // run runs one command line and returns the exit code.
-func (a *app) run(ctx context.Context, args []string) int {
+func (a *app) run(ctx context.Context, args []string) int { return a.report(a.dispatch(ctx, args)) }
+
+// dispatch runs one command line. Its error is a [cli.Error] or an exitError.
+func (a *app) dispatch(ctx context.Context, args []string) error {
 	root := a.rootCommand()
+	a.json = wantsJSON(args)
+	args, err := a.adapt(root, args)
+	if err != nil {
+		return err
+	}
 	root.SetArgs(args)
 	root.SetIn(a.in)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	a.json = wantsJSON(args) // also for what goes wrong before the flags are read
-	err := root.ExecuteContext(ctx)
+	err = root.ExecuteContext(ctx)
 	if err == nil {
 		a.renew(ctx)
 	}
 	if a.client != nil {
 		a.client.Close()
 	}
-	return a.report(err)
+	if err != nil && !errors.As(err, new(exitError)) && !errors.As(err, new(*cli.Error)) { // runE lets none of another kind through: it is the parser's
+		return cli.Errorf(cli.Usage, "%v; see 'vzctl-cluster --help'", err)
+	}
+	return err
 }
 
 var jsonFlag = regexp.MustCompile(`^(--json|-[aHS1tnLy]*j)$`)
@@ -104,10 +119,7 @@ func (a *app) report(err error) int {
 	case errors.As(err, &exit):
 		return int(exit)
 	}
-	var e *cli.Error
-	if !errors.As(err, &e) { // runE lets none of another kind through: it is the parser's
-		e = cli.Errorf(cli.Usage, "%v; see 'vzctl-cluster --help'", err)
-	}
+	e := cli.AsError(err)
 	fmt.Fprintf(a.err, "error: %s: %s\n", e.Code, e.Error())
 	if a.json && !a.printed {
 		_ = a.document(errorDoc{e.Code, e.Error(), e.Op, e.Retryable, e.Details}) // the exit code says it all
@@ -130,6 +142,9 @@ func (a *app) document(v any) error {
 func (a *app) result(doc any, format string, args ...any) error {
 	if a.json {
 		return a.document(doc)
+	}
+	if a.quiet {
+		return nil
 	}
 	_, err := fmt.Fprintln(a.out, cli.Line(fmt.Sprintf(format, args...)))
 	return err

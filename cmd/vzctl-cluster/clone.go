@@ -48,6 +48,7 @@ or from the pools of the original's networks; in a network without a pool it has
 	}
 	cmd.Flags().Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, called NEW-1, NEW-2 and so on")
 	a.registerCopy(cmd, &c)
+	cmd.MarkFlagsMutuallyExclusive("name", "count")
 	return cmd
 }
 
@@ -79,8 +80,8 @@ func (a *app) clone(ctx context.Context, c *copyFlags, name string, names []stri
 		}
 		return partly(err, "only "+strings.Join(titles, ", ")+" could be made", req.OpKey)
 	}
-	for i := 0; i < len(made) && c.start && err == nil; i++ {
-		made[i], err = a.startCopy(ctx, made[i])
+	for i := 0; i < len(made) && err == nil; i++ {
+		made[i], err = a.finishCopy(ctx, c, made[i])
 	}
 	switch {
 	case err != nil:

@@ -72,6 +72,7 @@ const intro = `# vzctl-cluster: reference
 <!-- Written by cmd/vzctl-cluster/docs_test.go from the commands themselves: change those, then run the test with -update. -->
 
 ` + "`vzctl-cluster VERB CTID|NAME|NODE --param value`" + `, with the parameter names of ` + "`vzctl`" + ` and list options after ` + "`vzlist`" + `.
+[OpenVZ's own forms](openvz.md) are accepted too. A flag that takes one value and is given twice keeps the last, with a warning.
 
 ## Contexts: which cluster, and who you are
 

@@ -23,15 +23,17 @@ type execFlags struct {
 	noStdin bool
 	cwd     string
 	env     []string
+	typed   string // a line that goes before stdin
 }
 
 func (a *app) execCommand() *cobra.Command {
 	var x execFlags
 	cmd := &cobra.Command{
-		Use:   "exec CTID [-t] -- COMMAND [ARG...]",
+		Use:   "exec CTID [-t] [--] COMMAND [ARG...]",
 		Short: "run a command in a running container and pass on its exit code",
 		Long: `run a command in a running container, with stdin, stdout and stderr passed through, and pass on its exit code
-(128 + signal if one killed it). With -t it gets a terminal. Without -t SIGINT, SIGTERM, SIGHUP
+(128 + signal if one killed it). After -- the words are the arguments as they are. Without -- they are one line for the
+container's shell, as with vzctl, and - reads the commands from stdin. With -t it gets a terminal. Without -t SIGINT, SIGTERM, SIGHUP
 and SIGQUIT are passed on; the third SIGINT cuts the session off.
 Trouble of vzctl-cluster's own is told by its "error:" line. With -j stdin is empty and the document has the outputs and the exit code.`,
 		Example: "  vzctl-cluster exec web1 -- ps aux\n  vzctl-cluster exec web1 -t -- top",
@@ -40,11 +42,8 @@ Trouble of vzctl-cluster's own is told by its "error:" line. With -j stdin is em
 			if len(args) == 0 || cmd.ArgsLenAtDash() == 0 {
 				return hinted(cmd, "CTID missing")
 			}
-			if cmd.ArgsLenAtDash() != 1 {
-				return hinted(cmd, "put -- before the command: exec CTID -- COMMAND")
-			}
 			if len(args) == 1 {
-				return hinted(cmd, "COMMAND missing")
+				return hinted(cmd, "COMMAND missing: exec CTID -- COMMAND")
 			}
 			return a.execute(cmd, args[0], args[1:], x)
 		}),
@@ -59,8 +58,9 @@ Trouble of vzctl-cluster's own is told by its "error:" line. With -j stdin is em
 }
 
 func (a *app) enterCommand() *cobra.Command {
-	return &cobra.Command{
-		Use:   "enter CTID",
+	var command string
+	cmd := &cobra.Command{
+		Use:   "enter CTID [--exec COMMAND...]",
 		Short: "open a shell in a running container",
 		Args:  operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -68,10 +68,12 @@ func (a *app) enterCommand() *cobra.Command {
 				return hinted(cmd, "a shell has no JSON document")
 			}
 			shell := []string{"/bin/sh", "-c", "[ -x /bin/bash ] && exec /bin/bash -l; exec /bin/sh -l"}
-			return a.execute(cmd, args[0], shell, execFlags{tty: isTerminal(a.in)})
+			return a.execute(cmd, args[0], shell, execFlags{tty: isTerminal(a.in), typed: command})
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
+	cmd.Flags().StringVar(&command, "exec", "", "type this `COMMAND` into the shell first; the shell stays open")
+	return cmd
 }
 
 // execute runs argv in a container. Only the search for a master is repeated: a command must not be run twice.
@@ -95,7 +97,7 @@ func (a *app) execute(cmd *cobra.Command, name string, argv []string, x execFlag
 	// An interrupt is the command's, not ours: the stream must outlive it to bring the command's answer.
 	ctx, cancel := context.WithCancel(context.WithoutCancel(cmd.Context()))
 	defer cancel()
-	s := &session{stub: stub, in: a.in, out: a.out, err: a.err, cancel: cancel, caught: signals, noStdin: x.noStdin}
+	s := &session{stub: stub, in: a.in, out: a.out, err: a.err, cancel: cancel, caught: signals, noStdin: x.noStdin, typed: x.typed}
 	if !a.json {
 		return s.run(ctx, start)
 	}

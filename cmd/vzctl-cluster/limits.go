@@ -37,8 +37,8 @@ func (s *specFlags) registerLimits(f *pflag.FlagSet) {
 		}
 		return err
 	}, "share of a busy disk, from 0 (least) to 7; 4 is a plain container")
-	s.number(f, "iolimit", "SIZE", cluster.FieldIOLimit, &s.spec.IOLimit, orUnlimited(0, func(v string) (uint64, error) { return cli.ParseSize(v, cli.Byte) }),
-		"bytes per second read from the disk, and as many written; or unlimited")
+	s.number(f, "iolimit", "SIZE", cluster.FieldIOLimit, &s.spec.IOLimit, orUnlimited(0, func(v string) (uint64, error) { return cli.ParseSize(v, cli.MiB) }),
+		"bytes per second read from the disk, and as many written; plain numbers are MiB, as in vzctl; or unlimited")
 	s.number(f, "iopslimit", "N", cluster.FieldIOPSLimit, &s.spec.IOPSLimit, orUnlimited(0, cli.ParseCount),
 		"disk reads per second, and as many writes; or unlimited")
 }

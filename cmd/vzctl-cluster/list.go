@@ -18,6 +18,7 @@ func (a *app) listCommand() *cobra.Command {
 	var l listFlags
 	var all, stopped bool
 	var node string
+	var filter patterns
 	cmd := &cobra.Command{
 		Use:   "list [CTID...]",
 		Short: "list containers, as vzlist does: running ones unless -a",
@@ -29,6 +30,9 @@ With -j the document is an array of records, or with -o of objects with just the
 			if done, err := checkList(a, &l, containerColumns(), listStandard); done || err != nil {
 				return err
 			}
+			if err := filter.validate(); err != nil {
+				return err
+			}
 			docs, err := a.listed(cmd.Context(), args, node)
 			if err != nil {
 				return err
@@ -36,6 +40,8 @@ With -j the document is an array of records, or with -o of objects with just the
 			docs = slices.DeleteFunc(docs, func(d containerDoc) bool {
 				running := d.State == cluster.ContainerRunning
 				switch {
+				case !filter.match(d):
+					return true
 				case stopped:
 					return d.State != cluster.ContainerStopped
 				case all || len(args) > 0:
@@ -52,6 +58,7 @@ With -j the document is an array of records, or with -o of objects with just the
 	f.BoolVarP(&stopped, "stopped", "S", false, "only stopped ones")
 	f.StringVarP(&node, "node", "n", "", "only those of a `NODE`")
 	l.register(f)
+	filter.register(cmd)
 	a.completeNodeFlag(cmd, "node")
 	return cmd
 }
@@ -112,20 +119,20 @@ func containerColumns() []cli.Column[containerDoc] {
 		text("name", "NAME", "name", func(r d) string { return r.Name }),
 		text("node", "NODE", "the node that owns it", func(r d) string { return r.Node }),
 		text("status", "STATUS", "creating, stopped, running, destroying or failed; frozen during a switchover; unknown if its node is silent", containerDoc.status),
-		text("want", "WANT", "what was ordered: stopped or running", func(r d) string { return string(r.Want) }),
+		text("want", "WANT", "desired state: stopped or running", func(r d) string { return string(r.Want) }),
 		used("nproc", "NPROC", "processes and threads now", func(u *cluster.Usage) uint64 { return u.Pids }, plain),
 		text("ip", "IP_ADDR", "addresses", func(r d) string { return joined(r.Spec.Net.AllAddresses()) }),
 		text("hostname", "HOSTNAME", "host name inside", func(r d) string { return r.Spec.Hostname }),
 		text("ostemplate", "OSTEMPLATE", "what it was made from", func(r d) string { return r.Spec.Template }),
-		num("ram", "RAM", "memory promised", func(r d) uint64 { return r.Spec.Resources.MemoryBytes }, cli.FormatSize),
+		num("ram", "RAM", "memory reserved", func(r d) uint64 { return r.Spec.Resources.MemoryBytes }, cli.FormatSize),
 		num("swap", "SWAP", "swap on top", func(r d) uint64 { return r.Spec.SwapBytes }, cli.FormatSize),
-		num("diskspace", "DISKSPACE", "disk space promised", func(r d) uint64 { return r.Spec.Resources.DiskBytes }, cli.FormatSize),
-		{Name: "cpus", Title: "CPUS", Help: "CPUs promised", Right: true,
+		num("diskspace", "DISKSPACE", "disk space reserved", func(r d) uint64 { return r.Spec.Resources.DiskBytes }, cli.FormatSize),
+		{Name: "cpus", Title: "CPUS", Help: "CPUs reserved", Right: true,
 			Value: func(r d) any { return float64(r.Spec.Resources.CPUMilli) / 1000 },
 			Text:  func(r d) string { return cli.FormatThousandths(r.Spec.Resources.CPUMilli) }},
 		num("cpuunits", "CPUUNITS", "CPU weight", func(r d) uint64 { return r.Spec.CPUUnits }, nil),
 		num("cpulimit", "CPULIMIT", "per cent of one CPU", func(r d) uint64 { return r.Spec.CPULimit }, nil),
-		num("numproc", "NUMPROC", "limit of processes and threads", func(r d) uint64 { return r.Spec.NumProc }, nil),
+		num("numproc", "NUMPROC", "limit of processes and threads; vzlist's numproc is nproc here", func(r d) uint64 { return r.Spec.NumProc }, nil),
 		used("ramused", "RAM_USED", "memory in use", func(u *cluster.Usage) uint64 { return u.MemoryBytes }, cli.HumanSize),
 		used("diskused", "DISK_USED", "disk space in use", func(u *cluster.Usage) uint64 { return u.DiskBytes }, cli.HumanSize),
 		used("cputime", "CPU_TIME", "CPU time used since start; ns in JSON", func(u *cluster.Usage) uint64 { return u.CPUNanos }, seconds),
@@ -148,6 +155,6 @@ func containerColumns() []cli.Column[containerDoc] {
 		text("migration", "MIGRATION", "its open migration", func(r d) string { return r.Migration }),
 		text("created", "CREATED", "when it was made", func(r d) string { return stamp(r.Created) }),
 		text("changed", "CHANGED", "when its record changed last", func(r d) string { return stamp(r.Changed) }),
-		text("reason", "REASON", "why the last order failed", func(r d) string { return r.Reason }),
+		text("reason", "REASON", "why the last request failed", func(r d) string { return r.Reason }),
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -18,5 +19,5 @@ func main() {
 		in: os.Stdin, out: os.Stdout, err: os.Stderr,
 		env: os.Getenv, now: time.Now, dial: rpc.Dial,
 	}
-	os.Exit(a.run(ctx, os.Args[1:]))
+	os.Exit(a.runAs(ctx, filepath.Base(os.Args[0]), os.Args[1:]))
 }

@@ -30,7 +30,7 @@ func (a *app) registerCopy(cmd *cobra.Command, c *copyFlags) {
 	f := cmd.Flags()
 	c.register(f)
 	f.Lookup("ipadd").Usage = "an address of eth0 in the place of the original's, or auto; can be repeated"
-	f.Var(&param{typ: "ethN|all", set: c.netifDel}, "netif-del", "leave out one of the original's interfaces eth1 to eth7, or all of them")
+	f.Var(&param{typ: "ethN|all", set: c.netifDel}, "netif-del", "leave out one of the original's interfaces eth1 to eth7, or all of them; can be repeated")
 	f.StringVar(&c.storage, "storage", "", "the shared storage `NAME` to make it on; none: its node's own disk")
 	f.StringVar(&c.on, "on", "", "the `NODE` to make it on (default: the cluster chooses)")
 	f.BoolVar(&c.start, "start", false, "start it, too")
@@ -55,20 +55,31 @@ func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err erro
 			return nil, usage(err)
 		}
 	}
-	if err := checkCreate(name, c.on, spec); err != nil {
+	if err := cmp.Or(checkCreate(name, c.on, spec), c.logins.validate()); err != nil {
 		return nil, err
 	}
 	return json.Marshal(spec)
 }
 
-// startCopy starts a container that was just made.
-func (a *app) startCopy(ctx context.Context, d containerDoc) (containerDoc, error) {
-	o := order{wait: orderWait}
-	started, err := a.start(ctx, &o, d.CTID)
-	if err != nil {
-		return d, partly(err, fmt.Sprintf("container %s was made on %s but not started", cli.Title(&d.Container), d.Node), o.key())
+// finishCopy gives a container that was just made its name and logins, and starts it if asked to.
+func (a *app) finishCopy(ctx context.Context, c *copyFlags, d containerDoc) (containerDoc, error) {
+	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
+	var err error
+	if c.name != "" && c.name != d.Name {
+		rename := &vzpb.SetContainerRequest{OpKey: newKey(), Name: d.CTID, SpecJson: []byte("{}"), Rename: c.name}
+		if d, err = submitFor(ctx, a, vzpb.ClusterClient.SetContainer, rename); err != nil {
+			return d, partly(err, made+" but not named", rename.OpKey)
+		}
 	}
-	return started, nil
+	if c.start {
+		if d, err = a.start(ctx, &o, d.CTID); err != nil {
+			return d, partly(err, made+" but not started", o.key())
+		}
+	}
+	if err := a.setLogins(ctx, d, &c.logins); err != nil {
+		return d, partly(err, made+", but its logins were not set", "")
+	}
+	return d, nil
 }
 
 func (a *app) restoreBackupCommand() *cobra.Command {
@@ -85,8 +96,8 @@ If the archive turns out to be truncated or edited, nothing remains of the new c
 		Args: operands("FILE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			d, err := a.restoreBackup(cmd.Context(), &c, args[0], as)
-			if err == nil && c.start {
-				d, err = a.startCopy(cmd.Context(), d)
+			if err == nil {
+				d, err = a.finishCopy(cmd.Context(), &c, d)
 			}
 			if err != nil {
 				return err

@@ -18,7 +18,8 @@ func (a *app) rootCommand() *cobra.Command {
 		Use:   "vzctl-cluster",
 		Short: "run system containers on a cluster and move them live",
 		Long: `vzctl-cluster runs system containers on a cluster of hosts and moves them live from host to host.
-The grammar is that of vzctl and vzlist. CTID is a container's number or its name.
+It takes the forms of vzctl, vzlist and vzmigrate that do not clash with its own, and is those programs when called by their names.
+CTID is a container's number or its name.
 
 A context says which cluster and who you are: see 'context list'. --masters or the variable VZ_MASTERS give other addresses than its own.
 With -j exactly one JSON document is written to stdout, also for an error; messages go to stderr.
@@ -39,6 +40,9 @@ An error is one line on stderr: "error: CODE: text".
 	p.StringVar(&a.config, "config", "", "use the context in this `FILE` (default: VZ_CONFIG)")
 	p.BoolVarP(&a.json, "json", "j", false, "one JSON document on stdout, and nothing else there")
 	p.BoolVarP(&a.yes, "yes", "y", false, "don't ask before something is destroyed")
+	p.BoolVar(&a.quiet, "quiet", false, "don't print the line that confirms a change")
+	p.Bool("verbose", false, "accepted for vzctl's sake")
+	_ = p.MarkHidden("verbose") // fails only for a flag that does not exist
 	p.BoolVar(&a.stale, "stale", false, "for questions: take what any master has, without a leader or quorum; stderr says as of when it is")
 	p.Var(&param{typ: "DURATION", set: func(s string) (err error) { a.timeout, err = parseDuration(s); return err }}, "timeout",
 		"how long to look for a master that answers (default 60s for changes, 10s for questions)")
@@ -50,7 +54,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.statusCommand(), a.verifyCommand(), a.masterCommand(), a.nodeCommand(), a.templateCommand(),
 		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(),
 		a.startCommand(), a.stopCommand(), a.restartCommand(), a.destroyCommand(),
-		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(),
+		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(), a.importOpenVZCommand(),
 		a.networkCommand(),
 		a.suspendCommand(), a.resumeCommand(), a.snapshotCommand(), a.cloneCommand(),
 		a.backupCommand(), a.restoreBackupCommand(), a.backupScheduleCommand(), a.cancelCommand(),

@@ -31,6 +31,7 @@ func (a *app) setCommand() *cobra.Command {
 	s.registerSet(cmd.Flags())
 	cmd.Flags().Bool("save", true, "taken for vzctl's sake: parameters are always kept")
 	_ = cmd.Flags().MarkHidden("save") // fails only for a flag that does not exist
+	cmd.Flags().Var(matching("restart|ignore", "^(restart|ignore)$", &s.setMode), "setmode", "restart: restart a running container if a parameter needs that")
 	o.register(cmd.Flags())
 	return cmd
 }
@@ -48,7 +49,7 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		fields = append(fields, e.Field)
 	}
 	onlyLogins := len(fields) == 0 && s.name == ""
-	if onlyLogins && s.logins.empty() {
+	if onlyLogins && s.logins.empty() && s.setMode == "" {
 		return hinted(cmd, "no parameter to set")
 	}
 	if err := s.logins.validate(); err != nil {
@@ -112,6 +113,9 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	}
 	if d.State == cluster.ContainerRunning {
 		if later := append(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields)...); len(later) > 0 {
+			if s.setMode == "restart" {
+				return a.restart(ctx, &order{op: o.key() + ".restart", wait: orderWait}, stopFlags{}, d.CTID)
+			}
 			return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), strings.Join(later, ", "))
 		}
 	}

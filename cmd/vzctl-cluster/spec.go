@@ -14,13 +14,14 @@ import (
 
 // specFlags are the parameters of a container, with vzctl's names.
 type specFlags struct {
-	spec   cluster.Spec
-	name   string
-	logins logins
-	fields []string // what was given, by the names of pkg/cluster
-	add    []string // addresses
-	del    []string // addresses without prefix length, or "all"
-	netif  cluster.ListEdit
+	spec    cluster.Spec
+	name    string
+	logins  logins
+	setMode string
+	fields  []string // what was given, by the names of pkg/cluster
+	add     []string // addresses
+	del     []string // addresses without prefix length, or "all"
+	netif   cluster.ListEdit
 }
 
 // register adds the flags of parameters that can be given at any time.
@@ -51,7 +52,7 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 			return errors.New("not allow or deny")
 		}
 		return nil
-	}, "allow: a live migration may leave part of its memory behind for some seconds if it would stand still for too long; if the old node dies then, it starts anew from its disk")
+	}, "allow: a migration may switch to post-copy to keep the downtime short; if the source dies during post-copy, the container restarts from its disk")
 	s.param(f, "sandbox", "migratable|full", cluster.FieldFullSandbox, func(v string) error {
 		if s.spec.FullSandbox = v == "full"; v != "full" && v != "migratable" {
 			return errors.New("not migratable or full")
@@ -125,7 +126,7 @@ func (s *specFlags) registerCreate(f *pflag.FlagSet) {
 // registerSet adds the parameters that only make sense for a container that exists.
 func (s *specFlags) registerSet(f *pflag.FlagSet) {
 	s.register(f)
-	s.param(f, "ipdel", "ADDR|all", "", s.ipdel, "take an address away, or all; can be repeated")
+	s.param(f, "ipdel", "ADDR|all", "", s.ipdel, "remove an address, or all; can be repeated")
 	s.param(f, "netif-del", "ethN|all", "", s.netifDel, "remove one of the interfaces eth1 to eth7, or all of them; can be repeated")
 }
 

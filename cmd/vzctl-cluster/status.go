@@ -18,10 +18,15 @@ import (
 
 func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:   "status",
-		Short: "who leads, and how many nodes, containers and migrations there are",
-		Args:  operands(),
-		RunE:  runE(func(cmd *cobra.Command, _ []string) error { return a.status(cmd.Context()) }),
+		Use:   "status [CTID]",
+		Short: "who leads, and how many nodes, containers and migrations there are; with a CTID, vzctl's line about it",
+		Args:  optional("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if len(args) == 1 {
+				return a.containerStatus(cmd.Context(), args[0])
+			}
+			return a.status(cmd.Context())
+		}),
 	}
 }
 

@@ -11,4 +11,5 @@ contents:
 description: command line client of vzcluster
 depends:
   - libc6 (>= ${GLIBC})
-recommends: [mmdebstrap]
+recommends: [mmdebstrap, lzop, squashfs-tools-ng]
+conflicts: [vzctl]

@@ -46,6 +46,19 @@ var signatures = []signature{
 	{offset: 32769, magic: "CD001", what: "an ISO image"},
 }
 
+func signatureOf(head []byte) (signature, bool) {
+	for _, s := range signatures {
+		if len(head) > s.offset && bytes.HasPrefix(head[s.offset:], []byte(s.magic)) {
+			return s, true
+		}
+	}
+	return signature{}, false
+}
+
+func (s signature) refusal() error {
+	return fmt.Errorf("it is %s; mount its root file system and give that directory", s.what)
+}
+
 // identify sets r.walk for a directory or an archive. Of anything else it removes one layer, and returns the resulting file.
 func (r *Root) identify(source string) (inner string, err error) {
 	f, err := os.Open(source)
@@ -90,10 +103,8 @@ func (r *Root) identify(source string) (inner string, err error) {
 			return "", nil
 		}
 	}
-	for _, s := range signatures {
-		if len(head) > s.offset && bytes.HasPrefix(head[s.offset:], []byte(s.magic)) {
-			return r.convert(s, source)
-		}
+	if s, ok := signatureOf(head); ok {
+		return r.convert(s, source)
 	}
 	return "", errors.New("not a tar archive, nor another known form of a root file system (a directory, zip, squashfs, an OCI or docker image)")
 }
@@ -110,7 +121,7 @@ func (r *Root) decompress(in io.Reader, open decompressor) (string, error) {
 // convert runs the program that reads a format.
 func (r *Root) convert(s signature, source string) (string, error) {
 	if s.convert == nil {
-		return "", fmt.Errorf("it is %s; mount its root file system and give that directory", s.what)
+		return "", s.refusal()
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()
@@ -182,7 +193,7 @@ func walkTar(in io.Reader, visit visitor) error {
 			return damaged(errors.New("the end marker is missing"))
 		}
 		if errors.Is(err, io.EOF) {
-			// Tar pads to whole records. Released versions ignored whatever followed.
+			// The checksum comes after tar's padding.
 			if _, err := io.CopyN(io.Discard, damagedReader{in}, 16<<20); err != io.EOF {
 				return err
 			}

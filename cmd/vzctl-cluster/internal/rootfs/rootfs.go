@@ -5,6 +5,7 @@ package rootfs
 
 import (
 	"archive/tar"
+	"bufio"
 	"cmp"
 	"context"
 	"errors"
@@ -121,7 +122,12 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 	}
 	if member := r.survey.member(); member != "" {
 		err = r.visit(member, func(content io.Reader) (err error) {
-			inner, err = r.spool(content)
+			in := bufio.NewReaderSize(content, headSize)
+			head, _ := in.Peek(headSize) // most files are longer, some are not
+			if s, ok := signatureOf(head); ok && s.convert == nil && !strings.Contains(member, ".tar") {
+				return s.refusal() // before a whole disk is copied
+			}
+			inner, err = r.spool(in)
 			return err
 		})
 	}
