@@ -14,7 +14,7 @@ import (
 )
 
 var (
-	ownMAC   = net.HardwareAddr{2, 0x76, 0x7a, 1, 2, 3}
+	ownMAC     = net.HardwareAddr{2, 0x76, 0x7a, 1, 2, 3}
 	foreignMAC = net.HardwareAddr{2, 0x76, 0x7a, 1, 2, 4}
 )
 
