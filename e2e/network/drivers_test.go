@@ -98,6 +98,7 @@ func migrateUnderPings(t *testing.T, g Guest, from, to string) int {
 		exit <- r.Code
 	}()
 	check(t, frozen.Wait(ctx))
+	has(t, sh(t, from, "ip neigh show proxy"), "!"+g.Addresses[0].String(), "!"+g.Addresses[1].String())
 	var all []*pinger
 	for _, ip := range g.Addresses {
 		p := ping(t, ip, count)

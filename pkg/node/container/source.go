@@ -268,6 +268,11 @@ func (r *Runtime) Thaw(ctx context.Context, a migrate.Attempt) error {
 	n, networked := r.attachment(a.Container)
 	if networked {
 		errs = append(errs, n.Open())
+		for _, c := range n {
+			if c.Uplink != "" { // whoever has asked for it during the freeze waits for an answer, and else asks again
+				_ = network.Announce(context.WithoutCancel(ctx), c)
+			}
+		}
 	}
 	if err := r.Throttle(ctx, a, 1); err != nil { // a wrong quota must not keep the abort open and the container locked
 		r.log.Error("cannot restore the CPU limit; 'set --cpus' or a restart applies it again", "ctid", ctid, "migration", a.ID, "err", err)

@@ -45,7 +45,9 @@ func (all Interfaces) Prepare() error {
 }
 
 // Close is [ClosePort] for each. When it returns no frame is on its way to the container.
-func (all Interfaces) Close() error { return errors.Join(all.each(ClosePort), all.each(emptyQueue)) }
+func (all Interfaces) Close() error {
+	return errors.Join(all.each(ClosePort), all.each(emptyQueue), all.each(stopProxying))
+}
 
 // Open is [OpenPort] for each.
 func (all Interfaces) Open() error { return all.each(OpenPort) }

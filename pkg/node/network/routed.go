@@ -201,6 +201,21 @@ func (routedDriver) withdraw(c Config) error {
 	return errors.Join(errs...)
 }
 
+// stopProxying makes the host stop answering for a fenced container, and keeps the routes that lead to its holder. If the agent dies
+// now and the container moves on, this host must not compete with the target for its addresses.
+func stopProxying(c Config) error {
+	if c.Uplink == "" {
+		return nil
+	}
+	all, err := hostRoutes(c)
+	for _, r := range all {
+		if failure := netlink.NeighDel(&r.proxy); !errors.Is(failure, unix.ENOENT) {
+			err = errors.Join(err, failure)
+		}
+	}
+	return err
+}
+
 // Repair publishes open routed interfaces again whose proxy entries are missing: the kernel drops those when the uplink goes down or
 // loses its carrier.
 func (all Interfaces) Repair() error {
