@@ -73,7 +73,7 @@ func TestSetTakesEffectAtOnce(t *testing.T) {
 	c := connect(t, g)
 	const look = "hostname; cat /etc/hostname /etc/hosts /etc/resolv.conf; ip -o addr; ip route"
 	inside(t, g, "echo '192.0.2.7 mine' >>/etc/hosts; echo 'options ndots:2' >>/etc/resolv.conf; ip addr add 10.77.6.99/16 dev eth0")
-	out := ctl(t, "set live --hostname new.example.test --nameserver 10.77.0.11 --nameserver fd77::1 --searchdomain example.test --ipadd 10.77.6.2 --ipadd fd77::6:2/64")
+	out := ctl(t, "set live --diskspace 128M --hostname new.example.test --nameserver 10.77.0.11 --nameserver fd77::1 --searchdomain example.test --ipadd 10.77.6.2 --ipadd fd77::6:2/64")
 	has(t, out, "!next start")
 	has(t, inside(t, g, look), "new.example.test\nnew.example.test\n", "10.77.6.2 new.example.test new\n", "192.0.2.7 mine", "! live", "options ndots:2",
 		"nameserver 10.77.0.11\nnameserver fd77::1\n", "!nameserver 10.77.0.1\n", "search example.test", "10.77.6.2/16", "fd77::6:2/64")

@@ -29,6 +29,7 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 	if err != nil {
 		return err
 	}
+	before := rec
 	lc, st, pid, err := r.running(c.CTID)
 	if err != nil {
 		return err
@@ -62,9 +63,8 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 			return err
 		}
 	}
-	old := rec
 	rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
-	if c.Spec.Storage != "" && rec.Epoch != old.Epoch { // the epoch is durable and the disk ours before its files are changed
+	if c.Spec.Storage != "" && rec.Epoch != before.Epoch { // the epoch is durable and the disk ours before its files are changed
 		if err := r.record(ctx, rec); err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		return err
 	}
 	// A failure here is the guest's or the network's. It must not keep the epoch back, or no later order would be carried out.
-	failure := r.applyNetwork(ctx, old.Spec, c, st != libcontainer.Stopped, pid)
+	failure := r.applyNetwork(ctx, before.Spec, c, st != libcontainer.Stopped, pid)
 	if failure == nil {
 		rec.SpecGen, rec.Spec = c.SpecGen, c
 	}

@@ -134,7 +134,11 @@ func (r *Runtime) applyNetwork(ctx context.Context, old, c cluster.Container, ru
 		if reflect.DeepEqual(namesOf(old), namesOf(c)) {
 			return nil
 		}
-		return r.updateNames(r.rootDir(c.CTID), old, c)
+		dir, err := r.files(ctx, r.rootDir(c.CTID))
+		if err != nil {
+			return err
+		}
+		return r.updateNames(dir, old, c)
 	}
 	if a := r.inForce(old); !sameInterfaces(a.Spec, c.Spec.Net) {
 		want, err := r.networks.Interfaces(c.CTID, c.Spec.Net)
