@@ -131,14 +131,18 @@ const (
 	minBlockLog = 12
 	maxBlocks   = 1 << 20
 	hashBudget  = 4 << 20 // hashes of all files with small blocks: 64 MiB
+	localBudget = 1 << 18 // see Local: 4 MiB
 	bigBlockLog = 16
 	maxBlockLog = 20
 )
 
+// Local says that the receiver is on this host, where a larger block costs little: the index then stays small. Call it before the first round.
+func (s *Sender) Local() { s.hashBudget = localBudget }
+
 // blockLogFor chooses the size of a file's blocks.
 func (s *Sender) blockLogFor(size int64) uint8 {
 	log := uint8(minBlockLog)
-	if s.hashes.Load()+size>>minBlockLog > hashBudget {
+	if s.hashes.Load()+size>>minBlockLog > s.hashBudget {
 		log = bigBlockLog
 	}
 	for size>>log > maxBlocks && log < maxBlockLog {

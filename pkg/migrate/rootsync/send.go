@@ -37,6 +37,7 @@ type Sender struct {
 	hashes  atomic.Int64 // in the index
 
 	keepInodes bool
+	hashBudget int64
 
 	// complete: a look at the whole tree has been delivered, so that the tracker's word is enough.
 	complete    bool
@@ -65,7 +66,7 @@ func NewSender(root string, tracker Tracker) (*Sender, error) {
 		return nil, err
 	}
 	return &Sender{
-		root: fd, tracker: tracker, seed: binary.LittleEndian.Uint64(seed[:]), index: &node{}, names: map[inode]*node{},
+		root: fd, tracker: tracker, seed: binary.LittleEndian.Uint64(seed[:]), index: &node{}, names: map[inode]*node{}, hashBudget: hashBudget,
 	}, nil
 }
 

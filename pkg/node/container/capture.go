@@ -132,6 +132,7 @@ func (t *taskRun) newMirror(root string) (*mirror, error) {
 	if m.sender, err = rootsync.NewSender(root, tracker); err != nil {
 		return nil, errors.Join(err, tracker.Close())
 	}
+	m.sender.Local()
 	if m.receiver, err = rootsync.NewReceiver(m.dir, rootsync.Limits{Bytes: room}); err != nil {
 		return nil, errors.Join(err, m.sender.Close())
 	}
