@@ -76,8 +76,15 @@ func isPublicKey(line string) bool {
 }
 
 const (
-	passwordScript = `id "$1" >/dev/null 2>&1 || if command -v useradd >/dev/null; then useradd -m "$1"; else adduser -D "$1"; fi
-chpasswd`
+	passwordScript = `has() { command -v "$1" >/dev/null; }
+if id "$1" >/dev/null 2>&1; then :
+elif has useradd; then useradd -m "$1"
+elif has adduser; then adduser -D "$1"
+else echo "it has no user $1, and neither useradd nor adduser" >&2; exit 1
+fi
+! has chpasswd || exec chpasswd
+IFS= read -r line
+printf '%s\n' "${line#*:}" "${line#*:}" | passwd "$1"`
 	keysScript = `umask 077
 file=/root/.ssh/authorized_keys
 mkdir -p /root/.ssh

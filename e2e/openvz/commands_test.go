@@ -70,8 +70,9 @@ func TestVzctl(t *testing.T) {
 		{`vzctl set 101 --ipadd 10.77.1.20 --save`, 78, `container .* has this address`},
 		{`vzctl set 101 --hostname b.example.test --nameserver '10.77.0.11 10.77.0.12' --searchdomain example.test --save`, 0, `saved`},
 		{`... vzctl exec 101 'hostname; cat /etc/resolv.conf'`, 0, `^b.example.test\n.*nameserver 10.77.0.12`},
-		{`vzctl set 101 --userpasswd root:one --userpasswd 'anna:t:w o$x'`, 0, `saved`},
-		{`vzctl exec 101 cut -d: -f1,2 /etc/shadow`, 0, `root:[^*!\n]{13}.*anna:[^*!\n]{13}`},
+		{`vzctl set 101 --userpasswd root:one --userpasswd 'nobody:t:w o$x'`, 0, `saved`},
+		{`vzctl exec 101 cut -d: -f1,2 /etc/shadow`, 0, `root:[^*!\n]{13}.*nobody:[^*!\n]{13}`},
+		{`vzctl set 101 --userpasswd anna:x`, 74, `neither useradd nor adduser`},
 		{`vzctl set 101 --userpasswd secret`, 21, `^[^c]*not USER:PASSWORD`},
 		{`vzctl set 101 --applyconfig own --save && vzlist -H -o physpages.l 101`, 0, ` 16384$`},
 		{`vzctl set 101 --netfilter full --kmemsize unlimited --quotaugidlimit 0 --disabled no --save`, 0, `saved`},
@@ -140,7 +141,8 @@ func TestVzctl(t *testing.T) {
 		{`vzmigrate --online n2 101`, 2, `stopped`},
 		{`vzmigrate -s n2 101 && vzlist -H -o node,status 101 && vzctl snapshot-list 101 -H`, 0, `n2 +stopped\n.*\{`},
 
-		{`vzctl convert 101 && vzlist -H -o layout 101`, 0, `ploop$`},
+		{`vzctl convert 101`, 21, `more --diskspace`},
+		{`vzctl convert 101 --layout ploop:expanded --diskspace 1G && vzlist -H -o layout 101`, 0, `ploop$`},
 		{`vzctl stop 102 --fast && vzctl delete 102 && vzctl destroy 101`, 0, `destroyed$`},
 		{`vzlist -a`, 1, `not found`},
 	})
