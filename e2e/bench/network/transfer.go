@@ -6,11 +6,10 @@ import (
 	"fmt"
 	"math"
 	"net/netip"
-	"os/exec"
-	"syscall"
 	"time"
 
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netns"
 
 	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 	"github.com/vzcluster/vzcluster/e2e/lab"
@@ -69,13 +68,13 @@ func (b bench) pathTo(ctx context.Context, from, driver string) (path, error) {
 
 // barePair joins n1 to a new namespace by nothing but a veth pair. It lasts until ctx ends.
 func (b bench) barePair(ctx context.Context) (path, error) {
-	holder := exec.CommandContext(ctx, "sleep", "infinity")
-	holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
-	if err := holder.Start(); err != nil {
-		return path{}, err
+	p := path{from: b.HostNet("n1"), ip: netip.MustParseAddr("10.60.0.2")}
+	var ns netns.NsHandle
+	if err := p.from.Do(func() (err error) { ns, err = netns.New(); return err }); err != nil {
+		return p, err
 	}
-	go func() { _ = holder.Wait() }() // it is killed
-	p := path{b.HostNet("n1"), network.Namespace(fmt.Sprintf("/proc/%d/ns/net", holder.Process.Pid)), netip.MustParseAddr("10.60.0.2")}
+	context.AfterFunc(ctx, func() { ns.Close() })
+	p.to = network.Namespace(fmt.Sprintf("/proc/self/fd/%d", ns))
 	configure := func(address string) error {
 		l, err := netlink.LinkByName("bare")
 		if err != nil {
@@ -87,7 +86,7 @@ func (b bench) barePair(ctx context.Context) (path, error) {
 	err := p.from.Do(func() error {
 		attrs := netlink.NewLinkAttrs()
 		attrs.Name = "bare"
-		return errors.Join(netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "bare", PeerNamespace: netlink.NsPid(holder.Process.Pid)}), configure("10.60.0.1/30"))
+		return errors.Join(netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "bare", PeerNamespace: netlink.NsFd(ns)}), configure("10.60.0.1/30"))
 	})
 	return p, errors.Join(err, p.to.Do(func() error { return configure("10.60.0.2/30") }))
 }
