@@ -80,26 +80,6 @@ func (n Network) Clone() Network {
 	return n
 }
 
-// ForCopy returns the parameters of a second container like this one: without MAC addresses, and with an address from the pool for
-// each one in a named network. The default network has no pool, so its addresses are left out.
-func (n Network) ForCopy() Network {
-	all := n.Clone().All()
-	for i := range all {
-		f := &all[i]
-		if f.MAC = ""; f.Network == "" {
-			f.Addresses = nil
-		}
-		for j, a := range f.Addresses {
-			if ip := AddrOf(a); ip.Is4() {
-				f.Addresses[j] = AddressAuto4
-			} else if ip.Is6() {
-				f.Addresses[j] = AddressAuto6
-			}
-		}
-	}
-	return n.Clone().WithAll(all)
-}
-
 // ParseInterface reads NAME[,network=NETWORK][,ip=ADDRESS]...[,mac=MAC].
 func ParseInterface(text string) (Interface, error) {
 	const form = "for example eth1,network=back,ip=auto"

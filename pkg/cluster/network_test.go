@@ -75,14 +75,6 @@ func TestEditInterfaces(t *testing.T) {
 	}
 }
 
-func TestForCopy(t *testing.T) {
-	n := Network{MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Interfaces: []Interface{{"eth1", "a", "06:00:00:00:00:01", []string{"10.1.0.5/24", "fd00::5/64"}}}}
-	was := n.Clone()
-	if got, want := n.ForCopy(), (Network{Interfaces: []Interface{{"eth1", "a", "", []string{"auto4", "auto6"}}}}); !reflect.DeepEqual(got, want) || !reflect.DeepEqual(n, was) {
-		t.Errorf("got %+v, and the original is %+v", got, n)
-	}
-}
-
 func TestParseRate(t *testing.T) {
 	for text, want := range map[string]uint64{"100mbit": 1e8, "2.5 Gbit/s": 25e8, "64kbit": 64e3, "none": 0} {
 		if got, err := ParseRate(text); got != want || err != nil {
