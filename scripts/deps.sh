@@ -17,7 +17,7 @@ build_packages=(gcc libc6-dev pkg-config libseccomp-dev protobuf-compiler libpro
 run_packages=(iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod)
 test_packages=(iptables ipset shellcheck mmdebstrap busybox-static patchelf redis-tools openssh-client runc debian-archive-keyring btrfs-progs xfsprogs)
 test_packages+=(lzop squashfs-tools-ng) # template formats
-run_packages+=(e2fsprogs)        # the image layout
+run_packages+=(e2fsprogs lxcfs)
 test_packages+=(libsqlite3-dev)
 test_packages+=(restic zstd) # backups
 

@@ -24,14 +24,14 @@ build_root() {
 	HOOK
 	chmod +x "$work/fetch-kernel"
 	TMPDIR=$work quiet "$VZ_CACHE/log/vm-$suite.log" mmdebstrap --mode=root --variant=essential --format=directory \
-		--include=systemd-sysv,udev,dbus,kmod,iproute2,nftables,procps,openssh-server,libseccomp2,mawk \
+		--include=systemd-sysv,udev,dbus,kmod,iproute2,nftables,procps,openssh-server,libseccomp2,mawk,e2fsprogs,lxcfs \
 		--aptopt='APT::Sandbox::User "root"' --dpkgopt=force-unsafe-io \
 		--dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
 		--customize-hook="$work/fetch-kernel" "$suite" "$work/root" "deb $mirror $suite main"
 	rm -f "$work"/fetch-kernel "$work"/root/etc/{hostname,resolv.conf,apt/sources.list}
 	touch "$work"/root/{etc,var}/.updated # or the first boot rebuilds caches that are up to date
 	quiet "$VZ_CACHE/log/vm-units.log" chroot "$work/root" systemctl enable systemd-networkd
-	quiet "$VZ_CACHE/log/vm-units.log" chroot "$work/root" systemctl mask getty.target timers.target systemd-logind.service e2scrub_reap.service
+	quiet "$VZ_CACHE/log/vm-units.log" chroot "$work/root" systemctl mask getty.target timers.target systemd-logind.service e2scrub_reap.service lxcfs.service
 }
 
 # boot_field FILE OFFSET BYTES: a number in the header of a bzImage (Documentation/arch/x86/boot.rst).

@@ -43,7 +43,7 @@ func (s *specFlags) registerLimits(f *pflag.FlagSet) {
 		"disk reads per second, and as many writes; or unlimited")
 }
 
-// amount adds a flag for a resource that placement counts. unlimited lifts the limit and leaves the promised amount as it is.
+// amount adds a flag for a resource that placement counts. unlimited lifts the limit and leaves the reserved amount as it is.
 func (s *specFlags) amount(f *pflag.FlagSet, name, typ, field string, to *uint64, liftField string, lift *bool, parse func(string) (uint64, error), help string) {
 	s.param(f, name, typ, "", func(v string) (err error) {
 		changed := liftField

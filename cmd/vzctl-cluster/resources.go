@@ -75,7 +75,7 @@ func limitRows(d containerDoc) [][2]string {
 	}
 	amount := func(text string, lifted bool) string {
 		if lifted {
-			return unlimited + " (" + text + " promised)"
+			return unlimited + " (" + text + " reserved)"
 		}
 		return text
 	}

@@ -165,6 +165,7 @@ func TestFailedConversionLosesNothing(t *testing.T) {
 		g.eventually("the agent starts", func() bool { return c.Lab.Start("n1") == nil && g.agentRuns() })
 		g.check(<-done)
 		g.do("start")
+		g.eventually("the master reaches the node", g.reachable)
 		g.equal("the files", g.sh(describe), want)
 		g.equal("images", g.images("n1"), strings.Count(layout, "image"))
 		g.equal("staged roots", g.onHost("n1", "ls /vz/private/.staging"), "")
@@ -175,6 +176,8 @@ func TestFailedConversionLosesNothing(t *testing.T) {
 	crash(failpoint.HostLive.After(), "dir", killAgent)
 	crash(failpoint.HostLive.After(), "image", func() error { return c.Lab.Poweroff("n1") })
 }
+
+func (g *guest) reachable() bool { return g.cli("exec", g.ctid, "--", "true").Code == 0 }
 
 func (g *guest) agentRuns() bool {
 	return g.onHost("n1", "pgrep -f '^[^ ]*vznode --' || true") != ""
@@ -200,7 +203,7 @@ func TestDefaultLayoutSurvivesPowerLoss(t *testing.T) {
 	g.check(c.Lab.Start("n1"))
 	g.eventually("it runs again", func() bool {
 		ct := g.record()
-		return ct.Epoch > epoch && g.cli("exec", g.ctid, "--", "true").Code == 0
+		return ct.Epoch > epoch && g.reachable()
 	})
 	g.equal("the files", g.sh(describe), want)
 	g.hasSize(64)

@@ -19,6 +19,8 @@ depends:
   - init-system-helpers
   - iproute2
   - nftables
+recommends:
+  - lxcfs
 scripts:
   postinstall: packaging/deb/postinst.sh
   preremove: packaging/deb/prerm.sh

@@ -9,5 +9,5 @@ for tool in tail top free; do
 	cp "$(command -v "$tool")" "$root/tools/"
 done
 mapfile -t libraries < <(ldd "$root"/tools/* | grep -oP '/\S+(?= \(0x)' | sort -u)
-cp --parents -L "${libraries[@]}" "$root"
+cp --parents -L "${libraries[@]}" /lib/terminfo/d/dumb "$root"
 tar -cf "$2/tools.tar" -C "$root" .

@@ -34,6 +34,8 @@ type Config struct {
 	Watchdog string            // device that the guard keeps from resetting the host; empty: none
 
 	ResticDir string // has NAME.env for each restic repository; default DefaultResticDir
+	// LXCFS names the files of /proc in which containers see their own share, if lxcfs is installed: cpuinfo, meminfo, stat.
+	LXCFS []string
 
 	Address  string            // host:port of the node-to-node server, for Info
 	Capacity cluster.Resources // a part that is 0 is probed

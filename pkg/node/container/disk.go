@@ -18,6 +18,11 @@ import (
 // convertAttempt stands for a migration's id in the name of the staging directory of a conversion.
 const convertAttempt = "convert"
 
+// ProbeDisk names the quotas that a data directory has, if any, and tells why the host cannot hold images.
+func ProbeDisk(dataDir string) (quota string, noImages error) {
+	return storage.ProbeQuota(dataDir), storage.CheckImages()
+}
+
 // files returns the directory with the files of the root at path, and mounts its image if need be.
 func (r *Runtime) files(ctx context.Context, path string) (string, error) {
 	return r.roots.Of(path).Mount(ctx, path)

@@ -112,9 +112,9 @@ func systemdMounts(dev, cgroup string) []ExternalMount {
 func (r *Runtime) externalMounts(ctid string) []ExternalMount {
 	dev := r.deviceDir(ctid)
 	if markSystemd.isSet(dev) {
-		return systemdMounts(dev, "")
+		return append(systemdMounts(dev, ""), r.procFileMounts(ctid)...)
 	}
-	return plainMounts(dev)
+	return append(plainMounts(dev), r.procFileMounts(ctid)...)
 }
 
 // restorableMounts lists the external mounts that images may name. CRIU gets them before there are images.

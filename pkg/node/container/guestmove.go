@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
 )
 
 // guestUnits migrate what setUpGuest has made, and the guest has built on it.
@@ -38,6 +39,7 @@ func guestUnits(r *Runtime) []carry.Unit {
 			}
 			return paths
 		}),
+		lxcfs.NewUnit(r.lxcfs),
 	}
 }
 

@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/opencontainers/runc/libcontainer"
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -24,6 +26,7 @@ type Runtime struct {
 	log *slog.Logger
 
 	roots *storage.Store
+	lxcfs *lxcfs.Daemon // nil: containers see the host's figures in /proc
 	locks keyedLocks
 	watch *watcher
 	guard *guard.Client // nil: nothing here may be started elsewhere
@@ -72,6 +75,9 @@ func New(cfg Config) (*Runtime, error) {
 		}
 	}
 	if r.roots, err = storage.Open(r.privateDir()); err != nil {
+		return nil, err
+	}
+	if r.lxcfs, err = lxcfs.New(filepath.Join(cfg.RunDir, "lxcfs"), cfg.LXCFS); err != nil {
 		return nil, err
 	}
 	if err := r.openCgroupParent(); err != nil {

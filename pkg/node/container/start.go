@@ -151,6 +151,7 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 	if err := r.setHostLimits(s.CgroupPaths, c, cluster.Spec{}); err != nil {
 		return err
 	}
+	r.mountProcFiles(ctx, c.CTID, s.InitProcessPid)
 	if err := r.setUpGuest(ctx, c, systemd, s.InitProcessPid, s.CgroupPaths[""]); err != nil {
 		return err
 	}

@@ -122,6 +122,9 @@ func (r *Runtime) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.watchExits(ctx) })
 	g.Go(func() error { return r.keepConsoles(ctx) })
+	if r.lxcfs != nil {
+		g.Go(func() error { return r.keepProcFiles(ctx) })
+	}
 	if r.guard != nil {
 		g.Go(func() error { return r.guard.Run(ctx) })
 	}

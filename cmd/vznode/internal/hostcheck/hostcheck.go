@@ -60,6 +60,8 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("tar", tar(ctx))
 	add("memory tracking", memoryTracking())
 	add("data directory", dataDir(cfg.DataDir))
+	add("disk limits", diskLimits(cfg.DataDir))
+	add("lxcfs", lxcfs(cfg))
 	add("run directory", runDir(cfg.RunDir))
 	add("swap", swap(root))
 	add("bridge", bridge(root, cfg.Bridge))

@@ -20,26 +20,90 @@ func Mount(pid int, binds ...Bind) error {
 	if len(binds) == 0 {
 		return nil
 	}
-	trees := make([]int, len(binds))
-	for i, b := range binds {
-		fd, err := unix.OpenTree(unix.AT_FDCWD, b.Source, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_SYMLINK_NOFOLLOW)
-		if err != nil {
-			return &os.PathError{Op: "open_tree", Path: b.Source, Err: err}
-		}
-		defer unix.Close(fd)
-		attr := unix.MountAttr{Propagation: unix.MS_PRIVATE}
-		if b.ReadOnly {
-			attr.Attr_set = unix.MOUNT_ATTR_RDONLY
-		}
-		if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err != nil {
-			return &os.PathError{Op: "mount_setattr", Path: b.Source, Err: err}
-		}
-		trees[i] = fd
+	d, err := Detach(binds...)
+	if err != nil {
+		return err
 	}
+	defer d.Close()
+	return d.Attach(pid)
+}
+
+// Detached are mounts that are in no namespace yet.
+type Detached struct {
+	binds []Bind
+	trees []*os.File
+}
+
+// Detach does the part of [Mount] that needs no container.
+func Detach(binds ...Bind) (*Detached, error) {
+	d := &Detached{}
+	for _, b := range binds {
+		if err := d.add(b, unix.MountAttr{Propagation: unix.MS_PRIVATE}); err != nil {
+			d.Close()
+			return nil, err
+		}
+	}
+	return d, nil
+}
+
+func (d *Detached) add(b Bind, attr unix.MountAttr) error {
+	fd, err := unix.OpenTree(unix.AT_FDCWD, b.Source, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC|unix.AT_SYMLINK_NOFOLLOW)
+	if err != nil {
+		return &os.PathError{Op: "open_tree", Path: b.Source, Err: err}
+	}
+	d.binds, d.trees = append(d.binds, b), append(d.trees, os.NewFile(uintptr(fd), b.Source))
+	if b.ReadOnly {
+		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
+	}
+	if err := unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err != nil {
+		return &os.PathError{Op: "mount_setattr", Path: b.Source, Err: err}
+	}
+	return nil
+}
+
+// Attach puts the mounts into the namespace of a process.
+func (d *Detached) Attach(pid int) error {
 	return inMountNamespace(pid, func() error {
-		for i, b := range binds {
-			if err := unix.MoveMount(trees[i], "", unix.AT_FDCWD, b.Target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
+		for i, b := range d.binds {
+			if err := unix.MoveMount(int(d.trees[i].Fd()), "", unix.AT_FDCWD, b.Target, unix.MOVE_MOUNT_F_EMPTY_PATH); err != nil {
 				return &os.PathError{Op: "mount", Path: b.Target, Err: err}
+			}
+		}
+		return nil
+	})
+}
+
+// Close discards the mounts unless they were attached. The garbage collector does that, too.
+func (d *Detached) Close() {
+	for _, f := range d.trees {
+		f.Close()
+	}
+}
+
+// Rebind mounts what one process has at some paths at the same paths of another, as slaves with further attributes.
+func Rebind(from, to int, attributes uint64, paths ...string) error {
+	d := &Detached{}
+	defer d.Close()
+	err := inMountNamespace(from, func() error {
+		for _, path := range paths {
+			if err := d.add(Bind{Source: path, Target: path}, unix.MountAttr{Attr_set: attributes, Propagation: unix.MS_SLAVE}); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return d.Attach(to)
+}
+
+// Unmount takes mounts out of the namespace of a process, even if they are in use.
+func Unmount(pid int, paths ...string) error {
+	return inMountNamespace(pid, func() error {
+		for _, path := range paths {
+			if err := unix.Unmount(path, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil {
+				return &os.PathError{Op: "unmount", Path: path, Err: err}
 			}
 		}
 		return nil

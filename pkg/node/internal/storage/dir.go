@@ -24,6 +24,11 @@ type quota interface {
 
 var errNoQuota = errors.New("the directory has no quota")
 
+// ProbeQuota is [Store.Quota] without a store.
+func ProbeQuota(path string) string {
+	return (&Store{dirs: &dirDriver{probeQuota(path + "/.")}}).Quota()
+}
+
 // probeQuota returns nil if the file system enforces none.
 func probeQuota(path string) (q quota) {
 	_ = withDir(path, func(dir int) error {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
 )
 
 // Unit handles the mounts of one migration.
@@ -41,6 +42,11 @@ func (n namespace) at(path string) *mountinfo.Info {
 		return n.mounts[i]
 	}
 	return nil
+}
+
+// coversProc tells whether m is a file of lxcfs over one of /proc, which can take its place.
+func (n namespace) coversProc(m *mountinfo.Info) bool {
+	return m.FSType == lxcfs.FSType && slices.ContainsFunc(n.mounts, func(p *mountinfo.Info) bool { return p.ID == m.Parent && p.FSType == "proc" })
 }
 
 // namespaces returns at least init's, which comes first.
@@ -108,7 +114,7 @@ func (u *Unit) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			if slices.Contains(external, m.Mountpoint) { // CRIU would take anything at that path for the host's mount
 				ok = same(m, init.at(m.Mountpoint))
 			} else {
-				ok = ok || device(m) == device(init.at("/")) || slices.Contains(remade, m.FSType) && whole[device(m)]
+				ok = ok || device(m) == device(init.at("/")) || (slices.Contains(remade, m.FSType) || n.coversProc(m)) && whole[device(m)]
 			}
 			if !ok {
 				reason := fmt.Sprintf("has a file system of type %s mounted at %q", m.FSType, m.Mountpoint)
@@ -141,7 +147,7 @@ func (u *Unit) Save(g *carry.Guest) error {
 			if strings.Contains(m.Options, "nosymfollow") {
 				u.noSymlinks[m.ID] = true
 			}
-			if isSlave(m) && g.Supported(u) {
+			if isSlave(m) && m.FSType != lxcfs.FSType && g.Supported(u) {
 				u.Slaves[m.ID] = Slave{n.process.PID, m.Mountpoint}
 			}
 			if _, ok := u.credentials[device(m)]; m.FSType == "ramfs" && !ok { // CRIU would restore it empty
