@@ -51,7 +51,7 @@ func testKilled(s site) {
 		command string
 	}{
 		{failpoint.HostArchive.After(), "snapshot create web a --memory"},
-		{failpoint.HostUnplug.After(), "suspend web"},
+		{failpoint.HostFreeze.After(), "suspend web"},
 		{failpoint.HostArchive.Before(), "suspend web"},
 	} {
 		s.contains(s.killedAt(at.point, 4, at.command), "restarted")
@@ -109,6 +109,7 @@ func testFullDisk(s site) {
 	var size int64
 	for _, free := range []int64{72 << 20, 1 << 20} { // it runs out halfway; it cannot begin
 		var fs unix.Statfs_t
+		check(s.t, unix.Syncfs(int(filler.Fd()))) // ext4 frees blocks at its next commit
 		check(s.t, unix.Fstatfs(int(filler.Fd()), &fs))
 		size += int64(fs.Bavail)*fs.Bsize - free
 		check(s.t, unix.Fallocate(int(filler.Fd()), 0, 0, size))

@@ -217,8 +217,10 @@ func (s site) revive(host string) {
 	}
 	before, err := starts()
 	check(s.t, err)
-	s.await("the start of "+host, func() error { return s.Lab.Start(host) })
 	s.await("the session of "+host, func() error {
+		if err := s.Lab.Start(host); err != nil { // it does nothing while the old agent is still dying
+			return err
+		}
 		if now, err := starts(); err != nil || now <= before {
 			return fmt.Errorf("%d starts: %v", now, err)
 		}
