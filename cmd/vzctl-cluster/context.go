@@ -25,7 +25,7 @@ type contextDoc struct {
 
 func (a *app) contextCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "context", Short: "which cluster, and who you are there", Args: cobra.ArbitraryArgs, RunE: group}
-	cmd.AddCommand(a.contextListCommand(), a.contextShowCommand(), a.contextUseCommand(), a.contextAddCommand(), a.contextRemoveCommand())
+	cmd.AddCommand(a.contextListCommand(), a.contextShowCommand(), a.contextUseCommand(), a.contextAddCommand(), a.contextRemoveCommand(), a.contextExportCommand())
 	return cmd
 }
 

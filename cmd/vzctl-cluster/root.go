@@ -62,6 +62,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
 		a.layoutCommand(),
 		a.evacuateCommand(), a.restoreNodeCommand(), a.rollingCommand(),
+		a.uiCommand(), a.apiTokenCommand(),
 		a.contextCommand(), a.userCommand(), a.auditCommand(), a.tokenCommand(), a.caCommand(), a.gossipCommand(),
 	)
 	return root

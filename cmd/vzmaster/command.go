@@ -44,6 +44,7 @@ type options struct {
 	store     backend
 	enroll    enroll.Options
 	gossip    member.Config
+	http      httpOptions
 }
 
 func command() *cobra.Command {
@@ -80,6 +81,7 @@ func command() *cobra.Command {
 	f.DurationVar(&o.diskLimit, "disk-limit", raftlog.DefaultDiskLimit, "the process ends when one write to --data-dir takes longer, so that another master leads")
 	f.BoolVar(&o.bootstrap, "bootstrap", false, "make a new cluster if --data-dir (with etcd: --etcd-prefix) is empty")
 	o.store.flags(f)
+	o.http.flags(f)
 	o.enroll.Flags(f, defaultIdentityDir)
 	f.StringSliceVar(&o.join, "join", nil, "API addresses of other masters, or of nodes, which know them: to join, and to ask before --bootstrap makes a cluster")
 	f.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error; the log goes to stderr")
@@ -131,6 +133,10 @@ func (o *options) run(ctx context.Context) error {
 		return fmt.Errorf("listen: %w", err)
 	}
 	defer lis.Close()
+	web, err := o.http.open()
+	if err != nil {
+		return err
+	}
 	exporter, err := telemetry.New(o.id, o.metricsListen, func() (*store.State, bool) { return m.View() }) // asked when m runs
 	if err != nil {
 		return fmt.Errorf("--metrics-listen: %w", err)
@@ -138,7 +144,7 @@ func (o *options) run(ctx context.Context) error {
 	o.gossip.Load = member.NewProber(o.dataDir).Load
 	m, err = master.New(master.Config{ID: o.id, Advertise: o.advertise, RaftAdvertise: o.raftAdvertise, Join: o.join,
 		Identity: who.id, Seal: who.seal, Founding: who.founding, Keep: func(f identity.Founding) error { return f.Write(o.enroll.Dir) },
-		Gossip: &o.gossip, Audit: records, Closed: exporter.Closed,
+		Gossip: &o.gossip, Audit: records, Closed: exporter.Closed, HTTP: web,
 		Leases: o.leases, Timeouts: o.timeouts, Downtime: o.downtime, CPUOvercommit: o.cpu, LoadWindow: o.window}, log, members, lis)
 	if err != nil {
 		return err

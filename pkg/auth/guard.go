@@ -80,6 +80,8 @@ func (g *Guard) judge(r *Rule, c *Caller) error {
 	switch {
 	case !ok && g.Ready != nil && !g.Ready():
 		return status.Error(codes.Unavailable, "this master does not know the cluster's users yet; try another one, or again in some seconds")
+	case c.TokenHash() != "":
+		return judgeToken(r, c, u)
 	case !ok:
 		return status.Errorf(codes.PermissionDenied, "user %s is not known here (any more); an admin can add him: 'vzctl-cluster user add %s'", c.Name, c.Name)
 	case !u.Has(c.Serial):

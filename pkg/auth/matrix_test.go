@@ -205,7 +205,7 @@ func TestPromises(t *testing.T) {
 	for _, r := range table {
 		inCluster := strings.HasPrefix(r.Method, "/vz.v1.Cluster/")
 		switch {
-		case r.Recorded() && r.User == cluster.RoleViewer && r.Name() != "RenewUser":
+		case r.Recorded() && r.User == cluster.RoleViewer && !slices.Contains([]string{"RenewUser", "CreateAPIToken", "RevokeAPIToken", "Login"}, r.Name()): // their own credentials
 			t.Errorf("%s: a viewer can change something", r.Method)
 		case r.Recorded() && r.Anyone && !strings.HasPrefix(r.Method, "/vz.v1.Join/"):
 			t.Errorf("%s: something can be changed without a certificate", r.Method)

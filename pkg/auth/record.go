@@ -62,9 +62,9 @@ func (g *Guard) end(r *Rule, begun *audit.Record, err error) {
 	g.append(rec, r.Changes == vzpb.Access_SECURITY)
 }
 
-// denied writes that somebody was refused a change. Those without a certificate are left out: they could fill the log.
+// denied writes that somebody was refused a change. Those without a certificate or a valid token are left out: they could fill the log.
 func (g *Guard) denied(ctx context.Context, r *Rule, req any, err error) {
-	if _, known := CallerOf(ctx); !known || r == nil || g.Log == nil || !r.Recorded() {
+	if _, known := CallerOf(ctx); !known || r == nil || g.Log == nil || !r.Recorded() || unproven(ctx, err) {
 		return
 	}
 	rec := g.describe(ctx, r, req)

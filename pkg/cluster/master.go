@@ -45,6 +45,8 @@ type MasterState struct {
 	Clock   time.Time `json:"clock"`             // its wall clock when it answered
 	Gossip  string    `json:"gossip,omitempty"`  // itself as a seed: NAME.master/IP:PORT; empty: it takes no part
 	Keyring uint64    `json:"keyring,omitempty"` // generation of the gossip keys that it uses
+	// URL is that of its REST API and web page; empty: it serves none.
+	URL string `json:"url,omitempty"`
 	// Alarms says in words what an operator should look at, as it sees it.
 	Alarms []string `json:"alarms,omitempty"`
 }

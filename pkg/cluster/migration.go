@@ -98,6 +98,21 @@ type MigrationStats struct {
 	// Lost says why the container had to be started anew from its disk after the commit, though its processes were to come along; empty: it was not.
 	Lost       string `json:"lost,omitempty"`
 	MemoryLost uint64 `json:"memory_lost,omitempty"` // bytes that were left behind for ever, if that was why
+	// PreCopy is stored from [Format4] on. It is replaced, never changed.
+	PreCopy *PreCopy `json:"precopy,omitempty"`
+}
+
+// PreCopy lists the rounds that were sent while the container ran.
+type PreCopy struct {
+	Rounds []CopyRound `json:"rounds"`
+}
+
+// CopyRound is one round of files or of memory, by the source's clock.
+type CopyRound struct {
+	Kind     string        `json:"kind"` // files or memory
+	Start    time.Time     `json:"start"`
+	Duration time.Duration `json:"duration"`
+	Bytes    uint64        `json:"bytes"` // before compression
 }
 
 // Moved is how many bytes have gone from host to host.

@@ -133,6 +133,23 @@ type Plan struct {
 	Warnings  []string   `json:"warnings,omitempty"`
 	Created   time.Time  `json:"created"`
 	Changed   time.Time  `json:"changed"`
+	// Nodes are those that the steps touch. Stored from [Format4] on.
+	Nodes []PlanNode `json:"nodes,omitempty"`
+}
+
+// PlanNode is how full a node is before a plan and is expected to be after it.
+type PlanNode struct {
+	Name     string    `json:"name"`
+	Capacity Resources `json:"capacity"`
+	Before   NodeFill  `json:"before"`
+	After    NodeFill  `json:"after"`
+}
+
+// NodeFill is what a node holds.
+type NodeFill struct {
+	Reserved    Resources `json:"reserved"`
+	CPUMilli    uint64    `json:"cpu_milli"` // measured, as is MemoryBytes
+	MemoryBytes uint64    `json:"memory_bytes"`
 }
 
 // PlanStep is one move.

@@ -48,6 +48,8 @@ type User struct {
 	Created      time.Time         `json:"created"`
 	CreatedBy    string            `json:"created_by,omitempty"` // kind and name, as in "user admin"
 	Changed      time.Time         `json:"changed"`
+	// Tokens are stored from [Format4] on.
+	Tokens []APIToken `json:"tokens,omitempty"`
 }
 
 // UserCertificate is one certificate of a user.

@@ -41,7 +41,8 @@ type series struct {
 	at   time.Time // of last
 	last counters
 	ring [samples][width]float32
-	n    int // taken in all
+	ends [samples]int64 // of each sample in ring: Unix milliseconds
+	n    int            // taken in all
 }
 
 // Sample is what an agent reports of one container.
@@ -129,7 +130,7 @@ func (s *series) take(node string, at time.Time, step time.Duration, now counter
 }
 
 func (s *series) push(x [width]float32) {
-	s.ring[s.n%samples] = x
+	s.ring[s.n%samples], s.ends[s.n%samples] = x, s.at.UnixMilli()
 	s.n++
 }
 
@@ -231,6 +232,20 @@ func (m *Meter) Container(ctid string) (cluster.Load, bool) {
 		return s.p95(), true
 	}
 	return cluster.Load{}, false
+}
+
+// History returns the samples of one container, oldest first.
+func (m *Meter) History(ctid string) []cluster.LoadSample {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	out := []cluster.LoadSample{}
+	if s := m.containers[ctid]; s != nil {
+		for i := max(0, s.n-samples); i < s.n; i++ {
+			out = append(out, cluster.LoadSample{Time: time.UnixMilli(s.ends[i%samples]).UTC(),
+				Load: loadOf(func(what int) float64 { return float64(s.ring[i%samples][what]) })})
+		}
+	}
+	return out
 }
 
 // Host returns what a host uses in all, and whether that is known yet.

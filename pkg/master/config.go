@@ -40,6 +40,8 @@ type Config struct {
 	Audit  *audit.Log
 	Gossip *member.Config // where it takes part in the gossip; who it is, is filled in. nil: it does not
 
+	HTTP *HTTPConfig // nil: no REST API and no web page
+
 	// Closed, if not nil, is told of each migration that this master has closed, once that is stored, and never twice. The loop of the migrations
 	// waits for it, so it must not wait for anybody. Those that the adoption after a restore of the records closes are left out: they may have been
 	// told before.

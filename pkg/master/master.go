@@ -50,6 +50,7 @@ type Master struct {
 	pki    *pki.Manager
 	api    *api.Server
 	events *events.Buffer
+	web    *web // may be nil
 }
 
 // Option changes how a master is made.
@@ -71,8 +72,15 @@ func New(cfg Config, log Log, members Members, lis net.Listener, opts ...Option)
 		o(m)
 	}
 	m.pki = pki.New(pki.Config{ID: cfg.ID, Identity: cfg.Identity, Seal: cfg.Seal, Founding: cfg.Founding, Keep: cfg.Keep}, m.store)
+	url := ""
+	if cfg.HTTP != nil {
+		if m.web, err = m.newWeb(*cfg.HTTP); err != nil {
+			return nil, err
+		}
+		url = "https://" + m.web.Advertise
+	}
 	m.peers, err = peers.New(peers.Config{ID: cfg.ID, Advertise: cfg.Advertise, RaftAdvertise: cfg.RaftAdvertise, Join: cfg.Join,
-		Identity: cfg.Identity, Seal: cfg.Seal, Audit: cfg.Audit, Gossip: cfg.Gossip, Dial: m.dial}, log, m.store, members)
+		Identity: cfg.Identity, Seal: cfg.Seal, Audit: cfg.Audit, Gossip: cfg.Gossip, Dial: m.dial, URL: url}, log, m.store, members)
 	if err != nil {
 		return nil, err
 	}
@@ -108,6 +116,9 @@ func (m *Master) Run(ctx context.Context) error {
 	over, ctx := errgroup.WithContext(ctx)
 	over.Go(func() error { return m.store.Lead(ctx, m.lead) })
 	over.Go(func() error { return rpc.Serve(ctx, srv, m.lis) })
+	if m.web != nil {
+		over.Go(func() error { return m.serveWeb(ctx) })
+	}
 	over.Go(func() error { return m.peers.Run(ctx) })
 	over.Go(func() error { return m.pki.Run(ctx) })
 	over.Go(func() error {

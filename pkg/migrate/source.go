@@ -203,7 +203,7 @@ func (s *Source) settle(ctx context.Context) error {
 	}
 	if !s.frozen.IsZero() { // else it was frozen in a former life of the agent
 		s.stats.Frozen = time.Since(s.frozen)
-		stats := s.stats
+		stats := s.watch.withRounds(s.stats)
 		s.set(func(st *Status) { st.Stats = &stats })
 	}
 	if _, err := s.until(ctx, func(m cluster.Migration) bool { return m.Phase == cluster.PhaseDone }); err != nil {
@@ -261,7 +261,7 @@ func (s *Source) finish(ctx context.Context, step string, end cluster.SourceStep
 		return err
 	}
 	s.cfg.Settled(ctx)
-	stats := s.stats
+	stats := s.watch.withRounds(s.stats)
 	s.set(func(st *Status) {
 		st.Step, st.Error = string(end), ""
 		if stats.Rounds > 0 {

@@ -107,6 +107,7 @@ func (s *Source) round(ctx context.Context) error {
 	}
 	s.count(sent)
 	s.rounds = append(s.rounds, Round{Files: sent.Files, Bytes: sent.Bytes, Took: sent.Took})
+	s.watch.round("files", sent.Bytes, sent.Took)
 	s.log.Info("round", "number", s.stats.Rounds, "entries", sent.Files, "bytes", sent.Bytes, "reused", sent.Reused, "wire", sent.Wire, "took", sent.Took)
 	return nil
 }
@@ -152,7 +153,7 @@ func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 		}
 	}
 	// The target is restoring by now; the journal is not in its way.
-	stats := s.stats
+	stats := s.watch.withRounds(s.stats)
 	if err := s.append(ctx, stepShipped, voteRecord{Digest: digest, Stats: &stats}); err != nil {
 		return err
 	}

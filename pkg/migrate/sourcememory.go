@@ -163,6 +163,7 @@ func (s *Source) memoryRound(ctx context.Context) error {
 	took := time.Since(start)
 	s.mem.rounds = append(s.mem.rounds, Round{Bytes: sent.Bytes, Elided: sent.Elided, Took: took})
 	s.countMemory(sent, s.out.MemoryWire()-wire)
+	s.watch.round("memory", sent.Bytes, took)
 	s.log.Info("round of memory", "number", len(s.mem.rounds), "bytes", sent.Bytes, "elided", sent.Elided, "took", took)
 	return nil
 }

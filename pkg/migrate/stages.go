@@ -41,8 +41,9 @@ func KnownStage(stage string) bool {
 
 // stopwatch records stages. Wall clock for the start, so that the two sides' stages can be laid beside each other.
 type stopwatch struct {
-	mu   sync.Mutex
-	list []cluster.StageTime
+	mu     sync.Mutex
+	list   []cluster.StageTime
+	rounds []cluster.CopyRound
 }
 
 // begin starts a stage; the returned function ends it, once. It ends before the step that it leads to is shown, or that one's report would tell of
@@ -60,4 +61,26 @@ func (w *stopwatch) times() []cluster.StageTime {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.list)
+}
+
+// maxRecordedRounds bounds the rounds in a migration's record: a connection that keeps breaking makes ever more.
+const maxRecordedRounds = 64
+
+// round records a pre-copy round that has just ended.
+func (w *stopwatch) round(kind string, bytes uint64, took time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.rounds) < maxRecordedRounds {
+		w.rounds = append(w.rounds, cluster.CopyRound{Kind: kind, Start: time.Now().Add(-took).UTC(), Duration: took, Bytes: bytes})
+	}
+}
+
+// withRounds returns stats with the rounds so far.
+func (w *stopwatch) withRounds(stats cluster.MigrationStats) cluster.MigrationStats {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.rounds) > 0 {
+		stats.PreCopy = &cluster.PreCopy{Rounds: slices.Clone(w.rounds)}
+	}
+	return stats
 }

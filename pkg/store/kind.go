@@ -160,7 +160,7 @@ func cloneNode(n cluster.Node) cluster.Node {
 }
 
 func cloneUser(u cluster.User) cluster.User {
-	u.Certificates = slices.Clone(u.Certificates)
+	u.Certificates, u.Tokens = slices.Clone(u.Certificates), slices.Clone(u.Tokens)
 	return u
 }
 
@@ -181,11 +181,14 @@ func cloneMigration(m cluster.Migration) cluster.Migration {
 	m.From.Stages = slices.Clone(m.From.Stages)
 	m.To.Stages = slices.Clone(m.To.Stages)
 	m.Predicted.Ways = slices.Clone(m.Predicted.Ways)
+	if p := m.Stats.PreCopy; p != nil {
+		m.Stats.PreCopy = &cluster.PreCopy{Rounds: slices.Clone(p.Rounds)}
+	}
 	return m
 }
 
 func clonePlan(p cluster.Plan) cluster.Plan {
-	p.Steps, p.Warnings = slices.Clone(p.Steps), slices.Clone(p.Warnings)
+	p.Steps, p.Warnings, p.Nodes = slices.Clone(p.Steps), slices.Clone(p.Warnings), slices.Clone(p.Nodes)
 	return p
 }
 

@@ -1606,6 +1606,7 @@ type ListContainersRequest struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Page          *Page                  `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
+	Search        string                 `protobuf:"bytes,70,opt,name=search,proto3" json:"search,omitempty"` // only those that have each of these words in their CTID, name, host name, node, state, template or an address
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1659,6 +1660,13 @@ func (x *ListContainersRequest) GetPage() *Page {
 		return x.Page
 	}
 	return nil
+}
+
+func (x *ListContainersRequest) GetSearch() string {
+	if x != nil {
+		return x.Search
+	}
+	return ""
 }
 
 type ListContainersResponse struct {
@@ -2567,9 +2575,10 @@ func (x *MigrationResponse) GetProgress() *Progress {
 
 type ListMigrationsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // of a container
+	All           bool                   `protobuf:"varint,2,opt,name=all,proto3" json:"all,omitempty"`  // closed ones too
 	Page          *Page                  `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
+	NewestFirst   bool                   `protobuf:"varint,70,opt,name=newest_first,json=newestFirst,proto3" json:"newest_first,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2623,6 +2632,13 @@ func (x *ListMigrationsRequest) GetPage() *Page {
 		return x.Page
 	}
 	return nil
+}
+
+func (x *ListMigrationsRequest) GetNewestFirst() bool {
+	if x != nil {
+		return x.NewestFirst
+	}
+	return false
 }
 
 type ListMigrationsResponse struct {
@@ -4147,6 +4163,7 @@ func (x *ChangeGossipKeyRequest) GetId() string {
 
 type VerifyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Limit         uint32                 `protobuf:"varint,1,opt,name=limit,proto3" json:"limit,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4181,9 +4198,17 @@ func (*VerifyRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
+func (x *VerifyRequest) GetLimit() uint32 {
+	if x != nil {
+		return x.Limit
+	}
+	return 0
+}
+
 type VerifyResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`    // []cluster.Finding
+	Total         uint32                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"` // also those beyond the limit
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4223,6 +4248,13 @@ func (x *VerifyResponse) GetJson() []byte {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *VerifyResponse) GetTotal() uint32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
 }
 
 type SetHARequest struct {
@@ -5122,7 +5154,7 @@ var File_cluster_proto protoreflect.FileDescriptor
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\n" +
-	"user.proto\"0\n" +
+	"user.proto\x1a\tweb.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
 	"\x05token\x18\x02 \x01(\tR\x05token\"T\n" +
@@ -5225,11 +5257,12 @@ const file_cluster_proto_rawDesc = "" +
 	"node_state\x18\x03 \x01(\tR\tnodeState\x12\x16\n" +
 	"\x06frozen\x18\x04 \x01(\bR\x06frozen\x12\x1b\n" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
-	"\bwhy_json\x18= \x01(\fR\awhyJson\"`\n" +
+	"\bwhy_json\x18= \x01(\fR\awhyJson\"x\n" +
 	"\x15ListContainersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1f\n" +
-	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\"z\n" +
+	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\x12\x16\n" +
+	"\x06search\x18F \x01(\tR\x06search\"z\n" +
 	"\x16ListContainersResponse\x128\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x18.vz.v1.ContainerResponseR\n" +
@@ -5300,11 +5333,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\x0eclose_sessions\x18\t \x01(\bR\rcloseSessions\"T\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
-	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"^\n" +
+	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"\x81\x01\n" +
 	"\x15ListMigrationsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03all\x18\x02 \x01(\bR\x03all\x12\x1f\n" +
-	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\"z\n" +
+	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\x12!\n" +
+	"\fnewest_first\x18F \x01(\bR\vnewestFirst\"z\n" +
 	"\x16ListMigrationsResponse\x128\n" +
 	"\n" +
 	"migrations\x18\x01 \x03(\v2\x18.vz.v1.MigrationResponseR\n" +
@@ -5385,10 +5419,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\x16ChangeGossipKeyRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x0e\n" +
-	"\x02id\x18\x03 \x01(\tR\x02id\"\x0f\n" +
-	"\rVerifyRequest\"$\n" +
+	"\x02id\x18\x03 \x01(\tR\x02id\"%\n" +
+	"\rVerifyRequest\x12\x14\n" +
+	"\x05limit\x18\x01 \x01(\rR\x05limit\":\n" +
 	"\x0eVerifyResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"U\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\rR\x05total\"U\n" +
 	"\fSetHARequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x16\n" +
 	"\x06disarm\x18\x02 \x01(\bR\x06disarm\x12\x16\n" +
@@ -5429,7 +5465,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x9c;\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xcc@\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5514,7 +5550,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"RemoveUser\x12\x18.vz.v1.RemoveUserRequest\x1a\x19.vz.v1.RemoveUserResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x030\x03:\x04name\x12H\n" +
-	"\tListUsers\x12\x17.vz.v1.ListUsersRequest\x1a\x18.vz.v1.ListUsersResponse\"\b\xea\xe0\x18\x04\b\x030\x01\x12H\n" +
+	"\tListUsers\x12\x17.vz.v1.ListUsersRequest\x1a\x18.vz.v1.ListUsersResponse\"\b\xea\xe0\x18\x04\b\x030\x01\x12p\n" +
+	"\x0eCreateAPIToken\x12\x1c.vz.v1.CreateAPITokenRequest\x1a\x17.vz.v1.APITokenResponse\"'\xea\xe0\x18#\b\x010\x03:\x04userB\x04nameB\x04roleB\x05loginB\x04hash\x12T\n" +
+	"\rListAPITokens\x12\x1b.vz.v1.ListAPITokensRequest\x1a\x1c.vz.v1.ListAPITokensResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12[\n" +
+	"\x0eRevokeAPIToken\x12\x1c.vz.v1.RevokeAPITokenRequest\x1a\x1d.vz.v1.RevokeAPITokenResponse\"\f\xea\xe0\x18\b\b\x010\x03:\x02id\x12E\n" +
+	"\x05Login\x12\x13.vz.v1.LoginRequest\x1a\x17.vz.v1.APITokenResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x010\x03B\x04hash\x12H\n" +
+	"\tGetCaller\x12\x17.vz.v1.GetCallerRequest\x1a\x18.vz.v1.GetCallerResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12H\n" +
 	"\tReadAudit\x12\x17.vz.v1.ReadAuditRequest\x1a\x18.vz.v1.ReadAuditResponse\"\b\xea\xe0\x18\x04\b\x030\x01\x12J\n" +
 	"\vMasterAudit\x12\x17.vz.v1.ReadAuditRequest\x1a\x18.vz.v1.ReadAuditResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12^\n" +
 	"\vCreateToken\x12\x19.vz.v1.CreateTokenRequest\x1a\x1a.vz.v1.CreateTokenResponse\"\x18\xea\xe0\x18\x14\b\x030\x03:\x02idB\x04kindB\x04name\x12K\n" +
@@ -5528,13 +5570,16 @@ const file_cluster_proto_rawDesc = "" +
 	"\rDropAuthority\x12\x1b.vz.v1.DropAuthorityRequest\x1a\x1e.vz.v1.ListAuthoritiesResponse\"\x13\xea\xe0\x18\x0f\b\x030\x03:\x02idB\x05force\x12K\n" +
 	"\n" +
 	"GossipKeys\x12\x18.vz.v1.GossipKeysRequest\x1a\x19.vz.v1.GossipKeysResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12a\n" +
-	"\x0fChangeGossipKey\x12\x1d.vz.v1.ChangeGossipKeyRequest\x1a\x19.vz.v1.GossipKeysResponse\"\x14\xea\xe0\x18\x10\b\x030\x03:\x02idB\x06action\x12?\n" +
+	"\x0fChangeGossipKey\x12\x1d.vz.v1.ChangeGossipKeyRequest\x1a\x19.vz.v1.GossipKeysResponse\"\x14\xea\xe0\x18\x10\b\x030\x03:\x02idB\x06action\x12E\n" +
+	"\bOverview\x12\x16.vz.v1.OverviewRequest\x1a\x17.vz.v1.OverviewResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12Z\n" +
+	"\x0fGetUsageHistory\x12\x1d.vz.v1.GetUsageHistoryRequest\x1a\x1e.vz.v1.GetUsageHistoryResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12?\n" +
 	"\x06Verify\x12\x14.vz.v1.VerifyRequest\x1a\x15.vz.v1.VerifyResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12I\n" +
 	"\tLabelNode\x12\x17.vz.v1.LabelNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x020\x02:\x04name\x12k\n" +
 	"\x10CreateContainers\x12\x1d.vz.v1.CreateContainerRequest\x1a\x1d.vz.v1.ListContainersResponse\"\x19\xea\xe0\x18\x15\b\x020\x02:\x04nameB\x02onB\x05count\x12]\n" +
 	"\x10ExplainPlacement\x12\x1e.vz.v1.ExplainPlacementRequest\x1a\x1f.vz.v1.ExplainPlacementResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12N\n" +
-	"\tRebalance\x12\x17.vz.v1.RebalanceRequest\x1a\x13.vz.v1.PlanResponse\"\x13\xea\xe0\x18\x0f\b\x020\x02B\tmax_moves\x12\\\n" +
+	"\tRebalance\x12\x17.vz.v1.RebalanceRequest\x1a\x13.vz.v1.PlanResponse\"\x13\xea\xe0\x18\x0f\b\x020\x02B\tmax_moves\x12U\n" +
+	"\x10ProposeRebalance\x12\x17.vz.v1.RebalanceRequest\x1a\x13.vz.v1.PlanResponse\"\x13\xea\xe0\x18\x0f\b\x020\x02B\tmax_moves\x12\\\n" +
 	"\fSetRebalance\x12\x1a.vz.v1.SetRebalanceRequest\x1a\x1e.vz.v1.RebalanceStatusResponse\"\x10\xea\xe0\x18\f\b\x030\x02B\x06fields\x12Z\n" +
 	"\x0fRebalanceStatus\x12\x1d.vz.v1.RebalanceStatusRequest\x1a\x1e.vz.v1.RebalanceStatusResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12S\n" +
 	"\vControlPlan\x12\x19.vz.v1.ControlPlanRequest\x1a\x13.vz.v1.PlanResponse\"\x14\xea\xe0\x18\x10\b\x020\x02:\x02idB\x06action\x12;\n" +
@@ -5674,17 +5719,30 @@ var file_cluster_proto_goTypes = []any{
 	(*SetUserRoleRequest)(nil),           // 117: vz.v1.SetUserRoleRequest
 	(*RemoveUserRequest)(nil),            // 118: vz.v1.RemoveUserRequest
 	(*ListUsersRequest)(nil),             // 119: vz.v1.ListUsersRequest
-	(*ReadAuditRequest)(nil),             // 120: vz.v1.ReadAuditRequest
-	(*NetworkResponse)(nil),              // 121: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 122: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 123: vz.v1.RemoveNetworkResponse
-	(*MaintenanceResponse)(nil),          // 124: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 125: vz.v1.RollingResponse
-	(*TaskStatus)(nil),                   // 126: vz.v1.TaskStatus
-	(*UserResponse)(nil),                 // 127: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 128: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 129: vz.v1.ListUsersResponse
-	(*ReadAuditResponse)(nil),            // 130: vz.v1.ReadAuditResponse
+	(*CreateAPITokenRequest)(nil),        // 120: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 121: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 122: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 123: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 124: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 125: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 126: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 127: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 128: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 129: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 130: vz.v1.RemoveNetworkResponse
+	(*MaintenanceResponse)(nil),          // 131: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 132: vz.v1.RollingResponse
+	(*TaskStatus)(nil),                   // 133: vz.v1.TaskStatus
+	(*UserResponse)(nil),                 // 134: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 135: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 136: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 137: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 138: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 139: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 140: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 141: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 142: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 143: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -5768,112 +5826,128 @@ var file_cluster_proto_depIdxs = []int32{
 	117, // 78: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
 	118, // 79: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
 	119, // 80: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	120, // 81: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	120, // 82: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	61,  // 83: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	63,  // 84: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	65,  // 85: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	67,  // 86: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	69,  // 87: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	71,  // 88: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	72,  // 89: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	73,  // 90: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	75,  // 91: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	76,  // 92: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	81,  // 93: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	27,  // 94: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	82,  // 95: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	84,  // 96: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	86,  // 97: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	87,  // 98: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	89,  // 99: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	90,  // 100: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	16,  // 101: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	18,  // 102: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	19,  // 103: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	121, // 104: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	122, // 105: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	121, // 106: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	123, // 107: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	124, // 108: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	124, // 109: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	124, // 110: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	124, // 111: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	125, // 112: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	125, // 113: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	125, // 114: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	22,  // 115: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	23,  // 116: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	25,  // 117: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	28,  // 118: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	30,  // 119: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	28,  // 120: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 121: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 122: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 123: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 124: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 125: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	28,  // 126: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 127: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	28,  // 128: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	28,  // 129: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	28,  // 130: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	28,  // 131: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	28,  // 132: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	126, // 133: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	126, // 134: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	28,  // 135: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	126, // 136: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	38,  // 137: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	40,  // 138: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	42,  // 139: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	44,  // 140: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	42,  // 141: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 142: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 143: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 144: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 145: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 146: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 147: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 148: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	14,  // 149: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	47,  // 150: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	49,  // 151: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	51,  // 152: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	51,  // 153: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	54,  // 154: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	56,  // 155: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	58,  // 156: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	80,  // 157: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	80,  // 158: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	60,  // 159: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	127, // 160: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	127, // 161: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	127, // 162: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	128, // 163: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	129, // 164: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	130, // 165: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	130, // 166: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	62,  // 167: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	64,  // 168: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	66,  // 169: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	68,  // 170: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	70,  // 171: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	70,  // 172: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	70,  // 173: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	74,  // 174: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	74,  // 175: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	77,  // 176: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	19,  // 177: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	30,  // 178: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	83,  // 179: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	85,  // 180: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	88,  // 181: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	88,  // 182: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	85,  // 183: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	91,  // 184: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	101, // [101:185] is the sub-list for method output_type
-	17,  // [17:101] is the sub-list for method input_type
+	120, // 81: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	121, // 82: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	122, // 83: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	123, // 84: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	124, // 85: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	125, // 86: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	125, // 87: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	61,  // 88: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	63,  // 89: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	65,  // 90: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	67,  // 91: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	69,  // 92: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	71,  // 93: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	72,  // 94: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	73,  // 95: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	75,  // 96: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	126, // 97: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	127, // 98: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	76,  // 99: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	81,  // 100: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	27,  // 101: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	82,  // 102: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	84,  // 103: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	84,  // 104: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	86,  // 105: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	87,  // 106: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	89,  // 107: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	90,  // 108: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	16,  // 109: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	18,  // 110: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	19,  // 111: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	128, // 112: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	129, // 113: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	128, // 114: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	130, // 115: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	131, // 116: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	131, // 117: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	131, // 118: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	131, // 119: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	132, // 120: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	132, // 121: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	132, // 122: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	22,  // 123: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	23,  // 124: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	25,  // 125: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	28,  // 126: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	30,  // 127: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	28,  // 128: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 129: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 130: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 131: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 132: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	36,  // 133: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	28,  // 134: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	28,  // 135: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	28,  // 136: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	28,  // 137: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	28,  // 138: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	28,  // 139: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	28,  // 140: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	133, // 141: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	133, // 142: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	28,  // 143: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	133, // 144: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	38,  // 145: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	40,  // 146: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	42,  // 147: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	44,  // 148: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	42,  // 149: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 150: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 151: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 152: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 153: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 154: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 155: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 156: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	14,  // 157: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	47,  // 158: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	49,  // 159: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	51,  // 160: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	51,  // 161: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	54,  // 162: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	56,  // 163: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	58,  // 164: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	80,  // 165: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	80,  // 166: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	60,  // 167: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	134, // 168: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	134, // 169: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	134, // 170: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	135, // 171: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	136, // 172: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	137, // 173: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	138, // 174: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	139, // 175: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	137, // 176: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	140, // 177: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	141, // 178: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	141, // 179: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	62,  // 180: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	64,  // 181: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	66,  // 182: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	68,  // 183: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	70,  // 184: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	70,  // 185: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	70,  // 186: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	74,  // 187: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	74,  // 188: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	142, // 189: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	143, // 190: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	77,  // 191: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	19,  // 192: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	30,  // 193: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	83,  // 194: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	85,  // 195: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	85,  // 196: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	88,  // 197: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	88,  // 198: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	85,  // 199: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	91,  // 200: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	109, // [109:201] is the sub-list for method output_type
+	17,  // [17:109] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5890,6 +5964,7 @@ func file_cluster_proto_init() {
 	file_maintenance_proto_init()
 	file_network_proto_init()
 	file_user_proto_init()
+	file_web_proto_init()
 	file_cluster_proto_msgTypes[26].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),
 		(*ImportTemplateRequest_Data)(nil),

@@ -92,6 +92,11 @@ const (
 	Cluster_SetUserRole_FullMethodName              = "/vz.v1.Cluster/SetUserRole"
 	Cluster_RemoveUser_FullMethodName               = "/vz.v1.Cluster/RemoveUser"
 	Cluster_ListUsers_FullMethodName                = "/vz.v1.Cluster/ListUsers"
+	Cluster_CreateAPIToken_FullMethodName           = "/vz.v1.Cluster/CreateAPIToken"
+	Cluster_ListAPITokens_FullMethodName            = "/vz.v1.Cluster/ListAPITokens"
+	Cluster_RevokeAPIToken_FullMethodName           = "/vz.v1.Cluster/RevokeAPIToken"
+	Cluster_Login_FullMethodName                    = "/vz.v1.Cluster/Login"
+	Cluster_GetCaller_FullMethodName                = "/vz.v1.Cluster/GetCaller"
 	Cluster_ReadAudit_FullMethodName                = "/vz.v1.Cluster/ReadAudit"
 	Cluster_MasterAudit_FullMethodName              = "/vz.v1.Cluster/MasterAudit"
 	Cluster_CreateToken_FullMethodName              = "/vz.v1.Cluster/CreateToken"
@@ -103,11 +108,14 @@ const (
 	Cluster_DropAuthority_FullMethodName            = "/vz.v1.Cluster/DropAuthority"
 	Cluster_GossipKeys_FullMethodName               = "/vz.v1.Cluster/GossipKeys"
 	Cluster_ChangeGossipKey_FullMethodName          = "/vz.v1.Cluster/ChangeGossipKey"
+	Cluster_Overview_FullMethodName                 = "/vz.v1.Cluster/Overview"
+	Cluster_GetUsageHistory_FullMethodName          = "/vz.v1.Cluster/GetUsageHistory"
 	Cluster_Verify_FullMethodName                   = "/vz.v1.Cluster/Verify"
 	Cluster_LabelNode_FullMethodName                = "/vz.v1.Cluster/LabelNode"
 	Cluster_CreateContainers_FullMethodName         = "/vz.v1.Cluster/CreateContainers"
 	Cluster_ExplainPlacement_FullMethodName         = "/vz.v1.Cluster/ExplainPlacement"
 	Cluster_Rebalance_FullMethodName                = "/vz.v1.Cluster/Rebalance"
+	Cluster_ProposeRebalance_FullMethodName         = "/vz.v1.Cluster/ProposeRebalance"
 	Cluster_SetRebalance_FullMethodName             = "/vz.v1.Cluster/SetRebalance"
 	Cluster_RebalanceStatus_FullMethodName          = "/vz.v1.Cluster/RebalanceStatus"
 	Cluster_ControlPlan_FullMethodName              = "/vz.v1.Cluster/ControlPlan"
@@ -228,6 +236,15 @@ type ClusterClient interface {
 	// RemoveUser ends what a user may do; his open streams are cut off.
 	RemoveUser(ctx context.Context, in *RemoveUserRequest, opts ...grpc.CallOption) (*RemoveUserResponse, error)
 	ListUsers(ctx context.Context, in *ListUsersRequest, opts ...grpc.CallOption) (*ListUsersResponse, error)
+	// CreateAPIToken makes a token of the REST API known, or a login link. Its secret stays with the client. The caller needs a certificate.
+	CreateAPIToken(ctx context.Context, in *CreateAPITokenRequest, opts ...grpc.CallOption) (*APITokenResponse, error)
+	ListAPITokens(ctx context.Context, in *ListAPITokensRequest, opts ...grpc.CallOption) (*ListAPITokensResponse, error)
+	// RevokeAPIToken ends a token, a login link or a browser's session; its open streams are cut off.
+	RevokeAPIToken(ctx context.Context, in *RevokeAPITokenRequest, opts ...grpc.CallOption) (*RevokeAPITokenResponse, error)
+	// Login exchanges the login link with which it is called for a browser's session.
+	Login(ctx context.Context, in *LoginRequest, opts ...grpc.CallOption) (*APITokenResponse, error)
+	// GetCaller tells who calls, and with which role.
+	GetCaller(ctx context.Context, in *GetCallerRequest, opts ...grpc.CallOption) (*GetCallerResponse, error)
 	// ReadAudit puts the audit logs of all masters together.
 	ReadAudit(ctx context.Context, in *ReadAuditRequest, opts ...grpc.CallOption) (*ReadAuditResponse, error)
 	// MasterAudit is ReadAudit of the master that is asked, never forwarded.
@@ -249,6 +266,10 @@ type ClusterClient interface {
 	GossipKeys(ctx context.Context, in *GossipKeysRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error)
 	// ChangeGossipKey takes one step of a rotation: add, use, remove.
 	ChangeGossipKey(ctx context.Context, in *ChangeGossipKeyRequest, opts ...grpc.CallOption) (*GossipKeysResponse, error)
+	// Overview sums the cluster up, in a size that does not grow with it.
+	Overview(ctx context.Context, in *OverviewRequest, opts ...grpc.CallOption) (*OverviewResponse, error)
+	// GetUsageHistory returns the leader's samples of a container's load, oldest first.
+	GetUsageHistory(ctx context.Context, in *GetUsageHistoryRequest, opts ...grpc.CallOption) (*GetUsageHistoryResponse, error)
 	// Verify looks for what is wrong in the cluster.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error)
 	// LabelNode changes what the operator says of a host.
@@ -259,6 +280,8 @@ type ClusterClient interface {
 	ExplainPlacement(ctx context.Context, in *ExplainPlacementRequest, opts ...grpc.CallOption) (*ExplainPlacementResponse, error)
 	// Rebalance plans moves that balance the cluster; unless it is a dry run, the plan is stored and carried out.
 	Rebalance(ctx context.Context, in *RebalanceRequest, opts ...grpc.CallOption) (*PlanResponse, error)
+	// ProposeRebalance is Rebalance, but the stored plan waits for approval.
+	ProposeRebalance(ctx context.Context, in *RebalanceRequest, opts ...grpc.CallOption) (*PlanResponse, error)
 	// SetRebalance changes how the cluster balances itself.
 	SetRebalance(ctx context.Context, in *SetRebalanceRequest, opts ...grpc.CallOption) (*RebalanceStatusResponse, error)
 	RebalanceStatus(ctx context.Context, in *RebalanceStatusRequest, opts ...grpc.CallOption) (*RebalanceStatusResponse, error)
@@ -988,6 +1011,56 @@ func (c *clusterClient) ListUsers(ctx context.Context, in *ListUsersRequest, opt
 	return out, nil
 }
 
+func (c *clusterClient) CreateAPIToken(ctx context.Context, in *CreateAPITokenRequest, opts ...grpc.CallOption) (*APITokenResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(APITokenResponse)
+	err := c.cc.Invoke(ctx, Cluster_CreateAPIToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListAPITokens(ctx context.Context, in *ListAPITokensRequest, opts ...grpc.CallOption) (*ListAPITokensResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListAPITokensResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListAPITokens_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RevokeAPIToken(ctx context.Context, in *RevokeAPITokenRequest, opts ...grpc.CallOption) (*RevokeAPITokenResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RevokeAPITokenResponse)
+	err := c.cc.Invoke(ctx, Cluster_RevokeAPIToken_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) Login(ctx context.Context, in *LoginRequest, opts ...grpc.CallOption) (*APITokenResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(APITokenResponse)
+	err := c.cc.Invoke(ctx, Cluster_Login_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) GetCaller(ctx context.Context, in *GetCallerRequest, opts ...grpc.CallOption) (*GetCallerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetCallerResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetCaller_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) ReadAudit(ctx context.Context, in *ReadAuditRequest, opts ...grpc.CallOption) (*ReadAuditResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReadAuditResponse)
@@ -1098,6 +1171,26 @@ func (c *clusterClient) ChangeGossipKey(ctx context.Context, in *ChangeGossipKey
 	return out, nil
 }
 
+func (c *clusterClient) Overview(ctx context.Context, in *OverviewRequest, opts ...grpc.CallOption) (*OverviewResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(OverviewResponse)
+	err := c.cc.Invoke(ctx, Cluster_Overview_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) GetUsageHistory(ctx context.Context, in *GetUsageHistoryRequest, opts ...grpc.CallOption) (*GetUsageHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetUsageHistoryResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetUsageHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VerifyResponse)
@@ -1142,6 +1235,16 @@ func (c *clusterClient) Rebalance(ctx context.Context, in *RebalanceRequest, opt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PlanResponse)
 	err := c.cc.Invoke(ctx, Cluster_Rebalance_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ProposeRebalance(ctx context.Context, in *RebalanceRequest, opts ...grpc.CallOption) (*PlanResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanResponse)
+	err := c.cc.Invoke(ctx, Cluster_ProposeRebalance_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1311,6 +1414,15 @@ type ClusterServer interface {
 	// RemoveUser ends what a user may do; his open streams are cut off.
 	RemoveUser(context.Context, *RemoveUserRequest) (*RemoveUserResponse, error)
 	ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error)
+	// CreateAPIToken makes a token of the REST API known, or a login link. Its secret stays with the client. The caller needs a certificate.
+	CreateAPIToken(context.Context, *CreateAPITokenRequest) (*APITokenResponse, error)
+	ListAPITokens(context.Context, *ListAPITokensRequest) (*ListAPITokensResponse, error)
+	// RevokeAPIToken ends a token, a login link or a browser's session; its open streams are cut off.
+	RevokeAPIToken(context.Context, *RevokeAPITokenRequest) (*RevokeAPITokenResponse, error)
+	// Login exchanges the login link with which it is called for a browser's session.
+	Login(context.Context, *LoginRequest) (*APITokenResponse, error)
+	// GetCaller tells who calls, and with which role.
+	GetCaller(context.Context, *GetCallerRequest) (*GetCallerResponse, error)
 	// ReadAudit puts the audit logs of all masters together.
 	ReadAudit(context.Context, *ReadAuditRequest) (*ReadAuditResponse, error)
 	// MasterAudit is ReadAudit of the master that is asked, never forwarded.
@@ -1332,6 +1444,10 @@ type ClusterServer interface {
 	GossipKeys(context.Context, *GossipKeysRequest) (*GossipKeysResponse, error)
 	// ChangeGossipKey takes one step of a rotation: add, use, remove.
 	ChangeGossipKey(context.Context, *ChangeGossipKeyRequest) (*GossipKeysResponse, error)
+	// Overview sums the cluster up, in a size that does not grow with it.
+	Overview(context.Context, *OverviewRequest) (*OverviewResponse, error)
+	// GetUsageHistory returns the leader's samples of a container's load, oldest first.
+	GetUsageHistory(context.Context, *GetUsageHistoryRequest) (*GetUsageHistoryResponse, error)
 	// Verify looks for what is wrong in the cluster.
 	Verify(context.Context, *VerifyRequest) (*VerifyResponse, error)
 	// LabelNode changes what the operator says of a host.
@@ -1342,6 +1458,8 @@ type ClusterServer interface {
 	ExplainPlacement(context.Context, *ExplainPlacementRequest) (*ExplainPlacementResponse, error)
 	// Rebalance plans moves that balance the cluster; unless it is a dry run, the plan is stored and carried out.
 	Rebalance(context.Context, *RebalanceRequest) (*PlanResponse, error)
+	// ProposeRebalance is Rebalance, but the stored plan waits for approval.
+	ProposeRebalance(context.Context, *RebalanceRequest) (*PlanResponse, error)
 	// SetRebalance changes how the cluster balances itself.
 	SetRebalance(context.Context, *SetRebalanceRequest) (*RebalanceStatusResponse, error)
 	RebalanceStatus(context.Context, *RebalanceStatusRequest) (*RebalanceStatusResponse, error)
@@ -1551,6 +1669,21 @@ func (UnimplementedClusterServer) RemoveUser(context.Context, *RemoveUserRequest
 func (UnimplementedClusterServer) ListUsers(context.Context, *ListUsersRequest) (*ListUsersResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListUsers not implemented")
 }
+func (UnimplementedClusterServer) CreateAPIToken(context.Context, *CreateAPITokenRequest) (*APITokenResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CreateAPIToken not implemented")
+}
+func (UnimplementedClusterServer) ListAPITokens(context.Context, *ListAPITokensRequest) (*ListAPITokensResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListAPITokens not implemented")
+}
+func (UnimplementedClusterServer) RevokeAPIToken(context.Context, *RevokeAPITokenRequest) (*RevokeAPITokenResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeAPIToken not implemented")
+}
+func (UnimplementedClusterServer) Login(context.Context, *LoginRequest) (*APITokenResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Login not implemented")
+}
+func (UnimplementedClusterServer) GetCaller(context.Context, *GetCallerRequest) (*GetCallerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetCaller not implemented")
+}
 func (UnimplementedClusterServer) ReadAudit(context.Context, *ReadAuditRequest) (*ReadAuditResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadAudit not implemented")
 }
@@ -1584,6 +1717,12 @@ func (UnimplementedClusterServer) GossipKeys(context.Context, *GossipKeysRequest
 func (UnimplementedClusterServer) ChangeGossipKey(context.Context, *ChangeGossipKeyRequest) (*GossipKeysResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ChangeGossipKey not implemented")
 }
+func (UnimplementedClusterServer) Overview(context.Context, *OverviewRequest) (*OverviewResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Overview not implemented")
+}
+func (UnimplementedClusterServer) GetUsageHistory(context.Context, *GetUsageHistoryRequest) (*GetUsageHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetUsageHistory not implemented")
+}
 func (UnimplementedClusterServer) Verify(context.Context, *VerifyRequest) (*VerifyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Verify not implemented")
 }
@@ -1598,6 +1737,9 @@ func (UnimplementedClusterServer) ExplainPlacement(context.Context, *ExplainPlac
 }
 func (UnimplementedClusterServer) Rebalance(context.Context, *RebalanceRequest) (*PlanResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Rebalance not implemented")
+}
+func (UnimplementedClusterServer) ProposeRebalance(context.Context, *RebalanceRequest) (*PlanResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ProposeRebalance not implemented")
 }
 func (UnimplementedClusterServer) SetRebalance(context.Context, *SetRebalanceRequest) (*RebalanceStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetRebalance not implemented")
@@ -2702,6 +2844,96 @@ func _Cluster_ListUsers_Handler(srv interface{}, ctx context.Context, dec func(i
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_CreateAPIToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CreateAPITokenRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).CreateAPIToken(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_CreateAPIToken_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).CreateAPIToken(ctx, req.(*CreateAPITokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListAPITokens_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListAPITokensRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListAPITokens(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListAPITokens_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListAPITokens(ctx, req.(*ListAPITokensRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RevokeAPIToken_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeAPITokenRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RevokeAPIToken(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RevokeAPIToken_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RevokeAPIToken(ctx, req.(*RevokeAPITokenRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_Login_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(LoginRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).Login(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_Login_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).Login(ctx, req.(*LoginRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetCaller_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetCallerRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetCaller(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetCaller_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetCaller(ctx, req.(*GetCallerRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_ReadAudit_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadAuditRequest)
 	if err := dec(in); err != nil {
@@ -2900,6 +3132,42 @@ func _Cluster_ChangeGossipKey_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_Overview_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(OverviewRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).Overview(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_Overview_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).Overview(ctx, req.(*OverviewRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetUsageHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetUsageHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetUsageHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetUsageHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetUsageHistory(ctx, req.(*GetUsageHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_Verify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VerifyRequest)
 	if err := dec(in); err != nil {
@@ -2986,6 +3254,24 @@ func _Cluster_Rebalance_Handler(srv interface{}, ctx context.Context, dec func(i
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).Rebalance(ctx, req.(*RebalanceRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ProposeRebalance_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RebalanceRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ProposeRebalance(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ProposeRebalance_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ProposeRebalance(ctx, req.(*RebalanceRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3279,6 +3565,26 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_ListUsers_Handler,
 		},
 		{
+			MethodName: "CreateAPIToken",
+			Handler:    _Cluster_CreateAPIToken_Handler,
+		},
+		{
+			MethodName: "ListAPITokens",
+			Handler:    _Cluster_ListAPITokens_Handler,
+		},
+		{
+			MethodName: "RevokeAPIToken",
+			Handler:    _Cluster_RevokeAPIToken_Handler,
+		},
+		{
+			MethodName: "Login",
+			Handler:    _Cluster_Login_Handler,
+		},
+		{
+			MethodName: "GetCaller",
+			Handler:    _Cluster_GetCaller_Handler,
+		},
+		{
 			MethodName: "ReadAudit",
 			Handler:    _Cluster_ReadAudit_Handler,
 		},
@@ -3323,6 +3629,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_ChangeGossipKey_Handler,
 		},
 		{
+			MethodName: "Overview",
+			Handler:    _Cluster_Overview_Handler,
+		},
+		{
+			MethodName: "GetUsageHistory",
+			Handler:    _Cluster_GetUsageHistory_Handler,
+		},
+		{
 			MethodName: "Verify",
 			Handler:    _Cluster_Verify_Handler,
 		},
@@ -3341,6 +3655,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Rebalance",
 			Handler:    _Cluster_Rebalance_Handler,
+		},
+		{
+			MethodName: "ProposeRebalance",
+			Handler:    _Cluster_ProposeRebalance_Handler,
 		},
 		{
 			MethodName: "SetRebalance",

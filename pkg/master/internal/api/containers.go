@@ -170,8 +170,14 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 	if _, ok := st.Nodes().Get(r.Node); r.Node != "" && !ok {
 		return nil, rpcerr.UnknownNode(r.Node)
 	}
+	words, err := searchWords(r.Search)
+	if err != nil {
+		return nil, err
+	}
 	page := newPager(r.Page)
-	for c := range st.Containers().Where(func(c *cluster.Container) bool { return (r.Node == "" || c.Node == r.Node) && page.take(c.CTID) }) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool {
+		return (r.Node == "" || c.Node == r.Node) && words.container(c) && page.take(c.CTID)
+	}) {
 		if err := add(c); err != nil {
 			return nil, err
 		}

@@ -3,7 +3,10 @@ package api
 import (
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -74,17 +77,20 @@ func migrationResponse(m cluster.Migration, seen session.Snapshot) (*vzpb.Migrat
 	if err != nil {
 		return nil, err
 	}
-	out := &vzpb.MigrationResponse{Json: b}
+	return &vzpb.MigrationResponse{Json: b, Progress: progressOf(m, seen)}, nil
+}
+
+// progressOf is what the agents report of an open migration; nil: nothing.
+func progressOf(m cluster.Migration, seen session.Snapshot) *vzpb.Progress {
 	if m.Closed {
-		return out, nil
+		return nil
 	}
 	for _, end := range []struct{ node, role string }{{m.Source, session.RoleSource}, {m.Target, session.RoleTarget}} {
 		if sr, ok := session.SideOf(seen.Nodes[end.node], m.ID, end.role); ok && sr.Progress != nil {
-			out.Progress = sr.Progress
-			break
+			return sr.Progress
 		}
 	}
-	return out, nil
+	return nil
 }
 
 // ListMigrations implements the Cluster service.
@@ -101,9 +107,19 @@ func (s *Server) ListMigrations(ctx context.Context, r *vzpb.ListMigrationsReque
 	}
 	out := &vzpb.ListMigrationsResponse{}
 	page := newPager(r.Page)
-	for m := range st.Migrations().Where(func(m *cluster.Migration) bool {
-		return (ctid == "" || m.CTID == ctid) && (r.All || !m.Closed) && page.take(m.ID)
+	keys := map[string]string{} // a migration's ID by its place in the list
+	for range st.Migrations().Where(func(m *cluster.Migration) bool {
+		if (ctid == "" || m.CTID == ctid) && (r.All || !m.Closed) {
+			keys[migrationKey(m.ID, r.NewestFirst)] = m.ID
+		}
+		return false // keeps none, so none is copied
 	}) {
+	}
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		if !page.take(key) {
+			continue
+		}
+		m, _ := st.Migrations().Get(keys[key])
 		one, err := migrationResponse(m, seen)
 		if err != nil {
 			return nil, err
@@ -112,6 +128,15 @@ func (s *Server) ListMigrations(ctx context.Context, r *vzpb.ListMigrationsReque
 	}
 	out.NextPageToken = page.next
 	return out, nil
+}
+
+// migrationKey sorts as a migration is listed.
+func migrationKey(id string, newestFirst bool) string {
+	if !newestFirst {
+		return id
+	}
+	number, _ := strconv.ParseUint(id, 10, 64)
+	return fmt.Sprintf("%016x", ^number)
 }
 
 // progressPeriod is how often live progress is sent between two changes of the record.

@@ -21,6 +21,16 @@ import (
 // Rebalance implements the Cluster service. An operator's plan is about everything that the scheduler weighs, and neither cooldown nor
 // budget bind it.
 func (s *Server) Rebalance(ctx context.Context, r *vzpb.RebalanceRequest) (*vzpb.PlanResponse, error) {
+	return s.plan(ctx, "Rebalance", r, cluster.PlanRunning)
+}
+
+// ProposeRebalance implements the Cluster service.
+func (s *Server) ProposeRebalance(ctx context.Context, r *vzpb.RebalanceRequest) (*vzpb.PlanResponse, error) {
+	return s.plan(ctx, "ProposeRebalance", r, cluster.PlanAdvised)
+}
+
+// plan makes an operator's plan, which begins in the given state.
+func (s *Server) plan(ctx context.Context, method string, r *vzpb.RebalanceRequest, state cluster.PlanState) (*vzpb.PlanResponse, error) {
 	if r.MinGain < 0 {
 		return nil, rpcerr.Invalid("gain", strconv.FormatFloat(r.MinGain, 'g', -1, 64), "negative", "for example 0.01")
 	}
@@ -53,11 +63,12 @@ func (s *Server) Rebalance(ctx context.Context, r *vzpb.RebalanceRequest) (*vzpb
 	}), now)
 	plan.Reason = whyNot
 	plan.Warnings = append(plan.Warnings, screening.Warnings()...)
-	plan.Cause, plan.State = "asked for by an operator", cluster.PlanRunning
+	plan.Cause, plan.State = "asked for by an operator", state
+	plan.Nodes = rebalance.Effect(st, v.Snapshot, plan.Steps)
 	if r.DryRun {
 		return planResponse(plan)
 	}
-	st, id, _, err := s.mutate(ctx, "Rebalance", r, func(tx *store.Tx, now time.Time) (string, error) {
+	st, id, _, err := s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
 		for p := range tx.Plans().All() {
 			if p.State == cluster.PlanRunning {
 				return "", rpcerr.Refuse("plan %s is being carried out; wait for its end or stop it ('rebalance stop')", p.ID)

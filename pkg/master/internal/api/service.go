@@ -35,6 +35,11 @@ func (s *Server) Status(ctx context.Context, _ *vzpb.StatusRequest) (*vzpb.Statu
 	if err != nil {
 		return nil, err
 	}
+	b, err := record.Encode(s.status(st))
+	return &vzpb.StatusResponse{Json: b}, err
+}
+
+func (s *Server) status(st *store.State) cluster.Status {
 	out := cluster.Status{
 		Rev: uint64(st.Rev()), Version: cluster.Version, Templates: st.Templates().Len(),
 		Alarms:     s.peers.Alarms(),
@@ -72,8 +77,7 @@ func (s *Server) Status(ctx context.Context, _ *vzpb.StatusRequest) (*vzpb.Statu
 			out.Gossip[string(g.State)]++
 		}
 	}
-	b, err := record.Encode(out)
-	return &vzpb.StatusResponse{Json: b}, err
+	return out
 }
 
 // GetOperation implements the Cluster service.

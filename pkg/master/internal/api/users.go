@@ -81,7 +81,7 @@ func (s *Server) RenewUser(ctx context.Context, r *vzpb.RenewUserRequest) (*vzpb
 			return "", unknownUser(name)
 		}
 		if !own {
-			u.Certificates = nil // the key may be in wrong hands
+			u.Certificates, u.Tokens = nil, nil // the key may be in wrong hands
 		}
 		u = u.WithCertificate(cert, now)
 		u.Changed = now
@@ -144,6 +144,7 @@ func shownUser(u cluster.User) cluster.User {
 	for i := range u.Certificates {
 		u.Certificates[i].PEM = ""
 	}
+	u.Tokens = nil
 	return u
 }
 

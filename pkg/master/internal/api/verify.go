@@ -16,13 +16,18 @@ import (
 )
 
 // Verify implements the Cluster service.
-func (s *Server) Verify(ctx context.Context, _ *vzpb.VerifyRequest) (*vzpb.VerifyResponse, error) {
+func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.VerifyResponse, error) {
 	st, seen, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
-	b, err := record.Encode(verify.Check(s.verifySnapshot(ctx, st, seen, time.Now())))
-	return &vzpb.VerifyResponse{Json: b}, err
+	findings := verify.Check(s.verifySnapshot(ctx, st, seen, time.Now()))
+	out := &vzpb.VerifyResponse{Total: uint32(len(findings))}
+	if r.Limit > 0 {
+		findings = findings[:min(r.Limit, out.Total)]
+	}
+	out.Json, err = record.Encode(findings)
+	return out, err
 }
 
 // verifySnapshot puts together what the checks look at.

@@ -22,6 +22,7 @@ type Config struct {
 	Audit                        *audit.Log     // may be nil
 	Gossip                       *member.Config // nil: no gossip
 	Dial                         Dialer
+	URL                          string // of the REST API; empty: none
 }
 
 // Leadership is what the manager may do with this master's current term.

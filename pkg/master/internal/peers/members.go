@@ -47,7 +47,7 @@ func (m *Manager) presence() (cluster.Presence, bool) {
 func (m *Manager) State() cluster.MasterState {
 	p, _ := m.presence()
 	st := m.store.View()
-	out := cluster.MasterState{Presence: p, Version: cluster.Version, Format: store.Format, Applied: uint64(st.Rev())}
+	out := cluster.MasterState{Presence: p, Version: cluster.Version, Format: store.Format, Applied: uint64(st.Rev()), URL: m.cfg.URL}
 	if meta, _ := st.Meta(); meta.ClusterID != "" {
 		out.ClusterID = meta.ClusterID
 	}

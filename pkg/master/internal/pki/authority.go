@@ -118,6 +118,7 @@ func (m *Manager) follow(st *store.State, trust string) error {
 		f.Authorities = append(f.Authorities, a)
 	}
 	for u := range st.Users().All() {
+		u.Tokens = nil // the file does not follow their revocation
 		f.Users = append(f.Users, u)
 	}
 	return m.cfg.Keep(f)

@@ -188,6 +188,9 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 	if err != nil || !changed {
 		return nil, err
 	}
+	if tx.State().FormatInForce() < cluster.Format4 {
+		m.Stats.PreCopy = nil
+	}
 	tx.Migrations().Put(m)
 	if c != nil {
 		tx.Containers().Put(*c)

@@ -61,6 +61,9 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 	to.MemoryRounds = max(to.MemoryRounds, s.MemoryRounds)
 	to.MemoryBytes = max(to.MemoryBytes, s.MemoryBytes)
 	to.MemoryFinal = max(to.MemoryFinal, s.MemoryFinal)
+	if s.PreCopy != nil {
+		to.PreCopy = s.PreCopy
+	}
 	if s.MemoryRate > 0 {
 		to.MemoryRate, to.MemoryDirty = s.MemoryRate, s.MemoryDirty
 	}

@@ -1,0 +1,134 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// apiTokenDoc is a new API token in JSON.
+type apiTokenDoc struct {
+	cluster.APITokenInfo
+	Token string `json:"token"`
+}
+
+func (a *app) apiTokenCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "api-token", Short: "tokens of the REST API, and sessions of the web page", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd.AddCommand(a.apiTokenCreateCommand(), a.apiTokenListCommand(), a.apiTokenRevokeCommand())
+	return cmd
+}
+
+// newAPIToken makes a secret, and has the masters store its hash.
+func (a *app) newAPIToken(ctx context.Context, req *vzpb.CreateAPITokenRequest) (doc apiTokenDoc, err error) {
+	if _, err := a.cluster(); err != nil {
+		return doc, err
+	}
+	token := identity.NewBearer(cmp.Or(req.User, a.self.id.Self().Name))
+	req.OpKey, req.User, req.Hash = newKey(), token.User, token.Hash()
+	resp, err := submit(ctx, a, vzpb.ClusterClient.CreateAPIToken, req)
+	if err != nil {
+		return doc, err
+	}
+	doc.Token = token.Reveal()
+	return doc, decode(resp.Json, &doc.APITokenInfo)
+}
+
+func (a *app) apiTokenCreateCommand() *cobra.Command {
+	req := &vzpb.CreateAPITokenRequest{}
+	cmd := &cobra.Command{
+		Use:   "create [NAME]",
+		Short: "make a token for the REST API; NAME says what it is for",
+		Long:  "make a token for the REST API; NAME says what it is for. The token is printed once: the cluster keeps only a hash of it.",
+		Args:  optional("NAME"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				req.Name = args[0]
+			}
+			doc, err := a.newAPIToken(cmd.Context(), req)
+			if err != nil {
+				return err
+			}
+			if !a.json {
+				fmt.Fprintf(a.err, "token %s of user %s (%s), good until %s\n", doc.ID, doc.User, doc.Role, stamp(doc.Expires))
+			}
+			return a.result(doc, "%s", doc.Token)
+		}),
+	}
+	f := cmd.Flags()
+	f.StringVar(&req.User, "user", "", "make it for the user `NAME`; needs the role admin (default: yourself)")
+	f.StringVar(&req.Role, "role", "", "the most that it may do: `ROLE` is viewer, operator or admin (default: its user's role)")
+	f.Var(&param{typ: "DURATION", set: func(s string) error {
+		life, err := parseDuration(s)
+		req.TtlNs = int64(max(life, time.Nanosecond))
+		return err
+	}}, "duration", "how long it is good, up to 366 days (default 720h)")
+	return cmd
+}
+
+const apiTokenStandard = "id,user,kind,role,expires,name"
+
+func (a *app) apiTokenListCommand() *cobra.Command {
+	var l listFlags
+	req := &vzpb.ListAPITokensRequest{}
+	cmd := &cobra.Command{
+		Use:   "list",
+		Short: "list your API tokens, login links and browser sessions",
+		Args:  operands(),
+		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+			if done, err := checkList(a, &l, apiTokenColumns(), apiTokenStandard); done || err != nil {
+				return err
+			}
+			resp, err := query(cmd.Context(), a, vzpb.ClusterClient.ListAPITokens, req)
+			if err != nil {
+				return err
+			}
+			docs := []cluster.APITokenInfo{}
+			if err := decode(resp.Json, &docs); err != nil {
+				return err
+			}
+			return table(a, &l, apiTokenColumns(), apiTokenStandard, docs)
+		}),
+	}
+	l.register(cmd.Flags())
+	cmd.Flags().BoolVarP(&req.All, "all", "a", false, "those of every user; needs the role admin")
+	return cmd
+}
+
+func apiTokenColumns() []cli.Column[cluster.APITokenInfo] {
+	type d = cluster.APITokenInfo
+	return []cli.Column[d]{
+		{Name: "id", Title: "TOKEN", Help: "its id", Value: func(r d) any { return r.ID }},
+		{Name: "user", Title: "USER", Help: "as whom it acts", Value: func(r d) any { return r.User }},
+		{Name: "kind", Title: "KIND", Help: "api, login or session", Value: func(r d) any { return string(r.Kind) }},
+		{Name: "role", Title: "ROLE", Help: "what it may do", Value: func(r d) any { return string(r.Role) }},
+		{Name: "created", Title: "CREATED", Help: "when it was made", Value: func(r d) any { return stamp(r.Created) }},
+		{Name: "expires", Title: "EXPIRES", Help: "when it ends", Value: func(r d) any { return stamp(r.Expires) }},
+		{Name: "name", Title: "NAME", Help: "what it is for", Value: func(r d) any { return r.Name }},
+	}
+}
+
+func (a *app) apiTokenRevokeCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "revoke TOKEN",
+		Short: "end a token or a session at once; TOKEN is its id, or the token itself",
+		Args:  operands("TOKEN"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			req := &vzpb.RevokeAPITokenRequest{OpKey: newKey(), Id: args[0]}
+			if token, ok := identity.ParseBearer(req.Id); ok {
+				req.Id = cluster.APIToken{Hash: token.Hash()}.ID()
+			}
+			if _, err := submit(cmd.Context(), a, vzpb.ClusterClient.RevokeAPIToken, req); err != nil {
+				return err
+			}
+			return a.result(map[string]string{"id": req.Id, "op": req.OpKey}, "token %s is revoked", req.Id)
+		}),
+	}
+}

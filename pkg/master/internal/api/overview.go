@@ -1,0 +1,122 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// What an overview lists at most.
+const (
+	overviewNodes      = 60 // unless more are asked for
+	overviewContainers = 24 // of each node
+	overviewMoves      = 50
+)
+
+// Overview implements the Cluster service.
+func (s *Server) Overview(ctx context.Context, r *vzpb.OverviewRequest) (*vzpb.OverviewResponse, error) {
+	words, err := searchWords(r.Search)
+	if err != nil {
+		return nil, err
+	}
+	t, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+	st, seen, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := cluster.Overview{Status: s.status(st), Nodes: []cluster.NodeSummary{}, Moves: openMoves(st, seen)}
+	all := summarizeNodes(st)
+	for n := range st.Nodes().Values() {
+		sum := all[n.Name]
+		if n.State == cluster.NodeOnline {
+			out.Capacity, out.Reserved = out.Capacity.Add(sum.Capacity), out.Reserved.Add(sum.Reserved)
+		}
+		if words.node(&n) {
+			out.Nodes = append(out.Nodes, *sum)
+		}
+	}
+	slices.SortStableFunc(out.Nodes, func(a, b cluster.NodeSummary) int { return attention(b) - attention(a) })
+	out.Matching = len(out.Nodes)
+	out.Nodes = out.Nodes[:min(out.Matching, int(min(cmp.Or(r.Limit, overviewNodes), maxPage)))]
+	for i := range out.Nodes {
+		if l, ok := t.Meter.Host(out.Nodes[i].Name); ok {
+			out.Nodes[i].Load = &l
+		}
+	}
+	b, err := record.Encode(out)
+	return &vzpb.OverviewResponse{Json: b}, err
+}
+
+func summarizeNodes(st *store.State) map[string]*cluster.NodeSummary {
+	all := map[string]*cluster.NodeSummary{}
+	for n := range st.Nodes().Values() {
+		all[n.Name] = &cluster.NodeSummary{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Maintenance: n.Maintenance.State,
+			Capacity: n.Info.Capacity, Containers: []cluster.ContainerSummary{}}
+	}
+	for c := range st.Containers().Values() {
+		n := all[c.Node]
+		if n == nil {
+			continue
+		}
+		n.Reserved = n.Reserved.Add(c.Spec.Resources)
+		if c.State == cluster.ContainerRunning {
+			n.Running++
+		}
+		if n.Total++; n.Total <= overviewContainers {
+			n.Containers = append(n.Containers, cluster.ContainerSummary{CTID: c.CTID, Name: c.Name, State: c.State, Moving: c.Migration != ""})
+		}
+	}
+	return all
+}
+
+// attention ranks how much a node needs to be seen.
+func attention(n cluster.NodeSummary) int {
+	switch {
+	case n.State != cluster.NodeOnline:
+		return 2
+	case n.Cordoned || n.Maintenance != "":
+		return 1
+	}
+	return 0
+}
+
+func openMoves(st *store.State, seen session.Snapshot) []cluster.MoveSummary {
+	moves, queued := []cluster.MoveSummary{}, []cluster.MoveSummary{}
+	for m := range st.Migrations().Where(func(m *cluster.Migration) bool { return !m.Closed }) {
+		c, _ := st.Containers().Get(m.CTID)
+		p := progressOf(m, seen)
+		one := cluster.MoveSummary{ID: m.ID, Name: c.Name, MoveProgress: cluster.MoveProgress{CTID: m.CTID, From: m.Source, To: m.Target, Phase: m.Phase,
+			What: p.GetWhat(), DoneBytes: p.GetDoneBytes(), TotalBytes: p.GetTotalBytes(), RateBPS: p.GetRateBps()}}
+		if m.Phase == cluster.PhasePending {
+			queued = append(queued, one)
+		} else {
+			moves = append(moves, one)
+		}
+	}
+	moves = append(moves, queued...)
+	return moves[:min(len(moves), overviewMoves)]
+}
+
+// GetUsageHistory implements the Cluster service.
+func (s *Server) GetUsageHistory(ctx context.Context, r *vzpb.GetUsageHistoryRequest) (*vzpb.GetUsageHistoryResponse, error) {
+	t, st, err := s.freshTerm(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, ok := st.FindContainer(r.Name)
+	if !ok {
+		return nil, rpcerr.UnknownContainer(r.Name)
+	}
+	b, err := record.Encode(t.Meter.History(c.CTID))
+	return &vzpb.GetUsageHistoryResponse{Json: b}, err
+}

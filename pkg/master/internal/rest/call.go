@@ -1,0 +1,148 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+	"strings"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/dynamicpb"
+
+	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+)
+
+// call is one request to a route.
+type call struct {
+	http.ResponseWriter
+	control *http.ResponseController
+	req     *http.Request
+	server  *Server
+	route   *route
+	peer    identity.Peer
+	// ctx names the peer to the Cluster service. A call made without it would have the master's own rights.
+	ctx context.Context
+}
+
+func (s *Server) serve(r *route) http.HandlerFunc {
+	return func(w http.ResponseWriter, req *http.Request) {
+		peer, err := claimed(req)
+		if err != nil {
+			fail(w, err)
+			return
+		}
+		md := metadata.MD{}
+		auth.Forward(identity.NewContext(context.Background(), peer), md)
+		ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(req.Context(), md))
+		defer cancel()
+		c := &call{ResponseWriter: w, control: http.NewResponseController(w), req: req, server: s, route: r, peer: peer, ctx: ctx}
+		serve := (*call).plain
+		if r.custom != nil {
+			serve = r.custom.serve
+		}
+		if err := serve(c); err != nil {
+			fail(w, err)
+		}
+	}
+}
+
+// claimed is who the request says it is from: by its bearer token, else its cookie, else its certificate. The leader checks the claim.
+func claimed(req *http.Request) (identity.Peer, error) {
+	token, given := "", false
+	if header := req.Header.Get("Authorization"); header != "" {
+		if scheme, rest, _ := strings.Cut(header, " "); strings.EqualFold(scheme, "Bearer") {
+			token = rest
+		}
+		given = true
+	} else if cookie, err := req.Cookie(cookieName(req)); err == nil {
+		token, given = cookie.Value, true
+	}
+	if b, ok := identity.ParseBearer(token); ok {
+		return b.Peer(), nil
+	} else if given {
+		return identity.Peer{}, status.Error(codes.Unauthenticated, "that is no API token; send 'Authorization: Bearer vzt1.USER.SECRET', copied whole")
+	}
+	if req.TLS != nil && len(req.TLS.VerifiedChains) > 0 {
+		if p, err := identity.PeerOf(req.TLS.PeerCertificates[0]); err == nil && p.Kind == identity.User {
+			return p, nil
+		}
+	}
+	return identity.Peer{}, status.Error(codes.Unauthenticated, "the request has neither a token nor a user's certificate; 'vzctl-cluster api-token create' makes a token")
+}
+
+// plain serves a route that needs no handler of its own.
+func (c *call) plain() error {
+	fields, err := c.fields()
+	if err != nil {
+		return err
+	}
+	if c.route.streams() {
+		return c.follow(fields, func(m protoreflect.Message) ([]event, error) {
+			data, err := render(m)
+			return []event{{data: data}}, err
+		})
+	}
+	out, err := c.invoke(fields)
+	if err != nil {
+		return err
+	}
+	return c.reply(out)
+}
+
+func (c *call) reply(v any) error { return write(c.ResponseWriter, http.StatusOK, mediaJSON, v) }
+
+// invoke calls the route's method and renders its answer.
+func (c *call) invoke(fields object) (object, error) {
+	r := c.route
+	if r.method.IsStreamingServer() {
+		next, err := c.open(fields)
+		if err != nil {
+			return nil, err
+		}
+		first, err := next()
+		if err != nil {
+			return nil, err
+		}
+		return render(first)
+	}
+	in, err := message(r.method.Input(), fields)
+	if err != nil {
+		return nil, err
+	}
+	out := dynamicpb.NewMessage(r.method.Output())
+	if err := c.server.cfg.Cluster.Invoke(c.ctx, r.fullMethod(), in, out); err != nil {
+		return nil, err
+	}
+	if r.record {
+		return render(out, r.method.Output().Fields().ByName("json"))
+	}
+	if !r.single {
+		return render(out)
+	}
+	list := out.Get(listOf(r.method.Output())).List()
+	if list.Len() == 0 {
+		return nil, status.Errorf(codes.NotFound, "%.200s: unknown", c.req.URL.Path)
+	}
+	return render(list.Get(0).Message())
+}
+
+// open calls a method that streams its answers.
+func (c *call) open(fields object) (next func() (protoreflect.Message, error), err error) {
+	in, err := message(c.route.method.Input(), fields)
+	if err != nil {
+		return nil, err
+	}
+	stream, err := c.server.cfg.Cluster.NewStream(c.ctx, &grpc.StreamDesc{ServerStreams: true}, c.route.fullMethod())
+	if err != nil {
+		return nil, err
+	}
+	_, _ = stream.SendMsg(in), stream.CloseSend() // their errors show at RecvMsg
+	return func() (protoreflect.Message, error) {
+		out := dynamicpb.NewMessage(c.route.method.Output())
+		return out, stream.RecvMsg(out)
+	}, nil
+}

@@ -1,0 +1,87 @@
+package rest
+
+import (
+	"net/netip"
+	"sync"
+	"time"
+
+	"golang.org/x/time/rate"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/identity"
+)
+
+// Limits of one master.
+const (
+	maxBody        = 1 << 20
+	maxHeader      = 16 << 10
+	maxConnections = 1024
+	// DefaultRate is how many requests a second one client address may send. It may save up for burstSeconds.
+	DefaultRate  = 50
+	burstSeconds = 4
+	// maxStreams leaves half of a follower's one connection to the leader for other calls.
+	maxStreams     = 64
+	maxPeerStreams = 16 // of one token or certificate
+	// ioTimeout is how long a client may take to send a body, or to read an answer or an event.
+	ioTimeout = 30 * time.Second
+)
+
+// limiter has a token bucket for each client address.
+type limiter struct {
+	perSecond int
+
+	mu      sync.Mutex
+	clients map[netip.Addr]*rate.Limiter
+	swept   time.Time
+}
+
+func (l *limiter) allow(remote string, now time.Time) error {
+	from, _ := netip.ParseAddrPort(remote)
+	addr := from.Addr().Unmap()
+	if addr.Is6() { // a host can use any address of its /64
+		addr = netip.PrefixFrom(addr, 64).Masked().Addr()
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now.Sub(l.swept) > time.Minute {
+		for a, bucket := range l.clients {
+			if bucket.TokensAt(now) >= float64(bucket.Burst()) {
+				delete(l.clients, a)
+			}
+		}
+		l.swept = now
+	}
+	if l.clients[addr] == nil {
+		l.clients[addr] = rate.NewLimiter(rate.Limit(l.perSecond), burstSeconds*l.perSecond)
+	}
+	if !l.clients[addr].AllowN(now, 1) {
+		return status.Errorf(codes.ResourceExhausted, "more than %d requests a second from this address; slow down", l.perSecond)
+	}
+	return nil
+}
+
+// streamCount counts the requests that stay open.
+type streamCount struct {
+	mu     sync.Mutex
+	total  int
+	byPeer map[identity.Peer]int
+}
+
+func (s *streamCount) acquire(p identity.Peer) (release func(), err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.total >= maxStreams || s.byPeer[p] >= maxPeerStreams {
+		return nil, status.Errorf(codes.ResourceExhausted, "too many open streams: %d for one credential, %d on this master; close one, or use another master", maxPeerStreams, maxStreams)
+	}
+	s.total++
+	s.byPeer[p]++
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.total--
+		if s.byPeer[p]--; s.byPeer[p] == 0 {
+			delete(s.byPeer, p)
+		}
+	}, nil
+}

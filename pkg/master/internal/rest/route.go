@@ -1,0 +1,151 @@
+package rest
+
+import (
+	"fmt"
+	"maps"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// object is a JSON object.
+type object = map[string]any
+
+// route is one operation of the API.
+type route struct {
+	verb, path, name, summary string
+
+	fixed  object              // fields of the request that the route sets
+	hidden []string            // fields that a client cannot set
+	single bool                // the answer is the first of a list or of a stream
+	record bool                // the answer is the field `json` alone
+	adjust func(fields object) // completes what the client has sent
+	custom *handler
+
+	// The rest is set by resolve.
+	method protoreflect.MethodDescriptor
+	rule   *auth.Rule
+	wild   []wildcard
+	open   []protoreflect.FieldDescriptor // what is left for the query or the body
+	paged  bool
+	body   *huma.Schema // nil: none is taken
+}
+
+// wildcard is a part of the path, and the field that it fills.
+type wildcard struct {
+	name  string
+	field protoreflect.FieldDescriptor // nil: the handler reads it
+}
+
+// handler serves a route that is more than one call with JSON in and out.
+type handler struct {
+	// raw: the request and the answer are not those of the method.
+	raw      bool
+	describe func(s *schemas, r *route, op *huma.Operation) // may be nil
+	serve    func(c *call) error
+}
+
+type option func(*route)
+
+func to(pattern, method, summary string, options ...option) *route {
+	r := &route{name: method, summary: summary, fixed: object{}}
+	r.verb, r.path, _ = strings.Cut(pattern, " ")
+	for _, o := range options {
+		o(r)
+	}
+	return r
+}
+
+func with(field string, value any) option { return func(r *route) { r.fixed[field] = value } }
+func without(fields ...string) option {
+	return func(r *route) { r.hidden = append(r.hidden, fields...) }
+}
+func adjust(f func(object)) option { return func(r *route) { r.adjust = f } }
+func custom(h *handler) option     { return func(r *route) { r.custom = h } }
+func recordOnly(r *route)          { r.record = true }
+func single(r *route)              { r.single = true }
+
+var wildcardRE = regexp.MustCompile(`\{(\w+)\}`)
+
+// resolve finds the route's method, and decides where each field of its request comes from.
+func (r *route) resolve(rules []*auth.Rule) error {
+	r.method = vzpb.File_cluster_proto.Services().ByName("Cluster").Methods().ByName(protoreflect.Name(r.name))
+	i := slices.IndexFunc(rules, func(rule *auth.Rule) bool { return rule.Method == r.fullMethod() })
+	if i < 0 || rules[i].User == "" {
+		return fmt.Errorf("%s is no method for users", r.name)
+	}
+	r.rule = rules[i]
+	fields := r.method.Input().Fields()
+	taken := slices.Concat(r.hidden, slices.Collect(maps.Keys(r.fixed)), []string{"op_key", "page"})
+	for _, m := range wildcardRE.FindAllStringSubmatch(r.path, -1) {
+		w := wildcard{name: m[1]}
+		for _, name := range []string{w.name, w.name + "s", "name", "id"} {
+			if w.field = fields.ByName(protoreflect.Name(name)); w.field != nil {
+				taken = append(taken, name)
+				break
+			}
+		}
+		if w.field == nil && !r.raw() {
+			return fmt.Errorf("no field of %s takes {%s}", r.method.Input().Name(), w.name)
+		}
+		r.wild = append(r.wild, w)
+	}
+	if r.single || r.raw() {
+		return nil
+	}
+	r.paged = fields.ByName("page") != nil
+	for i := range fields.Len() {
+		if f := fields.Get(i); !slices.Contains(taken, string(f.Name())) {
+			r.open = append(r.open, f)
+		}
+	}
+	return nil
+}
+
+func (r *route) fullMethod() string { return "/" + vzpb.Cluster_ServiceDesc.ServiceName + "/" + r.name }
+func (r *route) raw() bool          { return r.custom != nil && r.custom.raw }
+func (r *route) hasBody() bool      { return r.verb != http.MethodGet && r.verb != http.MethodDelete }
+
+// keyed tells whether the route takes an idempotency key.
+func (r *route) keyed() bool {
+	return r.verb != http.MethodGet && r.method.Input().Fields().ByName("op_key") != nil
+}
+
+// startOnBoot gives a new container the default of the command line.
+func startOnBoot(fields object) {
+	if spec, ok := fields["spec"].(object); ok && spec["onboot"] == nil {
+		spec["onboot"] = true
+	}
+}
+
+// patch lists in `fields` the paths of what the client has sent under key: only those are changed.
+func patch(key string) func(object) {
+	params := cluster.Params()
+	var paths func(prefix string, v any) []any
+	paths = func(prefix string, v any) (out []any) {
+		o, _ := v.(object)
+		for _, name := range slices.Sorted(maps.Keys(o)) {
+			path := prefix + name
+			if _, nested := o[name].(object); nested && !slices.ContainsFunc(params, func(p cluster.Param) bool { return p.Field == path }) {
+				out = append(out, paths(path+".", o[name])...)
+			} else {
+				out = append(out, path)
+			}
+		}
+		return out
+	}
+	return func(fields object) {
+		if fields[key] == nil {
+			fields[key] = object{}
+		}
+		fields["fields"] = paths("", fields[key])
+	}
+}
