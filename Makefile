@@ -25,6 +25,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 .DEFAULT_GOAL := help
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
+.PHONY: web bench-web
 .PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
@@ -33,7 +34,10 @@ help: ## say what can be made
 deps: ## install what the machine lacks: packages, CRIU, the test templates (root; does nothing twice)
 	@scripts/deps.sh
 
-build: ## bin/: every program
+web: ## the web page, which vzmaster embeds
+	@scripts/web.sh build
+
+build: web ## bin/: every program
 	@mkdir -p bin
 	@go run ./pkg/auth/methods >/dev/null # a method that does not say who may call it ends the build
 	@set -e; for p in $(PROGRAMS); do \
@@ -63,12 +67,12 @@ cli-cross: ## dist/: vzctl-cluster for macOS and for Linux on arm64
 proto: ## proto/vzpb from proto/*.proto
 	@scripts/proto.sh
 
-check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, govulncheck
+check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web page's linter and types, alert rules, govulncheck
 	@scripts/check.sh
 
 # Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
 # not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|guests|backup|faults|fidelity|storage|balance|maintenance|openvz|network|lab|demo|bench/migrate|masters|ha|gossip|faultfs)(/|$$)
+REAL := ^$(MODULE)/e2e/(real|guests|backup|faults|fidelity|storage|balance|maintenance|openvz|network|lab|demo|bench/migrate|masters|ha|gossip|web|faultfs)(/|$$)
 PACKAGES := go list -tags $(GOTAGS) ./...
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
@@ -145,8 +149,11 @@ bench-scheduler: build ## placements per second, and time and memory of plans, b
 	@scripts/ganeti.sh
 	bin/vzbenchsched scheduler
 
+bench-web: deps build ## what the web page's first view loads of 1,000 nodes and 20,000 containers, beside the full lists
+	go run -tags $(GOTAGS) ./e2e/bench/web
+
 bench-quality: build ## rebalancing plans beside hbal's on the same clusters, judged by a referee
 	bin/vzbenchsched quality
 
 clean: ## remove what was built (not the caches of make deps)
-	rm -rf bin dist coverage.out
+	rm -rf bin dist coverage.out web/node_modules pkg/master/internal/webui/static/assets

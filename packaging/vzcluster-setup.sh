@@ -132,7 +132,7 @@ init() {
 	opt[master]=${opt[address]}
 	if [[ ! -e $etc/vzmaster.conf ]]; then # else an interrupted run continues
 		vzmaster init --id "${opt[name]}" --masters "${opt[master]}:7700" | sed '/^next:/d'
-		echo "VZMASTER_OPTS=--id ${opt[name]} --listen ${opt[master]}:7700 --raft-listen ${opt[master]}:7701 --bootstrap" >"$etc/vzmaster.conf"
+		echo "VZMASTER_OPTS=--id ${opt[name]} --listen ${opt[master]}:7700 --raft-listen ${opt[master]}:7701 --http-listen ${opt[master]}:7743 --bootstrap" >"$etc/vzmaster.conf"
 	fi
 	systemctl --quiet enable --now vzmaster
 	opt[token]=$(new_token)
@@ -142,6 +142,7 @@ init() {
 		sleep 1
 	done
 	[[ -v opt[bridge] ]] || echo "Give containers addresses in $(subnet), such as --ipadd ${opt[gateway]%.*.*}.1.1/16."
+	echo "The web page is at https://${opt[master]}:7743; 'vzctl-cluster ui' prints a login link."
 	echo "The cluster is up. Run this on the next host ('vzcluster-setup join-command' prints one for each further host):"
 	join_command
 }

@@ -51,3 +51,4 @@ fi
 "$here/template-postgres.sh"
 "$here/template-busybox.sh"
 "$here/template-systemd.sh"
+"$here/web-deps.sh"

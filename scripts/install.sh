@@ -54,7 +54,8 @@ for part; do
 		for unit in packaging/systemd/*; do
 			sed -E "s|^(Exec[A-Za-z]+=)vz|\1$prefix/sbin/vz|" "$unit" | put "lib/systemd/system/${unit##*/}"
 		done
-		install -D -m 0644 -t "$to/share/doc/vzcluster" docs/*.md
+		install -D -m 0644 -t "$to/share/vzcluster" packaging/monitoring/{alerts.yml,dashboard.json}
+		install -D -m 0644 -t "$to/share/doc/vzcluster" docs/*.md docs/*.png
 		install -D -m 0644 -t "$to/share/doc/vzcluster/design" docs/design/*.md
 		;;
 	*) die "unknown part '$part': choose cli or daemons" ;;

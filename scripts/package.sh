@@ -23,6 +23,14 @@ go_licences() {
 		done | gzip -9n >"$doc/third-party-licences.gz"
 }
 
+# web_licences: those of the libraries in the web page.
+web_licences() {
+	npm --prefix web ls --omit=dev --all --parseable | tail -n +2 | while read -r dir; do
+		printf '\n==== %s ====\n\n' "${dir##*/node_modules/}"
+		cat "$dir"/LICENSE*
+	done | gzip -9n >"$stage/vzcluster/usr/share/doc/vzcluster/web-licences.gz"
+}
+
 stage_criu() {
 	local root=$stage/vzcluster-criu name version
 	local doc=$root/usr/share/doc/vzcluster-criu
@@ -48,6 +56,7 @@ DESTDIR=$stage/vzcluster PREFIX=/usr scripts/install.sh daemons
 DESTDIR=$stage/vzcluster-cli PREFIX=/usr scripts/install.sh cli
 go_licences vzcluster bin/vzmaster bin/vznode
 go_licences vzcluster-cli bin/vzctl-cluster
+web_licences
 stage_criu
 
 VERSION=${VERSION:-$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=0~%cd.%h)}

@@ -76,6 +76,15 @@ func (l *Lab) spawnKeeper(s *state, h *Host) (pid int, start uint64, err error) 
 	if h.Kind == RoleMaster {
 		spec.Relay = net.JoinHostPort(h.IP, strconv.Itoa(MasterAPIPort))
 	}
+	var sockets []*os.File
+	if h.Web != "" {
+		web, err := webSocket(h.Web)
+		if err != nil {
+			return 0, 0, err
+		}
+		defer web.Close()
+		sockets, spec.WebRelay = append(sockets, web), addr(h.IP, MasterHTTPPort)
+	}
 	if err := os.MkdirAll(vzPath(l.dir, h.Name), 0o755); err != nil {
 		return 0, 0, err
 	}
@@ -101,7 +110,7 @@ func (l *Lab) spawnKeeper(s *state, h *Host) (pid int, start uint64, err error) 
 	cmd := exec.Command(argv[0], argv[1:]...)
 	cmd.Env = hostEnv(s.Name, h.Name)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.ExtraFiles = []*os.File{specR, statusW}
+	cmd.ExtraFiles = append([]*os.File{specR, statusW}, sockets...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWPID}
 	if spec.OwnRoot {
 		cmd.SysProcAttr.Cloneflags = hostNamespaces

@@ -70,6 +70,8 @@ type Config struct {
 	SharedStorage bool
 	// OwnDisks gives each node a file system of its own for its /vz. It loses what was not synced when its power goes.
 	OwnDisks bool
+	// Web has the masters serve the REST API and the web page, each at a port of the machine's loopback.
+	Web bool
 	// Ephemeral hosts die with the calling process: for tests, so that a crashed test leaves no process.
 	Ephemeral bool
 
@@ -93,6 +95,7 @@ type Host struct {
 	Daemons []Daemon `json:"daemons,omitempty"`
 	Rate    string   `json:"rate,omitempty"` // as given to Rate; empty: no limit
 	OwnDisk bool     `json:"own_disk,omitempty"`
+	Web     string   `json:"web,omitempty"` // the machine's address that leads to its web page
 	// Pid and PidStart name the keeper as the machine sees it; Pid 0: powered off.
 	Pid      int    `json:"pid,omitempty"`
 	PidStart uint64 `json:"pid_start,omitempty"`

@@ -21,6 +21,7 @@ import (
 const (
 	keeperSpecFd   = 3 // the spec as one line of JSON; afterwards its end of file is the keeper's end, unless keeperStay came
 	keeperStatusFd = 4 // the keeper writes keeperReady, or what went wrong
+	keeperWebFd    = 5 // a listening socket of the machine, if the spec has a WebRelay
 )
 
 const (
@@ -38,6 +39,8 @@ type keeperSpec struct {
 	Hosts map[string]string // name -> address
 	// Relay is the address inside the lab that HOST.api leads to; empty: none.
 	Relay string
+	// WebRelay is the address inside the lab that keeperWebFd leads to; empty: none.
+	WebRelay string
 	// OwnRoot gives the host a root of its own; the LAN has none, since nothing but the bridge lives there.
 	OwnRoot bool
 	// OwnDisk: see [Config.OwnDisks].
@@ -80,6 +83,12 @@ func runKeeper(in *bufio.Reader, status io.WriteCloser) error {
 			return err
 		}
 	}
+	var web net.Listener
+	if spec.WebRelay != "" {
+		if web, err = inheritedWebSocket(); err != nil {
+			return err
+		}
+	}
 	if spec.OwnRoot {
 		if err := unix.Sethostname([]byte(spec.Host)); err != nil {
 			return fmt.Errorf("set host name: %w", err)
@@ -99,6 +108,9 @@ func runKeeper(in *bufio.Reader, status io.WriteCloser) error {
 	g.Go(func() error { return serveControl(control, sup) })
 	if api != nil {
 		g.Go(func() error { return relay(api, spec.Relay) })
+	}
+	if web != nil {
+		g.Go(func() error { return relay(web, spec.WebRelay) })
 	}
 	if _, err := io.WriteString(status, keeperReady); err != nil {
 		return fmt.Errorf("report: %w", err)

@@ -77,6 +77,11 @@ func (l *Lab) bootAll(ctx context.Context, cfg Config) error {
 		return err
 	}
 	s := &state{Name: cfg.Name, KeeperArgv: cfg.KeeperArgv, Env: cfg.Env, Hosts: cfg.hosts()}
+	if cfg.Web {
+		if err := serveWeb(s.Hosts); err != nil {
+			return err
+		}
+	}
 	for i := range s.Hosts {
 		if err := ctx.Err(); err != nil {
 			return err

@@ -43,6 +43,7 @@ func upCommand(t *target) *cobra.Command {
 	f.IntVar(&cfg.Nodes, "nodes", 3, "how many nodes")
 	f.StringVar(&cfg.Store, "store", lab.StoreRaft, "where the masters keep the state: raft, or etcd (a member of it runs on each master's host)")
 	f.BoolVar(&cfg.SharedStorage, "shared-storage", false, "give the nodes a directory that all of them reach: the storage '"+lab.SharedStorageName+"'")
+	f.BoolVar(&cfg.Web, "web", true, "serve the REST API and the web page on the machine's loopback; 'vzctl-cluster ui' prints a link")
 	f.StringVar(&cfg.BinDir, "bin", "", "directory of vzmaster and vznode (default: that of vzlab)")
 	f.StringArrayVar(&cfg.MasterArgs, "master-arg", nil, "argument added to vzmaster's command line; may be repeated")
 	f.StringArrayVar(&cfg.NodeArgs, "node-arg", nil, "argument added to vznode's command line; may be repeated")

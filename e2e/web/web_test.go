@@ -1,0 +1,107 @@
+// Package web tests the REST API and the web page against a lab: with curl, and with Chromium.
+package web
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// c is the lab's cluster, shared by all tests.
+var c *harness.Cluster
+
+func TestMain(m *testing.M) {
+	code, err := run(m)
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "e2e/web:", err)
+		code = max(code, 1)
+	}
+	os.Exit(code)
+}
+
+func run(m *testing.M) (code int, err error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	c, err = harness.Up(ctx, lab.Config{Name: "web", Masters: 3, Nodes: 3, Web: true, Ephemeral: true,
+		MasterArgs: []string{"--load-window", "18s"}, NodeArgs: []string{"--capacity-memory", fmt.Sprint(3 << 30)}})
+	if err != nil {
+		return 1, err
+	}
+	defer func() {
+		if closeErr := c.Close(code != 0 || err != nil); err == nil {
+			err = closeErr
+		}
+	}()
+	for _, t := range []string{"debian-redis", "busybox"} {
+		if _, err := c.Must(ctx, "template", "import", t, filepath.Join(harness.TemplateDir(), t+".tar")); err != nil {
+			return 1, err
+		}
+	}
+	return m.Run(), nil
+}
+
+// script runs a program in dir, with vzctl-cluster in its PATH and pointed at the lab.
+func script(t *testing.T, dir string, env []string, argv ...string) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
+	defer cancel()
+	labEnv, err := c.Lab.Environ()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
+	cmd.Dir, cmd.WaitDelay = dir, 5*time.Second
+	cmd.Env = slices.Concat(os.Environ(), labEnv, env, []string{"PATH=" + filepath.Dir(c.Program()) + ":" + os.Getenv("PATH"), "no_proxy=*"})
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TestManual runs the examples of docs/api.md against a master that does not lead.
+func TestManual(t *testing.T) {
+	page, err := os.ReadFile("../../docs/api.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	examples := ""
+	for _, block := range regexp.MustCompile("(?s)```sh\n(.*?)```").FindAllSubmatch(page, -1) {
+		examples += string(block[1])
+	}
+	if strings.Count(examples, "/v1/") < 15 {
+		t.Fatalf("too few examples:\n%s", examples)
+	}
+	var masters []cluster.MasterInfo
+	if err := c.JSON(t.Context(), &masters, "master", "list"); err != nil {
+		t.Fatal(err)
+	}
+	i := slices.IndexFunc(masters, func(m cluster.MasterInfo) bool { return !m.Leader && m.State != nil })
+	dir := t.TempDir()
+	if err := os.Symlink(filepath.Join(harness.TemplateDir(), "busybox.tar"), filepath.Join(dir, "busybox.tar")); err != nil || i < 0 {
+		t.Fatal(err, masters)
+	}
+	script(t, dir, []string{"URL=" + masters[i].State.URL}, "bash", "-euxo", "pipefail", "-c", examples)
+}
+
+func TestBrowser(t *testing.T) {
+	script(t, ".", []string{"SUITE=browser.test"}, "../../scripts/web.sh", "test")
+}
+
+func TestFormatting(t *testing.T) {
+	script(t, ".", []string{"SUITE=format.test"}, "../../scripts/web.sh", "test")
+}

@@ -1,0 +1,172 @@
+import { useState } from "preact/hooks";
+import { api, ok, type Schema } from "../api";
+import {
+  Alert,
+  Badge,
+  Card,
+  ContainerLink,
+  Empty,
+  Meter,
+  MoveMeter,
+  NodeLink,
+  Path,
+  Pending,
+  Stat,
+  Table,
+  TimelineLink,
+  toneOf,
+  Warnings,
+} from "../components";
+import { bytes, count, cpus } from "../format";
+import { Search } from "../forms";
+import { usePoll, useSettled } from "../hooks";
+import { Events } from "./events";
+
+const nodesAtOnce = 60;
+const maxNodes = 1000;
+
+const total = (counts: Record<string, number>) =>
+  Object.entries(counts).reduce((sum, [state, n]) => (state === "cordoned" ? sum : sum + n), 0);
+
+const besides = (counts: Record<string, number>, shown: string) =>
+  Object.entries(counts)
+    .filter(([state]) => state !== shown)
+    .map(([state, n]) => `${n} ${state}`)
+    .join(", ");
+
+export function OverviewView() {
+  const [text, setText] = useState("");
+  const [limit, setLimit] = useState(nodesAtOnce);
+  const search = useSettled(text);
+  const { data, error } = usePoll(() => ok(api.GET("/v1/overview", { params: { query: { search, limit } } })), `${limit} ${search}`, 3000);
+  if (!data) return <Pending error={error} />;
+  const { status, capacity, reserved } = data;
+  const nodes = data.nodes ?? [];
+  return (
+    <>
+      <Alert error={error} />
+      <Warnings of={status.alarms} />
+      <div class="stats">
+        <Stat label="Nodes online" value={`${status.nodes.online ?? 0} of ${total(status.nodes)}`}>
+          {besides(status.nodes, "online") || "all in service"}
+        </Stat>
+        <Stat label="Containers running" value={`${status.containers.running ?? 0} of ${total(status.containers)}`}>
+          {besides(status.containers, "running")}
+        </Stat>
+        <Stat label="Memory reserved" value={bytes(reserved.memory_bytes)}>
+          of {bytes(capacity.memory_bytes)}
+        </Stat>
+        <Stat label="CPUs reserved" value={cpus(reserved.cpu_milli)}>
+          of {cpus(capacity.cpu_milli)}
+        </Stat>
+        <Stat label="Leader" value={status.leader}>
+          {count(status.masters?.length ?? 0, "master")}
+        </Stat>
+      </div>
+      <div class="columns">
+        <div>
+          {status.migrations > 0 && <Moves moves={data.moves} open={status.migrations} />}
+          <Card title="Nodes" actions={<Search label="Search nodes and labels" value={text} set={setText} />}>
+            <div class="nodes">
+              {nodes.map((node) => (
+                <NodeTile key={node.name} node={node} />
+              ))}
+            </div>
+            {data.matching === 0 && <Empty>{search ? "No node matches." : "No node has joined yet."}</Empty>}
+            {data.matching > nodes.length && (
+              <div class="actions">
+                <small>
+                  {nodes.length} of {count(data.matching, "node")}; those that need attention come first.
+                </small>
+                <button type="button" disabled={limit >= maxNodes} onClick={() => setLimit(Math.min(2 * limit, maxNodes))}>
+                  Show more
+                </button>
+              </div>
+            )}
+          </Card>
+        </div>
+        <div>
+          <Findings />
+          <Events since={status.rev} />
+        </div>
+      </div>
+    </>
+  );
+}
+
+function NodeMeters({ node }: { node: Schema["NodeSummary"] }) {
+  const { load, capacity } = node;
+  const unknown = load ? undefined : "–";
+  return (
+    <>
+      <Meter label="CPU" value={load?.cpu_milli ?? 0} of={capacity.cpu_milli} text={unknown} />
+      <Meter label="Memory" value={load?.memory_bytes ?? 0} of={capacity.memory_bytes} text={unknown} />
+      <Meter label="Reserved" value={node.reserved.memory_bytes} of={capacity.memory_bytes} />
+    </>
+  );
+}
+
+function NodeTile({ node }: { node: Schema["NodeSummary"] }) {
+  const shown = node.containers ?? [];
+  return (
+    <article class="node" aria-label={node.name}>
+      <header>
+        <h3>
+          <NodeLink name={node.name} />
+        </h3>
+        <Badge state={node.maintenance || (node.cordoned && "cordoned")} />
+        <Badge state={node.state} />
+      </header>
+      <NodeMeters node={node} />
+      <div class="chips">
+        {shown.map((c) => {
+          const state = c.moving ? "moving" : node.state === "online" ? c.state : "unknown";
+          return (
+            <a key={c.ctid} class={`chip ${toneOf(state)}`} href={`#/containers/${c.ctid}`} title={`${c.ctid}: ${state}`}>
+              {c.name || c.ctid}
+            </a>
+          );
+        })}
+        {node.total > shown.length && <a href={`#/nodes/${node.name}`}>{node.total - shown.length} more</a>}
+        {node.total === 0 && <small>No containers</small>}
+      </div>
+    </article>
+  );
+}
+
+export const Moves = ({ moves, open }: { moves: Schema["MoveSummary"][] | null; open: number }) => (
+  <Card title="Moves in flight" actions={<small>{count(open, "migration")}</small>}>
+    <Table
+      rows={moves}
+      id={(m) => m.id}
+      empty="Nothing is moving."
+      columns={{
+        Container: (m) => <ContainerLink of={m} />,
+        Move: (m) => <Path from={m.from} to={m.to} />,
+        Phase: (m) => <Badge state={m.phase} />,
+        Progress: (m) => <MoveMeter move={m} />,
+        "": (m) => <TimelineLink id={m.id} />,
+      }}
+    />
+  </Card>
+);
+
+function Findings() {
+  const { data, error } = usePoll(() => ok(api.GET("/v1/verify", { params: { query: { limit: 20 } } })), "", 10000);
+  const items = data?.items ?? [];
+  return (
+    <Card title="Findings">
+      {data ? <Alert error={error} /> : <Pending error={error} />}
+      {data?.total === 0 && <Empty>Nothing is wrong.</Empty>}
+      <ul class="feed">
+        {items.map((f) => (
+          <li key={`${f.code} ${f.object} ${f.text}`}>
+            <Badge state={f.severity} /> <b>{f.object}</b>: {f.text}
+            <small>{f.do}</small>
+          </li>
+        ))}
+      </ul>
+      {data && data.total > items.length && <small>{data.total - items.length} more: run vzctl-cluster verify.</small>}
+    </Card>
+  );
+}
