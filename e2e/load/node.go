@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
@@ -33,6 +35,8 @@ type Fleet struct {
 	Every     time.Duration // between two reports: a small part of the masters' lease
 	Info      cluster.NodeInfo
 	Templates []string // digests of those that they say to have
+	// Obey has them report every container that they are assigned as being what it should be.
+	Obey bool
 }
 
 // Run is [Nodes] for a fleet.
@@ -80,29 +84,61 @@ func (f Fleet) session(ctx context.Context, conn *grpc.ClientConn, name string, 
 		return err
 	}
 	ended := make(chan error, 1)
+	assigned := make(chan []*vzpb.Assignment)
+	var copies []*vzpb.CopyReport
 	go func() {
 		for {
-			if _, err := stream.Recv(); err != nil {
+			d, err := stream.Recv()
+			if err != nil {
 				ended <- err
 				return
+			}
+			if f.Obey && d.Complete {
+				select {
+				case assigned <- d.Containers:
+				case <-ctx.Done():
+				}
 			}
 		}
 	}()
 	tick := time.NewTicker(f.Every)
 	defer tick.Stop()
 	for seq := uint64(1); ; seq++ {
-		err := stream.Send(&vzpb.Report{Seq: seq, Node: name, BootId: "boot-" + name, AgentStarts: 1, InfoJson: info, Templates: f.Templates})
+		err := stream.Send(&vzpb.Report{Seq: seq, Node: name, BootId: "boot-" + name, AgentStarts: 1, InfoJson: info, Templates: f.Templates, Copies: copies})
 		if err != nil && !errors.Is(err, io.EOF) {
 			return err
 		}
-		select {
-		case <-tick.C:
-		case err := <-ended:
-			return err
-		case <-ctx.Done():
-			return ctx.Err()
+		for due := false; !due; {
+			select {
+			case <-tick.C:
+				due = true
+			case list := <-assigned:
+				was := copies
+				if copies, err = obeyed(list); err != nil {
+					return err
+				}
+				due = !slices.EqualFunc(was, copies, func(a, b *vzpb.CopyReport) bool { return proto.Equal(a, b) })
+			case err := <-ended:
+				return err
+			case <-ctx.Done():
+				return ctx.Err()
+			}
 		}
 	}
+}
+
+func obeyed(list []*vzpb.Assignment) (copies []*vzpb.CopyReport, err error) {
+	for _, a := range list {
+		var c cluster.Container
+		if err := json.Unmarshal(a.Json, &c); err != nil {
+			return nil, err
+		}
+		if !a.Destroy {
+			copies = append(copies, &vzpb.CopyReport{Ctid: a.Ctid, Epoch: a.Epoch, State: string(c.Want), RunGen: c.RunGen, SpecGen: c.SpecGen,
+				Usage: &vzpb.Usage{MemoryBytes: c.Spec.Resources.MemoryBytes / 2}})
+		}
+	}
+	return copies, nil
 }
 
 // WaitNodes waits until the masters know all the named nodes.

@@ -32,12 +32,14 @@ import (
 
 // Options say how much.
 type Options struct {
-	Master  string        // the program vzmaster
-	Dir     string        // for the masters' data: on a real disk
-	Nodes   int           // simulated
-	Clients int           // that place at the same time
-	Time    time.Duration // for which they do
-	Log     func(format string, args ...any)
+	Master     string        // the program vzmaster
+	Dir        string        // for the masters' data: on a real disk
+	Nodes      int           // simulated
+	Clients    int           // that place at the same time
+	Time       time.Duration // for which they do
+	Log        func(format string, args ...any)
+	MasterArgs []string // added to each master's command line
+	Obey       bool     // see [load.Fleet]
 }
 
 // Result is what was measured.
@@ -62,6 +64,12 @@ const (
 // Run brings three masters and the nodes up, has the clients create containers, and takes everything down.
 func Run(ctx context.Context, o Options) (r Result, err error) {
 	r = Result{Nodes: o.Nodes, Clients: o.Clients}
+	err = With(ctx, o, func(ctx context.Context, keys lab.Keys, leader string) error { return o.place(ctx, keys, leader, &r) })
+	return r, err
+}
+
+// With calls f while three masters and the nodes are up. The only template is called "bench".
+func With(ctx context.Context, o Options, f func(ctx context.Context, keys lab.Keys, leader string) error) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	var all errgroup.Group
 	defer func() {
@@ -70,11 +78,11 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	}()
 	addrs, keys, err := o.start(ctx, &all)
 	if err != nil {
-		return r, err
+		return err
 	}
 	api, leader, err := lead(ctx, keys, addrs)
 	if err != nil {
-		return r, err
+		return err
 	}
 	names := make([]string, o.Nodes)
 	for i := range names {
@@ -83,16 +91,16 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 	// The first node alone takes the template: the masters want to meet the very node that they chose.
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
-		return r, err
+		return err
 	}
 	first, err := keys.Identity(names[0])
 	if err != nil {
-		return r, err
+		return err
 	}
 	srv := rpc.NewServer(first.Server())
 	vzpb.RegisterNodeServer(srv, keeper{})
 	all.Go(func() error { return rpc.Serve(ctx, srv, lis) })
-	fleet := load.Fleet{Every: period, Templates: []string{digest()}, Info: cluster.NodeInfo{Address: lis.Addr().String(),
+	fleet := load.Fleet{Every: period, Obey: o.Obey, Templates: []string{digest()}, Info: cluster.NodeInfo{Address: lis.Addr().String(),
 		Capacity: cluster.Resources{CPUMilli: 64000, MemoryBytes: 256 << 30, DiskBytes: 4 << 40},
 		Features: cluster.Features{Kernel: "6.12.1", Cgroup: "v2", Arch: "amd64", Transfer: []int32{1}}}}
 	begin := time.Now()
@@ -106,11 +114,11 @@ func Run(ctx context.Context, o Options) (r Result, err error) {
 			err = online(ctx, api, o.Nodes)
 		}
 		if err != nil {
-			return r, err
+			return err
 		}
 	}
 	o.Log("%d nodes are online after %v", o.Nodes, time.Since(begin).Round(time.Second))
-	return r, o.place(ctx, keys, leader, &r)
+	return f(ctx, keys, leader)
 }
 
 // start runs the masters until ctx ends.
@@ -144,7 +152,7 @@ func (o Options) start(ctx context.Context, all *errgroup.Group) (addrs []string
 		if err != nil {
 			return nil, keys, err
 		}
-		cmd := exec.CommandContext(ctx, o.Master, argv...)
+		cmd := exec.CommandContext(ctx, o.Master, append(argv, o.MasterArgs...)...)
 		cmd.Stdout, cmd.Stderr = log, log
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 		cmd.WaitDelay = 20 * time.Second
