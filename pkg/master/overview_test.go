@@ -16,7 +16,9 @@ import (
 
 func TestOverviewIsCutShort(t *testing.T) {
 	withClient(t, 1, []string{"n1", "n2", "n3"}, func(w *world, c vzpb.ClusterClient) {
-		small := spec(func(s *cluster.Spec) { s.Resources = cluster.Resources{CPUMilli: 10, MemoryBytes: 64 << 20, DiskBytes: 1 << 30} })
+		small := spec(func(s *cluster.Spec) {
+			s.Resources = cluster.Resources{CPUMilli: 10, MemoryBytes: 64 << 20, DiskBytes: 1 << 30}
+		})
 		w.succeeds(c.CreateContainers(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: "web", On: "n1", SpecJson: small, Count: 30}))
 		w.succeeds(c.CordonNode(w.ctx, &vzpb.CordonNodeRequest{OpKey: w.opKey(), Name: "n3", Cordon: true}))
 		r, err := c.Overview(w.ctx, &vzpb.OverviewRequest{Limit: 2})
