@@ -1,16 +1,20 @@
 package main
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -53,14 +57,13 @@ func TestVerify(t *testing.T) {
 
 // Without a leader one master's own view is shown, and that there is no leader is the first finding.
 func TestVerifyWithoutLeader(t *testing.T) {
-	f := newFake(t)
-	f.answer["Verify"] = func(proto.Message) (proto.Message, error) {
-		if _, n := last[*vzpb.VerifyRequest](f); n == 1 {
+	f := newFake(t, grpc.UnaryInterceptor(func(ctx context.Context, req any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+		if len(metadata.ValueFromIncomingContext(ctx, rpc.StaleKey)) == 0 {
 			return nil, status.Error(codes.Unavailable, "no leader")
 		}
-		return &vzpb.VerifyResponse{Json: []byte("[]")}, nil
-	}
-	r := f.run(t, "-j", "--timeout", "10ms", "verify")
+		return next(ctx, req)
+	})).says("Verify", &vzpb.VerifyResponse{Json: []byte("[]")}, nil)
+	r := f.run(t, "-j", "--timeout", "2s", "verify")
 	var got []cluster.Finding
 	r.into(t, &got)
 	if r.code != 9 || len(got) != 1 || got[0].Code != "no-leader" {

@@ -21,6 +21,7 @@ depends:
   - nftables
 recommends:
   - lxcfs
+  - restic
 scripts:
   postinstall: packaging/deb/postinst.sh
   preremove: packaging/deb/prerm.sh
