@@ -74,6 +74,7 @@ func TestOpenStreamIsCut(t *testing.T) {
 // A handler's panic reaches the interceptors outside, which keep the process alive.
 func TestPanicInStream(t *testing.T) {
 	r := newRig(t)
+	r.guard.recheck = time.Hour // a recheck would refuse this caller first
 	s := &stream{g: r.guard, r: r.guard.rules[vzpb.Cluster_Exec_FullMethodName]}
 	defer func() {
 		if p := recover(); p == nil || !strings.Contains(p.(string), "boom") {
