@@ -26,7 +26,7 @@ GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARG
 # deps comes before build, and no two tests share the machine.
 .NOTPARALLEL:
 .PHONY: web bench-web
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -86,6 +86,9 @@ test-corpus: deps build ## Debian's services in a systemd guest migrate under cl
 
 test-churn: deps build ## 500 migrations under constant forking, and 100 of nginx under wrk (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run 'Corpus|Forking' -services nginx -churn 100
+
+test-sim: ## the simulator with 2000 random scenarios; make test runs 400
+	go test -tags $(TESTTAGS) -timeout 1h -count=1 ./e2e/sim -seeds 2000
 
 test-unit: TEST_TIMEOUT = 25m
 test-unit: ## the tests without real hosts

@@ -10,7 +10,7 @@ import (
 )
 
 var (
-	seeds   = flag.Int("seeds", 2000, "how many random scenarios; with -short a twentieth of them")
+	seeds   = flag.Int("seeds", 400, "how many random scenarios; with -short a twentieth of them")
 	oneSeed = flag.Uint64("seed", 0, "play this random scenario alone, and show its log")
 )
 

@@ -30,7 +30,7 @@ func TestFits(t *testing.T) {
 // While memory comes, somebody looks again and again whether there is still room, and the first answer that there is none ends it.
 func TestRoomIsLookedAtWhileMemoryComes(t *testing.T) {
 	full, asked := errors.New("full"), uint64(0)
-	m := comingMemory{room: func(stored uint64) error {
+	m := comingMemory{room: func(stored, _ uint64) error {
 		if asked++; stored < asked*roomEvery {
 			t.Errorf("asked for the %d. time with %d bytes", asked, stored)
 		}
