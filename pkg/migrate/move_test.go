@@ -81,7 +81,7 @@ func TestMaxDowntime(t *testing.T) {
 			// It is a limit for nearly every freeze, not for the middle one.
 			s.rec.Mode, s.rec.Predicted, s.rec.MaxDowntime = mode, cluster.Prediction{Base: 40 * time.Millisecond, Margin: 1.5}, 50*time.Millisecond
 			m := s.until("the end", over)
-			if m.Phase != cluster.PhaseFailed || !strings.Contains(m.Reason, "would stand still for up to 60ms") {
+			if m.Phase != cluster.PhaseFailed || !strings.Contains(m.Reason, "estimated downtime is up to 60ms") {
 				t.Errorf("ended in %s: %s", m.Phase, m.Reason)
 			}
 			if slices.Contains(s.src.Calls(), "Freeze 101") {

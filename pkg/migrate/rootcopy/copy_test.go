@@ -219,7 +219,7 @@ func TestLimitedCopyIsCompressed(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	sent, err := Copy(t.Context(), Config{Root: l.src, Dial: l.dial, BWLimit: 20 << 20})
+	sent, err := Copy(t.Context(), Config{Root: l.src, Dial: l.dial, BWLimit: 4 << 20})
 	if err != nil {
 		t.Fatal(err)
 	}
