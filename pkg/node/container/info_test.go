@@ -2,15 +2,17 @@ package container
 
 import (
 	"log/slog"
-	"os"
 	"strings"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 )
 
 // A host whose images would get onto a disk takes no part in live migrations, and says so to the masters.
 func TestNoTmpfsNoLiveMigration(t *testing.T) {
 	r := &Runtime{cfg: Config{DataDir: t.TempDir(), RunDir: "/proc"}, log: slog.Default()}
-	if err := os.MkdirAll(r.privateDir(), 0o700); err != nil {
+	var err error
+	if r.roots, err = storage.Open(r.privateDir()); err != nil {
 		t.Fatal(err)
 	}
 	info, err := r.Info(t.Context())
