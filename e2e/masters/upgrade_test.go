@@ -17,9 +17,9 @@ import (
 // TestRollingUpgrade replaces the masters one by one, under load, by those of the next release, whose records have a newer format.
 // The two releases work side by side; the format changes when the last old one is gone; and then an old one does not start any more.
 func TestRollingUpgrade(t *testing.T) {
+	next := nextRelease(t, t.Context())
 	ctx, cancel := context.WithTimeout(context.Background(), 8*time.Minute)
 	defer cancel()
-	next := nextRelease(t, ctx)
 	r := drive(t, up(t, lab.Config{Name: "masters-upgrade", Masters: 3}))
 	r.progress(t, ctx, 50)
 	hosts, err := r.Lab.Hosts()
