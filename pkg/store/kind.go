@@ -145,6 +145,7 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()
 	c.Failover.Tried = slices.Clone(c.Failover.Tried)
+	c.Snapshots = slices.Clone(c.Snapshots)
 	return c
 }
 
