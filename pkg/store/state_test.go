@@ -36,6 +36,9 @@ func fill(v reflect.Value, n *int) {
 		fill(key, n)
 		fill(value, n)
 		v.SetMapIndex(key, value)
+	case reflect.Pointer:
+		v.Set(reflect.New(v.Type().Elem()))
+		fill(v.Elem(), n)
 	case reflect.String:
 		v.SetString(fmt.Sprint("s", *n))
 	case reflect.Int, reflect.Int32, reflect.Int64:
@@ -51,7 +54,7 @@ func fill(v reflect.Value, n *int) {
 	}
 }
 
-// scribble changes everything that can be reached through slices and maps.
+// scribble changes everything that can be reached through slices, maps and pointers.
 func scribble(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -66,6 +69,11 @@ func scribble(v reflect.Value) {
 		}
 	case reflect.Map:
 		v.Clear()
+	case reflect.Pointer:
+		if !v.IsNil() {
+			scribble(v.Elem())
+			v.Elem().SetZero()
+		}
 	}
 }
 
