@@ -80,7 +80,7 @@ func With(ctx context.Context, o Options, f func(ctx context.Context, keys lab.K
 	if err != nil {
 		return err
 	}
-	api, leader, err := lead(ctx, keys, addrs)
+	api, _, err := lead(ctx, keys, addrs)
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func With(ctx context.Context, o Options, f func(ctx context.Context, keys lab.K
 	for _, some := range [][]string{names[:1], names[1:]} {
 		part := fleet
 		part.Names = some
-		all.Go(func() error { return part.Run(ctx, keys, []string{leader}) })
+		all.Go(func() error { return part.Run(ctx, keys, addrs) }) // the leader may change under the load
 		if len(some) == 1 {
 			err = errors.Join(online(ctx, api, 1), template(ctx, api))
 		} else {
@@ -118,6 +118,10 @@ func With(ctx context.Context, o Options, f func(ctx context.Context, keys lab.K
 		}
 	}
 	o.Log("%d nodes are online after %v", o.Nodes, time.Since(begin).Round(time.Second))
+	_, leader, err := lead(ctx, keys, addrs)
+	if err != nil {
+		return err
+	}
 	return f(ctx, keys, leader)
 }
 
