@@ -42,7 +42,7 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 	var cs []node.Copy
 	for _, e := range es {
 		ctid := e.Name()
-		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") {
+		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") || r.foreign(ctid) {
 			continue
 		}
 		c, ok := r.pollCopy(ctid)
@@ -53,6 +53,15 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 	}
 	r.steady.prune(len(cs))
 	return cs, nil
+}
+
+// foreign reports whether a directory belongs to no container, such as lost+found where the roots have a file system of their own.
+func (r *Runtime) foreign(name string) bool {
+	if cluster.ValidateCTID(name) == nil {
+		return false
+	}
+	_, err := os.Lstat(r.confPath(name))
+	return errors.Is(err, fs.ErrNotExist)
 }
 
 // liveCopy looks at one copy. The record first: a start is noted in it once init runs, so the new generation together with "stopped" means that
@@ -120,7 +129,7 @@ func (r *Runtime) stagedCopies() ([]node.Copy, error) {
 	var cs []node.Copy
 	for _, e := range es {
 		ctid, attempt, ok := strings.Cut(e.Name(), ".")
-		if !ok {
+		if !ok || !isCTID(ctid) {
 			continue
 		}
 		rec, err := readRecord(stageRecord(r.stageDir(ctid, attempt)))
@@ -145,7 +154,7 @@ func (r *Runtime) retiredCopies() ([]node.Copy, error) {
 	for _, e := range es {
 		ctid, epoch, ok := strings.Cut(e.Name(), ".")
 		n, err := strconv.ParseUint(epoch, 10, 64)
-		if !ok || err != nil {
+		if !ok || err != nil || !isCTID(ctid) {
 			continue
 		}
 		cs = append(cs, node.Copy{CTID: ctid, Epoch: cluster.Epoch(n), State: cluster.CopyRetired})
