@@ -112,8 +112,7 @@ func v2Limits(t *testing.T, g *guest, nth uint64) {
 	equal(t, "cpuset and weight", g.cgroupFile(t, "{cpuset.cpus,io.weight}"), "0\ndefault 800")
 	equal(t, "lxcfs", g.sh(t, "awk '/^MemTotal/ {print $2}' /proc/meminfo"), "49152")
 	before, start := g.counters(t), time.Now()
-	// A new file each time: the kernel charges the writeback of a file that a migration has just copied to the agent.
-	g.sh(t, fmt.Sprintf("dd if=/dev/zero of=/written%d bs=64k count=96 conv=fsync", nth))
+	g.sh(t, "dd if=/dev/zero of=/written bs=64k count=96 conv=fsync")
 	equal(t, "6 MiB at 512 KiB/s take their time", time.Since(start) > 9*time.Second, true)
 	equal(t, "exit status of a memory hog", g.sh(t, "dd if=/dev/zero of=/dev/null bs=80M count=1 || echo $?"), "137")
 	eventually(t, "both are counted", func() bool {
