@@ -26,7 +26,7 @@ type node struct {
 type file struct {
 	blockLog uint8 // log2 of the size of a block; 0: one hash of the whole content
 	blocks   []blockHash
-	longer   bool   // it may be longer than that at the target, which a lost batch would have cut off
+	longer   bool   // it may be longer than that at the target: see unfinished
 	brought  uint64 // with blockLog 0: number of the batch that brought the content; 0: not yet sent
 }
 
@@ -35,6 +35,12 @@ func (f *file) forget(from, to int) {
 	for i := max(from, 0); i < min(to, len(f.blocks)); i++ {
 		f.blocks[i] = unknown
 	}
+}
+
+// unfinished notes that the target was not told the size: behind the end, also in the last block, it may have what was there before.
+func (f *file) unfinished() {
+	f.longer = true
+	f.forget(len(f.blocks)-1, len(f.blocks))
 }
 
 // has notes that the next batch makes f what has this name.

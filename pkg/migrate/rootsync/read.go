@@ -304,6 +304,7 @@ func (w *worker) finish(ctx context.Context, it *item) error {
 		return err
 	}
 	if !here {
+		n.file.unfinished()
 		return w.r.left(it)
 	}
 	defer unix.Close(fd)

@@ -125,6 +125,12 @@ func (s *Sender) Round(ctx context.Context, lanes []Lane, final bool) (Sent, err
 	s.again = nil
 	for _, n := range again {
 		s.undelivered = append(s.undelivered, n.path()) // of whatever has that name by then
+		for o := s.names[n.meta.inode()]; o != nil; o = o.next {
+			if o != n && o.seq != 0 { // a link counts as sent, though its file was not
+				o.seq = 0
+				s.undelivered = append(s.undelivered, o.path())
+			}
+		}
 	}
 	return Sent{Files: r.files.Load() + uint64(len(c.deleted)), Bytes: r.bytes.Load(), Reused: r.reused.Load(), Last: s.seq}, nil
 }
@@ -149,7 +155,7 @@ func (s *Sender) Resume(applied uint64) {
 			switch {
 			case n.file == nil:
 			case n.file.blockLog != 0:
-				n.file.longer = true
+				n.file.unfinished()
 			case n.file.brought == 0 || n.file.brought > applied: // else only its metadata got lost
 				n.file.forget(0, 1)
 			}
