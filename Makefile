@@ -4,6 +4,8 @@ export GOTAGS := runc_nocriu,seccomp
 export CGO_ENABLED := 1
 # The same flags for programs, tests and checks: what is compiled with others is compiled once more.
 export GOFLAGS := $(strip $(shell go env GOFLAGS) -trimpath)
+# Property tests draw the same cases in every run. RAPID_SEED=0 draws new ones.
+export RAPID_SEED ?= 1
 VERSION := $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 MODULE := github.com/vzcluster/vzcluster
 GOBUILD = go build -tags $(GOTAGS) -ldflags '-X $(MODULE)/pkg/cluster.Version=$(VERSION)'
