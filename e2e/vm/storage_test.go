@@ -68,8 +68,10 @@ func TestQuotasAndLimits(t *testing.T) {
 		n2.sh(t, "dd if=/dev/zero of=/swap bs=1M count=64 status=none; chmod 600 /swap; mkswap -q /swap; swapon /swap")
 		g.do(t, "set", "--swap=16M")
 		eventually(t, "it is applied", func() bool { return g.counters(t).Swap.Limit == 16<<20 })
-		equal(t, "a hog that fits with swap", g.sh(t, "dd if=/dev/zero of=/dev/null bs=50M count=1 2>/dev/null; echo $?"), "0")
-		equal(t, "a larger one", g.sh(t, "dd if=/dev/zero of=/dev/null bs=80M count=1 || echo $?"), "137")
+		equal(t, "memory.swap.max", g.cgroupFile(t, "memory.swap.max"), fmt.Sprint(16<<20))
+		// Not zeros: reclaim splits a huge page, and since Linux 6.12 frees its pages of zeros instead of swapping them.
+		equal(t, "a hog that fits with swap", g.sh(t, "dd if=/dev/urandom of=/dev/null bs=50M count=1 2>/dev/null; echo $?"), "0")
+		equal(t, "a larger one", g.sh(t, "dd if=/dev/urandom of=/dev/null bs=80M count=1 || echo $?"), "137")
 		eventually(t, "it is counted", func() bool { return g.counters(t).Swap.Failures > 0 })
 	})
 }
@@ -111,8 +113,10 @@ func quotaBites(t *testing.T, g *guest, nth uint64) {
 func v2Limits(t *testing.T, g *guest, nth uint64) {
 	equal(t, "cpuset and weight", g.cgroupFile(t, "{cpuset.cpus,io.weight}"), "0\ndefault 800")
 	equal(t, "lxcfs", g.sh(t, "awk '/^MemTotal/ {print $2}' /proc/meminfo"), "49152")
+	// The file is overwritten in place. After a move, the kernel needs some flushes to charge it to the container: see docs/resources.md.
+	g.sh(t, "for i in $(seq 12); do dd if=/dev/urandom of=/written bs=4k count=1 conv=notrunc,fsync; done")
 	before, start := g.counters(t), time.Now()
-	g.sh(t, "dd if=/dev/zero of=/written bs=64k count=96 conv=fsync")
+	g.sh(t, "dd if=/dev/urandom of=/written bs=64k count=96 conv=notrunc,fsync")
 	equal(t, "6 MiB at 512 KiB/s take their time", time.Since(start) > 9*time.Second, true)
 	equal(t, "exit status of a memory hog", g.sh(t, "dd if=/dev/zero of=/dev/null bs=80M count=1 || echo $?"), "137")
 	eventually(t, "both are counted", func() bool {

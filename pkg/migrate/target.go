@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/opencontainers/cgroups"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
@@ -444,7 +445,10 @@ func (t *Target) endTree() {
 func (t *Target) rootLimits() rootsync.Limits {
 	spec := t.attempt.Container.Spec
 	disk := spec.Limits().DiskBytes
-	return rootsync.Limits{Bytes: disk + disk/10, Inodes: max(maxInodes, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage}
+	return rootsync.Limits{
+		Bytes: disk + disk/10, Inodes: max(maxInodes, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
+		Uncached: (spec.IOLimit > 0 || spec.IOPSLimit > 0) && cgroups.IsCgroup2UnifiedMode(),
+	}
 }
 
 func (t *Target) imageLimit() uint64 {

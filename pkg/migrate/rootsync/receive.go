@@ -25,6 +25,7 @@ type Receiver struct {
 
 	keepInodes bool
 	numbers    numbering
+	uncached   bool
 
 	mu       sync.Mutex
 	changed  *sync.Cond
@@ -38,6 +39,7 @@ type Receiver struct {
 	syncDirs map[string]struct{} // directories that were changed since the last Sync
 	files    []string            // regular files that were changed since the last Sync
 	rest     bool                // and so was something else, or there were too many
+	cached   []string            // with uncached: all regular files that were changed since the last Sync
 }
 
 // NewReceiver empties the directory root, which must exist, and writes into it. Close it.
@@ -50,7 +52,7 @@ func NewReceiver(root string, limits Limits) (*Receiver, error) {
 		unix.Close(fd)
 		return nil, fmt.Errorf("empty %s: %w", root, err)
 	}
-	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[string]int64{}, touched: map[string]struct{}{}, syncDirs: map[string]struct{}{}}
+	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, uncached: limits.Uncached, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[string]int64{}, touched: map[string]struct{}{}, syncDirs: map[string]struct{}{}}
 	r.changed = sync.NewCond(&r.mu)
 	return r, nil
 }
@@ -220,6 +222,9 @@ func (r *Receiver) done(seq uint64, a *applier) {
 	if r.rest = r.rest || a.rest || len(r.files)+len(a.files) > fewFiles; !r.rest {
 		r.files = append(r.files, a.files...)
 	}
+	if r.uncached {
+		r.cached = append(r.cached, a.files...)
+	}
 	r.ahead[seq] = true
 	for r.ahead[r.applied+1] {
 		r.applied++
@@ -309,6 +314,13 @@ const fewFiles = 64
 
 // Sync makes the tree durable. Call it after a round.
 func (r *Receiver) Sync(ctx context.Context) error {
+	if err := r.sync(ctx); err != nil {
+		return err
+	}
+	return r.dropCache()
+}
+
+func (r *Receiver) sync(ctx context.Context) error {
 	r.mu.Lock()
 	files, rest, dirs := r.files, r.rest, r.syncDirs
 	r.files, r.rest, r.syncDirs = nil, false, map[string]struct{}{}

@@ -15,6 +15,8 @@ type Limits struct {
 	Inodes uint64
 	// OwnFileSystem: nothing else is on the tree's file system, so the stream may choose inode numbers. See [Sender.KeepInodes].
 	OwnFileSystem bool
+	// Uncached: [Receiver.Sync] drops what was written from the page cache, so that the receiver's cgroup does not stay its owner.
+	Uncached bool
 }
 
 // LimitError says that the stream wants more than was reserved.
