@@ -22,6 +22,8 @@ const (
 	warmUp = 700 * time.Millisecond
 	// afterwards is how long it runs after a move: longer than the first retransmissions of a connection that has lost frames.
 	afterwards = 1500 * time.Millisecond
+	// briefPause replaces both between moves that come back to back. The client still waits for its last answer.
+	briefPause = 150 * time.Millisecond
 	// readBefore and readAfter are for how much longer readers, if any, are there before and after the move.
 	readBefore, readAfter = 2 * time.Second, 4 * time.Second
 	// asBefore is the share of what they got before the move that counts as such.
@@ -55,7 +57,7 @@ type row struct {
 // means that the measurement could not be made; what a way did wrong is in the result.
 func (b *bench) measure(ctx context.Context, p part) (Result, error) {
 	b.part = p
-	mib, all := p.mib, slices.DeleteFunc(slices.Clone(b.ways), func(w way) bool { return p.runs[w.name()] == 0 })
+	mib, all := p.dataMiB(), slices.DeleteFunc(slices.Clone(b.ways), func(w way) bool { return p.runs[w.name()] == 0 })
 	_, available, err := meminfo.Read()
 	if err != nil {
 		return Result{}, err
@@ -68,7 +70,7 @@ func (b *bench) measure(ctx context.Context, p part) (Result, error) {
 		fmt.Fprintf(b.log, "%s: one way after the other, for want of memory\n", p)
 		turns = slices.Collect(slices.Chunk(all, 1))
 	}
-	r := Result{MiB: mib, Setting: p.Setting, Moves: map[string][]Move{}, Trouble: map[string][]string{}}
+	r := Result{MiB: p.mib, Setting: p.Setting, Moves: map[string][]Move{}, Trouble: map[string][]string{}}
 	for _, ways := range turns {
 		rows, failed := b.inTurns(ctx, ways)
 		if rows == nil {
@@ -131,10 +133,16 @@ func (b *bench) turn(ctx context.Context, t *row, number int) error {
 	if number > runs || t.failures == maxFailures {
 		return nil
 	}
-	if err := warmMemory(moving(b.part.mib)); err != nil {
-		return err
+	if !b.part.BackToBack {
+		if err := warmMemory(moving(b.part.dataMiB())); err != nil {
+			return err
+		}
 	}
-	m := b.move(ctx, t.way, t.digest)
+	move := b.move
+	if b.part.LowMemory {
+		move = b.moveToLowMemory
+	}
+	m := move(ctx, t.way, t.digest)
 	t.moves = append(t.moves, m)
 	fmt.Fprintf(b.log, "%s: %s: move %d/%d: %s\n", b.part, t.way.name(), number, runs, outcome(m))
 	t.failures++
@@ -174,7 +182,7 @@ func outcome(m Move) string {
 func (b *bench) fresh(ctx context.Context, t *row) (err error) {
 	mib := b.part.mib
 	fmt.Fprintf(b.log, "%s: %s: create and fill\n", b.part, t.way.name())
-	if err := t.way.create(ctx, mib); err != nil {
+	if err := t.way.create(ctx, b.part); err != nil {
 		return fmt.Errorf("%s: create: %w", t.way.name(), err)
 	}
 	redis := b.c.RedisAt(t.way.address())
@@ -184,6 +192,11 @@ func (b *bench) fresh(ctx context.Context, t *row) (err error) {
 	if more := b.part.Processes; more > 0 {
 		if err := t.way.run(ctx, fmt.Sprintf(moreProcesses, more)); err != nil {
 			return fmt.Errorf("%s: start %d processes: %w", t.way.name(), more, err)
+		}
+	}
+	if script := sharedMemory[b.part.Workload]; script != "" {
+		if err := t.way.run(ctx, "set -e; "+script); err != nil {
+			return fmt.Errorf("%s: fill %s: %w", t.way.name(), b.part.Workload, err)
 		}
 	}
 	t.digest, err = redis.Digest(ctx)
@@ -206,7 +219,11 @@ func (b *bench) move(ctx context.Context, w way, digest string) Move {
 		}
 		stopWriter = w.Stop
 	}
-	pause(ctx, warmUp)
+	pauseBefore, pauseAfter := warmUp, afterwards
+	if b.part.BackToBack {
+		pauseBefore, pauseAfter = briefPause, briefPause
+	}
+	pause(ctx, pauseBefore)
 	var readers *harness.Load
 	if b.part.Clients > 0 && mib > 0 {
 		if readers, err = redis.Load(ctx, mib, b.part.Clients); err != nil {
@@ -221,7 +238,7 @@ func (b *bench) move(ctx context.Context, w way, digest string) Move {
 	m.Total = time.Since(start)
 	after, errAfter := b.sent(ctx, from)
 	m.Wire = after - min(before, after)
-	pause(ctx, afterwards)
+	pause(ctx, pauseAfter)
 	var errRead error
 	var read redisprobe.Throughput
 	if readers != nil {
@@ -239,6 +256,21 @@ func (b *bench) move(ctx context.Context, w way, digest string) Move {
 		err = sameData(ctx, redis, digest)
 	}
 	m.Err = oneLine(err)
+	return m
+}
+
+// moveToLowMemory is move to a host that has room for 1.75 copies of the data, and notes how many it has used.
+func (b *bench) moveToLowMemory(ctx context.Context, w way, digest string) (m Move) {
+	target := other(w.host())
+	undo, err := b.c.LimitAvailable(ctx, target, b.part.mib*7/4)
+	if err != nil {
+		return Move{Err: oneLine(err)}
+	}
+	peak, size, err := b.c.PeakMemory(ctx, target, func() error {
+		m = b.move(ctx, w, digest)
+		return nil
+	})
+	m.Peak, m.Err = float64(peak)/float64(max(size, 1)), cmp.Or(m.Err, oneLine(errors.Join(err, undo())))
 	return m
 }
 

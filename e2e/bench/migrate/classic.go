@@ -92,7 +92,7 @@ func (c *byHand) script(ctx context.Context, host string, args ...string) (strin
 	return string(out), err
 }
 
-func (c *byHand) create(ctx context.Context, _ int) error {
+func (c *byHand) create(ctx context.Context, _ part) error {
 	c.on, c.lost = hosts[0], false
 	_, err := c.script(ctx, c.on, "create", c.way, c.template, c.ip+netPrefix)
 	return err

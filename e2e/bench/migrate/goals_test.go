@@ -1,6 +1,8 @@
 package main
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -76,5 +78,24 @@ func TestPlansHaveTheGoals(t *testing.T) {
 	}
 	if _, err := planned(planFull, []int{7}, 10, wayNames); err == nil {
 		t.Error("a plan of nothing is made")
+	}
+}
+
+func TestQuickGoals(t *testing.T) {
+	tail := append(slices.Repeat([]Move{{Gap: 40 * ms}}, 197), Move{Gap: 100 * ms}, Move{Gap: time.Second}, Move{Gap: time.Second})
+	results := []Result{
+		{Setting: manyProcesses, Ours: Summary{GapMedian: 250 * ms}, Classic: Summary{GapMedian: time.Second}},
+		{Setting: database, Ours: Summary{GapMedian: 126 * ms, CRIU: 100 * ms}},
+		{Setting: inTmpfs, Ours: Summary{GapMedian: 121 * ms}},
+		{MiB: goalMiB, Ours: Summary{GapMedian: 60 * ms}},
+		{Setting: backToBack, Moves: map[string][]Move{oursName: tail}},
+		{MiB: lowMemoryMiB, Setting: lowMemory, Moves: map[string][]Move{oursName: {{Peak: 1.3}, {Peak: 9, Err: "failed"}}}},
+	}
+	var got []string
+	for _, g := range quickGoals(results) {
+		got = append(got, fmt.Sprint(g.got, " ", g.within))
+	}
+	if want := []string{"0.25 true", "1.26 false", "2.02 false", "- false", "2.50 true", "1.30 false"}; !slices.Equal(got, want) {
+		t.Errorf("%q, want %q", got, want)
 	}
 }

@@ -30,7 +30,7 @@ type options struct {
 
 func main() {
 	o := options{sizes: allSizes}
-	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is short (about an hour) or full (hours). -sizes, -runs and -only make it smaller")
+	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, ten minutes), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
 	flag.Func("sizes", "MiB of data in Redis, `N,N...` (default 0,64,256,1024,4096)", func(v string) (err error) {
 		o.sizes, err = parseSizes(v)
 		return err
@@ -41,10 +41,13 @@ func main() {
 	flag.IntVar(&o.Processes, "processes", 0, "have so many more processes in the container")
 	flag.IntVar(&o.Clients, "load", 0, "have redis-benchmark read data all the time with so many `CLIENTS`, and tell when it gets as much as before")
 	flag.DurationVar(&o.Limit, "max-downtime", 0, "order our moves, but for the first one, with this limit, and tell how many kept it, and how many were refused")
+	flag.StringVar(&o.Workload, "workload", "", "with -only "+oursName+": run this beside Redis, "+strings.Join(workloads, " or "))
+	flag.BoolVar(&o.BackToBack, "back-to-back", false, "wait little between two moves")
 	flag.StringVar(&o.json, "json", "", "write all figures to this `FILE`, too")
 	flag.StringVar(&o.only, "only", "", "measure one `WAY` only: "+strings.Join(wayNames, " or "))
 	flag.Parse()
 	if flag.NArg() > 0 || o.runs < 1 || o.Processes < 0 || o.Clients < 0 || o.Limit < 0 || (o.only != "" && !slices.Contains(wayNames, o.only)) ||
+		(o.Workload != "" && (!slices.Contains(workloads, o.Workload) || o.only != oursName)) || (o.plan == planQuick && o.only != "") ||
 		(o.plan != "" && (!slices.Contains(planNames, o.plan) || o.Setting != idle)) {
 		flag.Usage()
 		os.Exit(2)
@@ -77,6 +80,9 @@ func (o options) parts() ([]part, error) {
 	ways := wayNames
 	if o.only != "" {
 		ways = []string{o.only}
+	}
+	if o.plan == planQuick {
+		return quickParts(o.runs), nil
 	}
 	if o.plan != "" {
 		return planned(o.plan, o.sizes, o.runs, ways)
@@ -149,7 +155,9 @@ func run(ctx context.Context, o options) (err error) {
 		}
 	}
 	broken = append(broken, writeOverview(os.Stdout, report.Results), save(o.json, report))
-	if o.plan != "" {
+	if o.plan == planQuick {
+		broken = append(broken, writeGoals(os.Stdout, quickGoals(report.Results)))
+	} else if o.plan != "" {
 		broken = append(broken, writeGoals(os.Stdout, goals(report.Results)))
 	}
 	return errors.Join(broken...)

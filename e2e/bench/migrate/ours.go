@@ -2,11 +2,15 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"os"
+	"regexp"
 	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -20,19 +24,23 @@ const (
 
 // ours is the product, as an operator uses it.
 type ours struct {
-	c     *harness.Cluster
-	on    string
-	moved bool
+	c      *harness.Cluster
+	on     string
+	moved  bool
+	loaded bool // pgbench's container exists
 }
 
 func (*ours) name() string    { return oursName }
 func (*ours) address() string { return oursAddress }
 func (o *ours) host() string  { return o.on }
 
-func (o *ours) create(ctx context.Context, mib int) error {
-	_, err := o.c.Must(ctx, "create", oursContainer, "--ostemplate", templateName, "--ram", fmt.Sprintf("%dM", roomMiB(mib)),
-		"--ipadd", oursAddress+netPrefix, "--on", hosts[0], "--start")
+func (o *ours) create(ctx context.Context, p part) error {
 	o.on = hosts[0]
+	if p.Workload == postgresWorkload {
+		return o.createGuest(ctx)
+	}
+	_, err := o.c.Must(ctx, "create", oursContainer, "--ostemplate", templateName, "--ram", fmt.Sprintf("%dM", roomMiB(p.dataMiB())),
+		"--ipadd", oursAddress+netPrefix, "--on", hosts[0], "--start")
 	return err
 }
 
@@ -60,7 +68,31 @@ func (o *ours) move(ctx context.Context, to string, limit time.Duration) (Move, 
 		return Move{}, err
 	}
 	o.moved = true
-	return moveOf(r), nil
+	m := moveOf(r)
+	var err error
+	m.CRIU, err = o.criuTime(r)
+	return m, err
+}
+
+// criuTime adds up what the two agents have logged as CRIU's own time in a migration.
+func (o *ours) criuTime(r cluster.Migration) (sum time.Duration, err error) {
+	line := regexp.MustCompile(`msg="criu's own time" .*migration=` + r.ID + ` .*took=(\S+)`)
+	for _, host := range []string{r.Source, r.Target} {
+		log, err := os.ReadFile(o.c.Lab.LogPath(host, lab.RoleNode))
+		if err != nil {
+			return 0, err
+		}
+		found := line.FindSubmatch(log)
+		if found == nil {
+			return 0, fmt.Errorf("the log of %s lacks CRIU's time in migration %s", host, r.ID)
+		}
+		took, err := time.ParseDuration(string(found[1]))
+		if err != nil {
+			return 0, err
+		}
+		sum += took
+	}
+	return sum, nil
 }
 
 func (o *ours) settle(ctx context.Context) (bool, error) {
@@ -73,6 +105,7 @@ func (o *ours) settle(ctx context.Context) (bool, error) {
 }
 
 func (o *ours) destroy(ctx context.Context) error {
+	errLoad := o.endLoad(ctx)
 	_, err := o.c.Must(ctx, "destroy", oursContainer, "--force")
-	return err
+	return errors.Join(errLoad, err)
 }

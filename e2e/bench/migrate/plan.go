@@ -21,11 +21,12 @@ var allSizes = []int{0, 64, 256, 1024, 4096}
 
 // The plans.
 const (
+	planQuick = "quick" // real guests: see quick.go
 	planShort = "short" // what there is time for while somebody waits
 	planFull  = "full"
 )
 
-var planNames = []string{planShort, planFull}
+var planNames = []string{planQuick, planShort, planFull}
 
 // planned is the whole matrix of a plan, as far as sizes and ways have it, and with no more than most moves of each way.
 func planned(plan string, sizes []int, most int, ways []string) ([]part, error) {

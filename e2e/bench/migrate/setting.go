@@ -13,6 +13,10 @@ type Setting struct {
 	Processes int           `json:"processes,omitempty"` // beside Redis and its init
 	Clients   int           `json:"clients,omitempty"`   // that read all the time
 	Limit     time.Duration `json:"limit_ns,omitempty"`  // of the time that our containers may stand still
+	// These are for our containers only.
+	Workload   string `json:"workload,omitempty"`     // one of workloads, beside Redis
+	BackToBack bool   `json:"back_to_back,omitempty"` // little time passes between two moves
+	LowMemory  bool   `json:"low_memory,omitempty"`   // the target has no room for two copies of the memory
 }
 
 // part is a row of moves of each way, with so much data.
@@ -22,6 +26,14 @@ type part struct {
 	runs map[string]int // by way; one that is not there is left out
 	// within is how long after the first move others may begin; 0: always.
 	within time.Duration
+}
+
+// dataMiB is the data in Redis and in shared memory.
+func (p part) dataMiB() int {
+	if sharedMemory[p.Workload] != "" {
+		return p.mib + goalMiB
+	}
+	return p.mib
 }
 
 func (p part) String() string { return name(p.mib, p.Setting) }
@@ -39,5 +51,8 @@ func name(mib int, s Setting) string {
 	add(s.Processes > 0, "%d more processes", s.Processes)
 	add(s.Clients > 0, "%d readers", s.Clients)
 	add(s.Limit > 0, "limit %v", s.Limit)
+	add(s.Workload != "", "%s", s.Workload)
+	add(s.BackToBack, "back to back")
+	add(s.LowMemory, "low memory")
 	return strings.Join(words, ", ")
 }

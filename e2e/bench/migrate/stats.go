@@ -29,6 +29,10 @@ type Move struct {
 	Bytes   map[string]uint64 `json:"bytes,omitempty"` // by what was sent, as the way itself counts it
 	Stages  []Stage           `json:"stages,omitempty"`
 	Lost    int64             `json:"lost"` // increments lost, or, if negative, repeated
+	// CRIU is its own time for our dump and restore, which leave memory out: without what it has waited for the agents.
+	CRIU time.Duration `json:"criu_ns,omitempty"`
+	// Peak is the most memory that the target has used, as a share of the container's; 0: not measured.
+	Peak float64 `json:"peak,omitempty"`
 	// Refused: the container would have stood still for longer than was allowed, and was not moved.
 	Refused bool `json:"refused,omitempty"`
 	// Overran: that was found only at the deadline, so the limit was not kept.
@@ -82,6 +86,7 @@ type Summary struct {
 	Settled     float64       `json:"settled_median,omitempty"`
 	Frozen      time.Duration `json:"frozen_median_ns"`
 	FrozenWorst time.Duration `json:"frozen_worst_ns"`
+	CRIU        time.Duration `json:"criu_median_ns,omitempty"`
 	Total       time.Duration `json:"total_median_ns"`
 	Wire        uint64        `json:"wire_bytes_median"`
 	Unstaged    time.Duration `json:"unstaged_median_ns"` // frozen time that no stage covers
@@ -89,16 +94,17 @@ type Summary struct {
 	Stages []Stage `json:"stages"`
 }
 
+// good returns the moves that were made and count.
+func good(moves []Move) []Move {
+	return slices.DeleteFunc(slices.Clone(moves), func(m Move) bool { return !m.good() || m.Refused })
+}
+
 // summarize makes the figures of a row of moves.
 func summarize(moves []Move) Summary {
-	var good []Move
-	refused := 0
+	good, refused := good(moves), 0
 	for _, m := range moves {
-		switch {
-		case m.good() && m.Refused:
+		if m.good() && m.Refused {
 			refused++
-		case m.good():
-			good = append(good, m)
 		}
 	}
 	gap := func(m Move) time.Duration { return m.Gap }
@@ -118,6 +124,7 @@ func summarize(moves []Move) Summary {
 		Settled:     stats.Median(stats.Column(good, func(m Move) float64 { return m.Settled })),
 		Frozen:      stats.Median(stats.Column(good, frozen)),
 		FrozenWorst: stats.Max(stats.Column(good, frozen)),
+		CRIU:        stats.Median(stats.Column(good, func(m Move) time.Duration { return m.CRIU })),
 		Total:       stats.Median(stats.Column(good, func(m Move) time.Duration { return m.Total })),
 		Wire:        stats.Median(stats.Column(good, func(m Move) uint64 { return m.Wire })),
 		Unstaged:    stats.Median(stats.Column(good, Move.unstaged)),

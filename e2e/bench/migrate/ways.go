@@ -11,8 +11,8 @@ type way interface {
 	name() string
 	// address is the container's, without prefix.
 	address() string
-	// create makes the container on the first host, with room for so much data, and starts it.
-	create(ctx context.Context, mib int) error
+	// create makes the container on the first host, with room for the part's data, and starts it.
+	create(ctx context.Context, p part) error
 	// run runs a shell script in the container.
 	run(ctx context.Context, script string) error
 	// host is where the container runs.

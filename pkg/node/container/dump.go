@@ -364,6 +364,7 @@ func (r *Runtime) EndDump(ctx context.Context, a migrate.Attempt) error {
 	d := s.dump
 	s.dump = nil
 	d.freezer.dropFrozen()
+	r.logCRIUTime(a, "dump", d.worker)
 	if err == nil {
 		var ok bool
 		if ok, err = d.freezer.settled(ctx); err == nil && !ok {

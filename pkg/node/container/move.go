@@ -205,3 +205,8 @@ func commonOpts(f *imageFiles) *rpc.CriuOpts {
 		EmptyNs:           proto.Uint32(unix.CLONE_NEWNET),
 	}
 }
+
+// logCRIUTime logs CRIU's share of the downtime.
+func (r *Runtime) logCRIUTime(a migrate.Attempt, op string, w *criu.Worker) {
+	r.log.Info("criu's own time", "ctid", a.Container.CTID, "migration", a.ID, "op", op, "took", w.OwnTime())
+}

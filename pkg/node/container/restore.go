@@ -293,6 +293,7 @@ func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove,
 		announced()
 	}
 	err = t.settle(ctx)
+	r.logCRIUTime(a, "restore", t.worker)
 	defer t.carry.Close()
 	r.moves.setTarget(a, nil)
 	if err != nil && !processAlive(t.pid) {

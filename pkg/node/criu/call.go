@@ -149,6 +149,10 @@ func (w *Worker) converse(ctx context.Context, hooks Hooks) (*rpc.CriuResp, erro
 	buf := make([]byte, 64<<10)
 	ahead := 0 // notifications to come that have their answer
 	var hookErr error
+	var own time.Duration
+	if w.since.IsZero() {
+		w.since = time.Now()
+	}
 	if w.owes {
 		if err := w.send(answer(true)); err != nil {
 			return nil, err
@@ -172,11 +176,15 @@ func (w *Worker) converse(ctx context.Context, hooks Hooks) (*rpc.CriuResp, erro
 			return resp, nil
 		}
 		point := Point(resp.GetNotify().GetScript())
+		if own += time.Since(w.since); point == PostDump || point == PostRestore {
+			w.own.Store(int64(own))
+		}
 		if hook := hooks[point]; hook != nil && hookErr == nil {
 			done := w.serve()
 			hookErr = hook(ctx, int(resp.GetNotify().GetPid()))
 			done()
 		}
+		w.since = time.Now()
 		if ahead > 0 {
 			ahead--
 			continue
@@ -191,6 +199,9 @@ func (w *Worker) converse(ctx context.Context, hooks Hooks) (*rpc.CriuResp, erro
 		}
 	}
 }
+
+// OwnTime is how long CRIU has taken until [PostDump] or [PostRestore], without the time in hooks; 0 before that.
+func (w *Worker) OwnTime() time.Duration { return time.Duration(w.own.Load()) }
 
 // hear reads what CRIU says next.
 func (w *Worker) hear(buf []byte) (*rpc.CriuResp, error) {

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
 	"golang.org/x/sys/unix"
@@ -213,7 +214,7 @@ func (w *Worker) Begin() error {
 	if w.begun || w.pages == nil {
 		return nil
 	}
-	w.begun = true
+	w.begun, w.since = true, time.Now()
 	// A CRIU with our library waits for this (preload/dump.c), any other one until its first notification is answered.
 	if n, err := unix.Write(int(w.pages.Fd()), make([]byte, psAnswers)); err != nil || n < psAnswers {
 		return fmt.Errorf("page server: %w", cmp.Or(err, io.ErrShortWrite))

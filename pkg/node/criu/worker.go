@@ -63,6 +63,9 @@ type Worker struct {
 	begun  bool     // it may touch the tasks that it dumps
 	owes   bool     // its first notification has no answer yet
 
+	since time.Time    // from when on it works on its request, if it does not wait for an answer
+	own   atomic.Int64 // see OwnTime
+
 	serving atomic.Int32 // see serve
 	killed  sync.Once
 	ended   chan struct{} // closed when the process was reaped
