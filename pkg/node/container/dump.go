@@ -142,10 +142,10 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	}()
 	copying, stop := context.WithCancel(ctx) // ends also when CRIU has failed
 	defer stop()
-	edited := d.calls.Images()
+	edits := d.calls.Edits(d.images)
 	d.ready.Store(new(func(image string) error {
-		if edited[filepath.Base(image)] {
-			return nil // it goes with the rest
+		if err := edits.One(filepath.Base(image)); err != nil {
+			return err
 		}
 		return ready(image)
 	}))
@@ -158,7 +158,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	hooks := criu.Hooks{
 		criu.QueryExtFiles: func(context.Context, int) error { holds(); return ctx.Err() },
 		criu.PostDump: func(context.Context, int) error {
-			err := errors.Join(ctx.Err(), admit(), d.calls.EditImages(d.images), save())
+			err := errors.Join(ctx.Err(), admit(), edits.All(), save())
 			if err == nil {
 				err = d.carry.Write(d.images)
 			}

@@ -4,7 +4,7 @@
 // (signal(7)). It restarts nanosleep, poll and futex through state in the task that CRIU destroys, on the source too. For both groups
 // this package sets the registers so that the call is made again, with the time that is left:
 //
-//	Observe (the threads run) -> freeze or stop them -> Interrupted -> Calls.Thaw, Calls.Restart or Calls.EditImages
+//	Observe (the threads run) -> freeze or stop them -> Interrupted -> Calls.Thaw, Calls.Restart or Calls.Edits
 //
 // The time that is left is never underestimated. Where it is unknown, the whole timeout starts again. The call table is that of x86-64.
 package blocked

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
@@ -29,36 +30,51 @@ func (c call) matches(cs, origAx, ax, ip uint64) bool {
 	return cs == userCS && origAx == c.reported && ip == c.ip && (int64(ax) == interrupted || int64(ax) == restartBlock)
 }
 
-func (c call) image() string { return fmt.Sprintf("core-%d.img", c.id) }
+// Edits change CRIU's images so that the restored threads make their calls again. The keys are the images' names.
+type Edits map[string]func() error
 
-// Images returns the names of the images that [Calls.EditImages] may change.
-func (calls Calls) Images() map[string]bool {
-	names := make(map[string]bool, len(calls))
+// Edits returns those for the images in dir. Each is made once, however often it is asked for.
+func (calls Calls) Edits(dir string) Edits {
+	edits := make(Edits, len(calls))
 	for _, c := range calls {
-		names[c.image()] = true
+		name := fmt.Sprintf("core-%d.img", c.id)
+		edits[name] = sync.OnceValue(func() error { return c.edit(filepath.Join(dir, name)) })
 	}
-	return names
+	return edits
 }
 
-// EditImages has the restored threads make their calls again.
-func (calls Calls) EditImages(dir string) error {
-	const syscallLength = 2
-	for _, c := range calls {
-		img, err := criuimg.Open(filepath.Join(dir, c.image()), &criu_core.CoreEntry{})
-		if carry.Gone(err) { // it was killed
-			continue
-		}
-		if err != nil {
+// One edits a complete image, if it needs that.
+func (e Edits) One(name string) error {
+	if edit := e[name]; edit != nil {
+		return edit()
+	}
+	return nil
+}
+
+// All edits the rest, when the dump is complete.
+func (e Edits) All() error {
+	for _, edit := range e {
+		if err := edit(); err != nil {
 			return err
 		}
-		for _, core := range img.Entries {
-			if r := core.GetThreadInfo().GetGpregs(); c.matches(r.GetCs(), r.GetOrigAx(), r.GetAx(), r.GetIp()) {
-				*r.Ax, *r.Ip = c.nr, c.ip-syscallLength
-				*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
-				if err := img.Save(); err != nil {
-					return err
-				}
-			}
+	}
+	return nil
+}
+
+func (c call) edit(image string) error {
+	const syscallLength = 2
+	img, err := criuimg.Open(image, &criu_core.CoreEntry{})
+	if carry.Gone(err) { // it was killed
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	for _, core := range img.Entries {
+		if r := core.GetThreadInfo().GetGpregs(); c.matches(r.GetCs(), r.GetOrigAx(), r.GetAx(), r.GetIp()) {
+			*r.Ax, *r.Ip = c.nr, c.ip-syscallLength
+			*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+			return img.Save()
 		}
 	}
 	return nil
