@@ -25,7 +25,7 @@ TESTTAGS := $(GOTAGS),failpoints
 GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARGS)
 
 .DEFAULT_GOAL := help
-# deps comes before build, and no two tests share the machine.
+# deps comes before build, and no two targets share the machine.
 .NOTPARALLEL:
 .PHONY: web bench-web
 .PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
@@ -72,13 +72,14 @@ proto: ## proto/vzpb from proto/*.proto
 check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web page's linter and types, alert rules, govulncheck
 	@scripts/check.sh
 
-# Packages whose tests bring up real hosts and containers: one after the other, and never from the test cache, which does
-# not know of bin/, CRIU and the kernel.
-REAL := ^$(MODULE)/e2e/(real|guests|backup|faults|fidelity|storage|balance|maintenance|openvz|network|lab|demo|bench/migrate|masters|ha|gossip|web|faultfs)(/|$$)
-PACKAGES := go list -tags $(GOTAGS) ./...
+# Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
+# them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests faults storage backup maintenance fidelity network openvz web balance gossip lab demo bench/migrate faultfs)
+SUITES ?= 3
+PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
-	@real=$$($(PACKAGES) | grep -E '$(REAL)') || exit 0; set -x; $(GOTEST) -p 1 -count=1 $$real
+	$(GOTEST) -p $(SUITES) -count=1 $(REAL)
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all
@@ -94,7 +95,7 @@ test-sim: ## the simulator with 2000 random scenarios; make test runs 400
 
 test-unit: TEST_TIMEOUT = 25m
 test-unit: ## the tests without real hosts
-	@unit=$$($(PACKAGES) | grep -vE '$(REAL)') && set -x; $(GOTEST) $$unit
+	@unit=$$($(PACKAGES) ./... | grep -vxF "$$($(PACKAGES) $(REAL))") && set -x; $(GOTEST) $$unit
 
 VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 60m $(GOTEST_ARGS)
 test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
@@ -122,7 +123,7 @@ soak: deps build ## move containers about for MINUTES (30) while hosts, links an
 demo: deps build ## a cluster of three on this machine; a Redis under systemd migrates, is evacuated and is restored (root)
 	bin/vzdemo
 
-# make bench-migrate PLAN=full
+# make bench-migrate PLAN=quick, or PLAN=full
 PLAN ?= short
 bench-migrate: deps build ## what a client sees of a migration, beside runc checkpoint + rsync + restore, and podman (root)
 	@scripts/podman.sh
