@@ -113,7 +113,7 @@ done (NOT_FOUND: not so far), ` + "`job wait KEY`" + ` waits for its result, and
 A command with several steps makes the steps' keys from its own: ` + "`create --start`" + ` starts with KEY.start, ` + "`restart`" + ` stops with
 KEY.stop, ` + "`migrate 101,102`" + ` moves with KEY.1 and KEY.2.
 
-Commands wait for the result. Ctrl-C ends the waiting (exit code 7, with the way to follow it further), never the work.
+Commands wait for the result. Ctrl-C ends the waiting (exit code 7, with the command that follows it further), never the work.
 
 ## Sizes and limits
 

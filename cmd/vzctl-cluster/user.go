@@ -41,9 +41,9 @@ func (a *app) userAddCommand() *cobra.Command {
 	var role, file string
 	cmd := &cobra.Command{
 		Use:   "add NAME --role viewer|operator|admin",
-		Short: "let somebody use the cluster, and write the context that he needs",
-		Long: "let somebody use the cluster. His private key is made here and goes into his context, a file that only you can read: hand it over on a safe way\n" +
-			"and delete it. He takes it over with 'context add FILE'. A viewer may look; an operator may also run, change and move containers; an admin\n" +
+		Short: "add a user, and write the context that they need",
+		Long: "add a user. Their private key is made here and goes into their context, a file that only you can read: send it over a secure channel\n" +
+			"and delete it. They import it with 'context add FILE'. A viewer may look; an operator may also run, change and move containers; an admin\n" +
 			"may do everything.",
 		Args: operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -60,8 +60,8 @@ func (a *app) userAddCommand() *cobra.Command {
 		}),
 	}
 	f := cmd.Flags()
-	f.StringVar(&role, "role", "", "what he may do: `ROLE` is viewer, operator or admin")
-	f.StringVar(&file, "file", "", "where his context goes, `FILE` (default NAME.context.json)")
+	f.StringVar(&role, "role", "", "what they may do: `ROLE` is viewer, operator or admin")
+	f.StringVar(&file, "file", "", "where the context goes, `FILE` (default NAME.context.json)")
 	o.register(f)
 	return cmd
 }
@@ -71,9 +71,9 @@ func (a *app) userRenewCommand() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
-		Short: "make a new context for a user; his old certificates don't count any more",
-		Long: "make a new context for a user who has lost his, or whose certificate has ended. His old certificates don't count any more. Nobody needs that who\n" +
-			"uses the cluster now and then: certificates renew themselves.",
+		Short: "make a new context for a user, and revoke their old certificates",
+		Long: "make a new context for a user who has lost theirs, or whose certificate has expired. Their old certificates are revoked. Using the\n" +
+			"cluster now and then renews a certificate without this.",
 		Args: operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			return a.handOver(cmd.Context(), args[0], file, &o, "user "+args[0]+" has a new certificate", func(ctx context.Context, csr []byte, key string, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.UserResponse, error) {
@@ -82,7 +82,7 @@ func (a *app) userRenewCommand() *cobra.Command {
 		}),
 		ValidArgsFunction: a.completeUser,
 	}
-	cmd.Flags().StringVar(&file, "file", "", "where his context goes, `FILE` (default NAME.context.json)")
+	cmd.Flags().StringVar(&file, "file", "", "where the context goes, `FILE` (default NAME.context.json)")
 	o.register(cmd.Flags())
 	return cmd
 }
@@ -108,7 +108,7 @@ func (a *app) handOver(ctx context.Context, name, file string, o *order, what st
 		return err
 	}
 	if err := cli.WriteContext(file, c); err != nil {
-		return cli.Errorf(cli.Partial, "%s, but his context could not be written (%v); 'user renew %s' makes another one", what, err, name)
+		return cli.Errorf(cli.Partial, "%s, but their context could not be written (%v); 'user renew %s' makes another one", what, err, name)
 	}
 	d := userDoc{User: cluster.User{Name: name}, File: file, Op: o.key()}
 	if docs, err := a.users(ctx); err == nil {
@@ -118,7 +118,7 @@ func (a *app) handOver(ctx context.Context, name, file string, o *order, what st
 			}
 		}
 	}
-	return a.result(d, "%s; his context is in %s: hand it over and delete it, he takes it with 'vzctl-cluster context add FILE'", what, file)
+	return a.result(d, "%s; the context is in %s: hand it over and delete it; they import it with 'vzctl-cluster context add FILE'", what, file)
 }
 
 func (a *app) users(ctx context.Context) ([]userDoc, error) {
@@ -160,7 +160,7 @@ func userColumns() []cli.Column[userDoc] {
 	return []cli.Column[d]{
 		{Name: "name", Title: "USER", Help: "name", Value: func(r d) any { return r.Name }},
 		{Name: "role", Title: "ROLE", Help: "viewer, operator or admin", Value: func(r d) any { return string(r.Role) }},
-		{Name: "expires", Title: "EXPIRES", Help: "when the newest certificate ends; it is renewed when he uses the cluster before", Value: func(r d) any {
+		{Name: "expires", Title: "EXPIRES", Help: "when the newest certificate expires; using the cluster renews it", Value: func(r d) any {
 			var last time.Time
 			for _, c := range r.Certificates {
 				if c.Expires.After(last) {
@@ -169,8 +169,8 @@ func userColumns() []cli.Column[userDoc] {
 			}
 			return stamp(last)
 		}},
-		{Name: "created", Title: "CREATED", Help: "when he was added", Value: func(r d) any { return stamp(r.Created) }},
-		{Name: "by", Title: "BY", Help: "who added him", Value: func(r d) any { return r.CreatedBy }},
+		{Name: "created", Title: "CREATED", Help: "when the user was added", Value: func(r d) any { return stamp(r.Created) }},
+		{Name: "by", Title: "BY", Help: "who added the user", Value: func(r d) any { return r.CreatedBy }},
 		{Name: "changed", Title: "CHANGED", Help: "when the record changed last", Value: func(r d) any { return stamp(r.Changed) }},
 	}
 }
@@ -210,7 +210,7 @@ func (a *app) userRemoveCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "remove NAME",
-		Short: "end what a user may do; it counts at once, also for what he has open",
+		Short: "revoke a user's access at once, also for open sessions",
 		Args:  operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			err := a.mutate(cmd.Context(), o.key(), func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) error {
