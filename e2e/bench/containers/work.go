@@ -12,9 +12,9 @@ import (
 
 // works are BusyBox commands. Each runs with the same program and on the same file system inside and outside.
 var works = []struct{ name, script string }{
-	{"CPU", "dd if=/dev/zero bs=1M count=256 | sha256sum"},
+	{"CPU", "dd if=/dev/zero bs=1M count=128 | sha256sum"},
 	{"disk", "dd if=/dev/zero of=data bs=1M count=512 conv=fsync && rm data"},
-	{"network", "dd if=/dev/zero bs=1M count=512 | nc 10.77.0.5 5001"},
+	{"network", "nc 10.77.0.5 5001 -e dd if=/dev/zero bs=1M count=2048 status=none"},
 }
 
 const workRuns = 7
