@@ -86,6 +86,7 @@ type Agent struct {
 	ctx   context.Context // of Run
 
 	refreshing turn.Turn // so that a later look is never overwritten by an earlier one
+	jobsSeen   uint64    // jobsEnded when the last successful look began; guarded by refreshing
 
 	mu         sync.Mutex
 	copies     map[string][]seenCopy // by CTID, as last looked at
@@ -93,6 +94,7 @@ type Agent struct {
 	wanted     map[string]wanted     // by CTID
 	discards   []*vzpb.Discard
 	busy       map[string]*job      // by CTID: what a worker does
+	jobsEnded  uint64               // how many of those have ended
 	running    map[string]*task     // by CTID: open tasks, until the masters have their result
 	pruned     map[string][3]uint64 // by CTID: see startPrune
 	migrations map[string]*migration

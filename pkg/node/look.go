@@ -42,8 +42,23 @@ func (a *Agent) refresh(ctx context.Context) (changed bool) {
 		return false
 	}
 	defer a.refreshing.Unlock()
+	return a.refreshLocked(ctx)
+}
+
+// refreshAfter is refresh for a worker, whose job was the nth to end. Workers that end at about the same time share one.
+func (a *Agent) refreshAfter(ctx context.Context, nth uint64) {
+	if a.refreshing.LockContext(ctx) != nil {
+		return
+	}
+	defer a.refreshing.Unlock()
+	if a.jobsSeen < nth {
+		a.refreshLocked(ctx)
+	}
+}
+
+func (a *Agent) refreshLocked(ctx context.Context) (changed bool) {
 	a.mu.Lock()
-	masked := a.inHands()
+	masked, ended := a.inHands(), a.jobsEnded
 	a.mu.Unlock()
 	found, err := a.cfg.Runtime.Copies(ctx)
 	if err != nil {
@@ -71,7 +86,7 @@ func (a *Agent) refresh(ctx context.Context) (changed bool) {
 		}
 	}
 	changed = differ(a.copies, next)
-	a.copies = next
+	a.copies, a.jobsSeen = next, ended
 	return changed
 }
 

@@ -204,8 +204,10 @@ func (a *Agent) work(ctid string, act *action, j *job) {
 		delete(a.failures, ctid)
 	}
 	j.ended = true
+	a.jobsEnded++
+	nth := a.jobsEnded
 	a.mu.Unlock()
-	a.refresh(a.ctx)
+	a.refreshAfter(a.ctx, nth)
 	a.release(ctid) // not before: the fence must know of everything that may run
 	a.wake()
 	if err == nil {
