@@ -1,7 +1,6 @@
 package container
 
 import (
-	"maps"
 	"sync"
 	"time"
 
@@ -24,7 +23,7 @@ type steadyEntry struct {
 	files  [2]fileStamp
 	copy   node.Copy // without what the guard knows
 	record Record
-	meter  *usageMeter
+	meter  *usageMeter // with a poller, which the cache closes
 }
 
 // fileStamp identifies one version of a file.
@@ -57,6 +56,9 @@ func (c *steadyCache) get(ctid string) *steadyEntry {
 func (c *steadyCache) set(ctid string, e *steadyEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if old := c.entries[ctid]; old != nil {
+		old.meter.poller.Close()
+	}
 	switch {
 	case e == nil:
 		delete(c.entries, ctid)
@@ -71,14 +73,20 @@ func (c *steadyCache) set(ctid string, e *steadyEntry) {
 func (c *steadyCache) prune(copies int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.entries) > copies {
-		maps.DeleteFunc(c.entries, func(_ string, e *steadyEntry) bool { return !e.files[0].current() })
+	if len(c.entries) <= copies {
+		return
+	}
+	for ctid, e := range c.entries {
+		if !e.files[0].current() {
+			e.meter.poller.Close()
+			delete(c.entries, ctid)
+		}
 	}
 }
 
 // pollCopy is liveCopy behind the cache.
 func (r *Runtime) pollCopy(ctid string) (node.Copy, bool) {
-	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid) && e.meter.cgroup.Thawed() && e.files[0].current() && e.files[1].current() {
+	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid) && e.meter.poller.Thawed() && e.files[0].current() && e.files[1].current() {
 		c := e.copy
 		r.addGuard(&c, e.record)
 		return c, true
@@ -91,7 +99,9 @@ func (r *Runtime) pollCopy(ctid string) (node.Copy, bool) {
 	}
 	rec, held, _ := r.held(ctid) // after an error nothing is cached
 	if meter, _ := r.newUsageMeter(ctid); held && meter.cgroup != nil {
-		r.steady.set(ctid, &steadyEntry{files, c, rec, meter})
+		if meter.poller, _ = meter.cgroup.Poller(); meter.poller != nil {
+			r.steady.set(ctid, &steadyEntry{files, c, rec, meter})
+		}
 	}
 	return c, ok
 }

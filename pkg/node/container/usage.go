@@ -42,10 +42,12 @@ func (r *Runtime) Usage(_ context.Context, ctid string) (cluster.Usage, error) {
 	return u, nil
 }
 
-// While a container uses next to no CPU time, its other counters hardly change, and are read only now and then.
+// While a container uses next to no CPU time, its other counters hardly change, and are read only now and then: the more seldom, the longer it
+// has been idle.
 const (
-	idleCPU      = 2 * time.Millisecond
-	idleInterval = 10 * time.Second
+	idleCPU         = 2 * time.Millisecond
+	minIdleInterval = 10 * time.Second
+	maxIdleInterval = time.Minute
 )
 
 // usageMeter samples one run of a container.
@@ -53,12 +55,14 @@ type usageMeter struct {
 	ctid, root string
 	spec       cluster.Spec
 	interfaces func() network.Interfaces
-	cgroup     cgstat.Dirs // nil: it is stopped
-	disks      []string    // that hold its root, as MAJOR:MINOR
+	cgroup     cgstat.Dirs    // nil: it is stopped
+	poller     *cgstat.Poller // nil: the meter is used once
+	disks      []string       // that hold its root, as MAJOR:MINOR
 
 	mu   sync.Mutex
 	last cluster.Usage // the last full sample
 	at   time.Time
+	busy time.Time // when a sample last found that it had run
 }
 
 // newUsageMeter returns a meter for a stopped container along with an error.
@@ -85,10 +89,16 @@ func (r *Runtime) meterOf(rec Record, cgroup cgstat.Dirs) *usageMeter {
 func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	cpu, err := m.cgroup.CPU()
-	if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < idleInterval {
-		u.CPUNanos = cpu
-		return u, err
+	if m.poller != nil {
+		cpu, err := m.poller.CPU()
+		if cpu != m.last.CPUNanos {
+			m.busy = time.Now()
+		}
+		interval := min(max(m.at.Sub(m.busy), minIdleInterval), maxIdleInterval)
+		if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < interval {
+			u.CPUNanos = cpu
+			return u, err
+		}
 	}
 	account := r.account(m.ctid)
 	run := account.Run()

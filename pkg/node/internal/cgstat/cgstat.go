@@ -13,16 +13,23 @@ import (
 // Dirs are a cgroup's directories by v1 controller; the key of the v2 directory is empty.
 type Dirs map[string]string
 
-// read returns the v1 file if the cgroup has that controller, else the v2 file. It bypasses package os, which would register each file with the poller.
-func (d Dirs) read(controller, v1File, v2File string) (content string, v1 bool, err error) {
+// open opens the v1 file if the cgroup has that controller, else the v2 file. It bypasses package os, which would register each file with epoll.
+func (d Dirs) open(controller, v1File, v2File string) (fd int, path string, v1 bool, err error) {
 	dir, v1 := d[controller]
-	path := dir + "/" + v1File
+	path = dir + "/" + v1File
 	if !v1 {
 		path = d[""] + "/" + v2File
 	}
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if fd, err = unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0); err != nil {
+		err = &os.PathError{Op: "open", Path: path, Err: err}
+	}
+	return fd, path, v1, err
+}
+
+func (d Dirs) read(controller, v1File, v2File string) (content string, v1 bool, err error) {
+	fd, path, v1, err := d.open(controller, v1File, v2File)
 	if err != nil {
-		return "", v1, &os.PathError{Op: "open", Path: path, Err: err}
+		return "", v1, err
 	}
 	defer unix.Close(fd)
 	var buf [2048]byte
@@ -34,19 +41,17 @@ func (d Dirs) read(controller, v1File, v2File string) (content string, v1 bool, 
 	return content, v1, nil
 }
 
-// Thawed tells whether the cgroup exists and is neither frozen nor freezing.
-func (d Dirs) Thawed() bool {
-	state, _, _ := d.read("freezer", "freezer.state", "cgroup.freeze")
-	return state == "THAWED\n" || state == "0\n"
-}
-
 // CPU is the CPU time used, in nanoseconds.
 func (d Dirs) CPU() (uint64, error) {
 	s, v1, err := d.read("cpuacct", "cpuacct.usage", "cpu.stat")
+	return cpuTime(s, v1), err
+}
+
+func cpuTime(content string, v1 bool) uint64 {
 	if v1 {
-		return number(s), err
+		return number(content)
 	}
-	return sum(s, "usage_usec") * 1000, err
+	return sum(content, "usage_usec") * 1000
 }
 
 // Memory returns the bytes in use, and the part that only swap could free. Like the counters below, they are 0 without their controller.

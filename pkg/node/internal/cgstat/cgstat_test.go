@@ -18,7 +18,8 @@ func TestBothVersions(t *testing.T) {
 		for c := range strings.SplitSeq(controllers, ",") {
 			d[c] = dir
 		}
-		if _, err := d.CPU(); err == nil || d.Thawed() {
+		_, errPoller := d.Poller()
+		if _, err := d.CPU(); err == nil || errPoller == nil {
 			t.Error("a removed cgroup is not noticed")
 		}
 		for name, content := range files {
@@ -26,9 +27,17 @@ func TestBothVersions(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		got := fmt.Sprint([]any{d.Thawed(), fmt.Sprint(d.CPU()), fmt.Sprint(d.Memory()), d.Pids(), fmt.Sprint(d.IO())})
-		if want := "[true 7000 <nil> 100 30 3 5 6]"; got != want {
+		p, err := d.Poller()
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprint([]any{p.Thawed(), fmt.Sprint(p.CPU()), fmt.Sprint(d.CPU()), fmt.Sprint(d.Memory()), d.Pids(), fmt.Sprint(d.IO())})
+		if want := "[true 7000 <nil> 7000 <nil> 100 30 3 5 6]"; got != want {
 			t.Errorf("controllers %q: got %s, want %s", controllers, got, want)
+		}
+		p.Close()
+		if _, err := p.CPU(); err == nil || p.Thawed() {
+			t.Error("a closed poller answers")
 		}
 	}
 }
