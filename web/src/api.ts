@@ -15,7 +15,18 @@ export class APIError extends Error {
   }
 }
 
-export const api = createClient<paths>();
+const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
+
+/** Waits out an election. Status 503 means that nothing was changed, so the request may be repeated. */
+async function fetchWithRetry(request: Request): Promise<Response> {
+  for (let retries = 10; ; retries--) {
+    const response = await fetch(request.clone());
+    if (response.status !== 503 || retries === 0) return response;
+    await sleep(1000);
+  }
+}
+
+export const api = createClient<paths>({ fetch: fetchWithRetry });
 
 /** Fires "expired" when the master no longer knows the session. */
 export const session = new EventTarget();
@@ -41,6 +52,6 @@ export async function awaitContainer(ctid: string, done: (c: Container) => boole
   for (;;) {
     const c = await ok(api.GET("/v1/containers/{container}", onContainer(ctid)));
     if (done(c)) return c;
-    await new Promise((resolve) => setTimeout(resolve, 500));
+    await sleep(500);
   }
 }

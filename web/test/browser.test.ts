@@ -233,6 +233,7 @@ await step("a container is found, migrated, stopped, started and destroyed", asy
     await badge("stopped", heading);
   };
   await stop();
+  await page.route("**/start", (route) => route.fulfill({ status: 503 }), { times: 1 }); // as during an election
   await press("Start");
   await stop();
   await press("Destroy");
