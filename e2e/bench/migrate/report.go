@@ -68,7 +68,9 @@ func (r Result) write(w io.Writer) error {
 	row("gap, worst", func(s Summary) time.Duration { return s.GapWorst })
 	row("frozen, median", func(s Summary) time.Duration { return s.Frozen })
 	row("frozen, worst", func(s Summary) time.Duration { return s.FrozenWorst })
-	row("CRIU's own time, median", func(s Summary) time.Duration { return s.CRIU })
+	if r.Ours.CRIU > 0 {
+		row("CRIU's own time, median", func(s Summary) time.Duration { return s.CRIU })
+	}
 	row("total, median", func(s Summary) time.Duration { return s.Total })
 	row("next gap, median", func(s Summary) time.Duration { return s.Stall })
 	row("next gap, worst", func(s Summary) time.Duration { return s.StallWorst })
