@@ -113,8 +113,11 @@ func quotaBites(t *testing.T, g *guest, nth uint64) {
 func v2Limits(t *testing.T, g *guest, nth uint64) {
 	equal(t, "cpuset and weight", g.cgroupFile(t, "{cpuset.cpus,io.weight}"), "0\ndefault 800")
 	equal(t, "lxcfs", g.sh(t, "awk '/^MemTotal/ {print $2}' /proc/meminfo"), "49152")
-	// The file is overwritten in place. After a move, the kernel needs some flushes to charge it to the container: see docs/resources.md.
-	g.sh(t, "for i in $(seq 12); do dd if=/dev/urandom of=/written bs=4k count=1 conv=notrunc,fsync; done")
+	// The file is overwritten in place. After a move, the kernel charges it to the container once nine flushes were the container's, and it
+	// ignores those under an eighth of the average size (wbc_detach_inode).
+	if nth > 1 {
+		g.sh(t, "for i in $(seq 11); do dd if=/dev/urandom of=/written bs=64k count=16 conv=notrunc,fsync; done")
+	}
 	before, start := g.counters(t), time.Now()
 	g.sh(t, "dd if=/dev/urandom of=/written bs=64k count=96 conv=notrunc,fsync")
 	equal(t, "6 MiB at 512 KiB/s take their time", time.Since(start) > 9*time.Second, true)
