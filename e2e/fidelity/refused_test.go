@@ -110,6 +110,7 @@ func TestLargeUnlinkedFile(t *testing.T) {
 	g := newGuest(t, "--ram", "1G")
 	g.start("unlinked_large")
 	g.refused("is the limit", "--max-downtime", "1s")
+	g.refused("MiB of deleted files", "--max-downtime", "1s")
 	g.migrate()
 	g.finish("unlinked_large")
 }

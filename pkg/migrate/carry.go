@@ -2,6 +2,7 @@ package migrate
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
@@ -24,6 +25,17 @@ type InodeKeeper interface {
 func (s *Source) keepsInodes() bool {
 	k, ok := optional[InodeKeeper](s.cfg.Engine)
 	return ok && k.KeepsInodes(s.attempt)
+}
+
+// CacheDropper is an optional interface of a target's engine.
+type CacheDropper interface {
+	// DropsCache tells whether the copied files must leave the page cache, for the container's I/O limits to cover them.
+	DropsCache(a Attempt) bool
+}
+
+func (t *Target) dropsCache() bool {
+	d, ok := optional[CacheDropper](t.cfg.Engine)
+	return ok && d.DropsCache(t.attempt)
 }
 
 func carrierOf(engine any) (Carrier, bool) { return optional[Carrier](engine) }
@@ -53,3 +65,12 @@ func (t *Target) unlinkedLimit() uint64 { return t.attempt.Container.Spec.Resour
 
 // unlinkedDowntime estimates what unlinked files add: they are written into an image, sent, and written out again.
 func (s *Source) unlinkedDowntime() time.Duration { return 3 * seconds(s.unlinked, placeRate) }
+
+// nameUnlinked adds the unlinked files to a refusal for too long a downtime, which may be nil.
+func (s *Source) nameUnlinked(refusal error) error {
+	if refusal == nil || s.unlinked < 1<<20 {
+		return refusal
+	}
+	return fmt.Errorf("%w; %d MiB of deleted files are open, and copying them adds %v unless they are closed", refusal, s.unlinked>>20,
+		s.unlinkedDowntime().Round(time.Millisecond))
+}

@@ -149,14 +149,14 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 	}
 	if base := worst(s.base(m)); l.strict && base > l.limit && s.mem.source != nil { // whatever becomes of its memory
 		_, dirty := pace(s.mem.rounds)
-		return &TooLongError{Expected: base, Limit: l.limit, Base: base, Dirty: dirty, Guess: m.Predicted.Guess}
+		return s.nameUnlinked(&TooLongError{Expected: base, Limit: l.limit, Base: base, Dirty: dirty, Guess: m.Predicted.Guess})
 	}
 	if s.post {
 		s.stats.Expected = s.base(m)
 		return nil
 	}
 	if s.mem.source == nil {
-		return s.stoppedInTime(m, l)
+		return s.nameUnlinked(s.stoppedInTime(m, l))
 	}
 	for ; ; s.rungs++ { // a freeze that was near is off again if the container writes more by then
 		rate, dirty := pace(s.mem.rounds)
@@ -168,7 +168,7 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 			s.stats.Why = fmt.Sprintf("it writes to %.0f MiB of memory per second", dirty/(1<<20))
 			return nil
 		case r.refuse:
-			return &TooLongError{worst(s.stats.Expected), l.bound(), worst(s.base(m)), dirty, s.stats.Throttled > 0, m.Predicted.Guess}
+			return s.nameUnlinked(&TooLongError{worst(s.stats.Expected), l.bound(), worst(s.base(m)), dirty, s.stats.Throttled > 0, m.Predicted.Guess})
 		case r.freeze:
 			if l.limit > 0 && s.stats.Expected > l.limit {
 				s.stats.Why = fmt.Sprintf("%v was aimed at, and %s", l.limit, s.burden(m, dirty))

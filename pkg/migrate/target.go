@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/opencontainers/cgroups"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
@@ -447,7 +446,7 @@ func (t *Target) rootLimits() rootsync.Limits {
 	disk := spec.Limits().DiskBytes
 	return rootsync.Limits{
 		Bytes: disk + disk/10, Inodes: max(maxInodes, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
-		Uncached: (spec.IOLimit > 0 || spec.IOPSLimit > 0) && cgroups.IsCgroup2UnifiedMode(),
+		Uncached: t.dropsCache(),
 	}
 }
 

@@ -3,7 +3,10 @@ package container
 import (
 	"errors"
 
+	"github.com/opencontainers/cgroups"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
@@ -26,6 +29,13 @@ func (r *Runtime) setHostLimits(cgroup cgstat.Dirs, c cluster.Container, old clu
 }
 
 func throttled(s cluster.Spec) bool { return s.IOLimit > 0 || s.IOPSLimit > 0 }
+
+var _ migrate.CacheDropper = (*Runtime)(nil)
+
+// DropsCache implements [migrate.CacheDropper]. Cgroup v1 does not charge writeback to a page's owner.
+func (*Runtime) DropsCache(a migrate.Attempt) bool {
+	return throttled(a.Container.Spec) && cgroups.IsCgroup2UnifiedMode()
+}
 
 func (r *Runtime) throttleIO(cgroup cgstat.Dirs, ctid string, s cluster.Spec) error {
 	if s.Storage != "" { // a network file system, as a rule

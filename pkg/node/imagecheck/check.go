@@ -12,7 +12,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -23,7 +22,6 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/seccomp"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/userns"
-	"golang.org/x/sync/errgroup"
 )
 
 // Allowed is what a container's record allows its processes.
@@ -116,9 +114,14 @@ func (c *checker) tasks() error {
 	if len(tree) == 0 || tree[0].GetPid() != 1 {
 		return forbidden("pstree.img", "a first process that is not its init")
 	}
-	cores, err := c.cores()
-	if err != nil {
-		return err
+	cores := map[string]*criu_core.CoreEntry{}
+	for _, name := range c.of("core") { // of threads too
+		if cores[name], err = one(c.dir, name, &criu_core.CoreEntry{}); err != nil {
+			return err
+		}
+		if err := c.credentials(name, cores[name].GetThreadCore()); err != nil {
+			return err
+		}
 	}
 	root := namespaces{}
 	for i, task := range tree {
@@ -156,31 +159,6 @@ func (c *checker) tasks() error {
 		return forbidden("seccomp.img", "processes without a seccomp filter")
 	}
 	return nil
-}
-
-// cores reads the images of all threads, on all CPUs, and checks their credentials.
-func (c *checker) cores() (map[string]*criu_core.CoreEntry, error) {
-	names := c.of("core")
-	entries := make([]*criu_core.CoreEntry, len(names))
-	var g errgroup.Group
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for i, name := range names {
-		g.Go(func() (err error) {
-			entries[i], err = one(c.dir, name, &criu_core.CoreEntry{})
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return nil, err
-	}
-	cores := make(map[string]*criu_core.CoreEntry, len(names))
-	for i, name := range names {
-		if err := c.credentials(name, entries[i].GetThreadCore()); err != nil {
-			return nil, err
-		}
-		cores[name] = entries[i]
-	}
-	return cores, nil
 }
 
 // dead is CRIU's state of a process of which only the exit code is left.
