@@ -40,6 +40,7 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 		return nil, err
 	}
 	var cs []node.Copy
+	here := make(map[string]bool, len(es))
 	for _, e := range es {
 		ctid := e.Name()
 		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") || r.foreign(ctid) {
@@ -49,9 +50,9 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 		if !ok {
 			continue // removed meanwhile
 		}
-		cs = append(cs, c)
+		cs, here[ctid] = append(cs, c), true
 	}
-	r.steady.prune(len(cs))
+	r.steady.prune(here)
 	return cs, nil
 }
 

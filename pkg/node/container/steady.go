@@ -70,14 +70,11 @@ func (c *steadyCache) set(ctid string, e *steadyEntry) {
 }
 
 // prune drops the entries of containers that have left this host.
-func (c *steadyCache) prune(copies int) {
+func (c *steadyCache) prune(here map[string]bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.entries) <= copies {
-		return
-	}
 	for ctid, e := range c.entries {
-		if !e.files[0].current() {
+		if !here[ctid] {
 			e.meter.poller.Close()
 			delete(c.entries, ctid)
 		}

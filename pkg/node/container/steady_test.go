@@ -43,3 +43,17 @@ func TestCachedCopyFollowsEveryChange(t *testing.T) {
 	h.must(unix.Kill(h.copyOf("101").Pid, unix.SIGKILL))
 	eventually(t, "the exit", func() bool { return h.copyOf("101").State == cluster.CopyStopped })
 }
+
+// An entry holds two descriptors and pins a cgroup, so it must go even while other containers have none.
+func TestCacheForgetsARemovedContainer(t *testing.T) {
+	h := newHost(t)
+	stopped, c := h.container("102"), h.container("101")
+	h.started(stopped)
+	h.must(h.r.Stop(t.Context(), stopped))
+	h.started(c)
+	eventually(t, "a cache entry", func() bool { return h.copyOf("101").State == cluster.CopyRunning && h.r.steady.get("101") != nil })
+	h.must(h.r.Remove(t.Context(), "101", c.Epoch))
+	if _, err := h.r.Copies(t.Context()); err != nil || h.r.steady.get("101") != nil {
+		t.Errorf("the entry is still there (%v)", err)
+	}
+}
