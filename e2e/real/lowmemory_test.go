@@ -41,5 +41,6 @@ func TestLowMemoryTarget(t *testing.T) {
 		if err != nil || after != before || size < mib || used > size*5/4 {
 			t.Errorf("the target used %d MiB for a Redis of %d MiB; digest %s, before %s: %v", used, size, after, before, err)
 		}
+		t.Logf("the target used at most %d MiB for a Redis of %d MiB", used, size)
 	})
 }

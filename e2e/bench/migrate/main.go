@@ -30,7 +30,7 @@ type options struct {
 
 func main() {
 	o := options{sizes: allSizes}
-	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, ten minutes), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
+	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, about 20 minutes), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
 	flag.Func("sizes", "MiB of data in Redis, `N,N...` (default 0,64,256,1024,4096)", func(v string) (err error) {
 		o.sizes, err = parseSizes(v)
 		return err

@@ -22,7 +22,7 @@ const (
 	lowMemoryMiB = 400
 )
 
-// quickParts take about ten minutes. No part has more than most moves, but for the tail's.
+// quickParts has at most so many moves in a part, and 20 times as many for the tail.
 func quickParts(most int) []part {
 	ours := func(s Setting, mib, runs int) part {
 		return part{Setting: s, mib: mib, runs: map[string]int{oursName: min(runs, most)}}
@@ -41,8 +41,8 @@ func quickGoals(results []Result) []goal {
 		out = append(out, g)
 	}
 	gap := func(mib int, s Setting) float64 { return float64(find(results, mib, s).Ours.GapMedian) }
-	moves := func(mib int, s Setting) []Move { return good(find(results, mib, s).Moves[oursName]) }
-	add("60 more processes: gap, by the classic way's", gap(0, manyProcesses), float64(find(results, 0, manyProcesses).Classic.GapMedian), 0.25)
+	moves := func(mib int, s Setting) []Move { return completed(find(results, mib, s).Moves[oursName]) }
+	add("60 more processes: gap, by that of runc + rsync", gap(0, manyProcesses), float64(find(results, 0, manyProcesses).Classic.GapMedian), 0.25)
 	add("systemd and PostgreSQL: gap, by CRIU's own time", gap(0, database), float64(find(results, 0, database).Ours.CRIU), 1.25)
 	add("1024 MiB in a tmpfs: gap, by that of private memory", gap(0, inTmpfs), gap(goalMiB, idle), 2)
 	add("1024 MiB of System V: gap, by that of private memory", gap(0, inSystemV), gap(goalMiB, idle), 2)

@@ -94,14 +94,14 @@ type Summary struct {
 	Stages []Stage `json:"stages"`
 }
 
-// good returns the moves that were made and count.
-func good(moves []Move) []Move {
+// completed returns the moves that were made and count.
+func completed(moves []Move) []Move {
 	return slices.DeleteFunc(slices.Clone(moves), func(m Move) bool { return !m.good() || m.Refused })
 }
 
 // summarize makes the figures of a row of moves.
 func summarize(moves []Move) Summary {
-	good, refused := good(moves), 0
+	good, refused := completed(moves), 0
 	for _, m := range moves {
 		if m.good() && m.Refused {
 			refused++
