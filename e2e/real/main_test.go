@@ -82,7 +82,12 @@ func redis(t *testing.T, ctx context.Context, name, ip string, on string, mib in
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
-		if _, err := c.Must(ctx, "destroy", name, "--force", "--yes"); err != nil {
+		_, err := c.Must(ctx, "destroy", name, "--force", "--yes")
+		for err != nil && t.Failed() && ctx.Err() == nil { // a failed test may leave a migration open, and its container would fail later tests
+			time.Sleep(time.Second)
+			_, err = c.Must(ctx, "destroy", name, "--force", "--yes")
+		}
+		if err != nil {
 			t.Errorf("destroy after the test: %v", err)
 		}
 	})
