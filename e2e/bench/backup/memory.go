@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -75,17 +76,21 @@ func backUpAndRestore(ctx context.Context, c *harness.Cluster, gib int) (map[str
 			fmt.Printf("%d GiB backed up and restored in %v\n", gib, time.Since(begin).Round(time.Second))
 			return peaks, err
 		case <-time.After(200 * time.Millisecond):
-			samplePeaks(filepath.Dir(c.Program()), peaks)
+			samplePeaks(c, peaks)
 		}
 	}
 }
 
-// samplePeaks reads VmHWM of every process that runs a program from bin.
-func samplePeaks(bin string, peaks map[string]int) {
+// samplePeaks reads VmHWM of the cluster's daemons and clients. Other labs may run the same programs.
+func samplePeaks(c *harness.Cluster, peaks map[string]int) {
+	ours := func(env string) bool { return env == "VZLAB_NAME="+c.Lab.Name() || env == "VZLAB_DIR="+c.Lab.Dir() }
 	all, _ := filepath.Glob("/proc/[0-9]*") // the pattern is valid
 	for _, proc := range all {
 		exe, _ := os.Readlink(proc + "/exe") // it may have ended
-		if filepath.Dir(exe) != bin {
+		if filepath.Dir(exe) != filepath.Dir(c.Program()) {
+			continue
+		}
+		if environ, _ := os.ReadFile(proc + "/environ"); !slices.ContainsFunc(strings.Split(string(environ), "\x00"), ours) {
 			continue
 		}
 		status, _ := os.ReadFile(proc + "/status")
