@@ -69,10 +69,10 @@ func (a *Agent) settleTasks() {
 	maps.DeleteFunc(a.pruned, func(ctid string, _ [3]uint64) bool { return a.wanted[ctid].c.Task.ID == 0 })
 }
 
-// startTask begins the container's open task, if it has one that has not begun. Called with mu held, when the container has no other work.
+// startTask begins the container's open task, unless it has begun. Called with mu held, when the container has no other work.
 func (a *Agent) startTask(c cluster.Container) {
 	rt, ok := a.cfg.Runtime.(TaskRunner)
-	if !ok || !c.Task.Open || a.running[c.CTID] != nil || c.Spec.Storage != "" && !a.lease.valid() {
+	if !ok || a.running[c.CTID] != nil || c.Spec.Storage != "" && !a.lease.valid() {
 		return
 	}
 	j := &job{epoch: c.Epoch}
@@ -152,10 +152,10 @@ func (a *Agent) taskReports() (out []*vzpb.TaskReport, err error) {
 	return out, nil
 }
 
-// startPrune removes a container's deleted snapshots and the remains of failed ones, once after each change of its list. Called with mu held.
+// startPrune removes a container's deleted snapshots and the remains of failed ones, once after each change of its list. Called with mu held, after a task.
 func (a *Agent) startPrune(c cluster.Container) {
 	rt, ok := a.cfg.Runtime.(TaskRunner)
-	if !ok || c.Task.ID == 0 || c.Task.Open || c.Spec.Storage != "" && !a.lease.valid() {
+	if !ok || c.Spec.Storage != "" && !a.lease.valid() {
 		return
 	}
 	list := [3]uint64{c.Task.ID, c.Suspended.ID, uint64(len(c.Snapshots))}

@@ -70,15 +70,20 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 	case live.State == cluster.CopyFrozen, live.State == cluster.CopyCreating, live.State == cluster.CopyFailed:
 		return nil
 	case live.Epoch < c.Epoch, live.SpecGen < c.SpecGen && !a.failed(ctid, orderSpec, c.SpecGen):
-		return &action{"apply", orderSpec, c.SpecGen, func(ctx context.Context) error { return rt.Apply(ctx, c) }}
+		return &action{"apply", orderSpec, c.SpecGen, bind(rt.Apply, c)}
 	case a.failed(ctid, orderRun, c.RunGen):
 		return nil // an order is tried once
 	case live.RunGen < c.RunGen && c.Want == cluster.WantRunning:
-		return &action{"start", orderRun, c.RunGen, func(ctx context.Context) error { return rt.Start(ctx, c) }}
+		return &action{"start", orderRun, c.RunGen, bind(rt.Start, c)}
 	case live.RunGen < c.RunGen:
-		return &action{"stop", orderRun, c.RunGen, func(ctx context.Context) error { return rt.Stop(ctx, c) }}
+		return &action{"stop", orderRun, c.RunGen, bind(rt.Stop, c)}
 	}
 	return nil
+}
+
+// bind copies a record to the heap for an action. A closure in next would do that for every container at every poll.
+func bind(do func(context.Context, cluster.Container) error, c cluster.Container) func(context.Context) error {
+	return func(ctx context.Context) error { return do(ctx, c) }
 }
 
 // nextAttach takes over a container whose last node has died. Like one that was just made it begins stopped.
@@ -176,8 +181,11 @@ func (a *Agent) reconcile() {
 				return nil
 			})
 		} else if owned && !w.destroy {
-			a.startTask(w.c)
-			a.startPrune(w.c)
+			if w.c.Task.Open {
+				a.startTask(w.c)
+			} else if w.c.Task.ID != 0 {
+				a.startPrune(w.c)
+			}
 		}
 	}
 }

@@ -20,7 +20,7 @@ type steadyCache struct {
 }
 
 type steadyEntry struct {
-	files  [2]fileStamp
+	stamp  fileStamp // of the record
 	copy   node.Copy // without what the guard knows
 	record Record
 	meter  *usageMeter // with a poller, which the cache closes
@@ -83,21 +83,21 @@ func (c *steadyCache) prune(here map[string]bool) {
 
 // pollCopy is liveCopy behind the cache.
 func (r *Runtime) pollCopy(ctid string) (node.Copy, bool) {
-	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid) && e.meter.poller.Thawed() && e.files[0].current() && e.files[1].current() {
+	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid, e.copy.Pid) && e.meter.poller.Thawed() && e.stamp.current() {
 		c := e.copy
 		r.addGuard(&c, e.record)
 		return c, true
 	}
 	r.steady.set(ctid, nil)
-	files := [2]fileStamp{stampOf(r.confPath(ctid)), stampOf(r.stateRoot() + "/" + ctid + "/state.json")} // before they are read
+	stamp := stampOf(r.confPath(ctid)) // before it is read
 	c, ok := r.liveCopy(ctid)
-	if c.State != cluster.CopyRunning || !files[0].settled() || !files[1].settled() {
+	if c.State != cluster.CopyRunning || !stamp.settled() {
 		return c, ok
 	}
 	rec, held, _ := r.held(ctid) // after an error nothing is cached
 	if meter, _ := r.newUsageMeter(ctid); held && meter.cgroup != nil {
 		if meter.poller, _ = meter.cgroup.Poller(); meter.poller != nil {
-			r.steady.set(ctid, &steadyEntry{files, c, rec, meter})
+			r.steady.set(ctid, &steadyEntry{stamp, c, rec, meter})
 		}
 	}
 	return c, ok
@@ -116,10 +116,10 @@ func (r *Runtime) cgroupDirs(ctid string) (cgstat.Dirs, error) {
 	return s.CgroupPaths, nil
 }
 
-// alive tells whether a container's init is watched and has not ended.
-func (w *watcher) alive(ctid string) bool {
+// alive tells whether pid is the container's watched init and has not ended.
+func (w *watcher) alive(ctid string, pid int) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	fd, ok := w.fds[ctid]
-	return ok && !hasEnded(fd)
+	p, ok := w.inits[ctid]
+	return ok && p.pid == pid && !hasEnded(p.pidfd)
 }

@@ -15,17 +15,19 @@ import (
 // watcher waits for the end of init processes through pidfds: that works for children and for processes of an earlier agent alike.
 type watcher struct {
 	mu    sync.Mutex
-	fds   map[string]int // pidfd by CTID
-	event int            // an eventfd that interrupts poll
+	inits map[string]watchedInit // by CTID
+	event int                    // an eventfd that interrupts poll
 	exits chan string
 }
+
+type watchedInit struct{ pid, pidfd int }
 
 func newWatcher() *watcher {
 	ev, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
 	if err != nil {
 		ev = -1
 	}
-	return &watcher{fds: map[string]int{}, event: ev, exits: make(chan string, 64)}
+	return &watcher{inits: map[string]watchedInit{}, event: ev, exits: make(chan string, 64)}
 }
 
 // add begins to watch the init of a container; a process that is already gone counts as an exit at once.
@@ -39,10 +41,10 @@ func (w *watcher) add(ctid string, pid int) {
 		return
 	}
 	w.mu.Lock()
-	if old, ok := w.fds[ctid]; ok {
-		unix.Close(old)
+	if old, ok := w.inits[ctid]; ok {
+		unix.Close(old.pidfd)
 	}
-	w.fds[ctid] = fd
+	w.inits[ctid] = watchedInit{pid, fd}
 	w.mu.Unlock()
 	w.interrupt()
 }
@@ -51,7 +53,7 @@ func (w *watcher) add(ctid string, pid int) {
 func (w *watcher) watched() []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Collect(maps.Keys(w.fds))
+	return slices.Collect(maps.Keys(w.inits))
 }
 
 func (w *watcher) interrupt() {
@@ -62,11 +64,11 @@ func (w *watcher) interrupt() {
 // poll blocks until a watched process ended, or the set changed, and returns who ended.
 func (w *watcher) poll() ([]string, error) {
 	w.mu.Lock()
-	ids := make([]string, 0, len(w.fds))
-	fds := make([]unix.PollFd, 0, len(w.fds)+1)
-	for id, fd := range w.fds {
+	ids := make([]string, 0, len(w.inits))
+	fds := make([]unix.PollFd, 0, len(w.inits)+1)
+	for id, p := range w.inits {
 		// A duplicate, since add may close the watched one meanwhile.
-		if d, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
+		if d, err := unix.FcntlInt(uintptr(p.pidfd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
 			ids = append(ids, id)
 			fds = append(fds, unix.PollFd{Fd: int32(d), Events: unix.POLLIN})
 		}
@@ -91,9 +93,9 @@ func (w *watcher) poll() ([]string, error) {
 			continue
 		}
 		// A new process may be watched under this id by now.
-		if fd, ok := w.fds[id]; ok && hasEnded(fd) {
-			unix.Close(fd)
-			delete(w.fds, id)
+		if p, ok := w.inits[id]; ok && hasEnded(p.pidfd) {
+			unix.Close(p.pidfd)
+			delete(w.inits, id)
 			ended = append(ended, id)
 		}
 	}

@@ -26,6 +26,7 @@ type Host struct {
 
 	mu    sync.Mutex // held while devices are changed
 	facts hostFacts
+	tidy  *[]cluster.NodeNetwork // the defs beside which no other network is left
 }
 
 // Define says which networks the host is to have. It does not block; see [Host.Sync].
@@ -49,12 +50,18 @@ func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
 		h.facts.mtu = l.Attrs().MTU
 	}
 	status := cluster.NodeNet{Networks: []string{cluster.DefaultNetwork}, Underlay: underlay, MTU: h.facts.mtu, Bridge: prefixesOf(h.Bridge)}
-	networks, known := h.Defined()
-	var err error
-	if known {
-		err = removeOthers(networks) // first: a new network may have the VNI or VLAN of one that is gone
+	defs := h.defs.Load()
+	if defs == nil {
+		return status, nil
 	}
-	for _, n := range networks {
+	var err error
+	if defs != h.tidy { // listing the devices of a full node is expensive
+		var left bool
+		if left, err = removeOthers(*defs); !left && err == nil { // first: a new network may have the VNI or VLAN of one that is gone
+			h.tidy = defs
+		}
+	}
+	for _, n := range *defs {
 		_, err := h.setUp(n)
 		if err == nil {
 			status.Networks = append(status.Networks, n.Name)
@@ -86,8 +93,8 @@ func redump[T any](dump func() (T, error)) (v T, err error) {
 	return v, err
 }
 
-// removeOthers deletes the devices of networks that are not listed, unless a container is still attached.
-func removeOthers(networks []cluster.NodeNetwork) error {
+// removeOthers deletes the devices of networks that are not listed, and tells whether one is left because a container is attached.
+func removeOthers(networks []cluster.NodeNetwork) (left bool, err error) {
 	links, err := redump(netlink.LinkList)
 	errs := []error{err}
 	for _, br := range links {
@@ -97,11 +104,13 @@ func removeOthers(networks []cluster.NodeNetwork) error {
 			continue
 		}
 		port := deviceName(portPrefix, id)
-		if !slices.ContainsFunc(ports(links, br), func(l netlink.Link) bool { return l.Attrs().Name != port }) {
-			errs = append(errs, resignGateway(id, br), Detach(port), Detach(br.Attrs().Name))
+		if slices.ContainsFunc(ports(links, br), func(l netlink.Link) bool { return l.Attrs().Name != port }) {
+			left = true
+			continue
 		}
+		errs = append(errs, resignGateway(id, br), Detach(port), Detach(br.Attrs().Name))
 	}
-	return errors.Join(errs...)
+	return left, errors.Join(errs...)
 }
 
 // linkWith finds the device that has an address.
