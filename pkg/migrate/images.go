@@ -72,7 +72,7 @@ func (s *fileSender) flush() error {
 
 // file sends one whole file, if it is a small one at the latest with flush, and returns its line in the manifest. tail limits it to its last bytes; 0: all of it.
 func (s *fileSender) file(ctx context.Context, path, set, name string, tail int64) (File, error) {
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW, 0)
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0) // else os sets and clears that flag, in four more calls
 	if err != nil {
 		return File{}, err
 	}
@@ -192,7 +192,7 @@ type fileReceiver struct {
 }
 
 func newFileReceiver(images, console string, limit uint64) (*fileReceiver, error) {
-	r := &fileReceiver{dirs: map[string]*os.File{}, limit: limit}
+	r := &fileReceiver{dirs: map[string]*os.File{}, limit: limit, h: blake3.New()}
 	for set, dir := range map[string]string{SetImages: images, SetConsole: console} {
 		f, err := os.Open(dir)
 		if err != nil {
@@ -226,7 +226,8 @@ func (r *fileReceiver) open(f *vzpb.TransferFile) error {
 	if err != nil {
 		return &os.PathError{Op: "create", Path: f.Name, Err: err}
 	}
-	r.f, r.h, r.now = os.NewFile(uintptr(fd), f.Name), blake3.New(), File{Set: f.Set, Name: f.Name}
+	r.f, r.now = os.NewFile(uintptr(fd), f.Name), File{Set: f.Set, Name: f.Name}
+	r.h.Reset()
 	return nil
 }
 

@@ -176,15 +176,21 @@ func (s *Source) countMemory(sent memory.Sent, wire uint64) {
 
 // dumpMemory dumps. What is in memory and not at the target yet goes there beside the images.
 func (s *Source) dumpMemory(ctx context.Context, dir string) error {
+	const taskImages = 4 // of a process with one thread; they share a frame
+	out := s.files()
 	ready := func(image string) error { // goes over while CRIU is busy with the next task
-		out := s.files()
 		f, err := out.file(ctx, image, SetImages, filepath.Base(image), 0)
-		s.early = append(s.early, f)
-		return errors.Join(err, out.flush())
+		if s.early = append(s.early, f); err != nil || len(s.early)%taskImages != 0 {
+			return err
+		}
+		return out.flush()
 	}
 	if s.mem.source == nil {
 		if _, err := s.cfg.Engine.Dump(ctx, s.attempt, dir, nil, ready); err != nil {
 			return fmt.Errorf("dump: %w", err)
+		}
+		if err := out.flush(); err != nil {
+			return fmt.Errorf("transfer: %w", err)
 		}
 		return nil
 	}
@@ -195,6 +201,9 @@ func (s *Source) dumpMemory(ctx context.Context, dir string) error {
 	sent, err := s.cfg.Engine.Dump(ctx, s.attempt, dir, r, ready)
 	if err != nil && !errors.Is(err, rootcopy.ErrBroken) {
 		return fmt.Errorf("dump: %w", err)
+	}
+	if err == nil {
+		err = out.flush()
 	}
 	if err == nil {
 		err = s.out.EndMemory(ctx, r, false)

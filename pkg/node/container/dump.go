@@ -150,7 +150,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 		return ready(image)
 	}))
 	defer func() { err = errors.Join(err, d.early.Stop()) }()
-	complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{})
+	dumped, complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
 	holds := sync.OnceFunc(func() { close(held) })
 	save := sync.OnceValue(d.carry.Save)
 	admit := sync.OnceValue(func() error { return d.admitStopped(held) })
@@ -158,11 +158,13 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	hooks := criu.Hooks{
 		criu.QueryExtFiles: func(context.Context, int) error { holds(); return ctx.Err() },
 		criu.PostDump: func(context.Context, int) error {
+			close(dumped)
 			err := errors.Join(ctx.Err(), admit(), edits.All(), save())
 			if err == nil {
 				err = d.carry.Write(d.images)
 			}
 			if err == nil {
+				_ = unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), 0) // sending the images is more urgent than its cleanup
 				close(complete)
 			}
 			return err
@@ -237,17 +239,11 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 		close(looked)
 	}
 	g.Go(func() (err error) {
-		select {
-		case <-complete:
-		case err = <-d.ended:
-			d.ended <- err
-			err = errors.Join(err, errors.New("there are no images"))
-		}
+		_ = d.await(dumped) // a failure is seen below
 		if last != nil {
-			var merr error
-			sent, merr = d.memory.End(copying)
-			err = errors.Join(err, merr)
+			sent, err = d.memory.End(copying)
 		}
+		err = errors.Join(d.await(complete), err)
 		if <-looked; err == nil && around != nil {
 			err = around.Complete(d.images)
 		}
@@ -255,6 +251,22 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	})
 	err = errors.Join(g.Wait(), ctx.Err())
 	return sent, err
+}
+
+// await waits for a step of the dump, and fails if CRIU ends without it.
+func (d *dump) await(step <-chan struct{}) error {
+	select {
+	case <-step:
+		return nil
+	case err := <-d.ended:
+		d.ended <- err
+		select {
+		case <-step:
+			return nil
+		default:
+			return errors.Join(err, errors.New("there are no images"))
+		}
+	}
 }
 
 // showMappings reads the mappings of all processes until the dump is complete. CRIU begins with the first, this with the last.

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"sync"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
@@ -72,7 +73,6 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	g.Go(func() error {
 		return imagecheck.Check(os.DirFS(checked), r.allowed(a.Container), devicesImage, tmpfsImage, carry.Image, migrate.LeftFile)
 	})
-	g.Go(func() error { return t.carry.Load(checked) })
 	g.Go(func() error {
 		neighbours, err := unpackDevices(filepath.Join(checked, devicesImage), r.deviceDir(a.Container.CTID), memory, pay)
 		t.neighbours = neighbours
@@ -128,10 +128,12 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	// Held tasks wait for the verdict for as long as it takes: only until then is the caller's context theirs.
 	life, kill := context.WithCancel(context.WithoutCancel(ctx))
 	t.kill = kill
+	load := sync.OnceValue(func() error { return t.carry.Load(checked) })
 	go func() {
 		defer t.files.close()
 		var attached errgroup.Group
-		err := t.worker.Restore(life, t.opts, r.restoreHooks(a, t, &attached))
+		attached.Go(load) // while CRIU makes the namespaces
+		err := t.worker.Restore(life, t.opts, r.restoreHooks(a, t, load, &attached))
 		_ = attached.Wait() // known, if the restore came as far as to need it
 		t.result <- err
 	}()
@@ -187,13 +189,16 @@ func feed(ctx context.Context, image, fifo string) error {
 const feedLimit = 10 * time.Second
 
 // restoreHooks has the container's network made beside what CRIU does in the other namespaces.
-func (r *Runtime) restoreHooks(a migrate.Attempt, t *targetMove, attached *errgroup.Group) criu.Hooks {
+func (r *Runtime) restoreHooks(a migrate.Attempt, t *targetMove, load func() error, attached *errgroup.Group) criu.Hooks {
 	var init int // CRIU does not tell it at every notification
 	return criu.Hooks{
 		criu.SetupNamespaces: func(ctx context.Context, pid int) error {
 			init = pid
 			attached.Go(func() error {
 				t.holds = t.worker.Holds()
+				if err := load(); err != nil {
+					return err
+				}
 				return r.restoreNetwork(ctx, a.Container, t, pid)
 			})
 			return nil

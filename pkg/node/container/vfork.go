@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -37,9 +38,10 @@ func (s *sourceMove) freezeWhole(ctx context.Context, before blocked.Sleepers) e
 		if err != nil {
 			return err
 		}
-		s.calls = before.Interrupted(blocked.Threads(all), !fr.v2)
+		var noted sync.WaitGroup
+		noted.Go(func() { s.calls = before.Interrupted(blocked.Threads(all), !fr.v2) })
 		who := vforking(all)
-		if who == 0 {
+		if noted.Wait(); who == 0 {
 			return nil
 		}
 		if try == vforkTries {
