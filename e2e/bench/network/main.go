@@ -26,7 +26,7 @@ const (
 )
 
 func main() {
-	rounds := flag.Int("rounds", 20, "migrations and transfers of each kind, 1 to 1000")
+	rounds := flag.Int("rounds", 20, "migrations with each driver, 1 to 1000; there are ten times as many transfers")
 	flag.Parse()
 	if flag.NArg() > 0 || *rounds < 1 || *rounds > 1000 {
 		flag.Usage()

@@ -108,7 +108,7 @@ func (b bench) throughput(ctx context.Context) (err error) {
 	}
 	fmt.Printf("%-8s  %-9s  %7s  %7s  goal: at least %g\n", "PATH", "DIRECTION", "GBIT/S", "OF VETH", throughputGoal)
 	for _, direction := range directions {
-		rounds := make([][3]float64, 3*b.rounds)
+		rounds := make([][3]float64, 10*b.rounds) // single ratios scatter by far more than the goal allows
 		for r := range rounds {
 			for turn := range paths {
 				i := (r + turn) % len(paths)
