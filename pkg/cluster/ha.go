@@ -89,7 +89,7 @@ type HAContainer struct {
 
 // validateHA checks what a spec says of storage and high availability.
 func (s Spec) validateHA() error {
-	if s.Storage != "" && !nameRE.MatchString(s.Storage) {
+	if s.Storage != "" && !nameRE().MatchString(s.Storage) {
 		return &InvalidError{"storage", s.Storage, "not the name of a storage", nameRule}
 	}
 	if s.HA && s.Storage == "" {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -169,7 +168,7 @@ func (n Network) validateInterfaces() error {
 			return &InvalidError{"netif", f.Name, "not a name for a further interface", "use each of eth1 to eth7 at most once; --network and --ipadd are for eth0"}
 		}
 		names[f.Name] = true
-		if f.Network != "" && (!nameRE.MatchString(f.Network) || f.Network == DefaultNetwork) {
+		if f.Network != "" && (!nameRE().MatchString(f.Network) || f.Network == DefaultNetwork) {
 			return &InvalidError{"network", f.Network, "not the name of a network that was created", "'network list' shows them"}
 		}
 		if f.MAC != "" {
@@ -196,14 +195,14 @@ func (n Network) validateInterfaces() error {
 	return nil
 }
 
-var domainRE = regexp.MustCompile(`^([a-zA-Z0-9_]([a-zA-Z0-9_-]{0,61}[a-zA-Z0-9])?(\.|$))+$`)
+var domainRE = lazyRegexp(`^([a-zA-Z0-9_]([a-zA-Z0-9_-]{0,61}[a-zA-Z0-9])?(\.|$))+$`)
 
 func checkSearch(_ Param, s *Spec) error {
 	if len(s.Net.Search) > maxSearch {
 		return &InvalidError{"searchdomain", strconv.Itoa(len(s.Net.Search)), fmt.Sprintf("more than %d", maxSearch), "give fewer"}
 	}
 	for _, d := range s.Net.Search {
-		if len(d) > 253 || !domainRE.MatchString(d) {
+		if len(d) > 253 || !domainRE().MatchString(d) {
 			return &InvalidError{"searchdomain", d, "not a domain name", "for example example.com"}
 		}
 	}
@@ -215,7 +214,7 @@ var rateUnits = []struct {
 	bits uint64
 }{{"gbit", 1e9}, {"mbit", 1e6}, {"kbit", 1e3}, {"bit", 1}}
 
-var rateRE = regexp.MustCompile(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) ?([kmg]?bit)(?:/s)?$`)
+var rateRE = lazyRegexp(`^([0-9]{1,12}(?:\.[0-9]{1,9})?) ?([kmg]?bit)(?:/s)?$`)
 
 // ParseRate reads a rate such as 100mbit or 2.5Gbit/s, and returns bits per second. "none" and "0" are no limit.
 func ParseRate(text string) (uint64, error) {
@@ -223,7 +222,7 @@ func ParseRate(text string) (uint64, error) {
 	if s == "none" || s == "0" {
 		return 0, nil
 	}
-	if m := rateRE.FindStringSubmatch(s); m != nil {
+	if m := rateRE().FindStringSubmatch(s); m != nil {
 		n, _ := strconv.ParseFloat(m[1], 64)
 		for _, u := range rateUnits {
 			if bits := n * float64(u.bits); u.name == m[2] && bits >= MinRate && bits <= MaxRate {

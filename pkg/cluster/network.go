@@ -72,7 +72,7 @@ func (d NetworkDef) SubnetOf(a netip.Addr) (Subnet, bool) {
 
 // Validate checks what can be checked without knowing the cluster. The error is an [InvalidError].
 func (d NetworkDef) Validate() error {
-	if !nameRE.MatchString(d.Name) {
+	if !nameRE().MatchString(d.Name) {
 		return &InvalidError{"network", d.Name, "not a network name", nameRule}
 	}
 	if d.Name == DefaultNetwork {
@@ -119,7 +119,7 @@ func (d NetworkDef) validateValues() error {
 		}
 	}
 	for _, o := range [][2]string{{"bridge", d.Bridge}, {"uplink", d.Uplink}} {
-		if o[1] != "" && !ifnameRE.MatchString(o[1]) {
+		if o[1] != "" && !ifnameRE().MatchString(o[1]) {
 			return &InvalidError{o[0], o[1], "not the name of a network interface", "give the name that 'ip link' shows"}
 		}
 	}

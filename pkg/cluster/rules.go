@@ -3,7 +3,6 @@ package cluster
 import (
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -59,13 +58,13 @@ const (
 	labelDo   = "use 1 to 63 of a-z, A-Z, 0-9, '.', '_', '/' and '-', with a letter or digit at both ends"
 )
 
-var labelRE = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9._/-]{0,61}[a-zA-Z0-9])?$`)
+var labelRE = lazyRegexp(`^[a-zA-Z0-9]([a-zA-Z0-9._/-]{0,61}[a-zA-Z0-9])?$`)
 
 // ParseConstraint reads KEY=VALUE or KEY!=VALUE.
 func ParseConstraint(s string) (Constraint, error) {
 	key, value, ok := strings.Cut(s, "=")
 	c := Constraint{Key: strings.TrimSuffix(key, "!"), Value: value, Not: strings.HasSuffix(key, "!")}
-	if !ok || !labelRE.MatchString(c.Key) || !labelRE.MatchString(c.Value) {
+	if !ok || !labelRE().MatchString(c.Key) || !labelRE().MatchString(c.Value) {
 		return c, &InvalidError{"constraint", s, "not a condition on a node's label", "for example disk=ssd or rack!=r1"}
 	}
 	return c, nil
@@ -79,10 +78,10 @@ func SplitGroup(group string) (name, label string) {
 
 // ValidateLabel checks one label of a node.
 func ValidateLabel(key, value string) error {
-	if !labelRE.MatchString(key) {
+	if !labelRE().MatchString(key) {
 		return &InvalidError{"label", key, "not the name of a label", labelDo}
 	}
-	if !labelRE.MatchString(value) {
+	if !labelRE().MatchString(value) {
 		return &InvalidError{"label " + key, value, "not a value of a label", labelDo}
 	}
 	return nil
@@ -134,7 +133,7 @@ func Relabel(labels, set map[string]string, del []string) (map[string]string, er
 }
 
 func (r Rules) validate() error {
-	if r.Pool != "" && !labelRE.MatchString(r.Pool) {
+	if r.Pool != "" && !labelRE().MatchString(r.Pool) {
 		return &InvalidError{"pool", r.Pool, "not the name of a pool", labelDo}
 	}
 	for _, l := range []struct {
@@ -170,7 +169,7 @@ func (r Rules) validate() error {
 func validateGroup(what string) func(string) error {
 	return func(s string) error {
 		name, label := SplitGroup(s)
-		if !labelRE.MatchString(name) || (label == "" && strings.Contains(s, "@")) || (label != "" && !labelRE.MatchString(label)) {
+		if !labelRE().MatchString(name) || (label == "" && strings.Contains(s, "@")) || (label != "" && !labelRE().MatchString(label)) {
 			return &InvalidError{what, s, "not a group", "for example web, or web@rack for the failure domains that the nodes' label rack names"}
 		}
 		return nil

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -57,10 +56,10 @@ func (c Container) SnapshotFiles() (names []string) {
 	return names
 }
 
-var wordRE = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
+var wordRE = lazyRegexp(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,62}$`)
 
 func validateWord(what, name, example string) error {
-	if !wordRE.MatchString(name) {
+	if !wordRE().MatchString(name) {
 		return &InvalidError{what, name, "not 1 to 63 letters, digits, dots, dashes and underscores that begin with a letter or digit", "for example " + example}
 	}
 	return nil

@@ -79,7 +79,7 @@ func (u User) WithCertificate(c UserCertificate, now time.Time) User {
 
 // ValidateUserName checks the name of a user.
 func ValidateUserName(name string) error {
-	if !nameRE.MatchString(name) {
+	if !nameRE().MatchString(name) {
 		return &InvalidError{"user", name, "not a user name", nameRule}
 	}
 	return nil

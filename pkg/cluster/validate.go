@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"unicode/utf8"
 )
 
@@ -53,11 +54,11 @@ const (
 )
 
 var (
-	nameRE     = regexp.MustCompile(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
-	templateRE = regexp.MustCompile(`^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$`)
-	hostnameRE = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?)*$`)
-	ifnameRE   = regexp.MustCompile(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,14}$`)
-	opKeyRE    = regexp.MustCompile(`^[a-zA-Z0-9._:-]{1,128}$`)
+	nameRE     = lazyRegexp(`^[a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?$`)
+	templateRE = lazyRegexp(`^[a-z0-9]([a-z0-9._-]{0,61}[a-z0-9])?$`)
+	hostnameRE = lazyRegexp(`^[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?(\.[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?)*$`)
+	ifnameRE   = lazyRegexp(`^[a-zA-Z0-9][a-zA-Z0-9._-]{0,14}$`)
+	opKeyRE    = lazyRegexp(`^[a-zA-Z0-9._:-]{1,128}$`)
 )
 
 const nameRule = "use 1 to 63 of a-z, 0-9 and '-', with a letter or digit at both ends"
@@ -81,7 +82,7 @@ func ValidateName(name string) error {
 	if AllDigits(name) {
 		return &InvalidError{"name", name, "a name of digits only would be taken for a CTID", "put a letter into it"}
 	}
-	if !nameRE.MatchString(name) {
+	if !nameRE().MatchString(name) {
 		return &InvalidError{"name", name, "not a container name", nameRule}
 	}
 	return nil
@@ -89,7 +90,7 @@ func ValidateName(name string) error {
 
 // ValidateNodeName checks the name of a node.
 func ValidateNodeName(name string) error {
-	if !nameRE.MatchString(name) {
+	if !nameRE().MatchString(name) {
 		return &InvalidError{"node", name, "not a node name", nameRule}
 	}
 	return nil
@@ -97,7 +98,7 @@ func ValidateNodeName(name string) error {
 
 // ValidateTemplateName checks the name of a template.
 func ValidateTemplateName(name string) error {
-	if !templateRE.MatchString(name) || strings.Contains(name, "..") {
+	if !templateRE().MatchString(name) || strings.Contains(name, "..") {
 		return &InvalidError{"template", name, "not a template name", "use 1 to 63 of a-z, 0-9, '.', '_' and '-', with a letter or digit at both ends"}
 	}
 	return nil
@@ -105,7 +106,7 @@ func ValidateTemplateName(name string) error {
 
 // ValidateOpKey checks a client's operation key.
 func ValidateOpKey(key string) error {
-	if !opKeyRE.MatchString(key) {
+	if !opKeyRE().MatchString(key) {
 		return &InvalidError{"operation key", key, "every change needs a key of 1 to 128 of a-z, A-Z, 0-9 and '._:-'", "send a fresh UUID"}
 	}
 	return nil
@@ -175,7 +176,7 @@ func checkDescription(p Param, s *Spec) error {
 }
 
 func checkHostname(_ Param, s *Spec) error {
-	if s.Hostname != "" && (len(s.Hostname) > 64 || !hostnameRE.MatchString(s.Hostname)) {
+	if s.Hostname != "" && (len(s.Hostname) > 64 || !hostnameRE().MatchString(s.Hostname)) {
 		return &InvalidError{"hostname", s.Hostname, "not a host name", "use labels of a-z, A-Z, 0-9 and '-', joined by dots, at most 64 characters"}
 	}
 	return nil
@@ -188,7 +189,7 @@ func checkInit(_ Param, s *Spec) error    { return validateInit(s.Init) }
 
 // Validate checks the network part of a spec.
 func (n Network) Validate() error {
-	if n.Bridge != "" && !ifnameRE.MatchString(n.Bridge) {
+	if n.Bridge != "" && !ifnameRE().MatchString(n.Bridge) {
 		return &InvalidError{"bridge", n.Bridge, "not the name of a network interface", "give the name that 'ip link' shows, or none for the node's default"}
 	}
 	if err := n.validateInterfaces(); err != nil {
@@ -224,4 +225,9 @@ func validateInit(argv []string) error {
 		}
 	}
 	return nil
+}
+
+// lazyRegexp compiles at the first use. The agent's program starts twice for each container, and counted repetitions compile slowly.
+func lazyRegexp(expr string) func() *regexp.Regexp {
+	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(expr) })
 }
