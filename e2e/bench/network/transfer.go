@@ -66,17 +66,21 @@ func (b bench) pathTo(ctx context.Context, from, driver string) (path, error) {
 	return path{b.HostNet(from), ns, b.guests[driver].Addresses[0]}, err
 }
 
-// barePair joins n1 to a new namespace by nothing but a veth pair. It lasts until ctx ends.
-func (b bench) barePair(ctx context.Context) (path, error) {
-	p := path{from: b.HostNet("n1"), ip: netip.MustParseAddr("10.60.0.2")}
+// barePair joins n1 to a new namespace by nothing but a veth pair, and a bridge if asked. It lasts until ctx ends.
+func (b bench) barePair(ctx context.Context, bridged bool) (path, error) {
+	name, subnet := "bare", "10.60.0."
+	if bridged {
+		name, subnet = "bareport", "10.60.1."
+	}
+	p := path{from: b.HostNet("n1"), ip: netip.MustParseAddr(subnet + "2")}
 	var ns netns.NsHandle
 	if err := p.from.Do(func() (err error) { ns, err = netns.New(); return err }); err != nil {
 		return p, err
 	}
 	context.AfterFunc(ctx, func() { ns.Close() })
 	p.to = network.Namespace(fmt.Sprintf("/proc/self/fd/%d", ns))
-	configure := func(address string) error {
-		l, err := netlink.LinkByName("bare")
+	configure := func(device, address string) error {
+		l, err := netlink.LinkByName(device)
 		if err != nil {
 			return err
 		}
@@ -85,20 +89,26 @@ func (b bench) barePair(ctx context.Context) (path, error) {
 	}
 	err := p.from.Do(func() error {
 		attrs := netlink.NewLinkAttrs()
-		attrs.Name = "bare"
-		return errors.Join(netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: "bare", PeerNamespace: netlink.NsFd(ns)}), configure("10.60.0.1/30"))
+		attrs.Name = name
+		veth := &netlink.Veth{LinkAttrs: attrs, PeerName: name, PeerNamespace: netlink.NsFd(ns)}
+		if !bridged {
+			return errors.Join(netlink.LinkAdd(veth), configure(name, subnet+"1/30"))
+		}
+		attrs.Name = "barebridge"
+		br := &netlink.Bridge{LinkAttrs: attrs, MulticastSnooping: new(false)}
+		return errors.Join(netlink.LinkAdd(veth), netlink.LinkAdd(br), netlink.LinkSetMaster(veth, br), netlink.LinkSetUp(veth), configure(br.Name, subnet+"1/30"))
 	})
-	return p, errors.Join(err, p.to.Do(func() error { return configure("10.60.0.2/30") }))
+	return p, errors.Join(err, p.to.Do(func() error { return configure(name, subnet+"2/30") }))
 }
 
 // throughput measures between n1 and its containers. Each round has all paths, beginning with another one, and yields a ratio.
 func (b bench) throughput(ctx context.Context) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	names, paths := []string{"veth", "bridged", "routed"}, make([]path, 3)
+	names, paths := []string{"veth", "veth+br", "bridged", "routed"}, make([]path, 4) // veth+br shows what the kernel's bridge costs
 	for i, name := range names {
-		if i == 0 {
-			paths[i], err = b.barePair(ctx)
+		if i < 2 {
+			paths[i], err = b.barePair(ctx, i == 1)
 		} else {
 			paths[i], err = b.pathTo(ctx, "n1", name)
 		}
@@ -108,7 +118,7 @@ func (b bench) throughput(ctx context.Context) (err error) {
 	}
 	fmt.Printf("%-8s  %-9s  %7s  %7s  goal: at least %g\n", "PATH", "DIRECTION", "GBIT/S", "OF VETH", throughputGoal)
 	for _, direction := range directions {
-		rounds := make([][3]float64, 10*b.rounds) // single ratios scatter by far more than the goal allows
+		rounds := make([][4]float64, 10*b.rounds) // single ratios scatter by far more than the goal allows
 		for r := range rounds {
 			for turn := range paths {
 				i := (r + turn) % len(paths)
@@ -118,8 +128,8 @@ func (b bench) throughput(ctx context.Context) (err error) {
 			}
 		}
 		for i, name := range names {
-			speed := stats.Median(stats.Column(rounds, func(r [3]float64) float64 { return r[i] }))
-			ratio := stats.Median(stats.Column(rounds, func(r [3]float64) float64 { return r[i] / r[0] }))
+			speed := stats.Median(stats.Column(rounds, func(r [4]float64) float64 { return r[i] }))
+			ratio := stats.Median(stats.Column(rounds, func(r [4]float64) float64 { return r[i] / r[0] }))
 			fmt.Printf("%-8s  %-9s  %7.1f  %7.2f  %s\n", name, direction, speed/1e9, ratio, verdict(ratio >= throughputGoal))
 		}
 	}
