@@ -111,7 +111,8 @@ type Agent struct {
 // seenCopy is a copy with its usage.
 type seenCopy struct {
 	Copy
-	usage *vzpb.Usage
+	usage  *vzpb.Usage
+	sample cluster.Usage // that usage was made from, while it runs
 }
 
 // failure is why an order failed.

@@ -13,14 +13,24 @@ type Accountant interface {
 	StoppedUsage(ctid string) cluster.Usage
 }
 
-// usageOf returns the usage to report for a copy; nil if there is none.
-func (a *Agent) usageOf(ctx context.Context, c Copy) *vzpb.Usage {
-	switch r, counts := a.cfg.Runtime.(Accountant); {
-	case c.State == cluster.CopyRunning:
+// see adds the usage to report to a copy. An idle container keeps the message of the last poll.
+func (a *Agent) see(ctx context.Context, c Copy) seenCopy {
+	if c.State == cluster.CopyRunning {
 		if u, err := a.cfg.Runtime.Usage(ctx, c.CTID); err == nil {
-			return usagePB(u)
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			if before := a.copies[c.CTID]; len(before) > 0 && u.Counters != nil && before[0].sample == u {
+				return seenCopy{c, before[0].usage, u}
+			}
+			return seenCopy{c, usagePB(u), u}
 		}
-	case c.State == cluster.CopyStopped && counts:
+	}
+	return seenCopy{Copy: c, usage: a.lastUsage(c)}
+}
+
+// lastUsage is the usage of a copy that cannot be sampled; nil if there is none.
+func (a *Agent) lastUsage(c Copy) *vzpb.Usage {
+	if r, counts := a.cfg.Runtime.(Accountant); counts && c.State == cluster.CopyStopped {
 		return usagePB(r.StoppedUsage(c.CTID))
 	}
 	// The last counters stand: a migration's commit takes them along.
@@ -44,7 +54,7 @@ func (a *Agent) recount(ctid string) {
 	defer a.mu.Unlock()
 	for i, c := range a.copies[ctid] {
 		if err == nil && c.State == cluster.CopyRunning {
-			a.copies[ctid][i].usage = usagePB(u)
+			a.copies[ctid][i] = seenCopy{c.Copy, usagePB(u), u}
 		}
 	}
 }

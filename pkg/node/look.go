@@ -67,9 +67,9 @@ func (a *Agent) refreshLocked(ctx context.Context) (changed bool) {
 		}
 		return false
 	}
-	next := make(map[string][]seenCopy)
+	next := make(map[string][]seenCopy, len(found))
 	for _, c := range found {
-		next[c.CTID] = append(next[c.CTID], seenCopy{c, a.usageOf(ctx, c)})
+		next[c.CTID] = append(next[c.CTID], a.see(ctx, c))
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -40,13 +40,13 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 		return nil, err
 	}
 	var cs []node.Copy
-	here := make(map[string]bool, len(es))
+	here, records := make(map[string]bool, len(es)), stampOf(r.confDir())
 	for _, e := range es {
 		ctid := e.Name()
 		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") || r.foreign(ctid) {
 			continue
 		}
-		c, ok := r.pollCopy(ctid)
+		c, ok := r.pollCopy(ctid, &records)
 		if !ok {
 			continue // removed meanwhile
 		}

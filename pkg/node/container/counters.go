@@ -48,7 +48,7 @@ func (m *usageMeter) reading(u cluster.Usage) *account.Reading {
 }
 
 // limits returns counters that have only the limits, and the use of the disk.
-func (r *Runtime) limits(m *usageMeter) (c cluster.Counters) {
+func (r *Runtime) limits(m *usageMeter, cpuNanos uint64) (c cluster.Counters) {
 	s := m.spec
 	c.CPU.Limit, c.Memory.Limit = cpuMilli(s), s.Limits().MemoryBytes
 	if s.SwapBytes < cluster.MaxBytes && !s.Unlimited.Memory {
@@ -68,7 +68,7 @@ func (r *Runtime) limits(m *usageMeter) (c cluster.Counters) {
 		u, counted = r.roots.Of(r.rootDir(m.ctid)).Usage(r.rootDir(m.ctid))
 	}
 	if u.Inodes == 0 {
-		walked := r.disk.usage(m.ctid, m.root, m.cgroup == nil)
+		walked := r.disk.usage(m.ctid, m.root, m.cgroup == nil, cpuNanos)
 		if u.Inodes = walked.inodes; !counted {
 			u.Bytes = walked.bytes
 		}
@@ -95,7 +95,7 @@ func (r *Runtime) StoppedUsage(ctid string) cluster.Usage {
 			r.stoppedMeters.Store(ctid, e)
 		}
 	}
-	c := r.account(ctid).Update(r.limits(e.meter), nil, time.Now())
+	c := r.account(ctid).Update(r.limits(e.meter, 0), nil, time.Now())
 	return cluster.Usage{DiskBytes: c.DiskSpace.Held, Counters: c}
 }
 

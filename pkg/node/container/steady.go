@@ -2,6 +2,7 @@ package container
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
@@ -24,6 +25,22 @@ type steadyEntry struct {
 	copy   node.Copy // without what the guard knows
 	record Record
 	meter  *usageMeter // with a poller, which the cache closes
+
+	records atomic.Pointer[fileStamp] // of the records' directory, when stamp was last found current
+}
+
+// recordCurrent tells whether the record is unchanged. Records are replaced by a rename, so an unchanged directory answers for all of them.
+func (e *steadyEntry) recordCurrent(records *fileStamp) bool {
+	if last := e.records.Load(); last != nil && *last == *records {
+		return true
+	}
+	if !e.stamp.current() {
+		return false
+	}
+	if records.settled() {
+		e.records.Store(records)
+	}
+	return true
 }
 
 // fileStamp identifies one version of a file.
@@ -81,9 +98,9 @@ func (c *steadyCache) prune(here map[string]bool) {
 	}
 }
 
-// pollCopy is liveCopy behind the cache.
-func (r *Runtime) pollCopy(ctid string) (node.Copy, bool) {
-	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid, e.copy.Pid) && e.meter.poller.Thawed() && e.stamp.current() {
+// pollCopy is liveCopy behind the cache. records is the stamp of the records' directory.
+func (r *Runtime) pollCopy(ctid string, records *fileStamp) (node.Copy, bool) {
+	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid, e.copy.Pid) && e.meter.poller.Thawed() && e.recordCurrent(records) {
 		c := e.copy
 		r.addGuard(&c, e.record)
 		return c, true
@@ -97,7 +114,7 @@ func (r *Runtime) pollCopy(ctid string) (node.Copy, bool) {
 	rec, held, _ := r.held(ctid) // after an error nothing is cached
 	if meter, _ := r.newUsageMeter(ctid); held && meter.cgroup != nil {
 		if meter.poller, _ = meter.cgroup.Poller(); meter.poller != nil {
-			r.steady.set(ctid, &steadyEntry{stamp, c, rec, meter})
+			r.steady.set(ctid, &steadyEntry{stamp: stamp, copy: c, record: rec, meter: meter})
 		}
 	}
 	return c, ok

@@ -94,7 +94,7 @@ func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 		if cpu != m.last.CPUNanos {
 			m.busy = time.Now()
 		}
-		interval := min(max(m.at.Sub(m.busy), minIdleInterval), maxIdleInterval)
+		interval := min(max(3*m.at.Sub(m.busy), minIdleInterval), maxIdleInterval)
 		if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < interval {
 			u.CPUNanos = cpu
 			return u, err
@@ -108,7 +108,7 @@ func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 	}
 	reading := m.reading(u)
 	reading.Run = run
-	u.Counters = account.Update(r.limits(m), reading, time.Now())
+	u.Counters = account.Update(r.limits(m, u.CPUNanos), reading, time.Now())
 	u.DiskBytes = u.Counters.DiskSpace.Held
 	if m.spec.Layout == cluster.LayoutImage { // the host's disk below would count it again
 		u.ReadBytes, u.WriteBytes = reading.IO.ReadBytes, reading.IO.WriteBytes
@@ -130,7 +130,7 @@ func (m *usageMeter) read() (u cluster.Usage, err error) {
 
 const (
 	diskInterval = 30 * time.Second // between two walks of one root
-	diskStopped  = 10 * time.Minute // the same while its container is stopped
+	diskStopped  = 10 * time.Minute // the same while its container is stopped or idle
 	diskShare    = 400              // all walks together take at most one part in so many of a CPU
 	diskSpare    = 3 * time.Second  // before the first walk after a move
 )
@@ -143,7 +143,9 @@ type diskMeter struct {
 
 type diskFigure struct {
 	bytes, inodes uint64
-	stopped       bool          // the container was when the walk began
+	stopped       bool   // the container was when the walk began
+	cpu           uint64 // the container's CPU time then
+	at            time.Time
 	next          time.Time     // when it is looked at again
 	cost          time.Duration // CPU time of the last walk
 }
@@ -151,14 +153,16 @@ type diskFigure struct {
 const never = 1000 * time.Hour
 
 // usage returns what was last found, and looks again in the background when that is old: a large root, or shared storage, may not answer for long.
-func (d *diskMeter) usage(ctid, root string, stopped bool) diskFigure {
+func (d *diskMeter) usage(ctid, root string, stopped bool, cpu uint64) diskFigure {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, start := d.m[ctid], time.Now()
-	if walking := f.next.Sub(start) > never/2; walking || start.Before(f.next) && f.stopped == stopped {
+	idle := cpu-f.cpu < uint64(idleCPU) && start.Sub(f.at) < diskStopped
+	if walking := f.next.Sub(start) > never/2; walking || (idle || start.Before(f.next)) && f.stopped == stopped {
 		return f
 	}
 	next := f
+	next.cpu, next.at = cpu, start
 	next.stopped, next.next = stopped, start.Add(never) // nobody else walks it meanwhile
 	d.put(ctid, next)
 	go func() {
@@ -172,14 +176,11 @@ func (d *diskMeter) usage(ctid, root string, stopped bool) diskFigure {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		if _, ok := d.m[ctid]; ok { // else it was forgotten
-			all, interval := next.cost-f.cost, diskInterval
+			all := next.cost - f.cost
 			for _, other := range d.m {
 				all += other.cost
 			}
-			if stopped {
-				interval = diskStopped
-			}
-			next.next = start.Add(max(interval, diskShare*all))
+			next.next = start.Add(max(diskInterval, diskShare*all))
 			d.put(ctid, next)
 		}
 	}()
