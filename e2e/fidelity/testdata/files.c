@@ -205,7 +205,7 @@ CASE(sem_initialized)
 CASE(eventfd_semaphore)
 {
 	int fd = SYS(eventfd(2, EFD_SEMAPHORE | EFD_NONBLOCK)), epoll = SYS(epoll_create1(0));
-	int detectable = system("cat /proc/$PPID/fdinfo/* | grep -q eventfd-semaphore") == 0; /* not in older kernels */
+	int detectable = system("grep -qs eventfd-semaphore /proc/$PPID/fdinfo/*") == 0; /* not in older kernels */
 	struct epoll_event event = { EPOLLIN };
 	eventfd_t value;
 
