@@ -130,7 +130,7 @@ func (m *usageMeter) read() (u cluster.Usage, err error) {
 
 const (
 	diskInterval = 30 * time.Second // between two walks of one root
-	diskStopped  = 10 * time.Minute // the same while its container is stopped or idle
+	diskIdle     = 10 * time.Minute // the same while its container is stopped or idle
 	diskShare    = 400              // all walks together take at most one part in so many of a CPU
 	diskSpare    = 3 * time.Second  // before the first walk after a move
 )
@@ -157,7 +157,7 @@ func (d *diskMeter) usage(ctid, root string, stopped bool, cpu uint64) diskFigur
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, start := d.m[ctid], time.Now()
-	idle := cpu-f.cpu < uint64(idleCPU) && start.Sub(f.at) < diskStopped
+	idle := cpu-f.cpu < uint64(idleCPU) && start.Sub(f.at) < diskIdle
 	if walking := f.next.Sub(start) > never/2; walking || (idle || start.Before(f.next)) && f.stopped == stopped {
 		return f
 	}

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
@@ -16,32 +15,12 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// Image is the file among CRIU's images with the units' state: a gob stream of one header, then each [Restorer] that has any.
+// Image is the file among CRIU's images with the units' state: a gob stream of one header, then each [Restorer] that it names.
 const Image = "vz-carry.gob"
 
 type header struct {
 	Units     []string
 	Inventory []string
-	Empty     []string // of Units: those that are left out, since gob takes long to describe a type
-}
-
-// empty tells whether a unit has nothing to send.
-func empty(u Unit) bool {
-	v := reflect.Indirect(reflect.ValueOf(u))
-	if v.Kind() != reflect.Struct {
-		return false
-	}
-	for field, value := range v.Fields() {
-		if field.IsExported() && !value.IsZero() {
-			return false
-		}
-	}
-	return true
-}
-
-// saved returns the units that follow the header.
-func (h header) saved(units []Unit) []Unit {
-	return slices.DeleteFunc(slices.Clone(units), func(u Unit) bool { return slices.Contains(h.Empty, u.Name()) })
 }
 
 // Source runs the units on the host that the container leaves.
@@ -170,16 +149,10 @@ func (s *Source) Write(images string) error {
 	}
 	var buf bytes.Buffer
 	enc := gob.NewEncoder(&buf)
-	h := header{Units: Names(s.sent), Inventory: s.inventory}
-	for _, u := range s.sent {
-		if empty(u) {
-			h.Empty = append(h.Empty, u.Name())
-		}
-	}
-	if err := enc.Encode(h); err != nil {
+	if err := enc.Encode(header{Names(s.sent), s.inventory}); err != nil {
 		return fmt.Errorf("%s: %w", Image, err)
 	}
-	if err := each(h.saved(s.sent), func(u Restorer) error { return enc.Encode(u) }); err != nil {
+	if err := each(s.sent, func(u Restorer) error { return enc.Encode(u) }); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(images, Image), buf.Bytes(), 0o600)

@@ -48,7 +48,7 @@ func (t *Target) Load(images string) error {
 		t.units = append(t.units, t.known[i])
 	}
 	t.inventory = h.Inventory
-	return each(h.saved(t.units), func(u Restorer) error { return dec.Decode(u) })
+	return each(t.units, func(u Restorer) error { return dec.Decode(u) })
 }
 
 // Has tells whether the source has sent a unit.
