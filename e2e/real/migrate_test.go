@@ -102,7 +102,7 @@ echo MiB $(for p in $agents; do grep RssAnon /proc/$p/status; done | awk '{s += 
 set -- /proc/[0-9]*; echo processes $# # no pipeline: its members would be counted or not, as they race
 echo mounts $(wc -l </proc/self/mounts)
 echo links $(ip -o link | wc -l)
-echo files $(find /run/vzcluster /vz/lib | wc -l)`
+echo files $(find /run/vzcluster /vz/lib -path /run/vzcluster/lxcfs/mount -prune -o -print | wc -l) # lxcfs shows the cgroups of other labs, too`
 
 // inUse counts what all nodes have in use.
 func inUse(t *testing.T, ctx context.Context) map[string]int {
