@@ -21,6 +21,7 @@ func Entries(ctx context.Context, from Source, dir string, o Options) error {
 	}
 	defer root.Close()
 	u := &unpacker{root: root, opt: o}
+	defer u.leave()
 	for ctx.Err() == nil {
 		h, err := from.Next()
 		if err == io.EOF {

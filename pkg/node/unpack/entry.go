@@ -18,6 +18,9 @@ type unpacker struct {
 	entries int
 	bytes   uint64
 	dirs    []dirTime
+
+	parent     *os.File // of the last entry
+	parentName string
 }
 
 // dirTime is set when everything is inside.
@@ -52,13 +55,10 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 	if name == "." && h.Typeflag != tar.TypeDir {
 		return errors.New("the root must be a directory")
 	}
-	parent, base := path.Dir(name), path.Base(name)
-	dir, err := u.openParent(parent)
-	if err != nil {
+	if err := u.enter(path.Dir(name)); err != nil {
 		return err
 	}
-	defer dir.Close()
-	at := int(dir.Fd())
+	at, base := int(u.parent.Fd()), path.Base(name)
 
 	mode := uint32(h.Mode) & 0o7777
 	switch h.Typeflag {
@@ -102,6 +102,26 @@ func (u *unpacker) entry(h *tar.Header, content io.Reader) error {
 		return err
 	}
 	return setTime(at, base, h.ModTime)
+}
+
+// enter makes a directory the parent. An archive lists the entries of a directory together, so it mostly is already.
+func (u *unpacker) enter(name string) error {
+	if name == u.parentName {
+		return nil
+	}
+	dir, err := u.openParent(name)
+	if err != nil {
+		return err
+	}
+	u.leave()
+	u.parent, u.parentName = dir, name
+	return nil
+}
+
+func (u *unpacker) leave() {
+	if u.parent != nil {
+		u.parent.Close()
+	}
 }
 
 // openParent opens the directory that an entry goes into. One that the archive does not mention is made, as the container's root's.

@@ -61,6 +61,7 @@ func Unpack(ctx context.Context, in io.Reader, dir string, o Options) error {
 	}
 	defer closer()
 	u := &unpacker{root: root, opt: o}
+	defer u.leave()
 	tr := tar.NewReader(plain)
 	for {
 		if err := ctx.Err(); err != nil {
