@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 	"github.com/vzcluster/vzcluster/e2e/lab"
@@ -12,12 +11,13 @@ import (
 
 // works are BusyBox commands. Each runs with the same program and on the same file system inside and outside.
 var works = []struct{ name, script string }{
-	{"CPU", "dd if=/dev/zero bs=1M count=128 | sha256sum"},
-	{"disk", "dd if=/dev/zero of=data bs=1M count=512 conv=fsync && rm data"},
-	{"network", "nc 10.77.0.5 5001 -e dd if=/dev/zero bs=1M count=2048 status=none"},
+	{"CPU", "dd if=/dev/zero bs=1M count=16 | sha256sum"},
+	{"disk", "dd if=/dev/zero of=data bs=1M count=64 conv=fsync && rm data"},
+	{"network", "nc 10.77.0.5 5001 -e dd if=/dev/zero bs=1M count=256 status=none"},
 }
 
-const workRuns = 7
+// workRounds are many and short, so that both sides of one meet the same load on the machine.
+const workRounds = 100
 
 // work compares the speed in a container with that on its host.
 func (b bench) work(ctx context.Context) error {
@@ -39,21 +39,25 @@ func (b bench) work(ctx context.Context) error {
 		},
 	}
 	for _, w := range works {
-		var took [2][]time.Duration
-		for run := range 2 * workRuns {
-			side := (run + run/2) % 2 // each goes first in turn
-			out, err := sides[side]("busybox", "sh", "-ec", `read a _ </proc/uptime; (`+w.script+`) >/dev/null 2>&1; read b _ </proc/uptime; echo $a $b`)
-			var begin, end float64
-			if err == nil {
-				_, err = fmt.Sscan(out, &begin, &end)
+		var shares []float64
+		for round := range workRounds {
+			var took [2]float64
+			for _, side := range []int{round % 2, 1 - round%2} { // each goes first in turn
+				out, err := sides[side]("busybox", "sh", "-ec", "a=$EPOCHREALTIME; ("+w.script+") >/dev/null 2>&1; echo $a $EPOCHREALTIME")
+				var begin, end float64
+				if err == nil {
+					_, err = fmt.Sscan(out, &begin, &end)
+				}
+				if err != nil {
+					return fmt.Errorf("%s: %w", w.name, err)
+				}
+				took[side] = end - begin
 			}
-			if err != nil {
-				return fmt.Errorf("%s: %w", w.name, err)
-			}
-			took[side] = append(took[side], time.Duration((end-begin)*float64(time.Second)))
+			shares = append(shares, took[1]/took[0])
 		}
-		inside, host := stats.Median(took[0]).Seconds(), stats.Median(took[1]).Seconds()
-		verdict(host/inside >= 0.97, "%s work takes %.2f s in a container, %.2f s on its host: %.2f of the speed (goal: at least 0.97)", w.name, inside, host, host/inside)
+		share := stats.Median(shares)
+		verdict(share >= 0.97, "%s work in a container has %.3f of the speed on its host; half of %d rounds gave %.2f to %.2f (goal: at least 0.97)",
+			w.name, share, workRounds, stats.Quantile(shares, 0.25), stats.Quantile(shares, 0.75))
 	}
 	_, err := b.Must(ctx, "destroy", "101", "--force", "--yes")
 	return err
