@@ -3,8 +3,8 @@ package meminfo
 
 import (
 	"errors"
-	"fmt"
 	"os"
+	"strconv"
 	"strings"
 )
 
@@ -32,9 +32,10 @@ func read() (total, available, swap uint64, err error) {
 func parse(meminfo string) (total, available, swap uint64, err error) {
 	found := 0
 	for line := range strings.Lines(meminfo) {
-		var name string
-		var kib uint64
-		if n, _ := fmt.Sscan(line, &name, &kib); n != 2 {
+		name, rest, _ := strings.Cut(line, " ")
+		number, _, _ := strings.Cut(strings.TrimSpace(rest), " ")
+		kib, err := strconv.ParseUint(number, 10, 64)
+		if err != nil {
 			continue
 		}
 		switch name {

@@ -39,14 +39,14 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 	if err != nil {
 		return nil, err
 	}
-	var cs []node.Copy
-	here, records := make(map[string]bool, len(es)), stampOf(r.confDir())
+	cs := make([]node.Copy, 0, len(es))
+	here, records, allAlive := make(map[string]bool, len(es)), stampOf(r.confDir()), r.watch.allAlive()
 	for _, e := range es {
 		ctid := e.Name()
 		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") || r.foreign(ctid) {
 			continue
 		}
-		c, ok := r.pollCopy(ctid, &records)
+		c, ok := r.pollCopy(ctid, &records, allAlive)
 		if !ok {
 			continue // removed meanwhile
 		}

@@ -56,9 +56,13 @@ func stampOf(path string) fileStamp {
 	return fileStamp{path, st.Ino, st.Ctim}
 }
 
-// settled tells whether the next version will have another stamp, even on a file system that reuses inodes and counts whole seconds.
+// settled tells whether the next version will have another stamp, even on a file system that reuses inodes.
 func (s fileStamp) settled() bool {
-	return s.ino != 0 && time.Since(time.Unix(s.ctime.Unix())).Abs() > 2*time.Second
+	step := 50 * time.Millisecond // the kernel's clock for files ticks at least every 10 ms
+	if s.ctime.Nsec == 0 {        // the file system counts whole seconds
+		step = 2 * time.Second
+	}
+	return s.ino != 0 && time.Since(time.Unix(s.ctime.Unix())).Abs() > step
 }
 
 func (s fileStamp) current() bool { return stampOf(s.path) == s }
@@ -98,9 +102,9 @@ func (c *steadyCache) prune(here map[string]bool) {
 	}
 }
 
-// pollCopy is liveCopy behind the cache. records is the stamp of the records' directory.
-func (r *Runtime) pollCopy(ctid string, records *fileStamp) (node.Copy, bool) {
-	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid, e.copy.Pid) && e.meter.poller.Thawed() && e.recordCurrent(records) {
+// pollCopy is liveCopy behind the cache. records is the stamp of the records' directory; allAlive is the watcher's.
+func (r *Runtime) pollCopy(ctid string, records *fileStamp, allAlive bool) (node.Copy, bool) {
+	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid, e.copy.Pid, allAlive) && e.meter.poller.Thawed() && e.recordCurrent(records) {
 		c := e.copy
 		r.addGuard(&c, e.record)
 		return c, true
@@ -131,12 +135,4 @@ func (r *Runtime) cgroupDirs(ctid string) (cgstat.Dirs, error) {
 		return nil, err
 	}
 	return s.CgroupPaths, nil
-}
-
-// alive tells whether pid is the container's watched init and has not ended.
-func (w *watcher) alive(ctid string, pid int) bool {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	p, ok := w.inits[ctid]
-	return ok && p.pid == pid && !hasEnded(p.pidfd)
 }

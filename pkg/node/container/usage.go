@@ -58,11 +58,18 @@ type usageMeter struct {
 	cgroup     cgstat.Dirs    // nil: it is stopped
 	poller     *cgstat.Poller // nil: the meter is used once
 	disks      []string       // that hold its root, as MAJOR:MINOR
+	made       time.Time
 
 	mu   sync.Mutex
 	last cluster.Usage // the last full sample
 	at   time.Time
 	busy time.Time // when a sample last found that it had run
+}
+
+// idleInterval is how long the last full sample stands for an idle container. The first ones stand less long: they may lack the disk figure.
+func (m *usageMeter) idleInterval() time.Duration {
+	idle := min(max(3*m.at.Sub(m.busy), minIdleInterval), maxIdleInterval)
+	return min(idle, 3*m.at.Sub(m.made))
 }
 
 // newUsageMeter returns a meter for a stopped container along with an error.
@@ -74,7 +81,7 @@ func (r *Runtime) newUsageMeter(ctid string) (*usageMeter, error) {
 }
 
 func (r *Runtime) meterOf(rec Record, cgroup cgstat.Dirs) *usageMeter {
-	m := &usageMeter{ctid: rec.CTID, root: r.rootDir(rec.CTID), spec: rec.Spec.Spec, cgroup: cgroup}
+	m := &usageMeter{ctid: rec.CTID, root: r.rootDir(rec.CTID), spec: rec.Spec.Spec, cgroup: cgroup, made: time.Now()}
 	m.interfaces = func() network.Interfaces { return r.interfacesOf(m.ctid) }
 	if cgroup != nil && m.spec.Storage == "" { // shared storage may not answer
 		m.disks = cglimit.Numbers(storage.Disks(m.root))
@@ -94,8 +101,7 @@ func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 		if cpu != m.last.CPUNanos {
 			m.busy = time.Now()
 		}
-		interval := min(max(3*m.at.Sub(m.busy), minIdleInterval), maxIdleInterval)
-		if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < interval {
+		if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < m.idleInterval() {
 			u.CPUNanos = cpu
 			return u, err
 		}

@@ -16,23 +16,30 @@ import (
 type watcher struct {
 	mu    sync.Mutex
 	inits map[string]watchedInit // by CTID
+	epoll int                    // has their pidfds, so it is readable once one has ended
 	event int                    // an eventfd that interrupts poll
+	err   error                  // from making these two
 	exits chan string
 }
 
 type watchedInit struct{ pid, pidfd int }
 
 func newWatcher() *watcher {
-	ev, err := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
-	if err != nil {
-		ev = -1
-	}
-	return &watcher{inits: map[string]watchedInit{}, event: ev, exits: make(chan string, 64)}
+	epoll, errEpoll := unix.EpollCreate1(unix.EPOLL_CLOEXEC)
+	event, errEvent := unix.Eventfd(0, unix.EFD_CLOEXEC|unix.EFD_NONBLOCK)
+	return &watcher{inits: map[string]watchedInit{}, epoll: epoll, event: event, err: errors.Join(errEpoll, errEvent), exits: make(chan string, 64)}
 }
 
 // add begins to watch the init of a container; a process that is already gone counts as an exit at once.
 func (w *watcher) add(ctid string, pid int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	fd, err := unix.PidfdOpen(pid, 0)
+	if err == nil {
+		if err = unix.EpollCtl(w.epoll, unix.EPOLL_CTL_ADD, fd, &unix.EpollEvent{Events: unix.EPOLLIN}); err != nil {
+			unix.Close(fd)
+		}
+	}
 	if err != nil {
 		select {
 		case w.exits <- ctid:
@@ -40,13 +47,18 @@ func (w *watcher) add(ctid string, pid int) {
 		}
 		return
 	}
-	w.mu.Lock()
-	if old, ok := w.inits[ctid]; ok {
-		unix.Close(old.pidfd)
-	}
+	w.drop(ctid)
 	w.inits[ctid] = watchedInit{pid, fd}
-	w.mu.Unlock()
-	w.interrupt()
+}
+
+// drop is called with mu held.
+func (w *watcher) drop(ctid string) {
+	if p, ok := w.inits[ctid]; ok {
+		// Closing would not do that while a child that has not yet run its program has the descriptor.
+		_ = unix.EpollCtl(w.epoll, unix.EPOLL_CTL_DEL, p.pidfd, nil)
+		unix.Close(p.pidfd)
+		delete(w.inits, ctid)
+	}
 }
 
 // watched lists who is watched.
@@ -56,30 +68,25 @@ func (w *watcher) watched() []string {
 	return slices.Collect(maps.Keys(w.inits))
 }
 
+// allAlive tells with one system call that no watched process has ended.
+func (w *watcher) allAlive() bool { return !hasEnded(w.epoll) }
+
+// alive tells whether pid is the container's watched init and has not ended. all is a recent result of allAlive.
+func (w *watcher) alive(ctid string, pid int, all bool) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p, ok := w.inits[ctid]
+	return ok && p.pid == pid && (all || !hasEnded(p.pidfd))
+}
+
 func (w *watcher) interrupt() {
 	one := [8]byte{1}
 	_, _ = unix.Write(w.event, one[:])
 }
 
-// poll blocks until a watched process ended, or the set changed, and returns who ended.
+// poll blocks until a watched process ended, or until an interrupt, and returns who ended.
 func (w *watcher) poll() ([]string, error) {
-	w.mu.Lock()
-	ids := make([]string, 0, len(w.inits))
-	fds := make([]unix.PollFd, 0, len(w.inits)+1)
-	for id, p := range w.inits {
-		// A duplicate, since add may close the watched one meanwhile.
-		if d, err := unix.FcntlInt(uintptr(p.pidfd), unix.F_DUPFD_CLOEXEC, 0); err == nil {
-			ids = append(ids, id)
-			fds = append(fds, unix.PollFd{Fd: int32(d), Events: unix.POLLIN})
-		}
-	}
-	w.mu.Unlock()
-	defer func() {
-		for _, f := range fds[:len(ids)] {
-			unix.Close(int(f.Fd))
-		}
-	}()
-	fds = append(fds, unix.PollFd{Fd: int32(w.event), Events: unix.POLLIN})
+	fds := []unix.PollFd{{Fd: int32(w.epoll), Events: unix.POLLIN}, {Fd: int32(w.event), Events: unix.POLLIN}}
 	if _, err := unix.Poll(fds, -1); err != nil && !errors.Is(err, unix.EINTR) {
 		return nil, fmt.Errorf("poll pidfds: %w", err)
 	}
@@ -88,14 +95,9 @@ func (w *watcher) poll() ([]string, error) {
 	var ended []string
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i, id := range ids {
-		if fds[i].Revents == 0 {
-			continue
-		}
-		// A new process may be watched under this id by now.
-		if p, ok := w.inits[id]; ok && hasEnded(p.pidfd) {
-			unix.Close(p.pidfd)
-			delete(w.inits, id)
+	for id, p := range w.inits {
+		if hasEnded(p.pidfd) {
+			w.drop(id)
 			ended = append(ended, id)
 		}
 	}
@@ -115,8 +117,8 @@ func (r *Runtime) Exits() <-chan string { return r.watch.exits }
 // Run watches all inits until ctx ends, those included that an earlier agent started, cleans up after the ones that exit, and sees to it that
 // the consoles are kept.
 func (r *Runtime) Run(ctx context.Context) error {
-	if r.watch.event < 0 {
-		return errors.New("watch containers: no eventfd")
+	if r.watch.err != nil {
+		return fmt.Errorf("watch containers: %w", r.watch.err)
 	}
 	if err := r.watchRunning(); err != nil {
 		return err

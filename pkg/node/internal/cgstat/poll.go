@@ -1,8 +1,9 @@
 package cgstat
 
 import (
-	"errors"
-	"os"
+	"bytes"
+	"fmt"
+	"sync"
 
 	"golang.org/x/sys/unix"
 )
@@ -10,62 +11,57 @@ import (
 // Poller keeps the two files of a cgroup open that are read every second: opening one costs more than reading it. After Close, or when the
 // cgroup is gone, reading fails.
 type Poller struct {
-	freezer, cpu *os.File
+	mu           sync.Mutex
+	freezer, cpu int // -1 after Close
 	cpuV1        bool
+	buf          [48]byte
 }
 
 // Poller opens the files.
 func (d Dirs) Poller() (*Poller, error) {
-	open := func(controller, v1File, v2File string) (*os.File, bool, error) {
-		fd, path, v1, err := d.open(controller, v1File, v2File)
-		if err != nil {
-			return nil, v1, err
-		}
-		return os.NewFile(uintptr(fd), path), v1, nil
-	}
-	freezer, _, err := open("freezer", "freezer.state", "cgroup.freeze")
+	freezer, _, _, err := d.open("freezer", "freezer.state", "cgroup.freeze")
 	if err != nil {
 		return nil, err
 	}
-	cpu, v1, err := open("cpuacct", "cpuacct.usage", "cpu.stat")
+	cpu, _, v1, err := d.open("cpuacct", "cpuacct.usage", "cpu.stat")
 	if err != nil {
-		return nil, errors.Join(err, freezer.Close())
+		unix.Close(freezer)
+		return nil, err
 	}
-	return &Poller{freezer, cpu, v1}, nil
+	return &Poller{freezer: freezer, cpu: cpu, cpuV1: v1}, nil
 }
 
 // Close may be called beside the other methods.
 func (p *Poller) Close() {
-	p.freezer.Close()
-	p.cpu.Close()
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	unix.Close(p.freezer)
+	unix.Close(p.cpu)
+	p.freezer, p.cpu = -1, -1
 }
 
 // Thawed tells whether the cgroup exists and is neither frozen nor freezing.
 func (p *Poller) Thawed() bool {
-	state, _ := head(p.freezer)
-	return state == "THAWED\n" || state == "0\n"
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	state, _ := p.firstLine(p.freezer)
+	return string(state) == "THAWED" || string(state) == "0"
 }
 
 // CPU is [Dirs.CPU].
 func (p *Poller) CPU() (uint64, error) {
-	s, err := head(p.cpu) // usage_usec is the first line of cpu.stat
-	return cpuTime(s, p.cpuV1), err
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	line, err := p.firstLine(p.cpu) // that of cpu.stat is usage_usec
+	if err != nil {
+		return 0, fmt.Errorf("read a cgroup's CPU time: %w", err)
+	}
+	return cpuTime(string(line), p.cpuV1), nil
 }
 
-// head reads the beginning of a file, in one call.
-func head(f *os.File) (content string, err error) {
-	raw, err := f.SyscallConn()
-	if err != nil {
-		return "", err
-	}
-	var buf [48]byte
-	var n int
-	var errRead error
-	if err := raw.Control(func(fd uintptr) { n, errRead = unix.Pread(int(fd), buf[:], 0) }); err != nil {
-		return "", err
-	}
-	if errRead != nil {
-		return "", &os.PathError{Op: "read", Path: f.Name(), Err: errRead}
-	}
-	return string(buf[:n]), nil
+// firstLine is valid while mu is held.
+func (p *Poller) firstLine(fd int) ([]byte, error) {
+	n, err := unix.Pread(fd, p.buf[:], 0)
+	line, _, _ := bytes.Cut(p.buf[:max(n, 0)], []byte("\n"))
+	return line, err
 }
