@@ -37,13 +37,13 @@ type space struct {
 	pid int // on this host
 
 	mu     sync.Mutex
-	same   memory.Pages      // as they are here; the tracker would name them
-	todo   memory.Pages      // watched, and not there as they are
-	hashes map[uint64]uint64 // of what was sent of the other pages
+	same   memory.Pages // as they are here; the tracker would name them
+	todo   memory.Pages // watched, and not there as they are
+	hashes pageHashes   // of what was sent of the other pages
 
 	// In the round that is not confirmed yet:
 	sent       memory.Pages
-	sentHashes map[uint64]uint64
+	sentHashes pageHashes
 }
 
 // New returns a copier of the processes that pids names on this host, in whatever order. files opens files in memory that are copied like shared
@@ -113,9 +113,7 @@ func (c *Copier) Confirm() {
 			s.same.Add(first, n)
 			s.todo.Remove(first, n)
 		}
-		for page, h := range s.sentHashes {
-			s.hashes[page] = h
-		}
+		s.hashes.merge(s.sentHashes)
 	}
 	c.begin()
 }
@@ -126,15 +124,14 @@ func (c *Copier) Forget() {
 		for first, n := range s.same.Runs() {
 			s.todo.Add(first, n)
 		}
-		s.same = memory.Pages{}
-		clear(s.hashes)
+		s.same, s.hashes = memory.Pages{}, pageHashes{}
 	}
 }
 
 // begin begins a round: what an earlier one has sent without being confirmed counts for nothing.
 func (c *Copier) begin() {
 	for _, s := range c.spaces {
-		s.sent, s.sentHashes = memory.Pages{}, map[uint64]uint64{}
+		s.sent, s.sentHashes = memory.Pages{}, pageHashes{}
 	}
 }
 
@@ -147,17 +144,15 @@ func (c *Copier) note(p memtrack.Process) (memory.Space, *space) {
 	id := memory.Space{ID: n}
 	s := c.spaces[id]
 	if s == nil || p.Anew || s.pid != p.Pid {
-		s = &space{pid: p.Pid, hashes: map[uint64]uint64{}}
+		s = &space{pid: p.Pid}
 		c.spaces[id] = s
 	}
-	s.sent, s.sentHashes = memory.Pages{}, map[uint64]uint64{}
+	s.sent, s.sentHashes = memory.Pages{}, pageHashes{}
 	for _, ch := range p.Changes {
 		s.same.Remove(ch.First, ch.Pages)
 		if ch.Sure {
 			s.todo.Add(ch.First, ch.Pages)
-			for i := uint64(0); i < ch.Pages && len(s.hashes) > 0; i++ {
-				delete(s.hashes, ch.First+i)
-			}
+			s.hashes.remove(ch.First, ch.Pages)
 		} else {
 			s.todo.Remove(ch.First, ch.Pages)
 		}
@@ -168,7 +163,7 @@ func (c *Copier) note(p memtrack.Process) (memory.Space, *space) {
 // dumped is how many pages of a process CRIU will look at under the freeze, whatever was copied before.
 func (s *space) dumped(p memtrack.Process) (pages uint64) {
 	if locked(p.Pid) {
-		return s.same.Len() + s.todo.Len() + uint64(len(s.hashes))
+		return s.same.Len() + s.todo.Len() + s.hashes.count
 	}
 	for _, n := range unwatched(p) {
 		pages += n

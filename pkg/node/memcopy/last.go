@@ -245,7 +245,7 @@ func (l *last) take(id memory.Space, s *space, first uint64, n int, content *cri
 	}
 	for i := range n {
 		page, p := first+uint64(i), buf[i*memory.PageSize:(i+1)*memory.PageSize]
-		if h, ok := s.hashes[page]; ok && h == xxh3.HashSeed(p, l.w.c.seed) {
+		if s.hashes.has(page, xxh3.HashSeed(p, l.w.c.seed)) {
 			continue
 		}
 		if err := l.w.add(l.ctx, id, page, p); err != nil {

@@ -108,11 +108,10 @@ func (w *worker) page(ctx context.Context, p piece, page uint64, content []byte)
 func (w *worker) compared(ctx context.Context, id memory.Space, s *space, page uint64, content []byte) error {
 	h := xxh3.HashSeed(content, w.c.seed)
 	s.mu.Lock()
-	old, ok := s.hashes[page]
-	same := ok && old == h
+	same := s.hashes.has(page, h)
 	if !same {
-		delete(s.hashes, page) // until it is confirmed nobody knows which one the target has
-		s.sentHashes[page] = h
+		s.hashes.remove(page, 1) // until it is confirmed nobody knows which one the target has
+		s.sentHashes.set(page, h)
 	}
 	s.mu.Unlock()
 	if same {

@@ -169,10 +169,10 @@ func (c *Copier) compare(work []piece, segments []segment, must bool) []piece {
 	for _, g := range segments {
 		s := c.spaces[g.id]
 		if s == nil {
-			s = &space{hashes: map[uint64]uint64{}}
+			s = &space{}
 			c.spaces[g.id] = s
 		}
-		s.sentHashes = map[uint64]uint64{}
+		s.sentHashes = pageHashes{}
 		work = appendPieces(work, piece{id: g.id, s: s, file: g.file, compare: true, must: must}, g.pages.Runs())
 	}
 	return work
