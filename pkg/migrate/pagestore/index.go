@@ -35,6 +35,9 @@ type Run struct {
 	at   int64 // where Data is in it
 }
 
+// Place tells where Data is in a file of the store, which stays the store's; nil if there is no Data.
+func (r Run) Place() (file *os.File, at int64) { return r.file, r.at }
+
 // NeverArrived is the error of who needs pages that are missing.
 func (r Run) NeverArrived() error {
 	return fmt.Errorf("%d pages at %x never arrived", r.N, r.First*pageSize)

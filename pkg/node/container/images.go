@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"iter"
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -231,30 +231,22 @@ type copiedFile struct {
 	mtime time.Time // to keep; zero: whatever it becomes
 }
 
-func (c copiedFile) pages() iter.Seq2[uint64, uint64] {
-	return func(yield func(first, n uint64) bool) {
-		for _, r := range c.runs {
-			if !yield(r.First, r.Pages) {
-				return
-			}
-		}
-	}
-}
-
-func (c copiedFile) write(store *pagestore.Store) error {
+// extents finds the content in the store.
+func (c copiedFile) extents(store *pagestore.Store) (all []sharedmem.Extent, err error) {
 	for _, r := range c.runs {
 		for p := range store.Runs(memory.Space{Shared: true, ID: r.Space.ID}, r.First, r.Pages) {
-			if p.Data == nil && !p.Missing {
-				continue // it is a hole by now, which reads as zeros
+			if p.Missing {
+				return nil, p.NeverArrived()
 			}
-			if _, err := c.f.Seek(int64(p.First*memory.PageSize), io.SeekStart); err != nil {
-				return err
-			}
-			if err := p.AppendTo(c.f); err != nil {
-				return err
-			}
+			from, at := p.Place()
+			all = append(all, sharedmem.Extent{To: c.f, First: p.First, Pages: p.N, From: from, At: at})
 		}
 	}
+	return all, nil
+}
+
+// finish takes back what the filling has changed: it writes whole pages.
+func (c copiedFile) finish() error {
 	if err := c.f.Truncate(c.size); err != nil || c.mtime.IsZero() {
 		return err
 	}
@@ -268,11 +260,11 @@ func closeCopied(files []copiedFile) {
 	}
 }
 
-// charge has the container pay for pages before the agent writes them.
-type charge func([]sharedmem.Part) error
+// filler writes pages so that they count as the container's memory.
+type filler func([]sharedmem.Extent) error
 
 // fillFiles writes the content of files, and closes them whatever happens.
-func fillFiles(files []copiedFile, store *pagestore.Store, pay charge) error {
+func fillFiles(files []copiedFile, store *pagestore.Store, fill filler) error {
 	defer closeCopied(files)
 	if len(files) == 0 {
 		return nil
@@ -280,15 +272,34 @@ func fillFiles(files []copiedFile, store *pagestore.Store, pay charge) error {
 	if store == nil {
 		return fmt.Errorf("%s: its content never came", files[0].name)
 	}
-	parts := make([]sharedmem.Part, 0, len(files))
-	for _, c := range files {
-		parts = append(parts, sharedmem.Part{File: c.f, Pages: c.pages()})
+	for some := range slices.Chunk(files, filesAtOnce) {
+		if err := fillSome(some, store, fill); err != nil {
+			return err
+		}
 	}
-	if err := pay(parts); err != nil {
+	return nil
+}
+
+// filesAtOnce keeps a filler, which has two descriptors for each file, below the usual limit of 1024.
+const filesAtOnce = 400
+
+func fillSome(files []copiedFile, store *pagestore.Store, fill filler) error {
+	var all []sharedmem.Extent
+	for _, c := range files {
+		extents, err := c.extents(store)
+		if err == nil {
+			err = c.f.Truncate(c.size)
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", c.name, err)
+		}
+		all = append(all, extents...)
+	}
+	if err := fill(all); err != nil {
 		return err
 	}
 	for _, c := range files {
-		if err := c.write(store); err != nil {
+		if err := c.finish(); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
 		}
 	}
@@ -297,7 +308,7 @@ func fillFiles(files []copiedFile, store *pagestore.Store, pay charge) error {
 
 // unpackDevices puts the content of the tar into a device directory that [Runtime.makeDevices] made. Nothing outside of it is touched,
 // whatever the tar says. store has what was copied beforehand; nil: nothing was.
-func unpackDevices(file, dir string, store *pagestore.Store, pay charge) (neighbours []network.Neighbour, err error) {
+func unpackDevices(file, dir string, store *pagestore.Store, fill filler) (neighbours []network.Neighbour, err error) {
 	f, err := os.Open(file)
 	if err != nil {
 		return nil, fmt.Errorf("unpack devices: %w", err)
@@ -320,7 +331,7 @@ func unpackDevices(file, dir string, store *pagestore.Store, pay charge) (neighb
 		}
 	}
 	if err == io.EOF {
-		err = fillFiles(later, store, pay)
+		err = fillFiles(later, store, fill)
 	} else {
 		closeCopied(later)
 	}
@@ -381,7 +392,7 @@ func specialBits(mode int64) (m os.FileMode) {
 }
 
 func writeFile(root *os.Root, name string, h *tar.Header, content io.Reader, later []copiedFile) ([]copiedFile, error) {
-	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := root.OpenFile(name, os.O_RDWR|os.O_CREATE|os.O_EXCL, 0o600) // a filler maps it
 	if err != nil {
 		return later, err
 	}

@@ -63,14 +63,15 @@ func TestDevicesBeforehand(t *testing.T) {
 		return segment, pages, dev == st.Dev && inode == st.Ino
 	}
 
-	paid := 0
-	pay := func(parts []sharedmem.Part) error { paid += len(parts); return nil }
+	fill := func(extents []sharedmem.Extent) error {
+		return sharedmem.Fill(t.Context(), extents, t.TempDir(), []string{"/proc/self/exe", "memory-allocator"})
+	}
 	file := filepath.Join(t.TempDir(), devicesImage)
 	known := []network.Neighbour{{Address: "10.0.0.1", MAC: "02:00:00:00:00:01"}, {Address: "fd00::1", MAC: "02:00:00:00:00:02", Permanent: true}}
 	if err := packDevices(file, from, known, beforehand); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := unpackDevices(file, to, nil, pay); err == nil {
+	if _, err := unpackDevices(file, to, nil, fill); err == nil {
 		t.Error("no store, and no error")
 	}
 	if err := os.RemoveAll(filepath.Join(to, "shm", "large")); err != nil {
@@ -79,7 +80,7 @@ func TestDevicesBeforehand(t *testing.T) {
 	if err := os.RemoveAll(filepath.Join(to, "shm", "small")); err != nil {
 		t.Fatal(err)
 	}
-	neighbours, err := unpackDevices(file, to, store, pay)
+	neighbours, err := unpackDevices(file, to, store, fill)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -96,14 +97,11 @@ func TestDevicesBeforehand(t *testing.T) {
 	if got, err := os.ReadFile(filepath.Join(to, "shm", "small")); err != nil || string(got) != "small" {
 		t.Errorf("small: %q, %v", got, err)
 	}
-	if paid != 1 {
-		t.Errorf("the container pays for %d files", paid)
-	}
 	pages.Add(10, 1)
 	if err := packDevices(file, from, nil, beforehand); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := unpackDevices(file, t.TempDir(), store, pay); err == nil {
+	if _, err := unpackDevices(file, t.TempDir(), store, fill); err == nil {
 		t.Error("a page never came, and no error")
 	}
 }

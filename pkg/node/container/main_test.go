@@ -23,6 +23,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
 	"github.com/vzcluster/vzcluster/pkg/node/pidtest"
+	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // TestMain makes this binary what a host needs beside its agent, or runs the tests in namespaces of their own, so that they neither see nor
@@ -41,6 +42,13 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "guard" {
 		fmt.Fprintln(os.Stderr, guard.Run(context.Background(), os.Args[2], "", slog.Default()))
 		os.Exit(1)
+	}
+	if len(os.Args) > 1 && os.Args[1] == "memory-allocator" {
+		if err := sharedmem.Allocate(); err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			os.Exit(1)
+		}
+		os.Exit(0)
 	}
 	if os.Geteuid() != 0 {
 		fmt.Println("containers need root: nothing is tested")

@@ -67,14 +67,14 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	// Side by side: all of it is done before CRIU sees anything.
 	var g errgroup.Group
 	checked := dir
-	pay := func(parts []sharedmem.Part) error {
-		return sharedmem.Charge(ctx, parts, chargedCgroup(t.manager, t.pid), r.cfg.MemoryAllocator)
+	fill := func(extents []sharedmem.Extent) error {
+		return sharedmem.Fill(ctx, extents, chargedCgroup(t.manager, t.pid), r.cfg.MemoryAllocator)
 	}
 	g.Go(func() error {
 		return imagecheck.Check(os.DirFS(checked), r.allowed(a.Container), devicesImage, tmpfsImage, carry.Image, migrate.LeftFile)
 	})
 	g.Go(func() error {
-		neighbours, err := unpackDevices(filepath.Join(checked, devicesImage), r.deviceDir(a.Container.CTID), memory, pay)
+		neighbours, err := unpackDevices(filepath.Join(checked, devicesImage), r.deviceDir(a.Container.CTID), memory, fill)
 		t.neighbours = neighbours
 		return err
 	})
@@ -144,7 +144,7 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		if err := r.checkHeld(t); err != nil {
 			return err
 		}
-		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, pay); err != nil {
+		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, fill); err != nil {
 			return err
 		}
 		if err := r.postCopyFits(a, checked, dir); err != nil {

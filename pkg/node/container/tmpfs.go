@@ -100,7 +100,7 @@ func isProgram(root *os.Root, path string) bool {
 }
 
 // unpackTmpfs puts the content of those files in its place. The container is restored, and held.
-func unpackTmpfs(image string, pid int, store *pagestore.Store, pay charge) error {
+func unpackTmpfs(image string, pid int, store *pagestore.Store, fill filler) error {
 	f, err := os.Open(image)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -128,7 +128,7 @@ func unpackTmpfs(image string, pid int, store *pagestore.Store, pay charge) erro
 		}
 	}
 	if err == io.EOF {
-		err = fillFiles(all, store, pay)
+		err = fillFiles(all, store, fill)
 	} else {
 		closeCopied(all)
 	}

@@ -10,10 +10,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
@@ -34,18 +36,59 @@ const chargeLimit = 2 * time.Minute
 // Charge has pages charged to a memory cgroup, whoever writes to them later. Files may grow to the end of their last page. The kernel charges whoever touches
 // a page first, so a process that belongs there does: command runs [Allocate]. It is killed when ctx ends, or if it takes too long.
 func Charge(ctx context.Context, parts []Part, cgroup string, command []string) error {
+	var o order
+	for _, p := range parts {
+		for first, n := range p.Pages {
+			o.add(Extent{To: p.File, First: first, Pages: n})
+		}
+	}
+	return o.run(ctx, cgroup, command)
+}
+
+// order is what that process is to do.
+type order struct {
+	files []*os.File
+	fds   map[*os.File]int64 // in that process
+	steps []step
+}
+
+// step is a part of an [Extent], with that process's descriptors.
+type step struct {
+	To, From, At int64
+	First, Pages uint64
+}
+
+const (
+	noFile      = -1
+	stepPages   = 1024
+	mostThreads = 4 // they count as processes of the container
+)
+
+func (o *order) add(e Extent) {
+	for done := uint64(0); done < e.Pages; done += stepPages {
+		o.steps = append(o.steps, step{o.fd(e.To), o.fd(e.From), e.At + int64(done*memory.PageSize), e.First + done, min(stepPages, e.Pages-done)})
+	}
+}
+
+func (o *order) fd(f *os.File) int64 {
+	if o.fds == nil {
+		o.fds = map[*os.File]int64{nil: noFile}
+	}
+	if _, ok := o.fds[f]; !ok {
+		o.fds[f], o.files = int64(firstFD+len(o.files)), append(o.files, f)
+	}
+	return o.fds[f]
+}
+
+func (o *order) run(ctx context.Context, cgroup string, command []string) error {
+	b, err := binary.Append(nil, binary.NativeEndian, o.steps)
+	if err != nil {
+		return err
+	}
 	ctx, cancel := context.WithTimeout(ctx, chargeLimit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
-	var b []byte
-	for i, p := range parts {
-		cmd.ExtraFiles = append(cmd.ExtraFiles, p.File)
-		for first, n := range p.Pages {
-			for _, v := range []uint64{uint64(i), first, n} {
-				b = binary.NativeEndian.AppendUint64(b, v)
-			}
-		}
-	}
+	cmd.ExtraFiles = o.files
 	said := &strings.Builder{}
 	cmd.Stderr = said
 	in, err := cmd.StdinPipe()
@@ -69,15 +112,26 @@ func Charge(ctx context.Context, parts []Part, cgroup string, command []string) 
 // Allocate is that process.
 func Allocate() error {
 	b, err := io.ReadAll(os.Stdin)
+	steps := make([]step, len(b)/binary.Size(step{}))
+	if err == nil {
+		_, err = binary.Decode(b, binary.NativeEndian, steps)
+	}
 	if err != nil {
 		return fmt.Errorf("allocate memory: %w", err)
 	}
-	const record = 3 * 8
-	for ; len(b) >= record; b = b[record:] {
-		i, first, n := binary.NativeEndian.Uint64(b), binary.NativeEndian.Uint64(b[8:]), binary.NativeEndian.Uint64(b[16:])
-		if err := unix.Fallocate(firstFD+int(i), 0, int64(first*memory.PageSize), int64(n*memory.PageSize)); err != nil {
-			return fmt.Errorf("allocate memory: %w", err)
-		}
+	uffd := openUserfaultfd()
+	var g errgroup.Group
+	g.SetLimit(min(runtime.NumCPU(), mostThreads))
+	for _, s := range steps {
+		g.Go(func() error {
+			if s.From != noFile {
+				return copyContent(uffd, s)
+			}
+			return unix.Fallocate(int(s.To), 0, int64(s.First*memory.PageSize), int64(s.Pages*memory.PageSize))
+		})
+	}
+	if err := g.Wait(); err != nil {
+		return fmt.Errorf("allocate memory: %w", err)
 	}
 	return nil
 }
