@@ -106,6 +106,13 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	if err := errors.Join(mounts.Adapt(dir), mappings.Adapt(dir)); err != nil {
 		return err
 	}
+	var segments []sysvSegment
+	if memory != nil {
+		var err error
+		if segments, err = emptyLargeSegments(dir); err != nil {
+			return err
+		}
+	}
 	if err := openToInit(dir); err != nil {
 		return err
 	}
@@ -145,6 +152,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 			return err
 		}
 		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.pid, memory, fill); err != nil {
+			return err
+		}
+		if err := fillSegments(segments, t.pid, memory, fill); err != nil {
 			return err
 		}
 		if err := r.postCopyFits(a, checked, dir); err != nil {
