@@ -2,8 +2,11 @@ package real
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -42,6 +45,34 @@ func TestMemoryArrivesAsItWas(t *testing.T) {
 				t.Logf("on %s: %s", to, said)
 			}
 		})
+	}
+}
+
+// TestLargeSegmentsTravel: System V segments that the agent fills in CRIU's place arrive with their content, holes and size, attached or not.
+func TestLargeSegmentsTravel(t *testing.T) {
+	ctx := testContext(t, 2*time.Minute)
+	redis(t, ctx, "segments", "10.77.1.86", "n1", 1)
+	create := fmt.Sprintf(`open R, "/dev/urandom";
+		for $key (1, 2) {
+			$id = shmget($key, (20 << 20) + 100, 01600) // die;
+			for $at (0, 3 << 20, (15 << 20) + 100) { read R, $b, ($at ? 5 : 1) << 20; shmwrite $id, $b, $at, length $b or die }
+		}
+		syscall(%d, $id + 0, 0, 0); fork or sleep`, unix.SYS_SHMAT)
+	must(t, ctx, "exec", "segments", "--", "sh", "-c", `setsid -w perl -e "$0" </dev/null >/dev/null 2>&1`, create)
+	describe := func() string { // key, size, users and resident bytes; then the content but for its holes, which reading would fill
+		return must(t, ctx, "exec", "segments", "--", "sh", "-c", `awk 'NR > 1 {print $1, $4, $7, $15}' /proc/sysvipc/shm; perl -e "$0" | md5sum`,
+			`for $key (1, 2) { for $at (0, 3 << 20, (15 << 20) + 100) { shmread shmget($key, 0, 0), $b, $at, ($at ? 5 : 1) << 20 or die; print $b } }`)
+	}
+	before := describe()
+	if !contains(before, "2 20971620 1 ") {
+		t.Fatalf("no attached segment: %s", before)
+	}
+	for _, to := range []string{"n2", "n1"} {
+		must(t, ctx, "migrate", "segments", "--to", to)
+		oneCopy(t, ctx, "segments", 10*time.Second)
+		if after := describe(); after != before {
+			t.Errorf("on %s:\n%swant:\n%s", to, after, before)
+		}
 	}
 }
 
