@@ -90,7 +90,8 @@ func (r *Runtime) outgrown(ctx context.Context, t *targetMove, ctid, images stri
 }
 
 // withMemory returns the images to restore from. If there is a store, those in dir have the content of no page: it is there.
-func (r *Runtime) withMemory(t *targetMove, dir string, store *pagestore.Store) (string, error) {
+// t.writePages may be left to complete them.
+func (r *Runtime) withMemory(t *targetMove, dir string, store *pagestore.Store) (_ string, err error) {
 	if _, err := os.Stat(filepath.Join(dir, migrate.LeftFile)); err == nil { // after a post-copy
 		if store == nil || t.pages == nil {
 			return "", errors.New("this node can't bring memory to a running container")
@@ -104,7 +105,8 @@ func (r *Runtime) withMemory(t *targetMove, dir string, store *pagestore.Store) 
 		t.pages.Stop()
 		return dir, nil
 	}
-	return t.pages.Prepare(dir, store, "", spareMemory(t.cfg.Cgroups.Resources.Memory, store.Bytes()))
+	t.writePages, err = t.pages.Plan(dir, store, "", spareMemory(t.cfg.Cgroups.Resources.Memory, store.Bytes()))
+	return t.pages.Images(), err
 }
 
 // spareMemory is by how much the container may grow when it loses memory that its processes had in common: little, and less when it is near its

@@ -140,6 +140,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		defer t.files.close()
 		var attached errgroup.Group
 		attached.Go(load) // while CRIU makes the namespaces
+		if t.writePages != nil {
+			attached.Go(t.writePages)
+		}
 		err := t.worker.Restore(life, t.opts, r.restoreHooks(a, t, load, &attached))
 		_ = attached.Wait() // known, if the restore came as far as to need it
 		t.result <- err

@@ -43,6 +43,8 @@ type targetMove struct {
 	record   Record        // that is written already
 	images   string        // the directory that this CRIU waits for images in
 	opts     *rpc.CriuOpts // that it has already
+	// writePages completes the images, see [lazypages.Keeper.Plan]; nil: they are complete.
+	writePages func() error
 	// neighbours are those that the container knew at the source.
 	neighbours []network.Neighbour
 	cfg        *configs.Config

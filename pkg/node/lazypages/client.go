@@ -110,8 +110,17 @@ func listen(dir string) (*os.File, error) {
 // images in [Keeper.Images], which it returns. An image that is there as a FIFO stays: CRIU waits for it. Memory that processes have in common may take up to spare bytes more than before; what would take more is
 // restored by CRIU, which costs some time. late is the path of a [pagestore.Late] with what the store lacks; empty: it lacks nothing.
 func (k *Keeper) Prepare(images string, store *pagestore.Store, late string, spare uint64) (string, error) {
-	complete := k.Images()
-	err := os.RemoveAll(filepath.Join(k.dir, lateLink))
+	write, err := k.Plan(images, store, late, spare)
+	if err != nil {
+		return "", err
+	}
+	return k.Images(), write()
+}
+
+// Plan is [Keeper.Prepare], but leaves the processes' images of pages empty until write is called. CRIU can make the namespaces meanwhile: it reads
+// those images after its hook post-setup-namespaces.
+func (k *Keeper) Plan(images string, store *pagestore.Store, late string, spare uint64) (write func() error, err error) {
+	err = os.RemoveAll(filepath.Join(k.dir, lateLink))
 	var later *pagestore.Late
 	if err == nil && late != "" {
 		if later, err = pagestore.OpenLate(late); err == nil {
@@ -120,9 +129,9 @@ func (k *Keeper) Prepare(images string, store *pagestore.Store, late string, spa
 		}
 	}
 	if err != nil {
-		return "", fmt.Errorf("prepare lazy pages: %w", err)
+		return nil, fmt.Errorf("prepare lazy pages: %w", err)
 	}
-	plan, err := makePlan(images, store, later, complete, nil, spare)
+	plan, write, err := makePlan(images, store, later, k.Images(), nil, spare)
 	if err == nil {
 		err = os.WriteFile(filepath.Join(k.dir, planFile), plan, 0o600)
 	}
@@ -140,9 +149,9 @@ func (k *Keeper) Prepare(images string, store *pagestore.Store, late string, spa
 		err = os.WriteFile(filepath.Join(k.dir, reclaimFile), nil, 0o600)
 	}
 	if err != nil {
-		return "", fmt.Errorf("prepare lazy pages: %w", err)
+		return nil, fmt.Errorf("prepare lazy pages: %w", err)
 	}
-	return complete, nil
+	return write, nil
 }
 
 // makeEmpty makes a directory, in the place of an earlier one.

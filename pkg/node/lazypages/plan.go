@@ -25,28 +25,29 @@ type plan map[uint64]spans
 // makePlan makes, in the empty directory to, the images that CRIU restores from of those that came without the content of any page. What it has to
 // restore itself gets its content from the sealed store: with whole, that is everything; else the rest comes while the processes run, and is what is returned. A page
 // that the store lacks, and that does not come late, is an error. For spare see [Keeper.Prepare]. The images that came stay as they are, for another try.
-func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to string, whole *Whole, spare uint64) ([]byte, error) {
+// For write see [Keeper.Plan]; with whole it has nothing to do.
+func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to string, whole *Whole, spare uint64) (_ []byte, write func() error, _ error) {
 	files, err := os.ReadDir(images)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	segments, processes := []*planner{}, map[uint64]*planner{}
 	for _, f := range files {
 		name, ok := strings.CutPrefix(strings.TrimSuffix(f.Name(), ".img"), "pagemap-")
 		if !ok {
 			if err := take(images, f.Name(), to); err != nil {
-				return nil, err
+				return nil, nil, err
 			}
 			continue
 		}
 		id, shared := strings.CutPrefix(name, "shmem-")
 		n, err := strconv.ParseUint(id, 10, 64)
 		if err != nil {
-			return nil, fmt.Errorf("%s: no number", f.Name())
+			return nil, nil, fmt.Errorf("%s: no number", f.Name())
 		}
 		p := &planner{name: f.Name(), to: to, store: store, late: late, space: memory.Space{Shared: shared, ID: n}, eager: shared || whole != nil}
 		if p.pages, err = pagemap.Read(filepath.Join(images, f.Name())); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		if whole != nil {
 			if p.begun = whole.begun(p.name, p.pages); p.begun != nil {
@@ -58,33 +59,40 @@ func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to st
 			continue
 		}
 		if p.areas, err = pagemap.Areas(filepath.Join(images, fmt.Sprintf("mm-%d.img", n))); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		processes[n] = p
 	}
 	if len(processes) > 1 {
 		parents, err := pagemap.Parents(filepath.Join(images, "pstree.img"))
 		if err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 		shareMemory(processes, parents, spare)
 	}
 	all := append(segments, slices.Collect(maps.Values(processes))...)
 	if store.LowMemory() {
 		if err := checkEagerRoom(all); err != nil {
-			return nil, err
+			return nil, nil, err
 		}
 	}
 	var out []byte
 	for _, p := range all {
 		if err := p.plan(); err != nil {
-			return nil, fmt.Errorf("%s: %w", p.name, err)
+			return nil, nil, fmt.Errorf("%s: %w", p.name, err)
 		}
 		if !p.eager {
 			out = appendSpans(out, p.space.ID, p.lazy)
 		}
 	}
-	return out, nil
+	return out, func() error {
+		for _, p := range all {
+			if err := p.writeRest(); err != nil {
+				return fmt.Errorf("%s: %w", p.name, err)
+			}
+		}
+		return nil
+	}, nil
 }
 
 // takeAll is for images that have the content of every page.
@@ -129,6 +137,8 @@ type planner struct {
 	areas []pagemap.Area
 	now   spans // what CRIU restores although it could come later
 	lazy  spans
+
+	unwritten []pagemap.Entry // of a process: what its image of pages is to have
 }
 
 func compareAreas(a, b pagemap.Area) int {
@@ -163,8 +173,10 @@ func (p *planner) plan() error {
 				err = p.later(e)
 			case p.begun != nil:
 				err = p.arrived(e)
-			default:
+			case p.eager:
 				err = p.write(e, pages)
+			default:
+				err, p.unwritten = p.arrived(e), append(p.unwritten, e)
 			}
 			if err != nil {
 				return err
@@ -245,9 +257,26 @@ func (p *planner) split(e pagemap.Entry) (out []pagemap.Entry) {
 	return out
 }
 
-// write writes pages where CRIU reads them.
+func (p *planner) writeRest() error {
+	if len(p.unwritten) == 0 {
+		return nil
+	}
+	pages, err := os.OpenFile(p.image(), os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	defer pages.Close()
+	for _, e := range p.unwritten {
+		if err := p.write(e, pages); err != nil {
+			return err
+		}
+	}
+	return pages.Close()
+}
+
+// write writes pages where CRIU reads them. None of them comes late.
 func (p *planner) write(e pagemap.Entry, to *os.File) error {
-	for r := range runs(p.store, p.late, p.space, e.Address/pageSize, e.Pages) {
+	for r := range p.store.Runs(p.space, e.Address/pageSize, e.Pages) {
 		if err := r.AppendTo(to); err != nil {
 			return err
 		}

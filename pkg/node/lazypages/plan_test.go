@@ -81,9 +81,14 @@ func TestPlan(t *testing.T) {
 		if err := makeEmpty(to); err != nil {
 			t.Fatal(err)
 		}
-		b, err := makePlan(images, s, nil, to, nil, 0)
+		b, write, err := makePlan(images, s, nil, to, nil, 0)
 		if (err == nil) != (missing == 0) {
 			t.Fatalf("without page %d: %v", missing, err)
+		}
+		if err == nil {
+			if err := write(); err != nil {
+				t.Fatal(err)
+			}
 		}
 		if err := s.Remove(); err != nil {
 			t.Fatal(err)
@@ -132,7 +137,7 @@ func TestPlan(t *testing.T) {
 	if err := s.Seal(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := makePlan(images, s, nil, t.TempDir(), nil, 0); err == nil || !strings.Contains(err.Error(), "can't come later") {
+	if _, _, err := makePlan(images, s, nil, t.TempDir(), nil, 0); err == nil || !strings.Contains(err.Error(), "can't come later") {
 		t.Errorf("pages of a file were planned for later: %v", err)
 	}
 }

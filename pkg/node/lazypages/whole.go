@@ -103,7 +103,7 @@ func (w *Whole) Complete(images string, store *pagestore.Store) error {
 	if store == nil {
 		return takeAll(images, w.dir)
 	}
-	if _, err := makePlan(images, store, nil, w.dir, w, 0); err != nil {
+	if _, _, err := makePlan(images, store, nil, w.dir, w, 0); err != nil {
 		return fmt.Errorf("complete images: %w", err)
 	}
 	return nil
