@@ -194,7 +194,7 @@ func (b *bench) fresh(ctx context.Context, t *row) (err error) {
 			return fmt.Errorf("%s: start %d processes: %w", t.way.name(), more, err)
 		}
 	}
-	if script := sharedMemory[b.part.Workload]; script != "" {
+	if script := workloadScripts[b.part.Workload]; script != "" {
 		if err := t.way.run(ctx, "set -e; "+script); err != nil {
 			return fmt.Errorf("%s: fill %s: %w", t.way.name(), b.part.Workload, err)
 		}

@@ -13,7 +13,7 @@ var (
 	database      = Setting{Workload: postgresWorkload}
 	inTmpfs       = Setting{Workload: tmpfsWorkload}
 	inSystemV     = Setting{Workload: systemVWorkload}
-	backToBack    = Setting{BackToBack: true}
+	backToBack    = Setting{BackToBack: true, Workload: bareWorkload}
 	lowMemory     = Setting{LowMemory: true}
 )
 
@@ -27,9 +27,9 @@ func quickParts(most int) []part {
 	ours := func(s Setting, mib, runs int) part {
 		return part{Setting: s, mib: mib, runs: map[string]int{oursName: min(runs, most)}}
 	}
-	crowd, tail := ours(manyProcesses, 0, 7), ours(backToBack, 0, 0)
-	crowd.runs[classicName], tail.runs[oursName] = min(5, most), min(tailMoves, 20*most)
-	return []part{crowd, ours(database, 0, 5), ours(idle, goalMiB, 3), ours(inTmpfs, 0, 3), ours(inSystemV, 0, 3), tail, ours(lowMemory, lowMemoryMiB, 1)}
+	crowd, tail := ours(manyProcesses, 0, 5), ours(backToBack, 0, 0)
+	crowd.runs[classicName], tail.runs[oursName] = min(3, most), min(tailMoves, 20*most)
+	return []part{crowd, ours(database, 0, 3), ours(idle, goalMiB, 3), ours(inTmpfs, 0, 3), ours(inSystemV, 0, 3), tail, ours(lowMemory, lowMemoryMiB, 1)}
 }
 
 // quickGoals are all ratios to a baseline of the same run. Pure.

@@ -30,7 +30,7 @@ type part struct {
 
 // dataMiB is the data in Redis and in shared memory.
 func (p part) dataMiB() int {
-	if sharedMemory[p.Workload] != "" {
+	if p.Workload == tmpfsWorkload || p.Workload == systemVWorkload {
 		return p.mib + goalMiB
 	}
 	return p.mib

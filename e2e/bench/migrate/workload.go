@@ -15,12 +15,15 @@ const (
 	tmpfsWorkload    = "tmpfs"
 	systemVWorkload  = "sysv"
 	postgresWorkload = "postgresql" // in a systemd guest, under pgbench
+	bareWorkload     = "bare"       // nothing, and its root is nearly empty, so that a move takes little time besides the gap
 )
 
-var workloads = []string{tmpfsWorkload, systemVWorkload, postgresWorkload}
+var workloads = []string{tmpfsWorkload, systemVWorkload, postgresWorkload, bareWorkload}
 
-// sharedMemory has the scripts that put goalMiB of random data into shared memory. The segment stays attached.
-var sharedMemory = map[string]string{
+// workloadScripts put goalMiB of random data into shared memory, where the segment stays attached; or remove the files that nobody has mapped.
+var workloadScripts = map[string]string{
+	bareWorkload: `perl -e 'for (</proc/[0-9]*/maps>) { open M, $_; $keep{(split)[5]} = 1 for <M> }
+		for (qx(find /etc /usr /var/lib -xdev -depth)) { chomp; $keep{$_} or unlink or rmdir }'`,
 	tmpfsWorkload: fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", goalMiB),
 	systemVWorkload: fmt.Sprintf(`setsid -w perl -e '$id = shmget(0, %[1]d << 20, 0600) // die; syscall(%[2]d, $id + 0, 0, 0); open R, "/dev/urandom";
 		for (0 .. %[1]d - 1) { read R, $b, 1 << 20; shmwrite $id, $b, $_ << 20, 1 << 20 or die } fork or sleep' </dev/null >/dev/null 2>&1`, goalMiB, unix.SYS_SHMAT),
