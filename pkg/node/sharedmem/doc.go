@@ -5,4 +5,6 @@
 //
 // The library that is loaded into CRIU (pkg/node/criu/preload) asks, at a socket among the images, for each segment that CRIU is about to fill. It gets the
 // one that is ready, and an image that has no page for it. Where nobody asks, or something is missing here, CRIU does all of it itself.
+//
+// What cannot be made beforehand, a tmpfs file or a System V segment, gets its content from [Fill].
 package sharedmem
