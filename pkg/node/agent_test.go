@@ -122,6 +122,7 @@ func (l *leader) Session(stream vzpb.Session_SessionServer) error {
 			select {
 			case in <- r:
 			case <-stream.Context().Done():
+				ended <- stream.Context().Err()
 				return
 			}
 		}
