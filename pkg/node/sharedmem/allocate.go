@@ -13,6 +13,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -121,13 +122,17 @@ func Allocate() error {
 	}
 	uffd := openUserfaultfd()
 	var g errgroup.Group
-	g.SetLimit(min(runtime.NumCPU(), mostThreads))
-	for _, s := range steps {
-		g.Go(func() error {
-			if s.From != noFile {
-				return copyContent(uffd, s)
+	var taken atomic.Int64
+	for range min(runtime.NumCPU(), mostThreads) {
+		g.Go(func() (err error) {
+			for i := taken.Add(1); i <= int64(len(steps)) && err == nil; i = taken.Add(1) {
+				if s := steps[i-1]; s.From != noFile {
+					err = copyContent(uffd, s)
+				} else {
+					err = unix.Fallocate(int(s.To), 0, int64(s.First*memory.PageSize), int64(s.Pages*memory.PageSize))
+				}
 			}
-			return unix.Fallocate(int(s.To), 0, int64(s.First*memory.PageSize), int64(s.Pages*memory.PageSize))
+			return err
 		})
 	}
 	if err := g.Wait(); err != nil {

@@ -1,7 +1,9 @@
 package sharedmem
 
 import (
+	"cmp"
 	"context"
+	"io"
 	"os"
 	"unsafe"
 
@@ -50,10 +52,20 @@ func openUserfaultfd() int {
 	return int(fd)
 }
 
+// fewPages is the number below which mapping them costs more than it saves.
+const fewPages = 64
+
 // copyContent does a step that has content.
 func copyContent(uffd int, s step) error {
-	at := int64(s.First * memory.PageSize)
-	content, err := unix.Mmap(int(s.From), s.At, int(s.Pages*memory.PageSize), unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
+	at, size := int64(s.First*memory.PageSize), int(s.Pages*memory.PageSize)
+	if s.Pages < fewPages {
+		content := make([]byte, size)
+		if n, err := unix.Pread(int(s.From), content, s.At); n != size {
+			return os.NewSyscallError("read", cmp.Or(err, io.ErrUnexpectedEOF))
+		}
+		return writeAt(int(s.To), at, content)
+	}
+	content, err := unix.Mmap(int(s.From), s.At, size, unix.PROT_READ, unix.MAP_SHARED|unix.MAP_POPULATE)
 	if err != nil {
 		return os.NewSyscallError("mmap", err)
 	}
@@ -61,8 +73,12 @@ func copyContent(uffd int, s step) error {
 	if insert(uffd, int(s.To), at, content) {
 		return nil
 	}
+	return writeAt(int(s.To), at, content)
+}
+
+func writeAt(file int, at int64, content []byte) error {
 	for done := 0; done < len(content); {
-		n, err := unix.Pwrite(int(s.To), content[done:], at+int64(done))
+		n, err := unix.Pwrite(file, content[done:], at+int64(done))
 		if err != nil {
 			return os.NewSyscallError("write", err)
 		}

@@ -2,6 +2,8 @@ package sharedmem
 
 import (
 	"bytes"
+	"errors"
+	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -12,7 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 )
 
-func memfdWith(t *testing.T, content []byte) *os.File {
+func memfdWith(t testing.TB, content []byte) *os.File {
 	t.Helper()
 	f, err := newMemfd("test")
 	if err != nil {
@@ -66,6 +68,27 @@ func TestFill(t *testing.T) {
 	var st unix.Stat_t
 	if err := unix.Fstat(int(empty.Fd()), &st); err != nil || st.Blocks*512 != (long+2)*page {
 		t.Errorf("it takes %d bytes, want %d (%v)", st.Blocks*512, (long+2)*page, err)
+	}
+}
+
+// BenchmarkFill fills 256 MiB in extents of several lengths.
+func BenchmarkFill(b *testing.B) {
+	const pages = 1 << 16
+	from := memfdWith(b, make([]byte, pages*memory.PageSize))
+	for _, length := range []uint64{1, fewPages / 2, fewPages, pages} {
+		b.Run(fmt.Sprint(length), func(b *testing.B) {
+			for b.Loop() {
+				to := memfdWith(b, nil)
+				var extents []Extent
+				for first := uint64(0); first < pages; first += length {
+					extents = append(extents, Extent{to, first, length, from, int64(first * memory.PageSize)})
+				}
+				err := to.Truncate(pages * memory.PageSize)
+				if err = errors.Join(err, Fill(b.Context(), extents, b.TempDir(), []string{os.Args[0], "allocate"}), to.Close()); err != nil {
+					b.Fatal(err)
+				}
+			}
+		})
 	}
 }
 
