@@ -54,13 +54,17 @@ func TestObserveIsSafe(t *testing.T) {
 		if o.gone && (c.State != cluster.ContainerDestroying || r == nil || r.BootID != owner.BootID || heldUpTo(r, c.CTID, c.Epoch)) {
 			t.Fatalf("dropped %+v with %+v", c, r)
 		}
-		// Observing again what was just observed changes nothing: the loop comes to rest.
+		// The loop comes to rest. A boot, a new state and an error may each take one pass.
 		o.c.Changed = now
-		if again := observe(o.c, owner, m, r, now); !o.gone && m == nil && !record.SameContainer(again.c, o.c) {
-			second := observe(again.c, owner, m, r, now)
-			if !record.SameContainer(second.c, again.c) {
-				t.Fatalf("never comes to rest: %+v -> %+v -> %+v", o.c, again.c, second.c)
+		for pass := 2; !o.gone && m == nil; pass++ {
+			again := observe(o.c, owner, m, r, now)
+			if record.SameContainer(again.c, o.c) {
+				break
 			}
+			if pass > 3 {
+				t.Fatalf("never comes to rest: %+v -> %+v", o.c, again.c)
+			}
+			o = again
 		}
 	})
 }
