@@ -76,13 +76,13 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
 REAL := $(patsubst %,./e2e/%/...,masters real ha guests faults storage backup maintenance fidelity network openvz web balance gossip lab demo bench/migrate faultfs)
 SUITES ?= 3
-# Tests of e2e/real whose guest must write faster than a link carries. Beside other suites it does not get the CPU time for that.
-ALONE := ^(TestThrottled|TestLadderTakesPostCopy)$$
+# Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
+ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
 	$(GOTEST) -p $(SUITES) -count=1 -skip '$(ALONE)' $(REAL)
-	$(GOTEST) -count=1 -run '$(ALONE)' ./e2e/real
+	$(GOTEST) -p 1 -count=1 -run '$(ALONE)' ./e2e/real ./e2e/gossip
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all
