@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"sync"
 	"testing"
@@ -25,6 +26,8 @@ import (
 func TestGossipConverges(t *testing.T) {
 	const members, limit = 200, 30 * time.Second
 	goFirst(t)
+	// The members share one heap. Collecting it at the usual rate takes a third of the CPU time, and they begin to suspect each other.
+	defer debug.SetGCPercent(debug.SetGCPercent(1000))
 	keys := cluster.Keyring{ID: cluster.KeyringID, Gen: 1, Keys: []cluster.GossipKey{{ID: "k1", Secret: bytes.Repeat([]byte{1}, member.KeyBytes)}}}
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
