@@ -1,20 +1,17 @@
 package container
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"unsafe"
 
 	ipcshm "github.com/checkpoint-restore/go-criu/v7/crit/images/ipc-shm"
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
 )
 
 // largeSegment is the size in bytes from which a filler's several processors make up for its start.
@@ -63,22 +60,19 @@ func fillSegments(segments []sysvSegment, pid int, store *pagestore.Store, fill 
 	if len(segments) == 0 {
 		return nil
 	}
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/ipc", pid))
-	if err != nil {
-		return fmt.Errorf("open System V segments: %w", err)
-	}
-	defer ns.Close()
 	var files []copiedFile
-	err = thread.Do(func() error {
-		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC); err != nil {
-			return os.NewSyscallError("setns", err)
-		}
+	err := sysvshm.Inside(pid, func() error {
 		for _, s := range segments {
-			f, err := s.open()
+			err := sysvshm.WithPath(int(s.id), func(path string) error {
+				f, err := os.OpenFile(path, os.O_RDWR, 0)
+				if err == nil {
+					files = append(files, copiedFile{name: fmt.Sprintf("segment %d of System V", s.id), f: f, size: s.size, runs: s.runs})
+				}
+				return err
+			})
 			if err != nil {
 				return err
 			}
-			files = append(files, copiedFile{name: fmt.Sprintf("segment %d of System V", s.id), f: f, size: s.size, runs: s.runs})
 		}
 		return nil
 	})
@@ -87,19 +81,4 @@ func fillSegments(segments []sysvSegment, pid int, store *pagestore.Store, fill 
 		return fmt.Errorf("open System V segments: %w", err)
 	}
 	return fillFiles(files, store, fill)
-}
-
-// open returns the file behind the segment, which only a mapping leads to. The thread is in the segment's namespace.
-func (s sysvSegment) open() (*os.File, error) {
-	b, err := unix.SysvShmAttach(int(s.id), 0, unix.SHM_RDONLY)
-	if err != nil {
-		return nil, os.NewSyscallError("shmat", err)
-	}
-	first := uintptr(unsafe.Pointer(&b[0]))
-	end := (first + uintptr(len(b)) + memory.PageSize - 1) &^ (memory.PageSize - 1)
-	f, err := os.OpenFile(fmt.Sprintf("/proc/self/map_files/%x-%x", first, end), os.O_RDWR, 0)
-	if errDetach := unix.SysvShmDetach(b); errDetach != nil {
-		return nil, errors.Join(err, os.NewSyscallError("shmdt", errDetach), f.Close())
-	}
-	return f, err
 }

@@ -1,15 +1,12 @@
 package memcopy
 
 import (
-	"fmt"
+	"errors"
 	"os"
 	"strconv"
 	"strings"
-	"unsafe"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
 )
 
 // detached calls open with the path of each segment of System V in the processes' IPC namespace that nobody has attached: no list of mappings names it, and it
@@ -18,28 +15,15 @@ func detached(pids []int, open func(path string)) error {
 	if len(pids) == 0 {
 		return nil
 	}
-	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/ipc", pids[0]))
-	if err != nil {
-		return err
-	}
-	defer ns.Close()
-	return thread.Do(func() error {
-		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC); err != nil {
-			return os.NewSyscallError("setns", err)
-		}
+	return sysvshm.Inside(pids[0], func() error {
 		list, err := os.ReadFile("/proc/sysvipc/shm")
 		if err != nil {
 			return err
 		}
 		for _, id := range idle(string(list)) {
-			b, err := unix.SysvShmAttach(id, 0, unix.SHM_RDONLY)
-			if err != nil || len(b) == 0 {
-				continue // it has gone
-			}
-			first, size := uintptr(unsafe.Pointer(&b[0])), uintptr(os.Getpagesize())
-			open(fmt.Sprintf("/proc/self/map_files/%x-%x", first, first+(uintptr(len(b))+size-1)/size*size))
-			if err := unix.SysvShmDetach(b); err != nil {
-				return os.NewSyscallError("shmdt", err)
+			err := sysvshm.WithPath(id, func(path string) error { open(path); return nil })
+			if err != nil && !errors.Is(err, sysvshm.ErrAttach) { // else it has gone
+				return err
 			}
 		}
 		return nil
