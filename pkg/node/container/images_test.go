@@ -2,6 +2,7 @@ package container
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,6 +15,41 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
+
+// More files than one filler takes all get their content.
+func TestFillManyFiles(t *testing.T) {
+	store, err := pagestore.Create(filepath.Join(t.TempDir(), "store"), 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer store.Remove()
+	run := memory.Run{Space: memory.Space{Shared: true, ID: memory.FileSegment | 7}, Pages: 1, Content: bytes.Repeat([]byte{5}, memory.PageSize)}
+	if err := errors.Join(store.Put(run), store.Seal()); err != nil {
+		t.Fatal(err)
+	}
+	dir, files := t.TempDir(), make([]copiedFile, filesAtOnce+1)
+	for i := range files {
+		f, err := os.CreateTemp(dir, "")
+		if err != nil {
+			t.Fatal(err)
+		}
+		files[i] = copiedFile{name: f.Name(), f: f, size: 100, runs: []memory.Run{run}}
+	}
+	err = fillFiles(files, store, func(extents []sharedmem.Extent) error {
+		if len(extents) > filesAtOnce {
+			t.Errorf("%d files at once", len(extents))
+		}
+		return sharedmem.Fill(t.Context(), extents, t.TempDir(), []string{"/proc/self/exe", "memory-allocator"})
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range files {
+		if got, err := os.ReadFile(c.name); err != nil || !bytes.Equal(got, run.Content[:100]) {
+			t.Fatalf("%s: %v, %v", c.name, got, err)
+		}
+	}
+}
 
 // A large file's content that came beforehand ends where the file was, with its holes; what of it never came is an error.
 func TestDevicesBeforehand(t *testing.T) {

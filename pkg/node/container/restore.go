@@ -64,7 +64,7 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	t.endBegin()
 	defer t.whole.Close()
 	r.outgrown(ctx, t, a.Container.CTID, dir, memory)
-	// Side by side: all of it is done before CRIU sees anything.
+	// Side by side: all of it but t.writePages is done before CRIU sees anything.
 	var g errgroup.Group
 	checked := dir
 	fill := func(extents []sharedmem.Extent) error {

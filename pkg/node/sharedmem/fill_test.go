@@ -96,7 +96,7 @@ func BenchmarkFill(b *testing.B) {
 func TestInsert(t *testing.T) {
 	uffd := openUserfaultfd()
 	if uffd < 0 {
-		t.Skip("no userfaultfd")
+		t.Fatal("no userfaultfd: the tests need root and a kernel with CONFIG_USERFAULTFD")
 	}
 	defer unix.Close(uffd)
 	content, err := unix.Mmap(int(memfdWith(t, []byte("new")).Fd()), 0, memory.PageSize, unix.PROT_READ, unix.MAP_SHARED)
