@@ -129,6 +129,9 @@ func (r *Run) attempts() []*attempt {
 		if a.overtaken {
 			return
 		}
+		if terms[a] == 0 && l.fields["from"] != string(cluster.PhasePending) {
+			terms[a] = r.masters[0].term // only an earlier leader can have stored its first steps without logging them
+		}
 		e := migration.Event{What: what, Line: l.text, Gap: terms[a] != 0 && terms[a] != l.term}
 		terms[a] = l.term
 		a.trace[migration.Masters] = append(a.trace[migration.Masters], e)

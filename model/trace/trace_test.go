@@ -76,6 +76,22 @@ func TestCorruptedRuns(t *testing.T) {
 	}
 }
 
+// A leader that is deposed while it stores a step does not log it. That may be the first step of a migration.
+func TestFirstStepOfADeposedLeader(t *testing.T) {
+	var lines []string
+	for _, l := range recorded(t)["testdata/around.log"] {
+		switch _, fields, _ := parse(l); {
+		case fields["migration"] == "1":
+			lines = append(lines, l)
+		case fields["migration"] == "2" && fields["from"] != "pending":
+			lines = append(lines, strings.Replace(l, "term=1", "term=2", 1))
+		}
+	}
+	if n, err := check(lines); err != nil || n.Migrations != 2 {
+		t.Errorf("%v, %v", n, err)
+	}
+}
+
 // These nodes died: n1, n2, n2 again, and n3, of which only n2 lost its power, and that once. A fail-over that did not happen so is refused: a guard that
 // let go, or was not there.
 func TestFailovers(t *testing.T) {
