@@ -130,6 +130,10 @@ func (a *app) receiveBackup(ctx context.Context, name string, to io.Writer) (c c
 	if err != nil {
 		return c, 0, err
 	}
+	// The leader may have changed before it recorded the task's end. The archive is complete whatever comes of this wait.
+	if end, err := a.awaitTask(ctx, &order{wait: a.window(mutateTimeout)}, all[0]); err == nil {
+		return end.Container, size, nil
+	}
 	return all[0].Container, size, nil
 }
 
