@@ -27,6 +27,8 @@ const (
 	maxPause    = 5 * time.Second
 	// keepPause is how long to wait after a renewal that failed: there are ten days left when it is tried first.
 	keepPause = 10 * time.Minute
+	// lagPause is how long to wait for masters that have not learnt of a new authority yet.
+	lagPause = 5 * time.Second
 	// keepEvery is how often a certificate is looked at, whatever its dates say: clocks get set.
 	keepEvery = time.Hour
 )
@@ -200,6 +202,8 @@ func Keep(ctx context.Context, id *identity.Identity, masters func() []string, d
 			}
 			slog.Log(ctx, level, "certificate not renewed yet", "expires", id.Expires(), "err", err)
 			wait = keepPause
+		} else if id.Due() {
+			wait = lagPause
 		}
 	}
 }
@@ -216,8 +220,12 @@ func renew(ctx context.Context, id *identity.Identity, masters []string, dial fu
 			errs = append(errs, fmt.Errorf("%s: %w", masters[i], err))
 			continue
 		}
+		signedBy := id.Info().Authority
 		if err := id.Renewed(r, []byte(resp.Certificates)); err != nil {
 			return err
+		}
+		if id.Due() && id.Info().Authority == signedBy {
+			return nil // this master lags behind a rotation, and so does its list of authorities
 		}
 		slog.Info("certificate renewed", "expires", id.Expires(), "authority", id.Info().Authority)
 		return id.Trust([]byte(resp.Trust))

@@ -3,6 +3,7 @@ package enroll
 import (
 	"context"
 	"errors"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -84,5 +85,37 @@ func TestKeep(t *testing.T) {
 		}
 		cancel()
 		<-ended
+	})
+}
+
+// Any master renews, so one that lags behind a rotation answers with the former authority. The host keeps trusting the new one, and asks again soon.
+func TestKeepWithALaggingMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		former, err1 := identity.NewAuthority("c1", nil, time.Now())
+		next, err2 := identity.NewAuthority("c1", former, time.Now())
+		if err := errors.Join(err1, err2); err != nil {
+			t.Fatal(err)
+		}
+		id, err := former.Issue(identity.Grant{Kind: identity.Node, Name: "n1", Enrolment: 7}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := id.Trust([]byte(former.PEM() + next.PEM())); err != nil {
+			t.Fatal(err)
+		}
+		id.Signer(next.ID())
+		m := &masters{ca: former}
+		go func() {
+			_ = Keep(t.Context(), id, func() []string { return []string{"m1"} }, func(string) (vzpb.JoinClient, func(), error) { return m, func() {}, nil })
+		}()
+		synctest.Wait()
+		if m.renewed == 0 || !strings.Contains(string(id.Authorities()), next.PEM()) {
+			t.Errorf("after %d answers of the lagging master the new authority is not trusted", m.renewed)
+		}
+		m.ca = next
+		time.Sleep(10 * time.Second)
+		if got := id.Info().Authority; got != next.ID() {
+			t.Errorf("the certificate is of %s, want %s", got, next.ID())
+		}
 	})
 }
