@@ -74,8 +74,8 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests faults storage backup maintenance fidelity network openvz web balance gossip lab demo bench/migrate faultfs)
-SUITES ?= 3
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests storage faults backup fidelity maintenance web network balance openvz gossip lab demo bench/migrate faultfs)
+SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 PACKAGES := go list -tags $(GOTAGS)
