@@ -18,6 +18,13 @@ if [[ $1 != --inside ]]; then
 fi
 shift
 
+# CRIU cannot dump a process that has inherited a file of the outer namespace. 255 is this script.
+exec </dev/null
+for fd in /proc/"$$"/fd/*; do
+	fd=${fd##*/}
+	((fd <= 2 || fd == 255)) || exec {fd}<&-
+done
+
 image=$(mktemp /var/tmp/vzscratch.XXXXXX)
 exec {outside}</var/tmp
 truncate -s 40G "$image" # sparse
