@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"github.com/vishvananda/netlink"
 	"github.com/vishvananda/netns"
 	"golang.org/x/sys/unix"
@@ -27,7 +28,11 @@ func Leftovers(name, dir string) ([]string, error) {
 		return nil, err
 	}
 	out := leftProcesses(cfg.Name, pids)
-	out = append(out, leftMounts(cfg.Dir, pids)...)
+	source, err := mountSource(cfg.Dir)
+	if err != nil {
+		return nil, err
+	}
+	out = append(out, leftMounts(cfg.Dir, source, pids)...)
 	nets, err := leftNetworks(cfg.Name, pids)
 	if err != nil {
 		return nil, err
@@ -68,8 +73,21 @@ func leftProcesses(name string, pids []int) []string {
 	return out
 }
 
-// leftMounts looks for the state directory in the mount table of every mount namespace.
-func leftMounts(dir string, pids []int) []string {
+// mountSource is how a mount table names dir as the source of a bind mount: its device, and its path within that file system.
+func mountSource(dir string) (string, error) {
+	above, err := mountinfo.GetMounts(func(m *mountinfo.Info) (skip, stop bool) {
+		return !strings.HasPrefix(dir+"/", strings.TrimSuffix(m.Mountpoint, "/")+"/"), false
+	})
+	if err != nil || len(above) == 0 {
+		return dir, err
+	}
+	slices.SortStableFunc(above, func(a, b *mountinfo.Info) int { return len(a.Mountpoint) - len(b.Mountpoint) })
+	m := above[len(above)-1]
+	return fmt.Sprintf(" %d:%d %s", m.Major, m.Minor, filepath.Join(m.Root, strings.TrimPrefix(dir, m.Mountpoint))), nil
+}
+
+// leftMounts looks for mounts on or from the state directory in the mount table of every mount namespace.
+func leftMounts(dir, source string, pids []int) []string {
 	var out []string
 	seen := make(map[string]bool)
 	for _, pid := range pids {
@@ -83,7 +101,7 @@ func leftMounts(dir string, pids []int) []string {
 			continue
 		}
 		for line := range strings.Lines(string(table)) {
-			if strings.Contains(line, dir+"/") {
+			if strings.Contains(line, dir+"/") || strings.Contains(line, source+"/") {
 				out = append(out, fmt.Sprintf("mount of process %d: %s", pid, strings.TrimSpace(line)))
 			}
 		}
