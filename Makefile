@@ -22,13 +22,14 @@ TEST_TIMEOUT ?= 40m
 GOTEST_ARGS ?=
 # Tests, and programs made for them, can have the code die, wait or fail at exact places: see pkg/failpoint.
 TESTTAGS := $(GOTAGS),failpoints
-GOTEST = scripts/test.sh -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARGS)
+# make check runs all of go vet.
+GOTEST = scripts/test.sh -vet=off -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(GOTEST_ARGS)
 
 .DEFAULT_GOAL := help
 # deps comes before build, and no two targets share the machine.
 .NOTPARALLEL:
 .PHONY: web bench-web
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -78,11 +79,16 @@ REAL := $(patsubst %,./e2e/%/...,masters real ha guests storage faults backup fi
 SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
+# Tests of a minute or so, for make test-long: many moves, long outages, slow rebalancing, and faults with etcd in the place of Raft.
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestHotNode)$$
 PACKAGES := go list -tags $(GOTAGS)
 
-test: deps build build-failpoints test-unit ## every test, with real containers and CRIU (root)
-	$(GOTEST) -p $(SUITES) -count=1 -skip '$(ALONE)' $(REAL)
+test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)
+	$(GOTEST) -p $(SUITES) -count=1 -skip '$(ALONE)|$(LONG)' $(REAL)
 	$(GOTEST) -p 1 -count=1 -run '$(ALONE)' ./e2e/real ./e2e/gossip
+
+test-long: deps build build-failpoints ## the long tests that make test leaves out (root)
+	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all
