@@ -47,10 +47,12 @@ var services = []service{
 		`echo hello | curl -sS -m 60 smtp://$IP/client.test --mail-from a@client.test --mail-rcpt root@mail.test -T -`,
 	},
 	{
-		// Without recursion it asks nobody outside.
+		// Without recursion it asks nobody outside. It needs a zone: BIND answers only three queries a second for its version.
 		"bind9", "bind9,bind9-dnsutils", "named",
-		`echo 'options { directory "/var/cache/bind"; recursion no; dnssec-validation no; };' >/etc/bind/named.conf.options`,
-		`for how in tcp notcp; do dig +$how +short +tries=1 +time=60 @$IP version.bind chaos txt | grep '^"9'; done`,
+		`echo 'options { directory "/var/cache/bind"; recursion no; dnssec-validation no; };' >/etc/bind/named.conf.options
+		echo 'zone "corpus.test" { type primary; file "/etc/bind/db.corpus"; };' >>/etc/bind/named.conf.local
+		printf '@ 60 %s\n' 'SOA @ root 1 1h 1h 1w 60' 'NS @' 'A 192.0.2.1' >/etc/bind/db.corpus`,
+		`for how in tcp notcp; do dig +$how +short +tries=1 +time=60 @$IP corpus.test | grep -Fx 192.0.2.1; done`,
 	},
 	{
 		"openssh", "openssh-server", "ssh", `useradd -m -p '' user; echo PermitEmptyPasswords yes >/etc/ssh/sshd_config.d/test.conf`,
