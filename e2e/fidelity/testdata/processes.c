@@ -93,14 +93,21 @@ CASE(copy_on_write)
 	CHECK(filled(p, 128 * MIB) && waitpid(-1, NULL, WNOHANG) == 0);
 }
 
-/* The children share it with each other only. */
+/* The children share it with each other only. They write to a little of it in turn, so that now one and now another shares most. */
 FIXTURE(shared_among_siblings)
 {
 	long *p = map(128 * MIB, PROT_READ | PROT_WRITE);
 
 	fill(p, 128 * MIB);
-	for (int i = 0; i < 5; i++)
-		CHILD();
+	for (int i = 0; i < 5; i++) {
+		if (!SYS(fork())) {
+			usleep(i * 50000);
+			for (char *at = (char *)p; at < (char *)p + MIB; at += 4096)
+				++*at, usleep(250000);
+			for (;;)
+				pause();
+		}
+	}
 	SYS(munmap(p, 128 * MIB));
 	migration();
 	CHECK(waitpid(-1, NULL, WNOHANG) == 0);

@@ -126,6 +126,27 @@ func TestCheckReportsWhatLasts(t *testing.T) {
 	})
 }
 
+// changing has a lasting blocker that reads differently at each look.
+type changing struct{ cluster.Blocker }
+
+func (*changing) Name() string { return "changing" }
+
+func (u *changing) Detect(*Guest) ([]cluster.Blocker, error) {
+	u.PID++
+	u.Reason = strconv.Itoa(u.PID)
+	return []cluster.Blocker{u.Blocker}, nil
+}
+
+func TestCheckKeepsConditionsOfTheWholeContainer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory, sessions := &changing{cluster.Blocker{Code: CodeMemory, Transient: true}}, &changing{cluster.Blocker{Code: cluster.BlockerSession}}
+		found, err := Check(t.Context(), &Guest{}, []Unit{memory, &changing{cluster.Blocker{Code: "process"}}, sessions}, time.Second)
+		if err != nil || !slices.Equal(found, cluster.Blockers{memory.Blocker, sessions.Blocker}) {
+			t.Errorf("found %v, %v", found, err)
+		}
+	})
+}
+
 func TestFreezeDrains(t *testing.T) {
 	for d, want := range map[time.Duration]string{0: "freeze ", time.Second: "freeze drain freeze ", time.Hour: "freeze drain refusal"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -71,16 +71,28 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 	return found, err
 }
 
-// intersect returns the blockers that are in both lists, each once.
-func intersect(a, b cluster.Blockers) (both cluster.Blockers) {
-	in := map[cluster.Blocker]bool{}
-	for _, x := range b {
-		in[x] = true
+// CodeMemory is the code of a container that would exceed its memory limit after a restore.
+const CodeMemory = "memory"
+
+// identity is what stays the same for as long as a blocker's condition lasts. Two conditions are of the container as a whole: the
+// process that shares most memory changes as they all write, and so does the number of sessions.
+func identity(b cluster.Blocker) cluster.Blocker {
+	if b.Code == CodeMemory || b.Code == cluster.BlockerSession {
+		return cluster.Blocker{Code: b.Code}
 	}
-	for _, x := range a {
-		if in[x] {
-			both = append(both, x)
-			delete(in, x)
+	return b
+}
+
+// intersect returns the blockers of the later look that the earlier one has too, each once.
+func intersect(earlier, later cluster.Blockers) (both cluster.Blockers) {
+	in := map[cluster.Blocker]bool{}
+	for _, b := range earlier {
+		in[identity(b)] = true
+	}
+	for _, b := range later {
+		if in[identity(b)] {
+			both = append(both, b)
+			delete(in, identity(b))
 		}
 	}
 	return both
