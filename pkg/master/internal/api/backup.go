@@ -141,7 +141,8 @@ func (s *Server) endTask(c cluster.Container, failed bool) (_ cluster.Container,
 		}
 		c, succeeded = now, !now.Task.Open && now.Task.Error == ""
 		n, _ := st.Nodes().Get(c.Node)
-		return !c.Task.Open && c.State != cluster.ContainerDestroying || n.State != cluster.NodeOnline, nil
+		gone := n.State == cluster.NodeOffline || failed && n.State != cluster.NodeOnline // a silent node may yet report a success
+		return !c.Task.Open && c.State != cluster.ContainerDestroying || gone, nil
 	})
 	return c, succeeded
 }
