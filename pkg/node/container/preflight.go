@@ -132,9 +132,9 @@ func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	sessions := u.r.sessions[ctid]
 	u.r.mu.Unlock()
 	if sessions > 0 {
-		found = append(found, cluster.Blocker{
+		found = append(found, g.Stable(cluster.Blocker{
 			Code: cluster.BlockerSession, Reason: fmt.Sprintf("%d exec session(s) open in the container", sessions), Remedy: "end them first",
-		})
+		}))
 	}
 	all, err := g.Processes()
 	if err != nil {
@@ -153,7 +153,7 @@ func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	if g.Container.Spec.Storage != "" {
 		if err := u.r.checkShared(ctid, g.Init, hosts); err != nil {
-			found = append(found, cluster.Blocker{Code: "shared-storage", Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy})
+			found = append(found, g.Stable(cluster.Blocker{Code: "shared-storage", Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy}))
 		}
 	}
 	return found, nil

@@ -126,25 +126,30 @@ func TestCheckReportsWhatLasts(t *testing.T) {
 	})
 }
 
-// changing has a lasting blocker that reads differently at each look.
-type changing struct{ cluster.Blocker }
+// changing names another process at each look.
+type changing struct {
+	code   string
+	stable bool
+	pid    int
+}
 
 func (*changing) Name() string { return "changing" }
 
-func (u *changing) Detect(*Guest) ([]cluster.Blocker, error) {
-	u.PID++
-	u.Reason = strconv.Itoa(u.PID)
-	return []cluster.Blocker{u.Blocker}, nil
+func (u *changing) Detect(g *Guest) ([]cluster.Blocker, error) {
+	u.pid++
+	b := cluster.Blocker{Code: u.code, PID: u.pid}
+	if u.stable {
+		b = g.Stable(b)
+	}
+	return []cluster.Blocker{b}, nil
 }
 
-func TestCheckKeepsConditionsOfTheWholeContainer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		memory, sessions := &changing{cluster.Blocker{Code: CodeMemory, Transient: true}}, &changing{cluster.Blocker{Code: cluster.BlockerSession}}
-		found, err := Check(t.Context(), &Guest{}, []Unit{memory, &changing{cluster.Blocker{Code: "process"}}, sessions}, time.Second)
-		if err != nil || !slices.Equal(found, cluster.Blockers{memory.Blocker, sessions.Blocker}) {
-			t.Errorf("found %v, %v", found, err)
-		}
-	})
+func TestCheckKeepsStableBlockers(t *testing.T) {
+	units := []Unit{&changing{code: "a", stable: true}, &changing{code: "a", pid: 10}, &changing{code: "b", stable: true}}
+	found, err := Check(t.Context(), &Guest{}, units, 0)
+	if err != nil || !slices.Equal(found, cluster.Blockers{{Code: "a", PID: 1}, {Code: "b", PID: 1}}) {
+		t.Errorf("found %v, %v", found, err)
+	}
 }
 
 func TestFreezeDrains(t *testing.T) {

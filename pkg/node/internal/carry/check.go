@@ -71,28 +71,24 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 	return found, err
 }
 
-// CodeMemory is the code of a container that would exceed its memory limit after a restore.
-const CodeMemory = "memory"
-
-// identity is what stays the same for as long as a blocker's condition lasts. Two conditions are of the container as a whole: the
-// process that shares most memory changes as they all write, and so does the number of sessions.
-func identity(b cluster.Blocker) cluster.Blocker {
-	if b.Code == CodeMemory || b.Code == cluster.BlockerSession {
-		return cluster.Blocker{Code: b.Code}
-	}
-	return b
+// Stable is for a condition of the container as a whole, whose blocker names one process, file or count of several. [Check] would take a
+// change of that for the condition's end, so Stable returns the first blocker that it was given with the same code.
+func (g *Guest) Stable(b cluster.Blocker) cluster.Blocker {
+	type key string
+	first, _ := Keep(g, key(b.Code), func() (cluster.Blocker, error) { return b, nil })
+	return first
 }
 
-// intersect returns the blockers of the later look that the earlier one has too, each once.
-func intersect(earlier, later cluster.Blockers) (both cluster.Blockers) {
+// intersect returns the blockers that are in both lists, each once.
+func intersect(a, b cluster.Blockers) (both cluster.Blockers) {
 	in := map[cluster.Blocker]bool{}
-	for _, b := range earlier {
-		in[identity(b)] = true
+	for _, x := range b {
+		in[x] = true
 	}
-	for _, b := range later {
-		if in[identity(b)] {
-			both = append(both, b)
-			delete(in, identity(b))
+	for _, x := range a {
+		if in[x] {
+			both = append(both, x)
+			delete(in, x)
 		}
 	}
 	return both

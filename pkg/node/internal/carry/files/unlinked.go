@@ -92,10 +92,11 @@ func UnlinkedBytes(g *carry.Guest) (uint64, error) {
 // Detect implements [carry.Detector].
 func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, total, err := unlinkedFiles(g)
-	block := func(f unlinkedFile, why string) {
+	blocker := func(f unlinkedFile, why string) cluster.Blocker {
 		reason := fmt.Sprintf("holds the deleted file %q, %s", f.name, why)
-		found = append(found, f.holder.Blocker("deleted-file", reason, "have it close the file, or "+carry.RestartRemedy))
+		return f.holder.Blocker("deleted-file", reason, "have it close the file, or "+carry.RestartRemedy)
 	}
+	block := func(f unlinkedFile, why string) { found = append(found, blocker(f, why)) }
 	for _, f := range all {
 		switch {
 		case f.size() > math.MaxUint32:
@@ -112,7 +113,7 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	// Both hosts keep the images in memory.
 	if ram := g.Container.Spec.Resources.MemoryBytes; ram > 0 && total > max(ram, 256<<20) {
 		largest := slices.MaxFunc(all, func(a, b unlinkedFile) int { return cmp.Compare(a.size(), b.size()) })
-		block(largest, fmt.Sprintf("and all such files together exceed the container's %d MiB of RAM", ram>>20))
+		found = append(found, g.Stable(blocker(largest, fmt.Sprintf("and all such files together exceed the container's %d MiB of RAM", ram>>20))))
 	}
 	return found, err
 }

@@ -64,10 +64,10 @@ func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	if growth <= room {
 		return nil, nil
 	}
-	b := worst.Blocker(carry.CodeMemory, "shares copy-on-write memory that a restore would duplicate beyond the container's memory limit",
+	b := worst.Blocker("memory", "shares copy-on-write memory that a restore would duplicate beyond the container's memory limit",
 		"retry when it has ended, raise --ram, or "+carry.RestartRemedy)
 	b.Transient = true
-	return []cluster.Blocker{b}, nil
+	return []cluster.Blocker{g.Stable(b)}, nil
 }
 
 // bytesOf reads a value such as "12 kB".

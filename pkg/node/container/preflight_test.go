@@ -1,0 +1,59 @@
+package container
+
+import (
+	"errors"
+	"os"
+	"slices"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
+)
+
+// workload is a unit that changes the container before each look.
+type workload func() error
+
+func (workload) Name() string { return "workload" }
+
+func (w workload) Busy(*carry.Guest) ([]cluster.Blocker, error) { return nil, w() }
+
+// The test's own process stands for the container. Each condition lasts, but what its blocker names differs at every look.
+func TestBlockersOfABusyContainer(t *testing.T) {
+	r := &Runtime{cfg: Config{DataDir: t.TempDir()}, sessions: map[string]int{}}
+	root := r.rootDir("101")
+	if err := os.MkdirAll(root, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	var last *os.File
+	var size int64 = 130 << 20 // two exceed the least that deleted files may take
+	work := workload(func() error {
+		r.sessions["101"]++
+		f, err := os.CreateTemp(root, "")
+		if err != nil {
+			return err
+		}
+		t.Cleanup(func() { f.Close() })
+		if last != nil {
+			err = unix.Flock(int(last.Fd()), unix.LOCK_UN)
+		}
+		last, size = f, size+1<<20
+		return errors.Join(err, unix.Flock(int(f.Fd()), unix.LOCK_EX), unix.Fallocate(int(f.Fd()), 0, 0, size), os.Remove(f.Name()))
+	})
+	if err := work(); err != nil {
+		t.Fatal(err)
+	}
+	g := &carry.Guest{
+		Container: cluster.Container{CTID: "101", Spec: cluster.Spec{Storage: "shared", Resources: cluster.Resources{MemoryBytes: 64 << 20}}},
+		Init:      os.Getpid(), Pids: func() ([]int, error) { return []int{os.Getpid()}, nil },
+	}
+	defer g.Close()
+	found, err := carry.Check(t.Context(), g, []carry.Unit{work, &dumpable{r}, &files.Unlinked{}}, 0)
+	for _, code := range []string{cluster.BlockerSession, "shared-storage", "deleted-file"} {
+		if !slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Code == code }) {
+			t.Errorf("%s is not among %+v (%v)", code, []cluster.Blocker(found), err)
+		}
+	}
+}
