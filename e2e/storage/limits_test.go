@@ -165,7 +165,7 @@ func TestIOLimits(t *testing.T) {
 	g.abort()
 	slow(read + "bs=64k count=48")()
 	g.carried()
-	g.counts("iolimit", slow(read+"bs=64k count=48"))
+	g.counts("iolimit", slow(read+"bs=256k count=12")) // takes next to no CPU time
 
 	g.set(func(c cluster.Counters) bool { return c.IOBytes.Limit == 0 && c.IOOps.Limit == 20 }, "--iolimit=unlimited", "--iopslimit=20")
 	g.counts("iopslimit", slow(read+"bs=4k count=60"))

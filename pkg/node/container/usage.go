@@ -72,6 +72,14 @@ func (m *usageMeter) idleInterval() time.Duration {
 	return min(idle, 3*m.at.Sub(m.made))
 }
 
+// idle tells whether the container has done next to nothing since the last full sample. One that waits at an I/O limit uses next to no CPU time either.
+func (m *usageMeter) idle(cpu uint64) bool {
+	if throttled(m.spec) {
+		return cpu == m.last.CPUNanos && m.last.Counters.IOBytes.Held == 0
+	}
+	return cpu-m.last.CPUNanos < uint64(idleCPU)
+}
+
 // newUsageMeter returns a meter for a stopped container along with an error.
 func (r *Runtime) newUsageMeter(ctid string) (*usageMeter, error) {
 	cgroup, err := r.cgroupDirs(ctid)
@@ -101,7 +109,7 @@ func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 		if cpu != m.last.CPUNanos {
 			m.busy = time.Now()
 		}
-		if u := m.last; err != nil || cpu-u.CPUNanos < uint64(idleCPU) && time.Since(m.at) < m.idleInterval() {
+		if u := m.last; err != nil || time.Since(m.at) < m.idleInterval() && m.idle(cpu) {
 			u.CPUNanos = cpu
 			return u, err
 		}
