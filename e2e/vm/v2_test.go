@@ -52,6 +52,7 @@ func TestCgroupV2(t *testing.T) {
 
 	live("stop-and-copy migration keeps a connection", liveMode("stopcopy"))
 	live("post-copy migration keeps a connection and every page", postCopy)
+	live("System V shared memory arrives whole, and is charged to the container", largeSegment)
 	live("a target bridge with STP is refused before the freeze", spanningTree)
 	live("a failed CRIU probe is reported and retried", probeRetry)
 	check(t, "restart and cold migration keep the files", func(t *testing.T) { offlineModes(t, g) })
