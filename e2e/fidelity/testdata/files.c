@@ -236,6 +236,22 @@ FIXTURE(inotify_unread)
 	migration();
 }
 
+FIXTURE(watches_in_tmpfs)
+{
+	int fd = SYS(inotify_init()), last = 0;
+	struct inotify_event event;
+	char name[16];
+
+	mkdir("own", 0700), SYS(mount("none", "own", "tmpfs", 0, NULL));
+	for (int i = 0; i < 32; i++) {
+		sprintf(name, "own/%d", i), close(create(name));
+		last = SYS(inotify_add_watch(fd, name, IN_ATTRIB));
+	}
+	migration();
+	SYS(chmod(name, 0400));
+	CHECK(events(fd) && read(fd, &event, sizeof event) == sizeof event && event.wd == last);
+}
+
 FIXTURE(message_queue_open)
 {
 	SYS(mq_open("/open", O_CREAT | O_RDWR, 0600, NULL));

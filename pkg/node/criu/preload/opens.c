@@ -29,6 +29,8 @@ int openat64(int dir, const char *path, int flags, ...)
 	if (!strcmp(path, "inventory.img"))
 		inherit_memory();
 	fd = strcmp(path, "smaps") ? shared_segment(dir, path) : shown_mappings(dir);
+	if (fd < 0)
+		fd = whole_watches(dir, path);
 	errno = err;
 	return fd < 0 ? syscall(SYS_openat, dir, path, flags, mode) : fd;
 }

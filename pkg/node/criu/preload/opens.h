@@ -15,5 +15,8 @@ extern int joined_time;
 /* Returns the mappings of a process that the agent has read, or -1: it has not yet. proc is its directory in /proc. */
 int shown_mappings(int proc);
 
+/* Returns a copy of an inotify instance's fdinfo in which every watch has its file handle, or -1: there is none, or this is another file. */
+int whole_watches(int proc, const char *path);
+
 /* Returns the image of a shared segment that the agent has ready, or -1: it has none, or this is no such image. */
 int shared_segment(int images, const char *path);

@@ -6,6 +6,8 @@ import (
 	"os"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
 const cgroupMount = "/sys/fs/cgroup"
@@ -18,8 +20,9 @@ func cgroupWatches(fd int) (watched []unix.FileHandle) {
 	if unix.Stat(cgroupMount+"/cgroup.controllers", &root) != nil {
 		return nil
 	}
-	info, _ := os.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd)) // if unreadable, it is treated like any other
-	for _, w := range parseWatches(string(info)) {
+	// If unreadable, it is treated like any other.
+	watches, _ := readWatches(func() (string, error) { return carry.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd)) })
+	for _, w := range watches {
 		if w.mask != unix.IN_MODIFY || w.dev != unix.Major(root.Dev)<<20|unix.Minor(root.Dev) {
 			return nil
 		}

@@ -42,8 +42,8 @@ func (u *LinkWatches) Save(g *carry.Guest) error {
 	defer unix.Close(root)
 	u.Watches = nil
 	err = g.EachFile(inotifyLink, func(f carry.File) error {
-		info, err := f.Info()
-		watches, next := parseWatches(info), uint32(0)
+		watches, err := readWatches(f.Info)
+		var next uint32
 		for _, w := range watches {
 			next = max(next, w.wd+1)
 		}

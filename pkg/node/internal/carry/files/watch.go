@@ -3,7 +3,9 @@ package files
 import (
 	"encoding/hex"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -18,6 +20,19 @@ type watch struct {
 	watchID
 	mask   uint32
 	handle unix.FileHandle // empty if the file system has none
+}
+
+// readWatches reads an fdinfo until every watch has its handle. The kernel omits that while the file system is being mounted anywhere, as
+// cgroup2 is by every container that starts.
+func readWatches(info func() (string, error)) ([]watch, error) {
+	const patience = 500 * time.Millisecond
+	for deadline := time.Now().Add(patience); ; time.Sleep(time.Millisecond) {
+		text, err := info()
+		all := parseWatches(text)
+		if err != nil || time.Now().After(deadline) || !slices.ContainsFunc(all, func(w watch) bool { return w.handle.Size() == 0 }) {
+			return all, err
+		}
+	}
 }
 
 // parseWatches reads the fdinfo of an inotify instance.
