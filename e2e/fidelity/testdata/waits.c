@@ -76,18 +76,28 @@ CASE(never_early)
 	sleep(1);
 }
 
-/* The timeout that the call has afterwards is what was left of it. */
+/* The timeout that the call has afterwards is what was left of it, on whichever CPU it began. */
 CASE(time_left)
 {
-	char path[64];
-	long timeout = 0;
-	pid_t child = SYS(fork());
+	pid_t children[4];
+	cpu_set_t allowed, one;
+	int n = 0;
 
-	if (!child)
-		_exit(poll(NULL, 0, 3600000));
+	SYS(sched_getaffinity(0, sizeof allowed, &allowed));
+	for (int cpu = 0; cpu < CPU_SETSIZE && n < 4; cpu++) {
+		CPU_ZERO(&one);
+		CPU_SET(cpu, &one);
+		if (CPU_ISSET(cpu, &allowed) && !(children[n++] = SYS(fork())))
+			SYS(sched_setaffinity(0, sizeof one, &one)), _exit(poll(NULL, 0, 3600000));
+	}
 	sleep(2);
 	migration();
-	sprintf(path, "/proc/%d/syscall", child);
-	CHECK(fscanf(fopen(path, "r"), "%*d %*x %*x %lx", &timeout) == 1);
-	CHECK(timeout < 3599000 && timeout > 3000000);
+	while (n--) {
+		char path[64];
+		long timeout = 0;
+
+		sprintf(path, "/proc/%d/syscall", children[n]);
+		CHECK(fscanf(fopen(path, "r"), "%*d %*x %*x %lx", &timeout) == 1);
+		CHECK(timeout < 3599000 && timeout > 3000000);
+	}
 }

@@ -88,9 +88,9 @@ func Observe(tids []int) Sleepers {
 		}
 		if t, ok := timeoutOf(s.original, p.args); ok && t.form != asIs {
 			s.sched = parseSchedule(read(tid, "sched"))
-			s.since = s.sched.lastRan()
-			if again, _ := parsePosition(read(tid, "syscall")); again != p { // it woke meanwhile
-				s.since = time.Time{}
+			cpu := parseCPU(read(tid, "stat"))
+			if again, _ := parsePosition(read(tid, "syscall")); again == p && parseSchedule(read(tid, "sched")) == s.sched { // else it woke meanwhile
+				s.since = cpuClocks.notBefore(cpu, s.sched.ran)
 			}
 		}
 		all[tid] = s

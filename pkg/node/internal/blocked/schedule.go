@@ -34,50 +34,65 @@ func parseSchedule(text string) (s schedule) {
 	return s
 }
 
-// lastRan returns a time that is not before the thread last ran, zero if there is none.
-func (s schedule) lastRan() time.Time {
-	if s.ran <= 0 {
+// parseCPU returns from /proc/TID/stat where a thread last ran, or -1.
+func parseCPU(stat string) int {
+	const processor = 36 // counted from the field after the name
+	if f := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]); len(f) > processor {
+		if cpu, err := strconv.Atoi(f[processor]); err == nil {
+			return cpu
+		}
+	}
+	return -1
+}
+
+// clocks converts the scheduler's times. Each CPU has a clock of its own, which may leave out interrupts and stolen time: it falls behind
+// the real time, and drifts from the other CPUs' by seconds in a few hours.
+type clocks struct {
+	mu      sync.Mutex
+	now     func(cpu int) time.Duration // 0: unknown
+	samples map[int]sample
+}
+
+type sample struct {
+	clock time.Duration
+	at    time.Time
+}
+
+var cpuClocks = clocks{now: schedulerClock, samples: map[int]sample{}}
+
+// notBefore returns a time that is not before a CPU's clock showed ran, zero if there is none. It counts back from a later sample.
+func (c *clocks) notBefore(cpu int, ran time.Duration) time.Time {
+	if cpu < 0 || ran <= 0 {
 		return time.Time{}
 	}
-	origin := clockOrigin()
-	if origin.IsZero() {
-		return origin
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.samples[cpu]
+	if s.clock < ran && time.Since(s.at) >= negligible {
+		s.clock = c.now(cpu)
+		s.at = time.Now()
+		c.samples[cpu] = s
+	}
+	if s.clock < ran {
+		return time.Time{}
 	}
 	const margin, drift = 10 * time.Millisecond, 1000 // NTP slews the monotonic clock by at most 1 in 2000
-	at := origin.Add(s.ran)
+	at := s.at.Add(ran - s.clock)
 	return at.Add(margin + time.Since(at)/drift)
 }
 
-var clock struct {
-	sync.Mutex
-	origin, read time.Time
-}
-
-// clockOrigin is when the scheduler's clock was zero. Each CPU has its own, which may leave out interrupts and stolen time, so this is
-// the latest over all CPUs.
-func clockOrigin() time.Time {
-	clock.Lock()
-	defer clock.Unlock()
-	if time.Since(clock.read) < time.Second {
-		return clock.origin
-	}
-	clock.origin = time.Time{}
+// schedulerClock reads a CPU's clock by running there.
+func schedulerClock(cpu int) (now time.Duration) {
 	_ = thread.Do(func() error {
-		var cpus unix.CPUSet
-		err := unix.SchedGetaffinity(0, &cpus)
-		for cpu := 0; cpus.Count() > 0; cpu++ {
-			var one unix.CPUSet
-			one.Set(cpu)
-			if cpus.IsSet(cpu) && unix.SchedSetaffinity(0, &one) == nil {
-				own := parseSchedule(read(unix.Gettid(), "sched"))
-				if origin := time.Now().Add(-own.ran); own.ran > 0 && origin.After(clock.origin) {
-					clock.origin = origin
-				}
-			}
-			cpus.Clear(cpu)
+		var one unix.CPUSet
+		one.Set(cpu)
+		err := unix.SchedSetaffinity(0, &one)
+		if err == nil {
+			var spent unix.Timespec
+			_ = unix.ClockGettime(unix.CLOCK_THREAD_CPUTIME_ID, &spent) // brings se.exec_start up to date
+			now = parseSchedule(read(unix.Gettid(), "sched")).ran
 		}
 		return err
 	})
-	clock.read = time.Now()
-	return clock.origin
+	return now
 }
