@@ -18,7 +18,7 @@ func postCopy(t *testing.T, g *guest) {
 
 // largeSegment has a segment of 16 MiB, which the target's agent fills. Two other kinds of shared memory are as large.
 func largeSegment(t *testing.T, g *guest) {
-	g.do(t, "set", "--ram=512M", "--cpus=1")
+	g.do(t, "set", "--ram=512M") // the CPU limit stays: at full speed it writes faster than the emulated link carries
 	eventually(t, "the limit is applied", func() bool { return g.cgroupFile(t, "memory.max") == "536870912" })
 	g.background(t, "exec vzmemcheck run /dev/shm/check 128 sysv")
 	g.sh(t, "until [ -s /dev/shm/check ]; do sleep 1; done; vzmemcheck ask /dev/shm/check")
@@ -30,7 +30,6 @@ func largeSegment(t *testing.T, g *guest) {
 		g.sh(t, "vzmemcheck ask /dev/shm/check")
 	}
 	g.sh(t, "killall -9 vzmemcheck; rm /dev/shm/check")
-	g.do(t, "set", "--ram=96M", "--cpus=0.25")
 }
 
 // abortUnderFreeze fails the restore, and then the first attempt to thaw.
