@@ -7,4 +7,5 @@ const (
 	Format2
 	Format3
 	Format4
+	Format5
 )

@@ -214,7 +214,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	a.info.Address = a.advertise(lis.Addr())
 	a.info.Version = cluster.Version
-	a.info.Features.Format = cluster.Format4
+	a.info.Features.Format = cluster.Format5
 	_, a.info.Tasks = a.cfg.Runtime.(TaskRunner)
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}
 	a.syncNetworks(ctx)

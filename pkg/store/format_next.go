@@ -3,4 +3,4 @@
 package store
 
 // thisFormat of a binary that is one release ahead: for tests of rolling upgrades.
-const thisFormat = 5
+const thisFormat = 6

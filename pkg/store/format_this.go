@@ -2,4 +2,4 @@
 
 package store
 
-const thisFormat = 4
+const thisFormat = 5
