@@ -47,6 +47,7 @@ fi
 
 "$here/criu.sh"
 "$here/criu-preload.sh"
+"$here/restic.sh"
 "$here/template-debian.sh"
 "$here/template-postgres.sh"
 "$here/template-busybox.sh"
