@@ -172,7 +172,7 @@ func testExclusion(s site) {
 	}
 	check(s.t, trap.Release())
 	s.contains(s.run(0, "job wait snapshot-b"), "has the snapshot b")
-	s.awaitRecord("web", "the evacuation", func(c cluster.Container) bool { return c.Node == "n1" && c.Migration == "" })
+	s.awaitRecord("web", "the evacuation", func(c cluster.Container) bool { return c.Node != "n2" && c.Migration == "" })
 	s.holds("web", "one", "one")
 	s.run(0, "snapshot restore web b")
 }

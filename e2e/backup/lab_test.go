@@ -233,14 +233,15 @@ func (s site) revive(host string) {
 
 func (s site) file(name string) string { return filepath.Join(s.t.TempDir(), name) }
 
-// Each node has a disk of 1 GiB, which loses what was not synced when its power goes.
+// Each node has a small disk, which loses what was not synced when its power goes.
 func TestOwnDisks(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, lab.Config{Name: "backupdisks", Masters: 1, Nodes: 2, OwnDisks: true}, "busybox", "debian-redis")
+	s := newSite(t, lab.Config{Name: "backupdisks", Masters: 1, Nodes: 3, Unlike: true, DiskSize: 1 << 30}, "busybox", "debian-redis")
 	for _, layout := range layouts {
 		s.test("Redis/"+layout.name, func(s site) { testRedis(s, layout.args) })
 		s.test("Snapshots/"+layout.name, func(s site) { testSnapshots(s, layout.args) })
 		s.test("Archive/"+layout.name, func(s site) { testArchive(s, layout.args) })
+		s.test("FileSystems/"+layout.name, func(s site) { testFileSystems(s, layout.args) })
 		s.test("KilledInRestore/"+layout.name, func(s site) { testKilledInRestore(s, layout.args) })
 	}
 	s.test("BadArchives", testBadArchives)
@@ -258,7 +259,7 @@ var layouts = []struct {
 
 func TestServices(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, lab.Config{Name: "backup", Masters: 3, Nodes: 2, SharedStorage: true}, "busybox", "debian-postgres", "debian-12-systemd")
+	s := newSite(t, lab.Config{Name: "backup", Masters: 3, Nodes: 2, Unlike: true, SharedStorage: true}, "busybox", "debian-postgres", "debian-12-systemd")
 	s.test("PostgreSQL", testPostgreSQL)
 	s.test("Systemd", testSystemd)
 	s.test("Pools", testPools)

@@ -46,7 +46,7 @@ func run(m *testing.M) (code int, err error) {
 		return 1, err
 	}
 	c, err = harness.Up(ctx, lab.Config{
-		Name: "e2efaults", Masters: masters, Nodes: 2 * lanes, OwnDisks: true, Ephemeral: true,
+		Name: "e2efaults", Masters: masters, Nodes: 2 * lanes, DiskSize: 1 << 30, Ephemeral: true,
 		BinDir: filepath.Join(bin, "failpoints"), KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"},
 		Env: []string{failpoint.Env + "=/run/" + trapDir},
 		MasterArgs: []string{"--lease", lease.String(), "--report-period", "500ms", "--prepare-timeout", "10s", "--copy-timeout", "20s",

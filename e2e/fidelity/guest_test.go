@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
@@ -103,7 +104,7 @@ func (g *guest) await(cases []string, word string) bool {
 func (g *guest) migrate(args ...string) {
 	g.t.Helper()
 	g.must(append([]string{"migrate", g.name, "--to", g.destination}, args...)...)
-	g.node, g.destination = g.destination, g.node
+	g.node, g.destination = g.destination, lab.NextNode(g.destination, 3)
 }
 
 func (g *guest) trap(node string, at failpoint.Point, action string) *failpoint.Trap {

@@ -44,7 +44,7 @@ func run(m *testing.M) (code int, err error) {
 		return 1, fmt.Errorf("build the template: %w: %s", err, out)
 	}
 	c, err = harness.Up(ctx, lab.Config{
-		Name: "e2efidelity", Masters: 1, Nodes: 2, Ephemeral: true, Env: []string{failpoint.Env + "=/run/" + trapDir},
+		Name: "e2efidelity", Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true, Env: []string{failpoint.Env + "=/run/" + trapDir},
 		BinDir: filepath.Join(bin, "failpoints"), KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"},
 	})
 	if err != nil {

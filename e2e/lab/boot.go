@@ -24,6 +24,9 @@ func (l *Lab) boot(s *state, h *Host) error {
 	if h.alive() {
 		return l.startDaemons(h)
 	}
+	if err := awaitDetached(s.Name, h.Name); err != nil {
+		return fmt.Errorf("host %s: %w", h.Name, err)
+	}
 	pid, start, err := l.spawnKeeper(s, h)
 	if err != nil {
 		return fmt.Errorf("host %s: %w", h.Name, err)
@@ -67,7 +70,7 @@ func (l *Lab) spawnKeeper(s *state, h *Host) (pid int, start uint64, err error) 
 	if err := closeStrayOnExec(); err != nil {
 		return 0, 0, err
 	}
-	spec := keeperSpec{Lab: s.Name, Dir: l.dir, Host: h.Name, Env: s.Env, OwnRoot: h.Kind != lanHost, OwnDisk: h.OwnDisk, Hosts: map[string]string{"gateway": Gateway}}
+	spec := keeperSpec{Lab: s.Name, Dir: l.dir, Host: h.Name, Env: s.Env, OwnRoot: h.Kind != lanHost, Disk: h.Disk, Hosts: map[string]string{"gateway": Gateway}}
 	for _, o := range s.Hosts {
 		if o.Kind != lanHost {
 			spec.Hosts[o.Name] = o.IP
@@ -156,9 +159,9 @@ const powerTimeout = 30 * time.Second
 
 // pull powers a host off as if its plug had been pulled, and takes away what a dead machine would not have left.
 func (l *Lab) pull(s *state, h *Host) error {
-	if h.OwnDisk && h.alive() {
+	if h.Kind == RoleNode && h.alive() {
 		// First the link: nobody shall hear of the dead disk.
-		if err := errors.Join(unplug(s, h), cutDisk(h, diskPath(l.dir, h.Name))); err != nil {
+		if err := errors.Join(unplug(s, h), cutDisk(s.Name, h)); err != nil {
 			return fmt.Errorf("host %s: %w", h.Name, err)
 		}
 	}

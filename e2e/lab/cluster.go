@@ -74,6 +74,9 @@ func (c Config) nodeArgv(h Host) []string {
 		"--nameserver", Gateway,
 		"--shared-host", "--cgroup-parent", "/" + cgroupName(c.Name) + "/" + h.Name,
 	}
+	if c.Unlike {
+		argv = append(argv, c.model(h).capacityArgs()...)
+	}
 	if c.SharedStorage {
 		argv = append(argv, "--shared-storage", SharedStorageName+"="+sharedPath(c.Dir))
 	}

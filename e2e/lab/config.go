@@ -68,8 +68,10 @@ type Config struct {
 	Daemons func(Host) []Daemon
 	// SharedStorage gives the nodes one directory that all of them reach, as an NFS mount would be: the storage named [SharedStorageName].
 	SharedStorage bool
-	// OwnDisks gives each node a file system of its own for its /vz. It loses what was not synced when its power goes.
-	OwnDisks bool
+	// DiskSize is the size of the file system that each node has for its /vz, in bytes; default [DefaultDiskSize].
+	DiskSize int64
+	// Unlike gives n1 ext4, n2 XFS and n3 btrfs, each with other capacities, and so on from n4. Without it all nodes are like n1.
+	Unlike bool
 	// Web has the masters serve the REST API and the web page, each at a port of the machine's loopback.
 	Web bool
 	// Ephemeral hosts die with the calling process: for tests, so that a crashed test leaves no process.
@@ -94,8 +96,8 @@ type Host struct {
 	IP      string   `json:"ip"`
 	Daemons []Daemon `json:"daemons,omitempty"`
 	Rate    string   `json:"rate,omitempty"` // as given to Rate; empty: no limit
-	OwnDisk bool     `json:"own_disk,omitempty"`
-	Web     string   `json:"web,omitempty"` // the machine's address that leads to its web page
+	Disk    Disk     `json:"disk,omitzero"`  // of a node; the /vz of other hosts is a directory of the machine
+	Web     string   `json:"web,omitempty"`  // the machine's address that leads to its web page
 	// Pid and PidStart name the keeper as the machine sees it; Pid 0: powered off.
 	Pid      int    `json:"pid,omitempty"`
 	PidStart uint64 `json:"pid_start,omitempty"`
@@ -129,6 +131,12 @@ func (c Config) withDefaults() (Config, error) {
 	}
 	if c.Masters < 0 || c.Masters > maxMasters || c.Nodes < 0 || c.Nodes > maxNodes {
 		return c, fmt.Errorf("want at most %d masters and %d nodes, not %d and %d", maxMasters, maxNodes, c.Masters, c.Nodes)
+	}
+	if c.DiskSize == 0 {
+		c.DiskSize = DefaultDiskSize
+	}
+	if c.DiskSize < minDiskSize || c.DiskSize > maxDiskSize {
+		return c, fmt.Errorf("want disks of %d MiB to %d GiB, not of %d bytes", minDiskSize>>20, maxDiskSize>>30, c.DiskSize)
 	}
 	if c.Store == "" {
 		c.Store = StoreRaft
@@ -166,8 +174,8 @@ func (c Config) hosts() []Host {
 	}
 	for i := range hs {
 		if hs[i].Kind != lanHost {
+			hs[i].Disk = c.disk(hs[i])
 			hs[i].Daemons = c.Daemons(hs[i])
-			hs[i].OwnDisk = c.OwnDisks && hs[i].Kind == RoleNode
 		}
 	}
 	return hs

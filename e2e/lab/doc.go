@@ -8,7 +8,7 @@
 //	  vzmaster | vznode, started and reaped by the keeper, and whatever they start
 //
 // Because the keeper is the init of the host's pid namespace, one SIGKILL is a power failure: every process of the host,
-// containers included, dies at once, and with the last of them go the mounts and the network. What is on disk stays.
+// containers included, dies at once, and with the last of them go the mounts and the network. What was synced stays.
 //
 // The hosts are joined by a bridge in one more network namespace (the LAN):
 //
@@ -25,6 +25,7 @@
 //	state.json         what there is and how it shall be (hosts, their processes, cuts, rates); written before it is made
 //	HOST.ctl           the keeper's control socket
 //	HOST.api           unix socket that relays to a master's API, so that the machine needs no route into the lab
-//	HOST/vz            the host's /vz
+//	HOST/vz            the host's /vz; for a node, what its disk is given when it is made
+//	HOST/*.img         a node's disk, on a loop device while the node is on
 //	logs/              one file for each process ever started
 package lab

@@ -20,7 +20,7 @@ type DownOptions struct {
 	KeepLogs bool   // leave Dir/logs
 }
 
-// Down takes a lab away: processes, namespaces, mounts, links, cgroups, files. It needs no working state file, may be repeated,
+// Down takes a lab away: processes, namespaces, mounts, loop devices, links, cgroups, files. It needs no working state file, may be repeated,
 // and finds what a crashed Up left.
 func (l *Lab) Down(ctx context.Context, keepLogs bool) error {
 	return Down(ctx, l.name, DownOptions{Dir: l.dir, KeepLogs: keepLogs})
@@ -52,6 +52,9 @@ func clearAway(ctx context.Context, cfg Config, keep ...string) error {
 		return err
 	}
 	if err := removeCgroups(cgroupName(cfg.Name)); err != nil {
+		return err
+	}
+	if err := awaitDetached(cfg.Name, anyHost); err != nil {
 		return err
 	}
 	return removeDir(cfg.Dir, keep)
@@ -109,6 +112,7 @@ func killKeepers(ctx context.Context, name string) error {
 			if err := ctx.Err(); err != nil {
 				return err
 			}
+			_ = cutDisk(name, &hosts[i]) // only saves writing back what is about to be removed
 			if err := killHost(name, &hosts[i]); err != nil {
 				return fmt.Errorf("host %s: %w", hosts[i].Name, err)
 			}

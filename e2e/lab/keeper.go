@@ -43,8 +43,8 @@ type keeperSpec struct {
 	WebRelay string
 	// OwnRoot gives the host a root of its own; the LAN has none, since nothing but the bridge lives there.
 	OwnRoot bool
-	// OwnDisk: see [Config.OwnDisks].
-	OwnDisk bool
+	// Disk is what becomes /vz; zero: a directory of the machine.
+	Disk Disk
 }
 
 // HostInit is the body of the hidden command "host-init": pid 1 of a lab host. It is to be called first thing in main, before

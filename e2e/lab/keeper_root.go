@@ -35,8 +35,8 @@ func ownRoot(spec keeperSpec) error {
 	if err := unix.Mount("", root, "", unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("new root: %w", err)
 	}
-	if spec.OwnDisk {
-		if err := mountDisk(diskPath(spec.Dir, spec.Host), vzPath(spec.Dir, spec.Host), root+"/vz"); err != nil {
+	if spec.Disk != (Disk{}) {
+		if err := spec.Disk.mount(diskPath(spec.Dir, spec.Lab, spec.Host), vzPath(spec.Dir, spec.Host), root+"/vz"); err != nil {
 			return err
 		}
 	} else if err := bind(vzPath(spec.Dir, spec.Host), root+"/vz"); err != nil {

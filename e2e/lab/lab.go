@@ -135,12 +135,11 @@ func (l *Lab) Logs() string { return filepath.Join(l.dir, logsDir) }
 // LogPath returns the log of a host's process: role is a daemon's or "keeper".
 func (l *Lab) LogPath(host, role string) string { return logPath(l.dir, host, role) }
 
-// DiskPath returns where a path below /vz on a host lies on the machine, also while the host is off. With [Config.OwnDisks] it is there only
-// until the host is switched off.
+// DiskPath returns where a path below /vz on a host lies on the machine. That of a node is valid until the node is switched off.
 func (l *Lab) DiskPath(host, path string) string {
 	disk := vzPath(l.dir, host)
 	if s, err := loadState(l.dir); err == nil {
-		if h, err := s.host(host); err == nil && h.OwnDisk {
+		if h, err := s.host(host); err == nil && h.Kind == RoleNode {
 			disk = hostPath(h, "/vz")
 		}
 	}

@@ -338,7 +338,7 @@ func TestKillAndStart(t *testing.T) {
 // on the machine.
 func orphanOn(t *testing.T, l *lab.Lab, host string) int {
 	t.Helper()
-	_, err := l.Exec(t.Context(), host, "sh", "-c", "sleep 1000 </dev/null >/dev/null 2>&1 & echo $! > /vz/orphan")
+	_, err := l.Exec(t.Context(), host, "sh", "-c", "sleep 1000 </dev/null >/dev/null 2>&1 & echo $! > /vz/orphan; sync -f /vz")
 	must(t, err)
 	inner, err := os.ReadFile(l.DiskPath(host, "orphan"))
 	must(t, err)

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Leftovers lists, in words, every process, mount, network namespace, link, cgroup and file of a lab that exists now. Logs that
+// Leftovers lists, in words, every process, mount, loop device, network namespace, link, cgroup and file of a lab that exists now. Logs that
 // were kept on request are none. It looks at the machine, not at the lab's state: after Down it must find nothing. With an
 // empty dir the state directory is DefaultDir.
 func Leftovers(name, dir string) ([]string, error) {
@@ -33,6 +33,9 @@ func Leftovers(name, dir string) ([]string, error) {
 		return nil, err
 	}
 	out = append(out, leftMounts(cfg.Dir, source, pids)...)
+	for _, loop := range loopDevices(cfg.Name, anyHost) {
+		out = append(out, "loop device "+loop)
+	}
 	nets, err := leftNetworks(cfg.Name, pids)
 	if err != nil {
 		return nil, err

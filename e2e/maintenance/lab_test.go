@@ -38,7 +38,7 @@ func check(t *testing.T, err error) {
 func newSite(t *testing.T) *site {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	t.Cleanup(cancel)
-	c, err := harness.Up(ctx, lab.Config{Name: "maintenance", Masters: 1, Nodes: 3, Ephemeral: true})
+	c, err := harness.Up(ctx, lab.Config{Name: "maintenance", Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true})
 	check(t, err)
 	t.Cleanup(func() { check(t, c.Close(t.Failed())) })
 	s := &site{Cluster: c, ctx: ctx}
@@ -60,6 +60,8 @@ func (s *site) addMasters(t *testing.T, on ...string) {
 		token, err := s.Must(s.ctx, "master", "token")
 		check(t, err)
 		check(t, os.WriteFile(s.Lab.DiskPath(h.Name, "master.token"), []byte(token), 0o600))
+		_, err = s.Lab.Exec(s.ctx, h.Name, "sync", "-f", "/vz")
+		check(t, err)
 		argv := []string{s.program("vzmaster"), "--id", "m-" + h.Name, "--data-dir", "/vz/master", "--identity-dir", "/vz/master-identity",
 			"--token-file", "/vz/master.token", "--join", fmt.Sprint(first.IP, ":", lab.MasterAPIPort),
 			"--listen", fmt.Sprint(h.IP, ":", lab.MasterAPIPort), "--raft-listen", fmt.Sprint(h.IP, ":", lab.MasterRaftPort)}

@@ -61,7 +61,7 @@ func run(ctx context.Context, out io.Writer, o options) (err error) {
 	}
 	s := &soak{options: o, out: out, rng: rand.New(rand.NewPCG(o.seed, 5)), tally: newTally()}
 	s.c, err = harness.Up(boot, lab.Config{
-		Name: name, Masters: masters, Nodes: o.nodes, SharedStorage: true, OwnDisks: true, Ephemeral: true,
+		Name: name, Masters: masters, Nodes: o.nodes, SharedStorage: true, DiskSize: 1 << 30, Ephemeral: true,
 		MasterArgs: []string{"--lease", lease.String(), "--report-period", "1s", "--fence-grace", grace.String(),
 			"--prepare-timeout", "20s", "--copy-timeout", "30s", "--switch-timeout", "20s", "--finish-timeout", "20s"},
 	})

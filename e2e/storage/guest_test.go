@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -32,7 +33,7 @@ func newGuest(t *testing.T, args ...string) *guest {
 				t.Error(err)
 			}
 		}
-		g.eventually("the images are gone", func() bool { return g.images("n1")+g.images("n2") == 0 })
+		g.eventually("the images are gone", func() bool { return g.images("n1")+g.images("n2")+g.images("n3") == 0 })
 	})
 	g.created = g.cli(append([]string{"create", g.ctid, "--ostemplate=tools", "--on=n1", "--diskspace=64M", "--start"}, args...)...)
 	if g.created.Code != 0 {
@@ -123,7 +124,7 @@ func (g *guest) eventually(what string, ok func() bool) {
 func (g *guest) migrate(args ...string) {
 	g.Helper()
 	g.do("migrate", append([]string{"--to", g.other}, args...)...)
-	g.node, g.other = g.other, g.node
+	g.node, g.other = g.other, lab.NextNode(g.other, 3)
 }
 
 // abort has a migration fail after the restore.

@@ -46,9 +46,9 @@ func run(m *testing.M) (code int, err error) {
 	if out, err := exec.CommandContext(ctx, "testdata/template.sh", filepath.Join(harness.TemplateDir(), "busybox.tar"), dir).CombinedOutput(); err != nil {
 		return 1, fmt.Errorf("build the template: %w: %s", err, out)
 	}
-	// Disks of their own can be filled, and have no quotas whatever the machine has.
+	// Small disks can be filled. Only that of n3 has quotas.
 	c, err = harness.Up(ctx, lab.Config{
-		Name: "e2estorage", Masters: 1, Nodes: 2, OwnDisks: true, Ephemeral: true, Env: []string{failpoint.Env + "=/run/" + trapDir},
+		Name: "e2estorage", Masters: 1, Nodes: 3, Unlike: true, DiskSize: 1 << 30, Ephemeral: true, Env: []string{failpoint.Env + "=/run/" + trapDir},
 		BinDir: filepath.Join(bin, "failpoints"), KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"},
 		MasterArgs: []string{"--metrics-listen", metricsAddr},
 	})

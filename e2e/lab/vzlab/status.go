@@ -43,7 +43,7 @@ func statusCommand(t *target) *cobra.Command {
 
 func printStatus(out io.Writer, st lab.Status) error {
 	w := tabwriter.NewWriter(out, 0, 8, 2, ' ', 0)
-	fmt.Fprintln(w, "HOST\tIP\tPOWER\tLINK\tPROCESSES")
+	fmt.Fprintln(w, "HOST\tIP\tPOWER\tLINK\tDISK\tPROCESSES")
 	for _, h := range st.Hosts {
 		power, link := "off", "full"
 		if h.On {
@@ -60,7 +60,7 @@ func printStatus(out io.Writer, st lab.Status) error {
 				procs = append(procs, fmt.Sprintf("%s ended: %s", p.Role, p.Exit))
 			}
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", h.Name, h.IP, power, link, strings.Join(procs, ", "))
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\n", h.Name, h.IP, power, link, h.Disk, strings.Join(procs, ", "))
 	}
 	if err := w.Flush(); err != nil {
 		return err

@@ -14,13 +14,14 @@ import (
 
 func upCommand(t *target) *cobra.Command {
 	var cfg lab.Config
+	var diskMiB int64
 	var wait time.Duration
 	cmd := &cobra.Command{
 		Use:   "up",
 		Short: "Build the lab and wait until the cluster is ready",
 		Args:  args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg.Name, cfg.Dir = t.name, t.dir
+			cfg.Name, cfg.Dir, cfg.DiskSize = t.name, t.dir, min(max(diskMiB, 1), 1<<40)<<20
 			l, err := lab.Up(cmd.Context(), cfg)
 			if err != nil {
 				return err
@@ -43,6 +44,8 @@ func upCommand(t *target) *cobra.Command {
 	f.IntVar(&cfg.Nodes, "nodes", 3, "how many nodes")
 	f.StringVar(&cfg.Store, "store", lab.StoreRaft, "where the masters keep the state: raft, or etcd (a member of it runs on each master's host)")
 	f.BoolVar(&cfg.SharedStorage, "shared-storage", false, "give the nodes a directory that all of them reach: the storage '"+lab.SharedStorageName+"'")
+	f.BoolVar(&cfg.Unlike, "unlike", false, "give n1 ext4, n2 XFS and n3 btrfs, and different capacities of disk, memory and CPU")
+	f.Int64Var(&diskMiB, "disk-mib", lab.DefaultDiskSize>>20, "size of each node's disk, a sparse file")
 	f.BoolVar(&cfg.Web, "web", true, "serve the REST API and the web page on the machine's loopback; 'vzctl-cluster ui' prints a link")
 	f.StringVar(&cfg.BinDir, "bin", "", "directory of vzmaster and vznode (default: that of vzlab)")
 	f.StringArrayVar(&cfg.MasterArgs, "master-arg", nil, "argument added to vzmaster's command line; may be repeated")
