@@ -1,7 +1,6 @@
 package main
 
 import (
-	"archive/tar"
 	"bytes"
 	"cmp"
 	"context"
@@ -19,6 +18,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/openvz"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -207,14 +207,12 @@ func writeBackup(out io.Writer, root *rootfs.Root) error {
 	if err != nil {
 		return err
 	}
-	err = root.Walk(func(h *tar.Header, content io.Reader) error {
-		if slices.Contains([]string{h.Name, filepath.Dir(h.Name)}, vzdumpDir) {
+	tree := w.Tree(backup.RootTree)
+	err = root.Walk(func(e *fstree.Entry) error {
+		if e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
 			return nil
 		}
-		if h.Name = backup.RootTree + "/" + h.Name; h.Typeflag == tar.TypeLink {
-			h.Linkname = backup.RootTree + "/" + h.Linkname
-		}
-		return w.Add(h, content)
+		return tree.Add(e)
 	})
 	if err != nil {
 		return err

@@ -11,6 +11,8 @@ import (
 
 	"github.com/klauspost/compress/zstd"
 	"github.com/zeebo/blake3"
+
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 // Why an archive is refused.
@@ -27,7 +29,7 @@ type Reader struct {
 	in   *source
 	zstd *zstd.Decoder
 	sum  *lagSum
-	tar  *tar.Reader
+	tar  *tarfile.Reader
 }
 
 // source remembers how its reader failed, which says nothing about the archive.
@@ -75,7 +77,7 @@ func NewReader(in io.Reader) (r *Reader, err error) {
 		plain = r.zstd
 	}
 	r.sum = &lagSum{r: plain, sum: blake3.New()}
-	r.tar = tar.NewReader(r.sum)
+	r.tar = tarfile.NewReader(r.sum)
 	if err := r.readManifest(); err != nil {
 		r.Close()
 		return nil, err
@@ -109,6 +111,7 @@ func (r *Reader) Close() {
 func (r *Reader) Offset() int64 { return r.sum.n }
 
 // Next returns the next entry of a tree, with names relative to it. It returns io.EOF only if the whole archive is intact.
+// A path of more than 4000 bytes leads through a symbolic link at the top, which an earlier entry has made for that.
 func (r *Reader) Next(tree string) (*tar.Header, error) {
 	h, err := r.tar.Next()
 	if err != nil {
@@ -119,20 +122,23 @@ func (r *Reader) Next(tree string) (*tar.Header, error) {
 	}
 	inside := func(name *string) bool {
 		rest, ok := strings.CutPrefix(*name, tree+"/")
+		ok = ok || strings.HasPrefix(rest, tarfile.ShortcutPrefix)
 		if ok {
 			*name = "./" + rest
 		}
 		return ok
 	}
-	if !inside(&h.Name) || h.Typeflag == tar.TypeLink && !inside(&h.Linkname) {
+	if !inside(&h.Name) || (h.Typeflag == tar.TypeLink || tarfile.IsShortcut(h)) && !inside(&h.Linkname) {
 		return nil, fmt.Errorf("%w: the entry %.200q is not in %s/", ErrDamaged, h.Name, tree)
 	}
 	return h, nil
 }
 
 // Read reads the content of the present entry.
-func (r *Reader) Read(p []byte) (int, error) {
-	n, err := r.tar.Read(p)
+func (r *Reader) Read(p []byte) (int, error) { return r.read(r.tar, p) }
+
+func (r *Reader) read(from io.Reader, p []byte) (int, error) {
+	n, err := from.Read(p)
 	if err != nil && err != io.EOF {
 		err = r.explain(err)
 	}

@@ -52,8 +52,8 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 	}
 	out, err := rootcopy.Open(ctx, rootcopy.Config{
 		Root: s.cfg.Engine.Root(s.attempt), Tracker: tracker, Streams: s.cfg.Streams, BWLimit: m.BWLimit, Reply: reply,
-		KeepInodes: s.keepsInodes(),
-		Dial:       func(opts ...grpc.DialOption) (*grpc.ClientConn, error) { return s.cfg.Dial(a.Peer, m.Target, opts...) },
+		KeepInodes: s.keepsInodes(), Privileged: s.attempt.Container.Spec.Privileged,
+		Dial: func(opts ...grpc.DialOption) (*grpc.ClientConn, error) { return s.cfg.Dial(a.Peer, m.Target, opts...) },
 		Open: &vzpb.TransferOpen{
 			Migration: m.ID, Ctid: m.CTID, Epoch: uint64(m.Epoch), Source: m.Source, Target: m.Target,
 			Versions: []vzpb.TransferVersion{vzpb.TransferVersion_TRANSFER_VERSION_2}, Memory: memory,

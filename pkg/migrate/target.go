@@ -11,6 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
@@ -444,10 +445,14 @@ func (t *Target) endTree() {
 func (t *Target) rootLimits() rootsync.Limits {
 	spec := t.attempt.Container.Spec
 	disk := spec.Limits().DiskBytes
-	return rootsync.Limits{
-		Bytes: disk + disk/10, Inodes: max(maxInodes, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
-		Uncached: t.dropsCache(),
+	l := rootsync.Limits{
+		Bytes: disk + disk/10, Inodes: max(fstree.MaxEntries, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
+		Uncached: t.dropsCache(), Privileged: spec.Privileged,
 	}
+	if base := t.attempt.Container.IDBase; base != 0 {
+		l.IDBase, l.IDCount = base, cluster.IDRange
+	}
+	return l
 }
 
 func (t *Target) imageLimit() uint64 {
@@ -459,6 +464,5 @@ func (t *Target) imageLimit() uint64 {
 }
 
 const (
-	maxInodes  = 20 << 20
 	imageSlack = 256 << 20 // bytes of CRIU's own records, and of console output
 )

@@ -80,14 +80,15 @@ func (TreeCompression) EnumDescriptor() ([]byte, []int) {
 type TreeAction int32
 
 const (
-	TreeAction_TREE_ACTION_PUT    TreeAction = 0 // the entry, whole, in place of whatever has the name. A directory that is there stays with its content
-	TreeAction_TREE_ACTION_BEGIN  TreeAction = 1 // an empty regular file in place of whatever has the name; WRITEs and a FINISH follow
-	TreeAction_TREE_ACTION_WRITE  TreeAction = 2 // content of a regular file that is there
-	TreeAction_TREE_ACTION_FINISH TreeAction = 3 // the same, and then its size and metadata
-	TreeAction_TREE_ACTION_LINK   TreeAction = 4 // the name becomes a hard link to what has the path link, no directory
-	TreeAction_TREE_ACTION_DELETE TreeAction = 5 // the name goes, with everything below it
-	TreeAction_TREE_ACTION_PARK   TreeAction = 6 // the regular file loses this name and is kept under the number parked until the end of the round
-	TreeAction_TREE_ACTION_UNPARK TreeAction = 7 // the file that was parked under the number gets this name, in place of whatever has it
+	TreeAction_TREE_ACTION_PUT      TreeAction = 0 // the entry, whole, in place of whatever has the name. A directory that is there stays with its content
+	TreeAction_TREE_ACTION_BEGIN    TreeAction = 1 // an empty regular file in place of whatever has the name; WRITEs and a FINISH follow
+	TreeAction_TREE_ACTION_WRITE    TreeAction = 2 // content of a regular file that is there
+	TreeAction_TREE_ACTION_FINISH   TreeAction = 3 // the same, and then its size and metadata
+	TreeAction_TREE_ACTION_LINK     TreeAction = 4 // the name becomes a hard link to what has the path link, no directory
+	TreeAction_TREE_ACTION_DELETE   TreeAction = 5 // the name goes, with everything below it
+	TreeAction_TREE_ACTION_PARK     TreeAction = 6 // the regular file loses this name and is kept under the number parked until the end of the round
+	TreeAction_TREE_ACTION_UNPARK   TreeAction = 7 // the file that was parked under the number gets this name, in place of whatever has it
+	TreeAction_TREE_ACTION_SHORTCUT TreeAction = 8 // later entries may name this path by the number shortcut. Only for paths of more than 4000 bytes; older receivers refuse it
 )
 
 // Enum value maps for TreeAction.
@@ -101,16 +102,18 @@ var (
 		5: "TREE_ACTION_DELETE",
 		6: "TREE_ACTION_PARK",
 		7: "TREE_ACTION_UNPARK",
+		8: "TREE_ACTION_SHORTCUT",
 	}
 	TreeAction_value = map[string]int32{
-		"TREE_ACTION_PUT":    0,
-		"TREE_ACTION_BEGIN":  1,
-		"TREE_ACTION_WRITE":  2,
-		"TREE_ACTION_FINISH": 3,
-		"TREE_ACTION_LINK":   4,
-		"TREE_ACTION_DELETE": 5,
-		"TREE_ACTION_PARK":   6,
-		"TREE_ACTION_UNPARK": 7,
+		"TREE_ACTION_PUT":      0,
+		"TREE_ACTION_BEGIN":    1,
+		"TREE_ACTION_WRITE":    2,
+		"TREE_ACTION_FINISH":   3,
+		"TREE_ACTION_LINK":     4,
+		"TREE_ACTION_DELETE":   5,
+		"TREE_ACTION_PARK":     6,
+		"TREE_ACTION_UNPARK":   7,
+		"TREE_ACTION_SHORTCUT": 8,
 	}
 )
 
@@ -285,9 +288,13 @@ type TreeEntry struct {
 	// Content of PUT, WRITE and FINISH in pairs: the distance from the end of the last extent, and length*2, or length*2+1 for a hole that has to be
 	// made because something else is there. What no extent covers is not touched; in a new file that is a hole.
 	Extents       []uint64 `protobuf:"varint,11,rep,packed,name=extents,proto3" json:"extents,omitempty"`
-	Parked        uint32   `protobuf:"varint,12,opt,name=parked,proto3" json:"parked,omitempty"` // from 1
-	Known         []byte   `protobuf:"bytes,13,opt,name=known,proto3" json:"known,omitempty"`    // the content of the only extent is not in the batch: it has this digest and was offered by a TransferKnown
-	Inode         uint64   `protobuf:"varint,14,opt,name=inode,proto3" json:"inode,omitempty"`   // of an entry that is made: the number that it is to have; 0: any
+	Parked        uint32   `protobuf:"varint,12,opt,name=parked,proto3" json:"parked,omitempty"`                     // from 1
+	Known         []byte   `protobuf:"bytes,13,opt,name=known,proto3" json:"known,omitempty"`                        // the content of the only extent is not in the batch: it has this digest and was offered by a TransferKnown
+	Inode         uint64   `protobuf:"varint,14,opt,name=inode,proto3" json:"inode,omitempty"`                       // of an entry that is made: the number that it is to have; 0: any
+	Shortcut      uint32   `protobuf:"varint,15,opt,name=shortcut,proto3" json:"shortcut,omitempty"`                 // from 1
+	Base          uint32   `protobuf:"varint,16,opt,name=base,proto3" json:"base,omitempty"`                         // the shortcut that path is relative to; 0: the root
+	LinkBase      uint32   `protobuf:"varint,17,opt,name=link_base,json=linkBase,proto3" json:"link_base,omitempty"` // the same for the link of LINK
+	MtimeS        int64    `protobuf:"zigzag64,18,opt,name=mtime_s,json=mtimeS,proto3" json:"mtime_s,omitempty"`     // added to mtime_ns, which ends with the year 2262
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -420,10 +427,39 @@ func (x *TreeEntry) GetInode() uint64 {
 	return 0
 }
 
+func (x *TreeEntry) GetShortcut() uint32 {
+	if x != nil {
+		return x.Shortcut
+	}
+	return 0
+}
+
+func (x *TreeEntry) GetBase() uint32 {
+	if x != nil {
+		return x.Base
+	}
+	return 0
+}
+
+func (x *TreeEntry) GetLinkBase() uint32 {
+	if x != nil {
+		return x.LinkBase
+	}
+	return 0
+}
+
+func (x *TreeEntry) GetMtimeS() int64 {
+	if x != nil {
+		return x.MtimeS
+	}
+	return 0
+}
+
 type TreeXattr struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	RawName       []byte                 `protobuf:"bytes,3,opt,name=raw_name,json=rawName,proto3" json:"raw_name,omitempty"` // in the place of a name that is not UTF-8
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -472,6 +508,13 @@ func (x *TreeXattr) GetValue() []byte {
 	return nil
 }
 
+func (x *TreeXattr) GetRawName() []byte {
+	if x != nil {
+		return x.RawName
+	}
+	return nil
+}
+
 var File_tree_proto protoreflect.FileDescriptor
 
 const file_tree_proto_rawDesc = "" +
@@ -486,7 +529,7 @@ const file_tree_proto_rawDesc = "" +
 	"\tdata_size\x18\x05 \x01(\rR\bdataSize\x12\x18\n" +
 	"\apayload\x18\x06 \x01(\fR\apayload\"9\n" +
 	"\vTreeEntries\x12*\n" +
-	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xe1\x02\n" +
+	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xc7\x03\n" +
 	"\tTreeEntry\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.vz.v1.TreeActionR\x06action\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\fR\x04path\x12\x12\n" +
@@ -502,13 +545,18 @@ const file_tree_proto_rawDesc = "" +
 	"\aextents\x18\v \x03(\x04R\aextents\x12\x16\n" +
 	"\x06parked\x18\f \x01(\rR\x06parked\x12\x14\n" +
 	"\x05known\x18\r \x01(\fR\x05known\x12\x14\n" +
-	"\x05inode\x18\x0e \x01(\x04R\x05inode\"5\n" +
+	"\x05inode\x18\x0e \x01(\x04R\x05inode\x12\x1a\n" +
+	"\bshortcut\x18\x0f \x01(\rR\bshortcut\x12\x12\n" +
+	"\x04base\x18\x10 \x01(\rR\x04base\x12\x1b\n" +
+	"\tlink_base\x18\x11 \x01(\rR\blinkBase\x12\x17\n" +
+	"\amtime_s\x18\x12 \x01(\x12R\x06mtimeS\"P\n" +
 	"\tTreeXattr\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\fR\x05value*G\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +
+	"\braw_name\x18\x03 \x01(\fR\arawName*G\n" +
 	"\x0fTreeCompression\x12\x19\n" +
 	"\x15TREE_COMPRESSION_NONE\x10\x00\x12\x19\n" +
-	"\x15TREE_COMPRESSION_ZSTD\x10\x01*\xc3\x01\n" +
+	"\x15TREE_COMPRESSION_ZSTD\x10\x01*\xdd\x01\n" +
 	"\n" +
 	"TreeAction\x12\x13\n" +
 	"\x0fTREE_ACTION_PUT\x10\x00\x12\x15\n" +
@@ -518,7 +566,8 @@ const file_tree_proto_rawDesc = "" +
 	"\x10TREE_ACTION_LINK\x10\x04\x12\x16\n" +
 	"\x12TREE_ACTION_DELETE\x10\x05\x12\x14\n" +
 	"\x10TREE_ACTION_PARK\x10\x06\x12\x16\n" +
-	"\x12TREE_ACTION_UNPARK\x10\aB+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
+	"\x12TREE_ACTION_UNPARK\x10\a\x12\x18\n" +
+	"\x14TREE_ACTION_SHORTCUT\x10\bB+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
 
 var (
 	file_tree_proto_rawDescOnce sync.Once

@@ -72,7 +72,7 @@ func TestImportOrder(t *testing.T) {
 		}
 		return nil
 	}
-	for _, top := range []string{"pkg", "cmd"} {
+	for _, top := range []string{"internal", "pkg", "cmd"} {
 		if err := fs.WalkDir(root, top, check); err != nil {
 			t.Fatal(err)
 		}

@@ -14,12 +14,14 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"sync"
 
 	"github.com/zeebo/blake3"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 const (
@@ -51,9 +53,9 @@ type Piece struct {
 
 // place is where a piece lies.
 type place struct {
-	in   *os.File // an archive; nil: in the file name below dir
-	dir  *os.Root
-	name string
+	in   *os.File // an archive; nil: in the file path below dir
+	dir  *os.File
+	path *fstree.Path
 	off  int64
 	size uint32
 }
@@ -100,7 +102,7 @@ func (l *Library) Pieces() []Piece {
 func (l *Library) AddTar(ctx context.Context, f *os.File) error {
 	l.files = append(l.files, f)
 	in := &counter{r: bufio.NewReaderSize(io.NewSectionReader(f, 0, 1<<62), bufSize)}
-	for r := tar.NewReader(in); !l.enough(ctx); {
+	for r := tarfile.NewReader(in); !l.enough(ctx); {
 		h, err := r.Next()
 		if errors.Is(err, io.EOF) {
 			return nil
@@ -108,20 +110,11 @@ func (l *Library) AddTar(ctx context.Context, f *os.File) error {
 		if err != nil {
 			return fmt.Errorf("files of the archive: %w", err)
 		}
-		if h.Typeflag != tar.TypeReg || h.Size < MinSize {
-			continue
+		if extents, _ := r.Sparse(); h.Typeflag != tar.TypeReg || h.Size < MinSize || len(extents) != 1 || extents[0].Length != h.Size {
+			continue // the content of a sparse one does not lie there as it is
 		}
-		start, first := in.n, len(l.pieces)
-		if err := l.add(ctx, r, h.ModTime.UnixNano(), place{in: f, off: start}); err != nil {
+		if err := l.add(ctx, r, h.ModTime.UnixNano(), place{in: f, off: in.n}); err != nil {
 			return fmt.Errorf("files of the archive: %w", err)
-		}
-		if in.n-start != h.Size && ctx.Err() == nil { // a sparse one: its content does not lie there as it is
-			for _, p := range l.pieces[first:] {
-				if at := l.places[p.Digest]; at.in == f && at.off >= start {
-					delete(l.places, p.Digest)
-				}
-			}
-			l.pieces = l.pieces[:first]
 		}
 	}
 	return nil
@@ -141,64 +134,35 @@ func (c *counter) Read(p []byte) (int, error) {
 // AddDir adds the regular files below a directory. They need not be complete: the times of large ones are not trusted. If ctx ends, the rest is
 // left out.
 func (l *Library) AddDir(ctx context.Context, dir string) error {
-	root, err := os.OpenRoot(dir)
+	root, err := os.OpenFile(dir, os.O_RDONLY|unix.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
 	l.files = append(l.files, root)
-	return l.walk(ctx, root, ".")
-}
-
-// walk passes over what vanishes meanwhile. Package fs can't do this: it refuses names that are not UTF-8.
-func (l *Library) walk(ctx context.Context, root *os.Root, dir string) error {
-	d, err := root.Open(dir)
-	if err != nil {
-		return gone(err)
-	}
-	list, err := d.ReadDir(-1)
-	d.Close()
-	if err != nil {
-		return gone(err)
-	}
-	for _, e := range list {
-		name := dir + "/" + e.Name()
+	errEnough := errors.New("enough")
+	err = fstree.Walk(ctx, dir, fstree.WalkOptions{Changing: true}, func(e *fstree.Entry) error {
 		switch {
 		case l.enough(ctx):
+			return errEnough
+		case !e.IsRegular() || e.Size < MinSize || e.Size-e.DataSize() > max(e.DataSize(), PieceSize): // holes are not worth reading
 			return nil
-		case e.IsDir():
-			err = l.walk(ctx, root, name)
-		case e.Type().IsRegular():
-			err = l.addFile(ctx, root, name)
 		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (l *Library) addFile(ctx context.Context, root *os.Root, name string) error {
-	f, err := openIn(root, name)
-	if err != nil {
-		return gone(err)
-	}
-	defer f.Close()
-	st, err := f.Stat()
-	if err != nil || st.Size() < MinSize || !st.Mode().IsRegular() {
-		return err
-	}
-	return l.add(ctx, f, st.ModTime().UnixNano(), place{dir: root, name: name})
-}
-
-func gone(err error) error {
-	if errors.Is(err, fs.ErrNotExist) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) {
+		return l.add(ctx, e.Content(), e.Mtime.UnixNano(), place{dir: root, path: e.Path})
+	})
+	if errors.Is(err, errEnough) || ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-func openIn(root *os.Root, name string) (*os.File, error) {
-	return root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOFOLLOW, 0)
+func (at place) open() (*os.File, error) {
+	c := fstree.NewCursor(int(at.dir.Fd()))
+	defer c.Close()
+	fd, err := c.Open(at.path, unix.O_RDONLY)
+	if err != nil {
+		return nil, err
+	}
+	return os.NewFile(uintptr(fd), at.path.Name()), nil
 }
 
 func (l *Library) enough(ctx context.Context) bool {
@@ -252,7 +216,7 @@ func (l *Library) Read(d Digest, p []byte) error {
 	f := at.in
 	if f == nil {
 		var err error
-		if f, err = openIn(at.dir, at.name); err != nil {
+		if f, err = at.open(); err != nil {
 			return fmt.Errorf("%w: %w", ErrChanged, err)
 		}
 		defer f.Close()

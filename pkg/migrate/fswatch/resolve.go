@@ -13,14 +13,17 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// inode names a file. Each btrfs subvolume has a device number of its own, and counts its inodes for itself.
+type inode struct{ dev, ino uint64 }
+
 // changes are sets of names in the tree and of inodes.
 type changes struct {
 	names  map[string]bool // true: with everything below
-	inodes map[uint64]struct{}
+	inodes map[inode]struct{}
 }
 
 func newChanges() changes {
-	return changes{names: make(map[string]bool), inodes: make(map[uint64]struct{})}
+	return changes{names: make(map[string]bool), inodes: make(map[inode]struct{})}
 }
 
 func (c *changes) size() int { return len(c.names) + len(c.inodes) }
@@ -28,7 +31,7 @@ func (c *changes) size() int { return len(c.names) + len(c.inodes) }
 func (c *changes) name(name string, below bool) { c.names[name] = c.names[name] || below }
 
 // dirty is the answer, together with what is in use.
-func (c changes) dirty(u use) rootsync.Dirty {
+func (c changes) dirty(u use, rootDev uint64) rootsync.Dirty {
 	var d rootsync.Dirty
 	for name, below := range c.names {
 		if below {
@@ -42,11 +45,28 @@ func (c changes) dirty(u use) rootsync.Dirty {
 	for ino := range inodes {
 		delete(u.open, ino)
 	}
-	d.Inodes = slices.Sorted(maps.Keys(inodes))
-	d.Open = slices.Sorted(maps.Keys(u.open))
+	d.Subvolumes = map[uint64]rootsync.Subvolume{}
+	for _, i := range sorted(inodes) {
+		s := d.Subvolumes[i.dev]
+		s.Inodes = append(s.Inodes, i.ino)
+		d.Subvolumes[i.dev] = s
+	}
+	for _, i := range sorted(u.open) {
+		s := d.Subvolumes[i.dev]
+		s.Open = append(s.Open, i.ino)
+		d.Subvolumes[i.dev] = s
+	}
+	d.Inodes, d.Open = d.Subvolumes[rootDev].Inodes, d.Subvolumes[rootDev].Open
+	if delete(d.Subvolumes, rootDev); len(d.Subvolumes) == 0 {
+		d.Subvolumes = nil
+	}
 	slices.Sort(d.Names)
 	slices.Sort(d.Trees)
 	return d
+}
+
+func sorted(set map[inode]struct{}) []inode {
+	return slices.SortedFunc(maps.Keys(set), func(a, b inode) int { return cmp.Compare(a.ino, b.ino) })
 }
 
 // tree is the watched directory.
@@ -54,6 +74,7 @@ type tree struct {
 	root    int
 	dev     uint64
 	overlay bool
+	btrfs   bool // files with any device number may be in it
 }
 
 func openTree(root string) (tree, error) {
@@ -67,7 +88,7 @@ func openTree(root string) (tree, error) {
 		unix.Close(fd)
 		return tree{}, err
 	}
-	return tree{root: fd, dev: st.Dev, overlay: fs.Type == unix.OVERLAYFS_SUPER_MAGIC}, nil
+	return tree{root: fd, dev: st.Dev, overlay: fs.Type == unix.OVERLAYFS_SUPER_MAGIC, btrfs: fs.Type == unix.BTRFS_SUPER_MAGIC}, nil
 }
 
 func (t tree) close() { unix.Close(t.root) }
@@ -203,20 +224,17 @@ func (t tree) event(d dir, s subject, mask uint64, to *changes) error {
 	if st.Nlink == 0 || only && named.Ino == st.Ino && named.Dev == st.Dev {
 		return nil
 	}
-	if st.Dev != t.dev {
-		if t.overlay {
-			return errLayers
-		}
-		return nil // another subvolume
+	if st.Dev != t.dev && t.overlay {
+		return errLayers
 	}
-	to.inodes[st.Ino] = struct{}{}
+	to.inodes[inode{st.Dev, st.Ino}] = struct{}{}
 	return nil
 }
 
 // closed returns the inodes of the files that were closed after writing. A process can have mapped and closed one after its mappings were
 // looked at; on an overlay nothing tells of what it stores then, if the mapping is gone at the next look.
-func (t tree) closed(raw map[string]uint64) (map[uint64]struct{}, error) {
-	all := make(map[uint64]struct{})
+func (t tree) closed(raw map[string]uint64) (map[inode]struct{}, error) {
+	all := make(map[inode]struct{})
 	for info, mask := range raw {
 		if mask&unix.FAN_CLOSE_WRITE == 0 {
 			continue
@@ -242,7 +260,7 @@ func (t tree) closed(raw map[string]uint64) (map[uint64]struct{}, error) {
 			return nil, err
 		}
 		if st.Dev == t.dev {
-			all[st.Ino] = struct{}{}
+			all[inode{st.Dev, st.Ino}] = struct{}{}
 		}
 	}
 	return all, nil

@@ -13,7 +13,7 @@ type Unwatched struct {
 	tree   tree
 	pids   func() ([]int, error)
 	why    string
-	mapped map[uint64]struct{} // at the last call
+	mapped map[inode]struct{} // at the last call
 }
 
 var _ rootsync.Tracker = (*Unwatched)(nil)
@@ -36,7 +36,7 @@ func (u *Unwatched) Changed(ctx context.Context) (rootsync.Dirty, error) {
 	if err != nil {
 		return rootsync.Dirty{}, fmt.Errorf("files in use: %w", err)
 	}
-	d := changes{inodes: u.mapped}.dirty(used)
+	d := changes{inodes: u.mapped}.dirty(used, u.tree.dev)
 	d.Lost, d.Reason = true, u.why
 	u.mapped = used.mapped
 	return d, nil

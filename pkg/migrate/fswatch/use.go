@@ -21,9 +21,9 @@ import (
 
 // use is what processes can change without an event, by inode.
 type use struct {
-	mapped map[uint64]struct{} // shared, from a file that is open for writing
-	open   map[uint64]struct{} // for writing
-	lost   string              // why that can't be told
+	mapped map[inode]struct{} // shared, from a file that is open for writing
+	open   map[inode]struct{} // for writing
+	lost   string             // why that can't be told
 }
 
 // mostLists bounds how often the processes are listed for one look.
@@ -31,7 +31,7 @@ const mostLists = 16
 
 // inUse looks at the processes' descriptors and mappings. Those that end meanwhile have closed their files.
 func (t tree) inUse(pids func() ([]int, error)) (use, error) {
-	u := use{mapped: make(map[uint64]struct{}), open: make(map[uint64]struct{})}
+	u := use{mapped: make(map[inode]struct{}), open: make(map[inode]struct{})}
 	if pids == nil {
 		return u, nil
 	}
@@ -94,7 +94,7 @@ func (t tree) look(pids []int, namespaces map[string]bool, u *use) error {
 
 // process looks at one process. Its first thread may have ended before the others; then one of those has the files and the memory.
 func (t tree) process(proc string) (use, error) {
-	u := use{mapped: make(map[uint64]struct{}), open: make(map[uint64]struct{})}
+	u := use{mapped: make(map[inode]struct{}), open: make(map[inode]struct{})}
 	found, err := t.thread(proc, &u)
 	if found || err != nil {
 		return u, err
@@ -157,18 +157,18 @@ func (t tree) descriptors(proc string, u *use) error {
 }
 
 // writable looks at one of the links in /proc/PID/fd or map_files, whose mode tells how the file was opened.
-func (t tree) writable(dir int, name string, u *use) (ino uint64, ok bool) {
+func (t tree) writable(dir int, name string, u *use) (ino inode, ok bool) {
 	var link, st unix.Stat_t
 	if unix.Fstatat(dir, name, &link, unix.AT_SYMLINK_NOFOLLOW) != nil || link.Mode&0o200 == 0 || unix.Fstatat(dir, name, &st, 0) != nil {
-		return 0, false
+		return ino, false
 	}
 	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 {
-		return 0, false
+		return ino, false
 	}
 	if st.Dev != t.dev && t.overlay {
 		u.lost = errLayers.Error()
 	}
-	return st.Ino, st.Dev == t.dev
+	return inode{st.Dev, st.Ino}, st.Dev == t.dev || t.btrfs
 }
 
 // procmapQuery is struct procmap_query of linux/fs.h (Linux 6.11): it finds one mapping without printing all of them.

@@ -34,7 +34,7 @@ type Watcher struct {
 	seen changes
 	lost string // why nothing can be said before the next answer
 
-	mapped map[uint64]struct{} // at the last call
+	mapped map[inode]struct{} // at the last call
 }
 
 var _ rootsync.Tracker = (*Watcher)(nil)
@@ -148,7 +148,7 @@ func (w *Watcher) Changed(ctx context.Context) (rootsync.Dirty, error) {
 		return rootsync.Dirty{}, fmt.Errorf("files in use: %w", err)
 	}
 	w.drain()
-	var closed map[uint64]struct{}
+	var closed map[inode]struct{}
 	if w.tree.overlay && w.lost == "" {
 		if closed, err = w.tree.closed(w.raw); err != nil {
 			w.lose(err.Error())
@@ -165,7 +165,7 @@ func (w *Watcher) Changed(ctx context.Context) (rootsync.Dirty, error) {
 		// Nothing tells of the end of a mapping: its event is lost, or was raised on the overlay's layer only.
 		maps.Copy(w.seen.inodes, w.mapped)
 	}
-	d := w.seen.dirty(used)
+	d := w.seen.dirty(used, w.tree.dev)
 	d.Lost, d.Reason = w.lost != "", w.lost
 	maps.Copy(used.mapped, closed) // for the next call
 	w.lost, w.seen, w.mapped = "", newChanges(), used.mapped

@@ -21,6 +21,8 @@ type Config struct {
 	BWLimit uint64 // bytes per second over all streams; 0: no limit
 	// KeepInodes: see [rootsync.Sender.KeepInodes].
 	KeepInodes bool
+	// Privileged: see [rootsync.Sender.Privileged].
+	Privileged bool
 	// Open names the transfer to the target. Lane and session are filled in. nil for a [Server].
 	Open *vzpb.TransferOpen
 	// Reply gets what the target says besides that a round is done. It must not block. May be nil.
@@ -71,6 +73,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 	}
 	if cfg.KeepInodes {
 		c.sender.KeepInodes()
+	}
+	if cfg.Privileged {
+		c.sender.Privileged()
 	}
 	if err := c.Connect(ctx); err != nil {
 		c.sender.Close()

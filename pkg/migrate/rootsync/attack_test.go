@@ -90,15 +90,18 @@ func TestHostileStream(t *testing.T) {
 		data    int // bytes of content in the batch
 		entries []*vzpb.TreeEntry
 	}{
-		"absolute":                    {0, []*vzpb.TreeEntry{file("/etc/x", 0)}},
-		"parent":                      {0, []*vzpb.TreeEntry{file("../x", 0)}},
-		"parent inside":               {0, []*vzpb.TreeEntry{dir("a"), file("a/../../x", 0)}},
-		"dot":                         {0, []*vzpb.TreeEntry{file("./x", 0)}},
-		"empty name":                  {0, []*vzpb.TreeEntry{dir("a"), file("a//x", 0)}},
-		"trailing slash":              {0, []*vzpb.TreeEntry{dir("a/")}},
-		"NUL":                         {0, []*vzpb.TreeEntry{file("a\x00b", 0)}},
-		"long name":                   {0, []*vzpb.TreeEntry{file(strings.Repeat("n", 256), 0)}},
-		"deep":                        {0, []*vzpb.TreeEntry{file(strings.Repeat("d/", 300)+"f", 0)}},
+		"absolute":         {0, []*vzpb.TreeEntry{file("/etc/x", 0)}},
+		"parent":           {0, []*vzpb.TreeEntry{file("../x", 0)}},
+		"parent inside":    {0, []*vzpb.TreeEntry{dir("a"), file("a/../../x", 0)}},
+		"dot":              {0, []*vzpb.TreeEntry{file("./x", 0)}},
+		"empty name":       {0, []*vzpb.TreeEntry{dir("a"), file("a//x", 0)}},
+		"trailing slash":   {0, []*vzpb.TreeEntry{dir("a/")}},
+		"NUL":              {0, []*vzpb.TreeEntry{file("a\x00b", 0)}},
+		"long name":        {0, []*vzpb.TreeEntry{file(strings.Repeat("n", 256), 0)}},
+		"deep":             {0, []*vzpb.TreeEntry{file(strings.Repeat("d/", 300)+"f", 0)}},
+		"unknown shortcut": {0, []*vzpb.TreeEntry{with(file("a", 0), func(e *vzpb.TreeEntry) { e.Base = 1 })}},
+		"shortcut through a symlink": {0, []*vzpb.TreeEntry{symlink("s", "OUTSIDE"), {Action: vzpb.TreeAction_TREE_ACTION_SHORTCUT, Path: []byte("s"), Shortcut: 1},
+			with(file("a", 0), func(e *vzpb.TreeEntry) { e.Base = 1 })}},
 		"root is a file":              {0, []*vzpb.TreeEntry{file("", 0)}},
 		"root deleted":                {0, []*vzpb.TreeEntry{entry(remove, "", 0)}},
 		"through a symlink":           {0, []*vzpb.TreeEntry{symlink("a", "OUTSIDE"), file("a/x", 0)}},
@@ -126,8 +129,8 @@ func TestHostileStream(t *testing.T) {
 		"empty extent":                {0, []*vzpb.TreeEntry{file("a", 10, 0, 0)}},
 		"offset wraps":                {8, []*vzpb.TreeEntry{file("a", 10, math.MaxUint64-2, 16)}},
 		"offset wraps later":          {8, []*vzpb.TreeEntry{file("a", 10, 0, 8, math.MaxUint64-2, 8)}},
-		"huge file":                   {0, []*vzpb.TreeEntry{file("a", 1<<62)}},
-		"huge hole":                   {0, []*vzpb.TreeEntry{file("a", 10, 0, 1<<63|1)}},
+		"huge file":                   {0, []*vzpb.TreeEntry{file("a", 1<<63)}},
+		"huge hole":                   {0, []*vzpb.TreeEntry{file("a", 10, 1<<62, 1<<63|1)}},
 		"block device":                {0, []*vzpb.TreeEntry{device(unix.S_IFBLK|0o600, 8, 0)}},
 		"memory device":               {0, []*vzpb.TreeEntry{device(unix.S_IFCHR|0o600, 1, 1)}},
 		"unknown kind":                {0, []*vzpb.TreeEntry{entry(put, "a", 0o130000)}},
@@ -278,7 +281,7 @@ func TestRacingSymlink(t *testing.T) {
 	uid, gid := uint32(os.Getuid()), uint32(os.Getgid())
 	inside := 0
 	for range 100_000 {
-		a := applier{r: r, dir: -1}
+		a := r.applier(nil)
 		if a.entry(&vzpb.TreeEntry{Path: []byte("a/x"), Mode: unix.S_IFREG | 0o600, Uid: uid, Gid: gid}) == nil {
 			inside++
 		}

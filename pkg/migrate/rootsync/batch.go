@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"github.com/zeebo/blake3"
@@ -18,6 +19,7 @@ const (
 	batchData    = 512 << 10 // bytes of content
 	batchSize    = 1 << 20   // room for a payload: rarely too little
 	batchEntries = 512
+	batchMeta    = 1 << 20 // bytes of paths and attributes
 	maxPayload   = 4 << 20
 )
 
@@ -86,6 +88,7 @@ type packer struct {
 
 	data    []byte
 	entries vzpb.TreeEntries
+	meta    int     // about how many bytes they take
 	done    []*node // complete with this batch
 	changed []change
 	last    uint64
@@ -94,15 +97,15 @@ type packer struct {
 // change is something to take back in the index when the batch that carries it gets lost.
 type change struct {
 	seq      uint64
-	file     *file // its blocks from to to are as the index says
-	from, to int
+	file     *file // its blocks from the byte from to to are as the index says
+	from, to int64
 	begun    *node
-	deleted  string // this name is gone
+	deleted  *fstree.Path // this name is gone
 }
 
 // room flushes if n more bytes of content would make the batch too large.
 func (p *packer) room(ctx context.Context, n int) error {
-	if len(p.entries.Entries) > 0 && (len(p.data)+n > batchData || len(p.entries.Entries) >= batchEntries) {
+	if len(p.entries.Entries) > 0 && (len(p.data)+n > batchData || len(p.entries.Entries) >= batchEntries || p.meta > batchMeta) {
 		return p.flush(ctx)
 	}
 	return nil
@@ -118,7 +121,13 @@ func (p *packer) grow(n int) {
 	p.data = next
 }
 
-func (p *packer) add(e *vzpb.TreeEntry) { p.entries.Entries = append(p.entries.Entries, e) }
+func (p *packer) add(e *vzpb.TreeEntry) {
+	p.entries.Entries = append(p.entries.Entries, e)
+	p.meta += len(e.Path) + len(e.Link)
+	for _, x := range e.Xattrs {
+		p.meta += len(x.Name) + len(x.RawName) + len(x.Value)
+	}
+}
 
 func (p *packer) flush(ctx context.Context) error {
 	if len(p.entries.Entries) == 0 {
@@ -147,6 +156,7 @@ func (p *packer) flush(ctx context.Context) error {
 	p.s.sums.set(b.Seq, payload)
 	err = p.lane.Send(ctx, b)
 	clear(p.entries.Entries)
+	p.meta = 0
 	p.data, p.entries.Entries, p.done, p.changed = nil, p.entries.Entries[:0], p.done[:0], p.changed[:0]
 	return err
 }

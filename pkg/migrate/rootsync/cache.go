@@ -5,6 +5,8 @@ import (
 	"slices"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // dropCache removes the files that were written and synced from the page cache. A cached page stays charged to the cgroup that wrote it first,
@@ -14,17 +16,19 @@ func (r *Receiver) dropCache() error {
 	paths := r.cached
 	r.cached = nil
 	r.mu.Unlock()
-	slices.Sort(paths)
-	for _, path := range slices.Compact(paths) {
-		fd, err := beneath(r.root, path, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOATIME)
+	fstree.SortPaths(paths)
+	c := fstree.NewCursor(r.root)
+	defer c.Close()
+	for _, path := range slices.CompactFunc(paths, func(a, b *fstree.Path) bool { return *a == *b }) {
+		fd, err := c.Open(path, unix.O_RDONLY)
 		if err == nil {
 			if !program(fd) {
 				err = unix.Fadvise(fd, 0, 0, unix.FADV_DONTNEED)
 			}
 			unix.Close(fd)
 		}
-		if ignoreGone(err) != nil && err != unix.ESPIPE { // ESPIPE: a FIFO has the name by now
-			return fmt.Errorf("drop %q from the page cache: %w", path, err)
+		if ignoreGone(err) != nil && err != unix.ESPIPE && err != unix.ENXIO { // a FIFO or a socket has the name by now
+			return fmt.Errorf("drop %v from the page cache: %w", path, err)
 		}
 	}
 	return nil

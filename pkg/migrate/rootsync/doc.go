@@ -16,13 +16,12 @@
 //     sent.
 //
 // What makes it fast: small files go whole, hundreds in a batch; of large files only the blocks that differ from what was sent, found by XXH3
-// with a secret seed, 4 KiB each where the index can afford it; a renamed large file keeps its content; holes are not read. Batches are applied
+// with a secret seed, 4 KiB each where the index can afford it; a renamed large file keeps its content; holes cost nothing. Batches are applied
 // in any order except where one says that it has to wait.
 //
 // The sender opens what it sends without following any symbolic link and takes everything it says from the opened file. The receiver trusts
 // nothing: it works below one directory descriptor on a mount of its own (nodev, nosuid, noexec), resolves with openat2 (beneath, no links),
 // makes device nodes only from a short list, and stops at the limits of the reservation. Both keep a digest of every batch.
 //
-// Symbolic links are copied as text. Mounts below the root are not part of the tree. Of the xattrs those travel that belong to a container's own
-// files: user.*, ACLs, capabilities, and an overlay's whiteouts and opaque marks.
+// Package fstree says what a tree contains. Symbolic links are copied as text, and a mount below the root is an error.
 package rootsync

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // KeepInodes has the Sender name each entry's inode number. The receiver's tree must be alone on an ext4 file system with a journal and
@@ -37,7 +39,7 @@ type numbering struct {
 // misplaced is kept by the number that the entry has.
 type misplaced struct {
 	want  uint64
-	paths []string // all names that it was given; it may have lost some
+	paths []*fstree.Path // all names that it was given; it may have lost some
 }
 
 func (n *numbering) open(root int) error {
@@ -97,11 +99,11 @@ func (c creation) undo() error {
 	if c.fd != nil {
 		unix.Close(*c.fd)
 	}
-	return removeAll(c.parent, c.name)
+	return fstree.RemoveAt(c.parent, c.name)
 }
 
 // create makes the entry at path with the number want, or as a misplaced one.
-func (n *numbering) create(root int, path string, want uint64, c creation) error {
+func (n *numbering) create(root int, path *fstree.Path, want uint64, c creation) error {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if err := n.open(root); err != nil {
@@ -118,7 +120,7 @@ func (n *numbering) create(root int, path string, want uint64, c creation) error
 		return err
 	}
 	if got, err = n.at(n.nextSpare(), c); err == nil && got != want {
-		n.misplaced[got] = &misplaced{want, []string{path}}
+		n.misplaced[got] = &misplaced{want, []*fstree.Path{path}}
 	}
 	return err
 }
@@ -135,11 +137,11 @@ func (n *numbering) aside(c creation) error {
 }
 
 // named notes that an entry has got another name.
-func (n *numbering) named(parent int, path, name string) {
+func (n *numbering) named(parent int, path *fstree.Path) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	var st unix.Stat_t
-	if len(n.misplaced) > 0 && unix.Fstatat(parent, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil {
+	if len(n.misplaced) > 0 && unix.Fstatat(parent, path.Name(), &st, unix.AT_SYMLINK_NOFOLLOW) == nil {
 		if m := n.misplaced[st.Ino]; m != nil {
 			m.paths = append(m.paths, path)
 		}
@@ -161,7 +163,7 @@ func (r *Receiver) CheckInodes() error {
 	r.numbers.mu.Lock()
 	defer r.numbers.mu.Unlock()
 	for _, m := range r.numbers.misplaced {
-		return fmt.Errorf("%q cannot get its inode number %d", m.paths[0], m.want)
+		return fmt.Errorf("%v cannot get its inode number %d", m.paths[0], m.want)
 	}
 	return nil
 }

@@ -93,7 +93,7 @@ func TestInodeNumberThatStaysTaken(t *testing.T) {
 	p.sh(t, "echo a >a")
 	mustWrite(t, p.dst+"/../stranger", "") // takes the same first free number
 	p.round(t, true)
-	if err := p.r.CheckInodes(); err == nil || !strings.Contains(err.Error(), `"a"`) {
+	if err := p.r.CheckInodes(); err == nil || !strings.Contains(err.Error(), `"/a"`) {
 		t.Fatalf("CheckInodes: %v", err)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // parking keeps files that lost their name until they get another one, in a directory of the root that is gone at the end of the round.
@@ -31,11 +33,11 @@ func (r *Receiver) parking(f func(*parking) error) error {
 			return err
 		}
 		var err error
-		if p.fd, err = beneath(p.root, p.name, unix.O_RDONLY|unix.O_DIRECTORY); err != nil {
+		if p.fd, err = fstree.OpenBeneath(p.root, p.name, unix.O_RDONLY|unix.O_DIRECTORY); err != nil {
 			return err
 		}
 		r.park = p
-		r.touched[""] = struct{}{}
+		r.touched[nil] = struct{}{}
 	}
 	return f(r.park)
 }
@@ -65,7 +67,7 @@ func (p *parking) close() error {
 		return nil
 	}
 	unix.Close(p.fd)
-	if err := removeAll(p.root, p.name); err != nil {
+	if err := fstree.RemoveAt(p.root, p.name); err != nil {
 		return fmt.Errorf("remove parked files: %w", err)
 	}
 	return nil

@@ -1,77 +1,55 @@
 package rootsync
 
 import (
-	"errors"
 	"fmt"
 	"strings"
+	"sync"
 
-	"golang.org/x/sys/unix"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
-// Bounds of a path on the wire, in bytes and levels.
-const (
-	maxPath  = 4096
-	maxName  = 255
-	maxDepth = 256
-)
+// maxPath bounds the text of a path on the wire, in bytes. A longer path is relative to a shortcut.
+const maxPath = 4096
 
 // CheckPath refuses everything that is not a plain relative path. Names may hold any bytes but '/' and NUL.
 func CheckPath(path string) error {
 	if path == "" || len(path) > maxPath {
 		return fmt.Errorf("path of %d bytes", len(path))
 	}
-	depth := 0
 	for name := range strings.SplitSeq(path, "/") {
-		depth++
-		switch {
-		case name == "" || name == "." || name == "..":
-			return fmt.Errorf("path %q: forbidden name %q", path, name)
-		case len(name) > maxName:
-			return fmt.Errorf("path %q: name of %d bytes", path, len(name))
-		case strings.IndexByte(name, 0) >= 0:
-			return fmt.Errorf("path %q: NUL byte", path)
-		case depth > maxDepth:
-			return fmt.Errorf("path of more than %d levels", maxDepth)
+		if err := fstree.CheckName(name); err != nil {
+			return fmt.Errorf("path %q: %w", path, err)
 		}
 	}
 	return nil
 }
 
-func split(path string) (dir, name string) {
-	i := strings.LastIndexByte(path, '/')
-	if i < 0 {
-		return "", path
-	}
-	return path[:i], path[i+1:]
+// directories has the paths that a receiver has heard of.
+type directories struct {
+	index     fstree.Index
+	shortcuts sync.Map // *fstree.Path by number
 }
 
-func join(dir, name string) string {
-	if dir == "" {
-		return name
-	}
-	return dir + "/" + name
-}
-
-// beneath opens path below dirfd without following any symbolic link, in the middle or at the end, and without leaving the mount.
-func beneath(dirfd int, path string, flags uint64) (int, error) {
-	if path == "" {
-		path = "."
-	}
-	how := unix.OpenHow{
-		Flags:   flags | unix.O_CLOEXEC | unix.O_NOFOLLOW,
-		Resolve: unix.RESOLVE_BENEATH | unix.RESOLVE_NO_SYMLINKS | unix.RESOLVE_NO_MAGICLINKS | unix.RESOLVE_NO_XDEV,
-	}
-	for {
-		fd, err := unix.Openat2(dirfd, path, &how)
-		// EAGAIN: a rename raced with the resolution; the kernel could not prove that it stayed beneath.
-		if err == unix.EINTR || err == unix.EAGAIN {
-			continue
+// parse returns the path that an entry gives by a shortcut, which may be 0, and a text.
+func (d *directories) parse(p *fstree.Parser, shortcut uint32, text []byte, isDir bool) (*fstree.Path, error) {
+	var base *fstree.Path
+	if shortcut != 0 {
+		dir, ok := d.shortcuts.Load(shortcut)
+		if !ok {
+			return nil, fmt.Errorf("shortcut %d is not known", shortcut)
 		}
-		return fd, err
+		base = dir.(*fstree.Path)
 	}
+	if len(text) > maxPath {
+		return nil, fmt.Errorf("path of %d bytes", len(text))
+	}
+	p.Index = &d.index
+	return p.Parse(base, string(text), isDir)
 }
 
-// gone tells whether err means that a name is not there any more, or is something else by now.
-func gone(err error) bool {
-	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ENOTDIR) || errors.Is(err, unix.ELOOP) || errors.Is(err, unix.ESTALE)
+func ignoreGone(err error) error {
+	if fstree.Gone(err) {
+		return nil
+	}
+	return err
 }

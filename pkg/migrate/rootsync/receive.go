@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
+	"time"
 
 	"github.com/klauspost/compress/zstd"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -22,10 +25,13 @@ type Receiver struct {
 	root int // below a private mount: nodev, nosuid, noexec
 	room *room
 	sums digests
+	dirs directories
 
 	keepInodes bool
 	numbers    numbering
 	uncached   bool
+	ids        fstree.IDRange
+	privileged bool
 
 	mu       sync.Mutex
 	changed  *sync.Cond
@@ -33,13 +39,13 @@ type Receiver struct {
 	ahead    map[uint64]bool // and these
 	err      error
 	park     *parking
-	basis    *basis.Library      // see Offer; nil: nothing
-	times    map[string]int64    // mtime of each directory as the source has it
-	touched  map[string]struct{} // directories whose mtime our own writing has moved in this round
-	syncDirs map[string]struct{} // directories that were changed since the last Sync
-	files    []string            // regular files that were changed since the last Sync
-	rest     bool                // and so was something else, or there were too many
-	cached   []string            // with uncached: all regular files that were changed since the last Sync
+	basis    *basis.Library             // see Offer; nil: nothing
+	times    map[*fstree.Path]time.Time // mtime of each directory as the source has it
+	touched  map[*fstree.Path]struct{}  // directories whose mtime our own writing has moved in this round
+	syncDirs map[*fstree.Path]struct{}  // directories that were changed since the last Sync
+	files    []*fstree.Path             // regular files that were changed since the last Sync
+	rest     bool                       // and so was something else, or there were too many
+	cached   []*fstree.Path             // with uncached: all regular files that were changed since the last Sync
 }
 
 // NewReceiver empties the directory root, which must exist, and writes into it. Close it.
@@ -48,11 +54,12 @@ func NewReceiver(root string, limits Limits) (*Receiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := emptyDir(fd); err != nil {
+	if err := fstree.Empty(fd); err != nil {
 		unix.Close(fd)
 		return nil, fmt.Errorf("empty %s: %w", root, err)
 	}
-	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, uncached: limits.Uncached, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[string]int64{}, touched: map[string]struct{}{}, syncDirs: map[string]struct{}{}}
+	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, uncached: limits.Uncached, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[*fstree.Path]time.Time{}, touched: map[*fstree.Path]struct{}{}, syncDirs: map[*fstree.Path]struct{}{}}
+	r.ids, r.privileged, r.dirs.index.Max = fstree.IDRange{Base: limits.IDBase, Count: limits.IDCount}, limits.Privileged, int(limits.Inodes)
 	r.changed = sync.NewCond(&r.mu)
 	return r, nil
 }
@@ -83,6 +90,13 @@ func openStaging(root string) (int, error) {
 		return -1, fmt.Errorf("open %s: %w", root, err)
 	}
 	return fd, nil
+}
+
+// open opens one entry of the tree.
+func (r *Receiver) open(path *fstree.Path, flags int) (int, error) {
+	c := fstree.NewCursor(r.root)
+	defer c.Close()
+	return c.Open(path, flags)
 }
 
 // Close releases the tree. Nobody may be in Apply any more.
@@ -188,18 +202,18 @@ func (r *Receiver) apply(ctx context.Context, b *vzpb.TreeBatch) error {
 	if err := r.wait(ctx, max(b.After, b.Seq-min(b.Seq, maxAhead))); err != nil {
 		return err
 	}
-	a := applier{r: r, data: payload[:b.DataSize], dir: -1}
+	a := r.applier(payload[:b.DataSize])
 	defer a.close()
 	for _, e := range entries.Entries {
 		if err := a.entry(e); err != nil {
-			return fmt.Errorf("receive %q: %w", e.Path, err)
+			return fmt.Errorf("receive %w", err)
 		}
 	}
 	if len(a.data) > 0 {
 		return fmt.Errorf("batch %d: %d bytes that belong to nothing", b.Seq, len(a.data))
 	}
 	r.sums.set(b.Seq, payload)
-	r.done(b.Seq, &a)
+	r.done(b.Seq, a)
 	return nil
 }
 
@@ -213,12 +227,8 @@ const (
 func (r *Receiver) done(seq uint64, a *applier) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for path := range a.touched {
-		r.touched[path] = struct{}{}
-	}
-	for path, ns := range a.times {
-		r.times[path] = ns
-	}
+	maps.Copy(r.touched, a.touched)
+	maps.Copy(r.times, a.times)
 	if r.rest = r.rest || a.rest || len(r.files)+len(a.files) > fewFiles; !r.rest {
 		r.files = append(r.files, a.files...)
 	}
@@ -285,21 +295,21 @@ func (r *Receiver) EndRound(ctx context.Context, last uint64) error {
 	if err := r.renumber(); err != nil {
 		return err
 	}
-	for path := range r.touched {
-		ns, ok := r.times[path]
+	touched := slices.Collect(maps.Keys(r.touched))
+	fstree.SortPaths(touched)
+	c := fstree.NewCursor(r.root)
+	defer c.Close()
+	for _, path := range touched {
+		mtime, ok := r.times[path]
 		if !ok {
 			continue
 		}
-		fd, err := beneath(r.root, path, unix.O_RDONLY|unix.O_DIRECTORY)
-		if gone(err) {
-			continue // removed after it was written into
-		}
+		fd, err := c.To(path)
 		if err == nil {
-			err = setTimes(fd, ns)
-			unix.Close(fd)
+			err = fstree.File{FD: fd}.SetMtime(mtime)
 		}
-		if err != nil {
-			return fmt.Errorf("times of %q: %w", path, err)
+		if ignoreGone(err) != nil { // else it was removed after it was written into
+			return fmt.Errorf("times of %v: %w", path, err)
 		}
 	}
 	if r.rest = r.rest || len(r.touched) > fewFiles; !r.rest {
@@ -323,7 +333,7 @@ func (r *Receiver) Sync(ctx context.Context) error {
 func (r *Receiver) sync(ctx context.Context) error {
 	r.mu.Lock()
 	files, rest, dirs := r.files, r.rest, r.syncDirs
-	r.files, r.rest, r.syncDirs = nil, false, map[string]struct{}{}
+	r.files, r.rest, r.syncDirs = nil, false, map[*fstree.Path]struct{}{}
 	r.mu.Unlock()
 	if rest {
 		if err := unix.Syncfs(r.root); err != nil {
@@ -342,20 +352,20 @@ func (r *Receiver) sync(ctx context.Context) error {
 	return g.Wait()
 }
 
-func (r *Receiver) syncFile(ctx context.Context, path string) error {
+func (r *Receiver) syncFile(ctx context.Context, path *fstree.Path) error {
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	fd, err := beneath(r.root, path, unix.O_RDONLY|unix.O_NONBLOCK)
-	if gone(err) {
+	fd, err := r.open(path, unix.O_RDONLY)
+	if fstree.Gone(err) {
 		return nil // removed since: its directory is synced
 	}
 	if err != nil {
-		return fmt.Errorf("sync %q: %w", path, err)
+		return fmt.Errorf("sync %v: %w", path, err)
 	}
 	defer unix.Close(fd)
 	if err := unix.Fsync(fd); err != nil {
-		return fmt.Errorf("sync %q: %w", path, err)
+		return fmt.Errorf("sync %v: %w", path, err)
 	}
 	return nil
 }

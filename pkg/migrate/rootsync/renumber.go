@@ -8,10 +8,11 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/proto/vzpb"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // renumber copies each misplaced entry to its own number, if that is free by now. Called with mu held, when no batch is being applied.
@@ -30,7 +31,7 @@ func (r *Receiver) renumber() error {
 			if m := n.misplaced[have]; m != nil {
 				moved, err := r.relocate(have, m, false)
 				if err != nil {
-					return fmt.Errorf("give %q its inode number: %w", m.paths[0], err)
+					return fmt.Errorf("give %v its inode number: %w", m.paths[0], err)
 				}
 				progress = progress || moved
 			}
@@ -39,7 +40,7 @@ func (r *Receiver) renumber() error {
 			if blocker := n.misplaced[m.want]; !progress && blocker != nil && !stepped[blocker] {
 				stepped[blocker], progress = true, true
 				if _, err := r.relocate(m.want, blocker, true); err != nil {
-					return fmt.Errorf("give %q its inode number: %w", m.paths[0], err)
+					return fmt.Errorf("give %v its inode number: %w", m.paths[0], err)
 				}
 			}
 		}
@@ -60,8 +61,8 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 		return true, nil
 	}
 	m.paths = paths
-	dir, name := split(paths[0])
-	parent, err := beneath(r.root, dir, unix.O_RDONLY|unix.O_DIRECTORY)
+	dir, name := paths[0].Parent(), paths[0].Name()
+	parent, err := r.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return false, err
 	}
@@ -95,9 +96,10 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 }
 
 // namesOf returns those of paths that still lead to an inode.
-func (r *Receiver) namesOf(inode uint64, paths []string) (names []string, st unix.Stat_t) {
-	for _, path := range slices.Compact(slices.Sorted(slices.Values(paths))) {
-		fd, err := beneath(r.root, path, unix.O_PATH)
+func (r *Receiver) namesOf(inode uint64, paths []*fstree.Path) (names []*fstree.Path, st unix.Stat_t) {
+	fstree.SortPaths(paths)
+	for _, path := range slices.CompactFunc(slices.Clone(paths), func(a, b *fstree.Path) bool { return *a == *b }) {
+		fd, err := r.open(path, unix.O_PATH)
 		if err != nil {
 			continue
 		}
@@ -111,9 +113,9 @@ func (r *Receiver) namesOf(inode uint64, paths []string) (names []string, st uni
 }
 
 // relink makes path a name of what is called name in parent.
-func (r *Receiver) relink(parent int, name, path string) error {
-	dir, base := split(path)
-	other, err := beneath(r.root, dir, unix.O_RDONLY|unix.O_DIRECTORY)
+func (r *Receiver) relink(parent int, name string, path *fstree.Path) error {
+	dir, base := path.Parent(), path.Name()
+	other, err := r.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
 		return err
 	}
@@ -131,12 +133,11 @@ func makeLike(parent int, old, name string, st *unix.Stat_t) error {
 	case unix.S_IFDIR:
 		return unix.Mkdirat(parent, name, 0o700)
 	case unix.S_IFLNK:
-		buf := make([]byte, maxPath)
-		n, err := unix.Readlinkat(parent, old, buf)
+		target, err := fstree.Readlink(parent, old)
 		if err != nil {
 			return err
 		}
-		return unix.Symlinkat(string(buf[:n]), parent, name)
+		return unix.Symlinkat(target, parent, name)
 	default:
 		return unix.Mknodat(parent, name, kind|0o600, int(st.Rdev))
 	}
@@ -145,20 +146,20 @@ func makeLike(parent int, old, name string, st *unix.Stat_t) error {
 // takeOver gives the entry name the content and metadata of old.
 func takeOver(parent int, old, name string, st *unix.Stat_t) error {
 	kind := st.Mode & unix.S_IFMT
-	read, write := uint64(unix.O_PATH), uint64(unix.O_PATH)
+	read, write := unix.O_PATH, unix.O_PATH
 	switch kind {
 	case unix.S_IFDIR:
 		read, write = unix.O_RDONLY, unix.O_RDONLY
 	case unix.S_IFREG:
 		read, write = unix.O_RDONLY, unix.O_WRONLY
 	}
-	from, err := beneath(parent, old, read)
+	from, err := fstree.OpenBeneath(parent, old, read)
 	if err != nil {
 		return err
 	}
 	src := os.NewFile(uintptr(from), old)
 	defer src.Close()
-	to, err := beneath(parent, name, write)
+	to, err := fstree.OpenBeneath(parent, name, write)
 	if err != nil {
 		return err
 	}
@@ -173,15 +174,10 @@ func takeOver(parent int, old, name string, st *unix.Stat_t) error {
 	if err != nil {
 		return err
 	}
-	var a applier
-	e, only := &vzpb.TreeEntry{Mode: st.Mode, Uid: st.Uid, Gid: st.Gid}, read == unix.O_PATH
-	if e.Xattrs, err = a.xattrs.read(from, only); err != nil {
-		return err
-	}
-	if err := a.setMeta(to, only, false, e); err != nil {
-		return err
-	}
-	return unix.UtimesNanoAt(parent, name, timesOf(st.Mtim.Nano()), unix.AT_SYMLINK_NOFOLLOW)
+	attributes := fstree.Attributes{Privileged: true}
+	xattrs, err := attributes.Read(fstree.File{FD: from, PathOnly: read == unix.O_PATH})
+	made := fstree.File{FD: to, PathOnly: write == unix.O_PATH}
+	return errors.Join(err, made.SetOwnerAndMode(st.Uid, st.Gid, st.Mode), attributes.Replace(made, xattrs), made.SetMtime(time.Unix(st.Mtim.Unix())))
 }
 
 func moveEntries(from, to *os.File) error {
@@ -194,9 +190,8 @@ func moveEntries(from, to *os.File) error {
 
 // copyData keeps holes.
 func copyData(from, to *os.File, size int64) error {
-	holes := holeFinder{fd: int(from.Fd())}
-	for at := int64(0); at < size && !holes.covers(at, size); at = holes.end {
-		if _, err := io.Copy(io.NewOffsetWriter(to, holes.start), io.NewSectionReader(from, holes.start, holes.end-holes.start)); err != nil {
+	for _, x := range (fstree.File{FD: int(from.Fd())}).Extents(size) {
+		if _, err := io.Copy(io.NewOffsetWriter(to, x.Offset), io.NewSectionReader(from, x.Offset, x.Length)); err != nil {
 			return err
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"sync/atomic"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -41,7 +42,7 @@ func (w *worker) likely(n *node, size int64) bool {
 	if w.s.known == nil {
 		return false
 	}
-	_, ok := w.s.known.hints[hint{uint32(size), n.meta.mtimeNs}]
+	_, ok := w.s.known.hints[hint{uint32(size), n.meta.mtime.Nano()}]
 	if !ok {
 		_, ok = w.s.known.hints[hint{uint32(size), 0}]
 	}
@@ -61,18 +62,18 @@ func (w *worker) name(n *node, content []byte) []byte {
 }
 
 // namePart does that for a part of a large file of which the target has nothing yet, and notes its blocks in the index.
-func (w *worker) namePart(fd int, n *node, off, end int64) ([]byte, error) {
+func (w *worker) namePart(f fstree.File, n *node, off, end int64) ([]byte, error) {
 	if !w.likely(n, end-off) {
 		return nil, nil
 	}
 	log := n.file.blockLog
-	blocks := n.file.blocks[off>>log : blocksOf(end, log)]
+	blocks := n.file.blocks(off, end)
 	for _, b := range blocks {
 		if b != zeros {
 			return nil, nil
 		}
 	}
-	if holes := (holeFinder{fd: fd}); holes.covers(off, end) {
+	if f.NextData(off, end) == end {
 		return nil, nil
 	}
 	if w.buf == nil {
@@ -82,7 +83,7 @@ func (w *worker) namePart(fd int, n *node, off, end int64) ([]byte, error) {
 	sum := blake3.New()
 	for at := off; at < end; {
 		p := w.buf[:min(int64(len(w.buf)), end-at)]
-		if got, err := preadFull(fd, p, at); err != nil || got < len(p) {
+		if got, err := preadFull(f.FD, p, at); err != nil || got < len(p) {
 			return nil, err // it shrank: who reads it next sees that, too
 		}
 		_, _ = sum.Write(p) // a hasher never fails
@@ -103,17 +104,16 @@ func (w *worker) namePart(fd int, n *node, off, end int64) ([]byte, error) {
 // namedPart sends a part by its name.
 func (w *worker) namedPart(ctx context.Context, it *item, digest []byte, off, end int64) error {
 	f := it.n.file
-	w.p.add(&vzpb.TreeEntry{
-		Action: vzpb.TreeAction_TREE_ACTION_WRITE, Path: []byte(it.path), Extents: []uint64{uint64(off), uint64(end-off) * 2}, Known: digest,
-	})
-	from, to := int(off>>f.blockLog), blocksOf(end, f.blockLog)
-	w.p.changed = append(w.p.changed, change{file: f, from: from, to: to})
+	w.p.add(w.r.entry(it.path(), &vzpb.TreeEntry{
+		Action: vzpb.TreeAction_TREE_ACTION_WRITE, Extents: []uint64{uint64(off), uint64(end-off) * 2}, Known: digest,
+	}))
+	w.p.changed = append(w.p.changed, change{file: f, from: off, to: end})
 	w.r.reused.Add(uint64(end - off))
 	w.s.meter.bytes.Add(uint64(end - off))
 	atomic.StoreUint32(&it.wrote, 1)
 	err := w.p.flush(ctx)
 	if err != nil { // the index has what was not sent
-		f.forget(from, to)
+		f.forget(off, end)
 	}
 	return err
 }
@@ -156,7 +156,7 @@ func (a *applier) reuse(e *vzpb.TreeEntry) (data []byte, list []uint64, err erro
 		return nil, nil, err
 	}
 	x := extents{data: p[:0]}
-	x.split(p, false)
+	x.split(0, p, false)
 	if len(x.list) > 0 {
 		x.list[0] += e.Extents[0]
 	}

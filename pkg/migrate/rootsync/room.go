@@ -1,12 +1,12 @@
 package rootsync
 
 import (
-	"errors"
+	"context"
 	"fmt"
 	"math"
 	"sync"
 
-	"golang.org/x/sys/unix"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // Limits are what a stream may make on this host. 0 is no limit.
@@ -17,6 +17,10 @@ type Limits struct {
 	OwnFileSystem bool
 	// Uncached: [Receiver.Sync] drops what was written from the page cache, so that the receiver's cgroup does not stay its owner.
 	Uncached bool
+	// IDBase and IDCount are the container's user and group IDs; a count of 0 is all. No file gets set-id bits or capabilities of another ID.
+	IDBase, IDCount uint32
+	// Privileged allows the attributes of [Sender.Privileged].
+	Privileged bool
 }
 
 // LimitError says that the stream wants more than was reserved.
@@ -68,11 +72,11 @@ func (r *room) take(n Limits) error {
 	if r.used.Bytes <= r.limits.Bytes && r.used.Inodes <= r.limits.Inodes {
 		return nil
 	}
-	used, err := measure(r.root)
+	used, err := fstree.Measure(context.Background(), r.root)
 	if err != nil {
 		return fmt.Errorf("measure the tree: %w", err)
 	}
-	r.used = Limits{Bytes: used.Bytes + n.Bytes, Inodes: used.Inodes + n.Inodes}
+	r.used = Limits{Bytes: used.Bytes + n.Bytes, Inodes: used.Inodes - 1 + n.Inodes} // the root was there
 	switch {
 	case r.used.Bytes > r.limits.Bytes:
 		return &LimitError{"bytes", r.limits.Bytes}
@@ -80,49 +84,4 @@ func (r *room) take(n Limits) error {
 		return &LimitError{"files", r.limits.Inodes}
 	}
 	return nil
-}
-
-// measure adds up what is below an opened directory. Files that come and go meanwhile may be missed.
-func measure(dirfd int) (sum Limits, err error) {
-	seen := map[inode]bool{}
-	var dir func(parent int, name string) error
-	dir = func(parent int, name string) error {
-		fd, err := beneath(parent, name, unix.O_RDONLY|unix.O_DIRECTORY)
-		if err != nil {
-			return ignoreGone(err)
-		}
-		defer unix.Close(fd)
-		buf := make([]byte, 32<<10)
-		for {
-			n, err := unix.Getdents(fd, buf)
-			if err != nil || n <= 0 {
-				return err
-			}
-			_, _, names := unix.ParseDirent(buf[:n], -1, nil)
-			for _, name := range names {
-				var st unix.Stat_t
-				if err := unix.Fstatat(fd, name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-					if errors.Is(err, unix.ENOENT) {
-						continue
-					}
-					return err
-				}
-				if id := (inode{st.Dev, st.Ino}); st.Nlink > 1 && st.Mode&unix.S_IFMT != unix.S_IFDIR {
-					if seen[id] {
-						continue
-					}
-					seen[id] = true
-				}
-				sum.Inodes++
-				sum.Bytes += uint64(st.Blocks) * 512
-				if st.Mode&unix.S_IFMT == unix.S_IFDIR {
-					if err := dir(fd, name); err != nil {
-						return err
-					}
-				}
-			}
-		}
-	}
-	err = dir(dirfd, "")
-	return sum, err
 }

@@ -1,9 +1,7 @@
 package rootsync
 
 import (
-	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"runtime"
 	"slices"
@@ -11,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // racyWindow: a time stamp younger than this at the start of a look does not prove that nothing changed since.
@@ -18,16 +18,15 @@ const racyWindow = time.Second
 
 // changes are what a look at the tree found, before they are brought into an order.
 type changes struct {
-	deleted []string // names that the target has and the source has not, or has as something else
-	nodes   []*node  // entries to send
+	deleted []*fstree.Path // names that the target has and the source has not, or has as something else
+	nodes   []*node        // entries to send
 	lost    []lostFile
 	bytes   uint64 // of content in nodes
-	seen    uint64 // entries that were looked at
 }
 
 // lostFile is a large file that lost a name: it may have got another one.
 type lostFile struct {
-	path  string
+	path  *fstree.Path
 	inode inode
 	file  *file
 }
@@ -36,7 +35,6 @@ type lostFile struct {
 type look struct {
 	s     *Sender
 	ctx   context.Context
-	dev   uint64
 	round uint32
 	racy  int64 // ctime in ns from which on an entry is racy
 	force map[inode]bool
@@ -62,21 +60,22 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 		}
 	}
 	s.round++
-	w := &look{
-		s: s, ctx: ctx, dev: st.Dev, round: s.round, racy: time.Now().Add(-racyWindow).UnixNano(),
-		slots: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1)),
-	}
-	all := dirty.Lost || !s.complete
+	w := &look{s: s, ctx: ctx, round: s.round, racy: time.Now().Add(-racyWindow).UnixNano(), slots: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1))}
+	changed, open := dirty.inodes(st.Dev)
+	all := dirty.Lost || !s.complete || slices.Contains(dirty.Trees, "")
 	if all || len(dirty.Trees) > 0 { // a look at a tree comes upon them by itself
 		w.force = s.inodes(dirty.Names)
-		for _, i := range dirty.Inodes {
-			w.force[inode{st.Dev, i}] = true
+		for _, i := range changed {
+			w.force[i] = true
 		}
 	}
+	c := fstree.NewCursor(s.root)
+	defer c.Close()
 	if all {
-		w.everything(&st)
+		w.entry(s.index, &st, false)
+		w.tree(c, s.index)
 	} else {
-		w.some(dirty, &st)
+		w.some(c, s.wanted(dirty, changed, open), &st)
 	}
 	w.wait.Wait()
 	if w.err != nil {
@@ -85,139 +84,113 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 	return &w.out, nil
 }
 
-func (w *look) everything(st *unix.Stat_t) {
-	w.entry("", w.s.index, st, false)
-	fd, err := unix.Openat(w.s.root, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		w.fail(fmt.Errorf("look at the root: %w", err))
-		return
-	}
-	w.dir(fd, "", w.s.index)
+// place is a name in a directory of the index, which need not know it. The zero value is the root.
+type place struct {
+	dir  *node
+	name string
 }
 
-// some looks at what the tracker named, what the last round could not deliver, and the directories that these are in: their times have
-// moved.
-func (w *look) some(d Dirty, root *unix.Stat_t) {
-	type todo struct{ forced, tree bool }
-	list := make(map[string]todo, 2*len(d.Names))
-	add := func(path string, forced, tree bool) {
-		t := list[path]
-		list[path] = todo{t.forced || forced, t.tree || tree}
-		if path != "" {
-			dir, _ := split(path)
-			if _, ok := list[dir]; !ok {
-				list[dir] = todo{}
+func placeOf(n *node) place {
+	if n.parent == nil {
+		return place{}
+	}
+	return place{n.parent, n.name()}
+}
+
+// todo is a place to look at.
+type todo struct {
+	place
+	path         *fstree.Path
+	forced, tree bool
+}
+
+// wanted lists what the tracker named, what the last round could not deliver, and the directories that these are in: their times have moved.
+// A directory comes before what is in it.
+func (s *Sender) wanted(d Dirty, changed, open []inode) []todo {
+	var list []todo
+	listed := make(map[place]int, 2*len(d.Names))
+	at := func(p place) *todo {
+		if _, ok := listed[p]; !ok {
+			t := todo{place: p}
+			if p.dir != nil {
+				t.path = p.dir.path().Join(p.name)
 			}
+			listed[p], list = len(list), append(list, t)
+		}
+		return &list[listed[p]]
+	}
+	add := func(p place, forced, tree bool) {
+		t := at(p)
+		if t.forced, t.tree = t.forced || forced, t.tree || tree; p.dir != nil {
+			at(placeOf(p.dir))
 		}
 	}
-	for _, p := range d.Names {
+	for _, path := range d.Names {
+		add(s.index.find(path), true, false)
+	}
+	for _, path := range d.Trees {
+		add(s.index.find(path), true, true)
+	}
+	for _, p := range s.undelivered {
 		add(p, true, false)
 	}
-	for _, p := range d.Trees {
-		add(p, true, true)
-	}
-	for _, p := range w.s.undelivered {
-		add(p, true, false)
-	}
-	for _, i := range d.Inodes {
-		for n := w.s.names[inode{w.dev, i}]; n != nil; n = n.next {
-			add(n.path(), true, false)
+	for k, i := range slices.Concat(changed, open) {
+		for n := s.names[i]; n != nil; n = n.next {
+			add(placeOf(n), k < len(changed), false)
 		}
 	}
-	for _, i := range d.Open {
-		for n := w.s.names[inode{w.dev, i}]; n != nil; n = n.next {
-			add(n.path(), false, false)
-		}
-	}
-	paths := make([]string, 0, len(list))
-	for p := range list {
-		paths = append(paths, p)
-	}
-	slices.Sort(paths)
-	for _, p := range paths {
-		if p == "" {
-			if list[p].tree {
-				w.everything(root)
-				return
-			}
-			w.entry("", w.s.index, root, list[p].forced)
-			continue
-		}
+	fstree.Sort(list, func(t *todo) *fstree.Path { return t.path })
+	return list
+}
+
+func (w *look) some(c *fstree.Cursor, list []todo, root *unix.Stat_t) {
+	for _, t := range list {
 		if err := w.ctx.Err(); err != nil {
 			w.fail(err)
 			return
 		}
-		w.name(p, list[p].forced, list[p].tree)
+		if t.dir == nil {
+			w.entry(w.s.index, root, t.forced)
+		} else if err := w.name(c, t); err != nil {
+			w.fail(fmt.Errorf("look at %v: %w", t.path, err))
+		}
 	}
 }
 
 // name looks at one name. What it is in was looked at before.
-func (w *look) name(path string, forced, tree bool) {
-	n, last, unknown := w.s.index.find(path)
-	if n == nil {
-		if !last.meta.dir() {
-			return // what has that name now was looked at
-		}
-		// The first unknown name on the way: with it everything below is new.
-		path = unknown
-	} else if n.round == w.round && !tree {
-		return
+func (w *look) name(c *fstree.Cursor, t todo) error {
+	n := t.dir.children[t.name]
+	if t.dir.dropped || !t.dir.meta.dir() || n != nil && n.round == w.round && !t.tree {
+		return nil // what has that name now was looked at
 	}
-	dir, name := split(path)
-	parent, err := beneath(w.s.root, dir, unix.O_PATH|unix.O_DIRECTORY)
+	var st unix.Stat_t
+	dir, err := c.To(t.dir.path())
 	if err == nil {
-		defer unix.Close(parent)
-		var st unix.Stat_t
-		if err = unix.Fstatat(parent, name, &st, unix.AT_SYMLINK_NOFOLLOW); err == nil {
-			w.found(parent, path, name, n, last, &st, forced, tree)
-			return
-		}
+		err = unix.Fstatat(dir, t.name, &st, unix.AT_SYMLINK_NOFOLLOW)
 	}
-	if !gone(err) {
-		w.fail(fmt.Errorf("look at %q: %w", path, err))
-		return
-	}
-	if n != nil {
-		delete(n.parent.children, n.name)
-		w.deleted(n, path)
-	}
-}
-
-func (w *look) found(parent int, path, name string, n, last *node, st *unix.Stat_t, forced, tree bool) {
-	if n == nil {
-		n = &node{name: name, parent: last}
-		if last.children == nil {
-			last.children = make(map[string]*node)
-		}
-		last.children[name] = n
-		tree = true
-	}
-	dir, _ := split(path)
-	if n.round != w.round { // a look at the tree around it may have been there
-		isNew := w.entry(dir, n, st, forced)
-		tree = tree || isNew
-	}
-	if !tree || !n.meta.dir() || st.Dev != w.dev {
-		return
-	}
-	fd, err := unix.Openat(parent, name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
-	if gone(err) {
-		n.seq = 0
-		w.retry(n)
-		return
+	if fstree.Gone(err) && n != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.drop(n)
 	}
 	if err != nil {
-		w.fail(fmt.Errorf("look at %q: %w", path, err))
-		return
+		return ignoreGone(err)
 	}
-	w.dir(fd, path, n)
-	w.wait.Wait() // the next name may be below this one
+	if n == nil {
+		n = t.dir.add(t.name)
+	}
+	isNew := n.round != w.round && w.entry(n, &st, t.forced) // a look at the tree around it may have been there
+	if n.meta.dir() && (t.tree || isNew) {
+		w.tree(c, n)
+		w.wait.Wait() // the next name may be below this one
+	}
+	return nil
 }
 
 func (s *Sender) inodes(paths []string) map[inode]bool {
 	out := make(map[inode]bool, len(paths))
 	for _, p := range paths {
-		fd, err := beneath(s.root, p, unix.O_PATH)
+		fd, err := fstree.OpenBeneath(s.root, "./"+p, unix.O_PATH)
 		if err != nil {
 			continue
 		}
@@ -238,39 +211,35 @@ func (w *look) fail(err error) {
 	}
 }
 
-// deleted notes that the target must remove n, which is not in the index any more.
-func (w *look) deleted(n *node, path string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.remove(n, path)
-}
-
-func (w *look) remove(n *node, path string) {
-	w.out.deleted = append(w.out.deleted, path)
-	w.lose(n, path)
+// drop takes n out of the index, and notes that the target must remove it. Called with mu held.
+func (w *look) drop(n *node) {
+	delete(n.parent.children, n.name())
+	w.out.deleted = append(w.out.deleted, n.path())
+	w.lose(n)
 }
 
 // lose takes n and what is below it out of the names, and remembers the large files: they may have got other ones. Called with mu held.
-func (w *look) lose(n *node, path string) {
-	w.s.dropName(n)
-	if f := n.file; f != nil && f.blockLog != 0 && n.meta.nlink == 1 {
-		w.out.lost = append(w.out.lost, lostFile{path, n.meta.inode(), f})
-	}
-	for _, c := range n.children {
-		w.lose(c, join(path, c.name))
-	}
+func (w *look) lose(n *node) {
+	n.walk(func(n *node) {
+		n.dropped = true
+		w.s.dropName(n)
+		if f := n.file; f != nil && f.blockLog != 0 && n.meta.nlink == 1 {
+			w.out.lost = append(w.out.lost, lostFile{n.path(), n.meta.inode(), f})
+		}
+	})
 }
 
 // retry has the next round look at n again, whatever the tracker says.
 func (w *look) retry(n *node) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	n.seq = 0
 	w.s.again = append(w.s.again, n)
 }
 
-// entry compares one entry of the directory dir with the index and notes a change. It tells whether there is something else under the
-// name than before, so that nothing is known of what is below. The path is only put together for a change.
-func (w *look) entry(dir string, n *node, st *unix.Stat_t, forced bool) (isNew bool) {
+// entry compares one entry with the index and notes a change. It tells whether there is something else under the name than before, so that
+// nothing is known of what is below.
+func (w *look) entry(n *node, st *unix.Stat_t, forced bool) (isNew bool) {
 	m := metaOf(st)
 	forced = forced || w.force[m.inode()]
 	same := n.seq != 0 && n.meta == m
@@ -285,11 +254,10 @@ func (w *look) entry(dir string, n *node, st *unix.Stat_t, forced bool) (isNew b
 		// Another thing under the same name. What the target has below a directory must go first.
 		isNew = true
 		if n.meta.dir() {
-			w.remove(n, join(dir, n.name))
-		} else {
-			w.lose(n, join(dir, n.name))
+			w.out.deleted = append(w.out.deleted, n.path())
 		}
-		n.children, n.file = nil, nil
+		w.lose(n)
+		n.children, n.file, n.dropped = nil, nil, false
 	}
 	n.meta, n.same, n.racy, n.round = m, same && !n.racy, m.ctimeNs >= w.racy, w.round
 	if isNew && !m.dir() {
@@ -305,113 +273,85 @@ func (w *look) entry(dir string, n *node, st *unix.Stat_t, forced bool) (isNew b
 	return isNew
 }
 
-// dir walks an opened directory and closes it.
-func (w *look) dir(fd int, path string, n *node) {
-	defer unix.Close(fd)
-	if err := w.ctx.Err(); err != nil {
-		w.fail(err)
-		return
-	}
-	if n.children == nil {
-		n.children = make(map[string]*node)
-	}
-	subdirs, seen, err := w.entries(fd, path, n)
-	if err != nil {
-		if !gone(err) {
-			w.fail(fmt.Errorf("look at %q: %w", path, err))
+// tree looks at everything below a directory, and shares the work where it branches.
+func (w *look) tree(c *fstree.Cursor, top *node) {
+	buf := make([]byte, 32<<10)
+	for stack := []*node{top}; len(stack) > 0; {
+		if err := w.ctx.Err(); err != nil {
+			w.fail(err)
+			return
 		}
-		n.seq = 0
-		w.retry(n)
-		return
-	}
-	w.mu.Lock()
-	w.out.seen += uint64(seen)
-	if seen != len(n.children) {
-		for name, c := range n.children {
-			if c.round != w.round {
-				delete(n.children, name)
-				w.remove(c, join(path, name))
-			}
+		n := stack[len(stack)-1]
+		if stack = stack[:len(stack)-1]; len(stack) > 0 && w.fork(c, n) {
+			continue
 		}
-	}
-	w.mu.Unlock()
-	for _, c := range subdirs {
-		sub, err := unix.Openat(fd, c.name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC|unix.O_NOATIME, 0)
+		subdirs, err := w.dir(c, n, buf)
 		if err != nil {
-			if !gone(err) {
-				w.fail(fmt.Errorf("look at %q: %w", join(path, c.name), err))
+			if !fstree.Gone(err) {
+				w.fail(fmt.Errorf("look at %v: %w", n.path(), err))
 			}
-			c.seq = 0
-			w.retry(c)
-			continue
+			w.retry(n)
 		}
-		var st unix.Stat_t
-		if err := unix.Fstat(sub, &st); err != nil || st.Ino != c.meta.ino || st.Dev != c.meta.dev {
-			unix.Close(sub)
-			c.seq = 0 // replaced since the look: the next round will know it as new
-			w.retry(c)
-			continue
-		}
-		select {
-		case w.slots <- struct{}{}:
-			w.wait.Go(func() {
-				w.dir(sub, join(path, c.name), c)
-				<-w.slots
-			})
-		default:
-			w.dir(sub, join(path, c.name), c)
-		}
+		stack = append(stack, subdirs...)
 	}
 }
 
-// entries looks at every name in a directory and returns the directories to descend into.
-func (w *look) entries(fd int, path string, n *node) (subdirs []*node, seen int, err error) {
-	buf := make([]byte, 32<<10)
-	for {
-		got, err := unix.Getdents(fd, buf)
-		if err == unix.EINTR {
+// fork has another goroutine look below n, if a processor is free.
+func (w *look) fork(c *fstree.Cursor, n *node) bool {
+	select {
+	case w.slots <- struct{}{}:
+	default:
+		return false
+	}
+	own, err := c.Fork(n.path())
+	if err != nil { // the caller will find out
+		<-w.slots
+		return false
+	}
+	w.wait.Go(func() {
+		w.tree(own, n)
+		own.Close()
+		<-w.slots
+	})
+	return true
+}
+
+// dir looks at every name in a directory and returns the directories to descend into.
+func (w *look) dir(c *fstree.Cursor, n *node, buf []byte) (subdirs []*node, err error) {
+	fd, err := c.To(n.path())
+	if err != nil {
+		return nil, err
+	}
+	var st unix.Stat_t
+	if err := unix.Fstat(fd, &st); err != nil || n.meta.inode() != (inode{st.Dev, st.Ino}) {
+		return nil, unix.ESTALE // replaced since the look: the next round will know it as new
+	}
+	names, err := fstree.ReadNames(fd, buf)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range names {
+		if err := unix.Fstatat(fd, name, &st, unix.AT_SYMLINK_NOFOLLOW); fstree.Gone(err) {
 			continue
+		} else if err != nil {
+			return nil, err
 		}
-		if err != nil {
-			return nil, 0, err
+		child := n.children[name]
+		if child == nil {
+			child = n.add(name)
 		}
-		if got == 0 {
-			return subdirs, seen, nil
-		}
-		for rest := buf[:got]; len(rest) > 0; {
-			const nameAt = 19 // ino u64, off u64, reclen u16, type u8, name
-			size := binary.NativeEndian.Uint16(rest[16:])
-			raw := rest[nameAt:size]
-			rest = rest[size:]
-			raw = raw[:bytes.IndexByte(raw, 0)]
-			if len(raw) <= 2 && (string(raw) == "." || string(raw) == "..") {
-				continue
-			}
-			c, known := n.children[string(raw)] // no allocation
-			if !known {
-				c = &node{name: string(raw), parent: n}
-			}
-			var st unix.Stat_t
-			if err := unix.Fstatat(fd, c.name, &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
-				if gone(err) {
-					continue
-				}
-				return nil, 0, err
-			}
-			if c.round == w.round {
-				// It was named itself, or the directory changes while it is read and shows a name twice.
-				if c.meta.dir() && st.Dev == w.dev && !slices.Contains(subdirs, c) {
-					subdirs = append(subdirs, c)
-				}
-				continue
-			}
-			n.children[c.name] = c
-			seen++
-			w.entry(path, c, &st, false)
-			// A mount inside the root is not part of it: its content stays where it is.
-			if c.meta.dir() && st.Dev == w.dev {
-				subdirs = append(subdirs, c)
-			}
+		if child.round != w.round { // else it was named itself, or the directory changes while it is read and shows a name twice
+			w.entry(child, &st, false)
 		}
 	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, child := range n.children {
+		if child.round != w.round {
+			w.drop(child)
+		} else if child.meta.dir() {
+			subdirs = append(subdirs, child)
+		}
+	}
+	return subdirs, nil
 }

@@ -1,17 +1,19 @@
 package rootsync
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -37,12 +39,13 @@ type Sender struct {
 	hashes  atomic.Int64 // in the index
 
 	keepInodes bool
+	privileged bool
 	hashBudget int64
 
 	// complete: a look at the whole tree has been delivered, so that the tracker's word is enough.
 	complete    bool
-	undelivered []string // names that the last round could not send
-	pending     []string // deletions that got lost with the connection
+	undelivered []place        // names that the last round could not send
+	pending     []*fstree.Path // deletions that got lost with the connection
 
 	mu      sync.Mutex
 	seq     uint64 // of the last batch
@@ -96,11 +99,21 @@ type Sent struct {
 // item is an entry to be sent.
 type item struct {
 	n     *node
-	path  string
-	link  *node  // of a hard link: the name that has the content
-	large bool   // a regular file that is sent in parts
-	skip  bool   // the target has no directory for it: that could not be sent
-	wrote uint32 // atomic: of a large file: some of it was sent
+	link  *node   // of a hard link: the name that has the content
+	parts []int64 // of a large file: where those begin that have data, here or at the target
+	large bool    // a regular file that is sent in parts
+	skip  bool    // the target has no directory for it: that could not be sent
+	wrote uint32  // atomic: of a large file: some of it was sent
+}
+
+func (it *item) path() *fstree.Path { return it.n.path() }
+
+// failed names the entry in an error.
+func (it *item) failed(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("send %v: %w", it.path(), err)
 }
 
 // Round sends what has changed since the former round, over all lanes; it does not wait for the receiver. Entries that vanish or change
@@ -116,21 +129,23 @@ func (s *Sender) Round(ctx context.Context, lanes []Lane, final bool) (Sent, err
 	}
 	s.changed = s.changed[:0]
 	s.meter.begin(uint64(len(c.nodes)+len(c.deleted)), c.bytes)
-	r := &sending{s: s, final: final, lanes: lanes}
+	r := &sending{s: s, final: final, lanes: lanes, shortcuts: fstree.Shortcuts{}}
 	if err := r.run(ctx, c); err != nil {
 		return Sent{}, err
 	}
 	s.complete, s.undelivered, s.known = true, s.undelivered[:0], nil
 	again := s.again
 	s.again = nil
+	linked := map[inode]bool{}
 	for _, n := range again {
-		s.undelivered = append(s.undelivered, n.path()) // of whatever has that name by then
-		for o := s.names[n.meta.inode()]; o != nil; o = o.next {
+		s.undelivered = append(s.undelivered, placeOf(n)) // of whatever has that name by then
+		for o := s.names[n.meta.inode()]; o != nil && !linked[n.meta.inode()]; o = o.next {
 			if o != n && o.seq != 0 { // a link counts as sent, though its file was not
 				o.seq = 0
-				s.undelivered = append(s.undelivered, o.path())
+				s.undelivered = append(s.undelivered, placeOf(o))
 			}
 		}
+		linked[n.meta.inode()] = true
 	}
 	return Sent{Files: r.files.Load() + uint64(len(c.deleted)), Bytes: r.bytes.Load(), Reused: r.reused.Load(), Last: s.seq}, nil
 }
@@ -140,7 +155,7 @@ func (s *Sender) Resume(applied uint64) {
 	for _, c := range s.changed {
 		switch {
 		case c.seq <= applied:
-		case c.deleted != "":
+		case c.deleted != nil:
 			s.pending = append(s.pending, c.deleted)
 		case c.file != nil:
 			c.file.forget(c.from, c.to)
@@ -155,9 +170,9 @@ func (s *Sender) Resume(applied uint64) {
 			switch {
 			case n.file == nil:
 			case n.file.blockLog != 0:
-				n.file.unfinished()
+				s.forgetLast(n.file)
 			case n.file.brought == 0 || n.file.brought > applied: // else only its metadata got lost
-				n.file.forget(0, 1)
+				n.file.whole = unknown
 			}
 		}
 	})
@@ -169,10 +184,11 @@ func (s *Sender) Resume(applied uint64) {
 
 // sending is one round's work.
 type sending struct {
-	s     *Sender
-	final bool
-	lanes []Lane
-	items []item
+	s         *Sender
+	final     bool
+	lanes     []Lane
+	items     []item
+	shortcuts fstree.Shortcuts // all are defined before the lanes begin
 
 	files, bytes, reused atomic.Uint64
 }
@@ -180,10 +196,12 @@ type sending struct {
 func (r *sending) run(ctx context.Context, c *changes) error {
 	r.items = make([]item, 0, len(c.nodes))
 	for _, n := range c.nodes {
-		r.items = append(r.items, item{n: n, path: n.path()})
+		r.items = append(r.items, item{n: n})
 	}
-	r.items = r.s.linkUp(r.items)
-	slices.SortFunc(r.items, func(a, b item) int { return strings.Compare(a.path, b.path) })
+	fstree.Sort(r.items, (*item).path)
+	if r.items = r.s.linkUp(r.items); len(r.items) > len(c.nodes) {
+		fstree.Sort(r.items, (*item).path)
+	}
 	for i := range r.items {
 		it := &r.items[i]
 		it.large = it.n.meta.regular() && it.link == nil && (it.n.meta.size > inlineMax || it.n.file != nil && it.n.file.blockLog != 0)
@@ -275,74 +293,93 @@ func (s *Sender) linkUp(items []item) []item {
 	for id, lead := range leaders {
 		if !listed[lead] { // known to the target, and it did not look changed: it is compared all the same
 			lead.same = lead.seq != 0 && !lead.racy
-			items = append(items, item{n: lead, path: lead.path()})
+			items = append(items, item{n: lead})
 		}
 		if lead.meta.regular() {
 			continue
 		}
 		for o := s.names[id]; o != nil; o = o.next { // anything but a regular file is made anew, and then it is another one
 			if o != lead && !listed[o] {
-				items = append(items, item{n: o, path: o.path(), link: lead})
+				items = append(items, item{n: o, link: lead})
 			}
 		}
 	}
 	return items
 }
 
-// leader chooses among the names of n's inode: one that the target has, else the first by its path.
+// leader chooses among the names of n's inode: one that the target has, and if possible one that was just looked at.
 func (s *Sender) leader(n *node) *node {
 	for o := s.names[n.meta.inode()]; o != nil; o = o.next {
 		if (o.file != nil) != (n.file != nil) {
 			if o.file != nil {
 				n = o
 			}
-		} else if o.round == s.round && (n.round != s.round || o.path() < n.path()) {
+		} else if o.round == s.round && n.round != s.round {
 			n = o
 		}
 	}
 	return n
 }
 
-// head sends what has to be done before anything else: names that go, directories, the beginning of large files.
+// entry gives an entry its path.
+func (r *sending) entry(path *fstree.Path, e *vzpb.TreeEntry) *vzpb.TreeEntry {
+	base, text := path.Split()
+	e.Base, e.Path = r.shortcuts[base], []byte(text)
+	return e
+}
+
+// announce sends an entry of the head, after the shortcuts that its path needs. e may be nil.
+func (r *sending) announce(ctx context.Context, p *packer, path *fstree.Path, e *vzpb.TreeEntry) error {
+	add := func(path *fstree.Path, e *vzpb.TreeEntry) error {
+		err := p.room(ctx, 0)
+		p.add(r.entry(path, e))
+		return err
+	}
+	err := r.shortcuts.Add(path, func(dir *fstree.Path) error {
+		return add(dir, &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_SHORTCUT, Shortcut: r.shortcuts[dir]})
+	})
+	if err != nil || e == nil {
+		return err
+	}
+	return add(path, e)
+}
+
+// head sends what has to be done before anything else: shortcuts, names that go, directories, the beginning of large files.
 func (r *sending) head(ctx context.Context, p *packer, c *changes) error {
 	moved := r.moved(c.lost)
-	for i, l := range moved {
-		if err := p.room(ctx, 0); err != nil {
+	gone := slices.Concat(r.s.pending, c.deleted)
+	fstree.SortPaths(gone)
+	r.s.pending = gone // until all are in batches, from which Resume takes them back
+	for _, m := range slices.SortedFunc(maps.Values(moved), func(a, b move) int { return cmp.Compare(a.number, b.number) }) {
+		if err := r.announce(ctx, p, m.path, &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_PARK, Parked: m.number}); err != nil {
 			return err
 		}
-		p.add(&vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_PARK, Path: []byte(l.from), Parked: uint32(i + 1)})
-		p.changed = append(p.changed, change{deleted: l.from})
+		p.changed = append(p.changed, change{deleted: m.path})
 	}
-	slices.Sort(c.deleted)
-	for _, list := range [][]string{r.s.pending, c.deleted} {
-		for _, path := range list {
-			if err := p.room(ctx, 0); err != nil {
-				return err
-			}
-			p.add(&vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_DELETE, Path: []byte(path)})
-			p.changed = append(p.changed, change{deleted: path})
+	for _, path := range gone {
+		if err := r.announce(ctx, p, path, &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_DELETE}); err != nil {
+			return err
 		}
+		p.changed = append(p.changed, change{deleted: path})
 	}
 	r.s.pending = nil
 	w := r.worker(p)
 	defer w.close()
 	for i := range r.items {
 		it := &r.items[i]
-		if err := CheckPath(it.path); err != nil && it.path != "" {
-			return fmt.Errorf("send: %w", err)
-		}
-		var err error
+		err := r.announce(ctx, p, it.path(), nil)
 		switch {
+		case err != nil:
 		case it.n.parent != nil && it.n.parent.file == nil:
 			it.skip = true
 			err = r.left(it)
 		case it.n.meta.dir():
 			err = w.whole(ctx, it)
 		case it.large:
-			err = r.begin(ctx, p, it, moved)
+			err = w.begin(ctx, it, moved[it.n])
 		}
 		if err != nil {
-			return fmt.Errorf("send %q: %w", it.path, err)
+			return it.failed(err)
 		}
 	}
 	return nil
@@ -350,13 +387,12 @@ func (r *sending) head(ctx context.Context, p *packer, c *changes) error {
 
 // move is a large file that has another name than in the last round.
 type move struct {
-	from string
-	to   *node
-	file *file
+	lostFile
+	number uint32 // under which it is parked; 0: there is none
 }
 
 // moved finds large files under new names among those that lost theirs: log rotation sends nothing.
-func (r *sending) moved(lost []lostFile) []move {
+func (r *sending) moved(lost []lostFile) map[*node]move {
 	if len(lost) == 0 {
 		return nil
 	}
@@ -366,56 +402,14 @@ func (r *sending) moved(lost []lostFile) []move {
 			byInode[it.n.meta.inode()] = it.n
 		}
 	}
-	var out []move
+	out := map[*node]move{}
 	for _, l := range lost {
 		if n := byInode[l.inode]; n != nil {
-			out = append(out, move{l.path, n, l.file})
+			out[n] = move{l, uint32(len(out) + 1)}
 			delete(byInode, l.inode)
 		}
 	}
 	return out
-}
-
-// begin makes the target ready for the parts of a large file.
-func (r *sending) begin(ctx context.Context, p *packer, it *item, moved []move) error {
-	n := it.n
-	if n.file == nil {
-		if err := p.room(ctx, 0); err != nil {
-			return err
-		}
-		e := &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_BEGIN, Path: []byte(it.path), Inode: r.s.inodeOf(n)}
-		if i := slices.IndexFunc(moved, func(m move) bool { return m.to == n }); i >= 0 {
-			e.Action, e.Parked = vzpb.TreeAction_TREE_ACTION_UNPARK, uint32(i+1)
-			n.has(&file{blockLog: moved[i].file.blockLog, blocks: moved[i].file.blocks, longer: moved[i].file.longer})
-		} else {
-			n.has(&file{blockLog: r.s.blockLogFor(n.meta.size)})
-		}
-		p.add(e)
-		p.changed = append(p.changed, change{begun: n})
-	}
-	if n.file.blockLog == 0 { // it was small
-		n.file.blockLog = r.s.blockLogFor(n.meta.size)
-		n.file.blocks = slices.Repeat([]blockHash{unknown}, blocksOf(inlineMax, n.file.blockLog))
-	}
-	r.s.resize(n.file, n.meta.size)
-	return nil
-}
-
-func blocksOf(size int64, log uint8) int { return int((size + 1<<log - 1) >> log) }
-
-// resize gives f's list the length of the file. What the target does not have reads as zeros there.
-func (s *Sender) resize(f *file, size int64) {
-	want := blocksOf(size, f.blockLog)
-	s.hashes.Add(int64(want - len(f.blocks)))
-	if want <= len(f.blocks) {
-		f.blocks = f.blocks[:want]
-		return
-	}
-	had := len(f.blocks)
-	f.blocks = append(slices.Grow(f.blocks, want-had), make([]blockHash, want-had)...)
-	if f.longer {
-		f.forget(had-1, want)
-	}
 }
 
 // tail sends what needs the rest: hard links, and the metadata of large files.
@@ -431,7 +425,7 @@ func (r *sending) tail(ctx context.Context, w *worker) error {
 			err = w.finish(ctx, it)
 		}
 		if err != nil {
-			return fmt.Errorf("send %q: %w", it.path, err)
+			return it.failed(err)
 		}
 	}
 	return nil

@@ -27,7 +27,28 @@ type Dirty struct {
 	Inodes []uint64
 	// Open are files that some process has open for writing, like Inodes; but their times prove whether they have changed.
 	Open []uint64
+	// Subvolumes has those two for files with another device number than the root's, by that number: each btrfs subvolume has its own.
+	Subvolumes map[uint64]Subvolume
 
 	Lost   bool   // everything must be looked at; Names and Trees are not complete, but Inodes has all that times say nothing about
 	Reason string // why it was lost
+}
+
+// Subvolume is as [Dirty.Inodes] and [Dirty.Open].
+type Subvolume struct{ Inodes, Open []uint64 }
+
+func (d Dirty) inodes(rootDev uint64) (changed, open []inode) {
+	add := func(dev uint64, s Subvolume) {
+		for _, i := range s.Inodes {
+			changed = append(changed, inode{dev, i})
+		}
+		for _, i := range s.Open {
+			open = append(open, inode{dev, i})
+		}
+	}
+	add(rootDev, Subvolume{d.Inodes, d.Open})
+	for dev, s := range d.Subvolumes {
+		add(dev, s)
+	}
+	return changed, open
 }

@@ -133,7 +133,10 @@ func (t *taskRun) newMirror(root string) (*mirror, error) {
 		return nil, errors.Join(err, tracker.Close())
 	}
 	m.sender.Local()
-	if m.receiver, err = rootsync.NewReceiver(m.dir, rootsync.Limits{Bytes: room}); err != nil {
+	if t.c.Spec.Privileged {
+		m.sender.Privileged()
+	}
+	if m.receiver, err = rootsync.NewReceiver(m.dir, rootsync.Limits{Bytes: room, Privileged: t.c.Spec.Privileged}); err != nil {
 		return nil, errors.Join(err, m.sender.Close())
 	}
 	for range min(runtime.GOMAXPROCS(0), 4) {

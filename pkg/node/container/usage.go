@@ -2,17 +2,15 @@ package container
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"runtime"
 	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
@@ -227,28 +225,8 @@ func (d *diskMeter) put(ctid string, f diskFigure) {
 	d.m[ctid] = f
 }
 
-// occupied is what a tree takes on the disk: blocks, not lengths; each inode once.
-func occupied(root string) (sum, inodes uint64, err error) {
-	seen := map[uint64]bool{}
-	err = filepath.WalkDir(root, func(p string, _ fs.DirEntry, err error) error {
-		var st unix.Stat_t
-		if err == nil {
-			err = unix.Lstat(p, &st)
-		}
-		if err != nil {
-			if errors.Is(err, os.ErrNotExist) && p != root {
-				return nil // it runs, and files come and go
-			}
-			return err
-		}
-		if st.Nlink > 1 && st.Mode&unix.S_IFMT != unix.S_IFDIR {
-			if seen[st.Ino] {
-				return nil
-			}
-			seen[st.Ino] = true
-		}
-		sum, inodes = sum+uint64(st.Blocks)*512, inodes+1
-		return nil
-	})
-	return sum, inodes, err
+// occupied is what a tree takes on the disk.
+func occupied(root string) (bytes, inodes uint64, err error) {
+	u, err := fstree.MeasureDir(context.Background(), root)
+	return u.Bytes, u.Inodes, err
 }

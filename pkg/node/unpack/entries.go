@@ -2,9 +2,15 @@ package unpack
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
-	"os"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 // Source yields the entries of an archive, as a [tar.Reader] does.
@@ -13,26 +19,102 @@ type Source interface {
 	io.Reader
 }
 
-// Entries is [Unpack] for an archive that the caller reads, with any number of entries.
+// Entries is [Unpack] for an archive that the caller reads, such as a backup.
 func Entries(ctx context.Context, from Source, dir string, o Options) error {
-	root, err := os.OpenRoot(dir)
+	o.MaxEntries = cmp.Or(o.MaxEntries, fstree.MaxEntries)
+	return (&unpacker{opt: o}).run(ctx, from, dir)
+}
+
+// unpacker decides what of an archive a container gets.
+type unpacker struct {
+	opt      Options
+	template bool
+	entries  uint64
+	bytes    uint64
+}
+
+func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
+	opt := fstree.WriteOptions{Owner: u.opt.IDBase}
+	if u.opt.Omitted != nil {
+		opt.Unsupported = u.opt.Omitted.add
+	}
+	w, err := fstree.NewWriter(ctx, dir, opt)
 	if err != nil {
 		return err
 	}
-	defer root.Close()
-	u := &unpacker{root: root, opt: o}
-	defer u.leave()
-	for ctx.Err() == nil {
-		h, err := from.Next()
+	defer w.Close()
+	for in := tarfile.NewDecoder(from, &fstree.Index{Max: int(u.opt.MaxEntries)}); ctx.Err() == nil; {
+		e, err := in.Next()
 		if err == io.EOF {
-			return u.finishDirs()
+			return w.Finish()
+		}
+		if refused := new(tarfile.EntryError); errors.As(err, &refused) {
+			return &EntryError{refused.Name, refused.Err}
 		}
 		if err != nil {
 			return err
 		}
-		if err := u.entry(h, from); err != nil {
-			return &EntryError{h.Name, err}
+		if u.entries++; u.entries > u.opt.MaxEntries {
+			return fmt.Errorf("%w: more than %d", ErrTooManyEntries, u.opt.MaxEntries)
+		}
+		wanted, err := u.admit(e)
+		if err == nil && wanted {
+			err = w.Add(e)
+		}
+		if err != nil {
+			return &EntryError{cmp.Or(e.Path.Text(), "."), err}
 		}
 	}
 	return ctx.Err()
+}
+
+// admit makes an entry the container's.
+func (u *unpacker) admit(e *fstree.Entry) (wanted bool, err error) {
+	if e.IsDevice() {
+		err := fstree.CheckDevice(e.Mode, e.Major, e.Minor)
+		if fstree.HostDevice(e.Path) && (u.template || err != nil) {
+			return false, nil
+		}
+		if err != nil {
+			return false, err
+		}
+	}
+	if u.bytes += uint64(e.DataSize()); u.opt.MaxBytes > 0 && u.bytes > u.opt.MaxBytes {
+		return false, fmt.Errorf("%w of %d bytes", ErrTooLarge, u.opt.MaxBytes)
+	}
+	e.Xattrs = slices.DeleteFunc(e.Xattrs, func(x fstree.Xattr) bool { return !fstree.Carried(x.Name, u.opt.Privileged) })
+	outside := func(id uint32, where string) (uint32, error) {
+		err := fmt.Errorf("%s %d is outside of the container's ids", where, id)
+		if where == fstree.InOwner || u.opt.Omitted == nil {
+			return 0, err
+		}
+		u.opt.Omitted.add(&fstree.Error{Path: e.Path, Err: err})
+		return u.opt.IDBase + u.opt.IDRange - 1, nil // 65535, which no account has
+	}
+	return true, fstree.Shift{From: fstree.IDRange{Count: u.opt.IDRange}, To: u.opt.IDBase, Outside: outside}.Apply(e)
+}
+
+// Omissions collects the attributes that a root has not got.
+type Omissions struct {
+	count int
+	first []*fstree.Error
+}
+
+func (o *Omissions) add(e *fstree.Error) {
+	const named = 3
+	if o.count++; len(o.first) < named {
+		o.first = append(o.first, e)
+	}
+}
+
+// String names the first few; it is empty if there are none.
+func (o *Omissions) String() string {
+	if o.count == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%d ACLs, capabilities or other attributes were left out", o.count)
+	for _, e := range o.first {
+		text += "; " + e.Error()
+	}
+	return text
 }

@@ -4,22 +4,27 @@ import (
 	"archive/tar"
 	"bufio"
 	"bytes"
+	"cmp"
 	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path"
 	"path/filepath"
-	"strings"
 
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
-// ErrNotTar says that the input is not a tar archive.
-var ErrNotTar = errors.New("not a tar archive")
+// Why an archive is refused.
+var (
+	ErrNotTar         = errors.New("not a tar archive")
+	ErrTooLarge       = errors.New("the content is larger than the disk space")
+	ErrTooManyEntries = errors.New("the archive has too many entries")
+)
 
 // EntryError says which entry of the archive was refused, and why.
 type EntryError struct {
@@ -27,14 +32,21 @@ type EntryError struct {
 	Err  error
 }
 
-func (e *EntryError) Error() string { return fmt.Sprintf("entry %q: %v", e.Name, e.Err) }
+func (e *EntryError) Error() string { return (&tarfile.EntryError{Name: e.Name, Err: e.Err}).Error() }
 func (e *EntryError) Unwrap() error { return e.Err }
 
 // Options say how to unpack.
 type Options struct {
 	IDBase   uint32 // added to each owner; 0 keeps them
 	IDRange  uint32 // owners at or above are refused; 0: no bound
-	MaxBytes uint64 // of all files together; 0: no bound
+	MaxBytes uint64 // of all files together, without their holes; 0: no bound
+	// MaxEntries is 4 Mi for a template if it is 0, and 20 Mi for [Entries].
+	MaxEntries uint64
+	// Privileged also sets the trusted.* and security.* attributes that only a privileged container has.
+	Privileged bool
+	// Omitted, if not nil, collects attributes that the file system cannot store or that name an ID outside of the range, and unpacking goes on.
+	// A file that loses its ACL gets a mode that gives nobody more. If nil, these are errors.
+	Omitted *Omissions
 }
 
 // File unpacks the archive in file into dir, which must exist and should be empty. On an error dir is left as far as it got.
@@ -50,44 +62,37 @@ func File(ctx context.Context, file, dir string, o Options) error {
 
 // Unpack is [File] for an archive from anywhere.
 func Unpack(ctx context.Context, in io.Reader, dir string, o Options) error {
-	root, err := os.OpenRoot(dir)
-	if err != nil {
-		return err
-	}
-	defer root.Close()
 	plain, closer, err := decompress(in)
 	if err != nil {
 		return err
 	}
 	defer closer()
-	u := &unpacker{root: root, opt: o}
-	defer u.leave()
-	tr := tar.NewReader(plain)
-	for {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			if u.entries == 0 {
-				return fmt.Errorf("%w: %w", ErrNotTar, err)
-			}
-			return fmt.Errorf("after %d entries: %w", u.entries, err)
-		}
-		if u.entries++; u.entries > maxEntries {
-			return fmt.Errorf("more than %d entries", maxEntries)
-		}
-		if err := u.entry(h, tr); err != nil {
-			return &EntryError{h.Name, err}
-		}
-	}
-	if u.entries == 0 {
+	o.MaxEntries = cmp.Or(o.MaxEntries, maxEntries)
+	u, from := &unpacker{opt: o, template: true}, &headers{Reader: tarfile.NewReader(plain)}
+	if err = u.run(ctx, from, dir); err == nil && from.count == 0 {
 		return fmt.Errorf("%w: it has no entries", ErrNotTar)
 	}
-	return u.finishDirs()
+	return err
+}
+
+// headers says where an archive is damaged.
+type headers struct {
+	*tarfile.Reader
+	count int
+}
+
+func (r *headers) Next() (*tar.Header, error) {
+	h, err := r.Reader.Next()
+	switch {
+	case err == nil:
+		r.count++
+	case err == io.EOF:
+	case r.count == 0:
+		err = fmt.Errorf("%w: %w", ErrNotTar, err)
+	default:
+		err = fmt.Errorf("after %d entries: %w", r.count, err)
+	}
+	return h, err
 }
 
 // Plain opens an archive that can be read at any place: a compressed one is decompressed into a file without a name beside it, which is gone
@@ -151,31 +156,3 @@ func decompress(in io.Reader) (io.Reader, func(), error) {
 
 // maxEntries bounds what an archive can cost in inodes and in our memory.
 const maxEntries = 4 << 20
-
-// cleanName returns a name of the archive relative to the root, "." for the root itself.
-func cleanName(name string) (string, error) {
-	switch {
-	case name == "":
-		return "", errors.New("empty name")
-	case strings.HasPrefix(name, "/"):
-		return "", errors.New("absolute name")
-	case strings.ContainsRune(name, 0):
-		return "", errors.New("name with a NUL byte")
-	}
-	for _, part := range strings.Split(name, "/") {
-		if part == ".." {
-			return "", errors.New("name with .. in it")
-		}
-	}
-	return path.Clean(name), nil
-}
-
-// plainDevices may be in an archive's dev/: they are not unpacked.
-var plainDevices = map[string]bool{"null": true, "zero": true, "full": true, "random": true, "urandom": true, "tty": true, "console": true,
-	"ptmx": true, "tty0": true, "fuse": true, "net/tun": true}
-
-// passedOver tells whether a device node is one that the host's /dev stands for.
-func passedOver(name string) bool {
-	rest, ok := strings.CutPrefix(name, "dev/")
-	return ok && plainDevices[rest]
-}

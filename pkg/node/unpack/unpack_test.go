@@ -112,7 +112,7 @@ func TestMetadata(t *testing.T) {
 	}
 	buf := make([]byte, 64)
 	n, err := unix.Getxattr(filepath.Join(root, "d/f"), "security.capability", buf)
-	if err != nil || n != capLen3 || buf[3] != 3 || !bytes.Equal(buf[20:24], []byte{0x40, 0x42, 0x0f, 0}) {
+	if err != nil || n != 24 || buf[3] != 3 || !bytes.Equal(buf[20:24], []byte{0x40, 0x42, 0x0f, 0}) {
 		t.Errorf("capabilities %x: %v", buf[:max(n, 0)], err)
 	}
 	if _, err := unix.Getxattr(filepath.Join(root, "d/f"), "trusted.x", buf); !errors.Is(err, unix.ENODATA) {
@@ -166,7 +166,7 @@ func TestRefused(t *testing.T) {
 		"hard link absolute": {archive(t, link(tar.TypeLink, "h", "/etc/passwd")), "absolute"},
 		"hard link by dir":   {archive(t, link(tar.TypeSymlink, "d", "/etc"), link(tar.TypeLink, "h", "d/passwd")), "escapes"},
 		"device":             {archive(t, dev("dev/sda")), "device node"},
-		"device elsewhere":   {archive(t, ent{Header: tar.Header{Name: "x/null", Typeflag: tar.TypeChar}}), "device node"},
+		"device elsewhere":   {archive(t, ent{Header: tar.Header{Name: "x/null", Typeflag: tar.TypeChar, Devmajor: 1, Devminor: 1}}), "device node"},
 		"owner":              {archive(t, ent{Header: tar.Header{Name: "f", Typeflag: tar.TypeReg, Uid: 70000}}), "outside"},
 		"too large":          {archive(t, reg("f", strings.Repeat("x", 3000))), "larger than"},
 		"root is a file":     {archive(t, ent{Header: tar.Header{Name: ".", Typeflag: tar.TypeReg}}), "root must be"},

@@ -1,12 +1,18 @@
 package rootfs
 
 import (
-	"archive/tar"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/tarfile"
+
+	"golang.org/x/sys/unix"
 )
 
 // Extract unpacks the directories, files and links of a tar beneath dir, for the calling user: owners and set-id bits are dropped.
@@ -16,33 +22,34 @@ func Extract(in io.Reader, dir string) error {
 		return err
 	}
 	defer root.Close()
-	return walkTar(in, func(h *tar.Header, content io.Reader) error {
-		if err := extractEntry(root, h, content); err != nil {
-			return fmt.Errorf("entry %q: %w", h.Name, err)
+	names := &names{accounts: tarfile.Accounts{Lenient: true}}
+	return names.walkTar(in, func(e *fstree.Entry) error {
+		if err := extractEntry(root, e); err != nil {
+			return fmt.Errorf("entry %v: %w", e.Path, err)
 		}
 		return nil
 	})
 }
 
-func extractEntry(root *os.Root, h *tar.Header, content io.Reader) error {
-	name, mode := clean(h.Name), h.FileInfo().Mode().Perm()
+func extractEntry(root *os.Root, e *fstree.Entry) error {
+	name, mode := cmp.Or(e.Path.Text(), "."), fs.FileMode(e.Mode).Perm()
 	if err := root.MkdirAll(path.Dir(name), 0o755); err != nil {
 		return err
 	}
-	switch h.Typeflag {
-	case tar.TypeDir:
+	switch {
+	case e.Link != nil:
+		return root.Link(e.Link.Text(), name)
+	case e.IsDir():
 		return root.MkdirAll(name, mode|0o700)
-	case tar.TypeSymlink:
-		return root.Symlink(h.Linkname, name)
-	case tar.TypeLink:
-		return root.Link(clean(h.Linkname), name)
-	case tar.TypeReg, tar.TypeGNUSparse:
+	case e.Type() == unix.S_IFLNK:
+		return root.Symlink(e.Target, name)
+	case e.IsRegular():
 		f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
 		if err != nil {
 			return err
 		}
-		_, err = io.Copy(f, content)
-		return errors.Join(err, f.Close(), root.Chtimes(name, h.ModTime, h.ModTime))
+		_, err = io.Copy(f, e.Content())
+		return errors.Join(err, f.Close(), root.Chtimes(name, e.Mtime, e.Mtime))
 	}
 	return nil
 }

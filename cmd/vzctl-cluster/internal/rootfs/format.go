@@ -1,10 +1,8 @@
 package rootfs
 
 import (
-	"archive/tar"
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +14,8 @@ import (
 
 	"github.com/mholt/archives"
 	"github.com/ulikunitz/xz/lzma"
+
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 // headSize is how much of a file identifies its format.
@@ -67,11 +67,11 @@ func (r *Root) identify(source string) (inner string, err error) {
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err != nil || st.IsDir() {
-		r.walk = dirWalker(source, r.temp)
+		r.walk = dirWalker(r.ctx, source, r.temp)
 		return "", err
 	}
 	if isTar(source, plain) {
-		r.walk, r.native = tarWalker(source, plain), source
+		r.walk, r.native = r.names.tarWalker(source, plain), source
 		return "", nil
 	}
 	in := bufio.NewReaderSize(f, headSize)
@@ -82,7 +82,7 @@ func (r *Root) identify(source string) (inner string, err error) {
 	}
 	for _, c := range []archives.Compression{archives.Gz{}, archives.Zstd{}} { // nodes read these
 		if matches(c) && isTar(source, c.OpenReader) {
-			r.walk, r.native = tarWalker(source, c.OpenReader), source
+			r.walk, r.native = r.names.tarWalker(source, c.OpenReader), source
 			return "", nil
 		}
 	}
@@ -99,7 +99,7 @@ func (r *Root) identify(source string) (inner string, err error) {
 	}
 	for _, a := range []archives.Extraction{archives.Zip{}, archives.SevenZip{}} {
 		if matches(a) {
-			r.walk = archiveWalker(r.ctx, source, a)
+			r.walk = r.names.archiveWalker(r.ctx, source, a)
 			return "", nil
 		}
 	}
@@ -161,100 +161,22 @@ func (d damagedReader) Read(p []byte) (int, error) {
 }
 
 func isTar(file string, open decompressor) bool {
-	errFirst := errors.New("it has an entry")
-	return errors.Is(tarWalker(file, open)(func(*tar.Header, io.Reader) error { return errFirst }), errFirst)
+	return withTar(file, open, func(in io.Reader) error {
+		_, err := tarfile.NewReader(in).Next()
+		return err
+	}) == nil
 }
 
-func tarWalker(file string, open decompressor) walker {
-	return func(visit visitor) error {
-		f, err := os.Open(file)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		in, err := open(bufio.NewReaderSize(f, 1<<18))
-		if err != nil {
-			return damaged(err)
-		}
-		defer in.Close()
-		return walkTar(in, visit)
+func withTar(file string, open decompressor, read func(io.Reader) error) error {
+	f, err := os.Open(file)
+	if err != nil {
+		return err
 	}
-}
-
-// walkTar also notices an archive that was cut off between two entries, and a wrong checksum of its compression.
-func walkTar(in io.Reader, visit visitor) error {
-	const block = 512
-	counted := &countingReader{Reader: in}
-	tr := tar.NewReader(counted)
-	for {
-		before := counted.n
-		h, err := tr.Next()
-		if errors.Is(err, io.EOF) && counted.n-before < block {
-			return damaged(errors.New("the end marker is missing"))
-		}
-		if errors.Is(err, io.EOF) {
-			// The checksum comes after tar's padding.
-			if _, err := io.CopyN(io.Discard, damagedReader{in}, 16<<20); err != io.EOF {
-				return err
-			}
-			return nil
-		}
-		if err != nil {
-			return damaged(err)
-		}
-		if err := visit(h, damagedReader{tr}); err != nil {
-			return err
-		}
-		if _, err := io.Copy(io.Discard, damagedReader{tr}); err != nil {
-			return err
-		}
+	defer f.Close()
+	in, err := open(bufio.NewReaderSize(f, 1<<18))
+	if err != nil {
+		return damaged(err)
 	}
-}
-
-type countingReader struct {
-	io.Reader
-	n int64
-}
-
-func (c *countingReader) Read(p []byte) (int, error) {
-	n, err := c.Reader.Read(p)
-	c.n += int64(n)
-	return n, err
-}
-
-// archiveWalker reads formats that have no owners: everything becomes root's.
-func archiveWalker(ctx context.Context, file string, format archives.Extractor) walker {
-	return func(visit visitor) error {
-		f, err := os.Open(file)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		var visitErr error
-		err = format.Extract(ctx, f, func(_ context.Context, info archives.FileInfo) error {
-			h, err := tar.FileInfoHeader(info, info.LinkTarget)
-			if err != nil {
-				return err
-			}
-			h.Name = info.NameInArchive
-			content, err := info.Open()
-			if err != nil {
-				return err
-			}
-			defer content.Close()
-			if h.Typeflag == tar.TypeSymlink && h.Linkname == "" {
-				target, err := io.ReadAll(io.LimitReader(content, 4096))
-				if err != nil {
-					return err
-				}
-				h.Linkname = string(target)
-			}
-			visitErr = visit(h, damagedReader{content})
-			return visitErr
-		})
-		if err != nil {
-			return cmp.Or(visitErr, damaged(err))
-		}
-		return visitErr
-	}
+	defer in.Close()
+	return read(in)
 }

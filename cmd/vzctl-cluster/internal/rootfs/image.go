@@ -1,7 +1,6 @@
 package rootfs
 
 import (
-	"archive/tar"
 	"errors"
 	"fmt"
 	"io"
@@ -11,8 +10,9 @@ import (
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/layout"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // The files that identify a container image.
@@ -54,27 +54,33 @@ func (r *Root) flatten(kind string) (string, error) {
 	if !runnable(config.Platform()) {
 		return "", fmt.Errorf("it is an image for %s; nodes run linux/amd64", config.Platform())
 	}
-	merged := mutate.Extract(image)
-	defer merged.Close()
-	return r.spool(damagedReader{merged})
+	layers, err := image.Layers()
+	if err != nil {
+		return "", damaged(err)
+	}
+	return r.spoolTar(false, r.merge(layers))
 }
 
 func runnable(p *v1.Platform) bool {
 	return p == nil || p.OS == "linux" && (p.Architecture == "amd64" || p.Architecture == "386" || p.Architecture == "")
 }
 
-func (r *Root) dockerImage() (v1.Image, error) {
+// spoolTar writes entries to a temporary file, and returns its name.
+func (r *Root) spoolTar(plain bool, walk walker) (string, error) {
 	out, in := io.Pipe()
-	defer out.Close()
+	written := make(chan struct{})
 	go func() {
-		in.CloseWithError(writeTar(in, func(visit visitor) error {
-			return r.walk(func(h *tar.Header, content io.Reader) error {
-				h.Name = clean(h.Name)
-				return visit(h, content)
-			})
-		}))
+		defer close(written)
+		in.CloseWithError(writeTar(in, plain, walk))
 	}()
 	file, err := r.spool(out)
+	out.Close()
+	<-written
+	return file, err
+}
+
+func (r *Root) dockerImage() (v1.Image, error) {
+	file, err := r.spoolTar(true, r.walk)
 	if err != nil {
 		return nil, err
 	}
@@ -86,12 +92,12 @@ func (r *Root) ociImage() (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = r.walk(func(h *tar.Header, content io.Reader) error {
-		name := clean(h.Name)
-		if h.Typeflag != tar.TypeReg || !ociFileRE.MatchString(name) {
+	err = r.walk(func(e *fstree.Entry) error {
+		name := shallow(e.Path)
+		if !e.IsRegular() || !ociFileRE.MatchString(name) {
 			return nil
 		}
-		file, err := r.spool(content)
+		file, err := r.spool(e.Content())
 		if err != nil {
 			return err
 		}

@@ -4,7 +4,6 @@
 package rootfs
 
 import (
-	"archive/tar"
 	"bufio"
 	"cmp"
 	"context"
@@ -13,17 +12,20 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
+	"slices"
 	"strings"
 
 	"github.com/klauspost/compress/zstd"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 // maxNesting bounds archives and compressions inside each other.
 const maxNesting = 6
 
 // visitor is called for each entry of an archive or directory.
-type visitor = func(*tar.Header, io.Reader) error
+type visitor = func(*fstree.Entry) error
 
 // walker visits all entries. It can be called repeatedly.
 type walker = func(visitor) error
@@ -34,6 +36,7 @@ type Root struct {
 	temp  string
 	limit int64 // of each temporary file, and of the root's content
 
+	names  *names
 	walk   walker
 	native string // the file that walk reads, if it is in a format that nodes read
 	survey *survey
@@ -107,7 +110,7 @@ func (r *Root) tooLarge() error {
 
 // unwrap looks at one file or directory. It either finds the root, or returns the file to look at next.
 func (r *Root) unwrap(source string) (inner string, err error) {
-	r.walk, r.native = nil, ""
+	r.walk, r.native, r.names = nil, "", &names{accounts: tarfile.Accounts{Lenient: true}}
 	if inner, err = r.identify(source); err != nil || inner != "" {
 		return inner, err
 	}
@@ -117,7 +120,10 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 	if kind := r.survey.imageKind(); kind != "" {
 		return r.flatten(kind)
 	}
-	if r.prefix, err = r.survey.root(); !errors.Is(err, errNoRoot) {
+	if r.prefix, err = r.survey.root(); err == nil {
+		return "", r.learnAccounts()
+	}
+	if !errors.Is(err, errNoRoot) {
 		return "", err
 	}
 	if member := r.survey.member(); member != "" {
@@ -134,14 +140,33 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 	return inner, err
 }
 
+// learnAccounts adds the root's own users and groups to the owners that the archive has named, if an ACL needs more than those.
+func (r *Root) learnAccounts() error {
+	accounts := &r.names.accounts
+	defer func() { accounts.Lenient = false }()
+	if !accounts.Missed {
+		return nil
+	}
+	const maxDatabase = 16 << 20
+	for name, isGroup := range map[string]bool{"etc/passwd": false, "etc/group": true} {
+		text, err := r.ReadFile(name, maxDatabase)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		accounts.AddDatabase(string(text), isGroup)
+	}
+	accounts.Lenient = false
+	return r.walk(func(*fstree.Entry) error { return r.ctx.Err() })
+}
+
 // visit calls f with the content of the first regular file of that name.
 func (r *Root) visit(name string, f func(io.Reader) error) error {
 	errFound := errors.New("found")
-	err := r.walk(func(h *tar.Header, content io.Reader) error {
-		if h.Typeflag != tar.TypeReg || clean(h.Name) != name {
+	err := r.walk(func(e *fstree.Entry) error {
+		if !e.IsRegular() || shallow(e.Path) != name {
 			return nil
 		}
-		return cmp.Or(f(content), errFound)
+		return cmp.Or(f(e.Content()), errFound)
 	})
 	if errors.Is(err, errFound) {
 		return nil
@@ -163,45 +188,79 @@ func (r *Root) ReadFile(name string, limit int64) (data []byte, err error) {
 // HasInit tells whether the root has /sbin/init.
 func (r *Root) HasInit() bool { return r.survey.inits[r.prefix] }
 
-// Size is the size of its files together, in bytes.
+// Size is the size of its files together without their holes, in bytes.
 func (r *Root) Size() int64 { return r.survey.bytes }
 
-// Walk visits the root's entries, with names relative to it. Device nodes are left out, since the host makes a container's /dev.
-// Owners are shifted back if the root is that of a container with a user namespace.
-func (r *Root) Walk(visit func(*tar.Header, io.Reader) error) error {
-	shift := r.survey.shift(r.prefix)
-	return r.walk(func(h *tar.Header, content io.Reader) error {
-		name, inside := r.relative(h.Name)
-		if !inside || isDevice(h) || h.Typeflag == tar.TypeXGlobalHeader {
+// LeftOut names the device nodes outside of /dev that a container may not have.
+func (r *Root) LeftOut() (paths []string) {
+	inside := r.relative()
+	for _, p := range r.survey.refused {
+		if p, ok := inside(p); ok && !inDev(p) {
+			paths = append(paths, p.String())
+		}
+	}
+	return paths
+}
+
+// Walk visits the root's entries, with paths relative to it. Device nodes in /dev are left out, since the host provides them, and so are those
+// of [Root.LeftOut]. IDs are shifted back if the root is that of a container with a user namespace.
+func (r *Root) Walk(visit func(*fstree.Entry) error) error {
+	relative, unshift := r.relative(), fstree.Shift{From: fstree.IDRange{Base: r.survey.shift(r.prefix)}}
+	devices := map[fstree.Path]fstree.Entry{} // that were left out
+	return r.walk(func(e *fstree.Entry) error {
+		var inside bool
+		if e.Path, inside = relative(e.Path); !inside {
 			return nil
 		}
-		out := &tar.Header{Typeflag: h.Typeflag, Name: name, Linkname: h.Linkname, Size: h.Size, Mode: h.Mode, ModTime: h.ModTime,
-			Uid: unshift(h.Uid, shift), Gid: unshift(h.Gid, shift), PAXRecords: xattrs(h), Format: tar.FormatPAX}
-		switch h.Typeflag {
-		case tar.TypeLink:
-			if out.Linkname, inside = r.relative(h.Linkname); !inside {
-				return fmt.Errorf("%s is a hard link to %s, which is outside of the root", h.Name, h.Linkname)
+		if link := e.Link; link != nil {
+			if e.Link, inside = relative(link); !inside || e.Link == nil {
+				return fmt.Errorf("%v is a hard link to %v, which is outside of the root", e.Path, link)
 			}
-			if r.survey.devices[clean(h.Linkname)] {
-				return nil
+			if device, ok := devices[*e.Link]; ok {
+				device.Path = e.Path
+				*e = device
 			}
-		case tar.TypeGNUSparse:
-			out.Typeflag = tar.TypeReg
 		}
-		return visit(out, content)
+		if e.IsDevice() && e.Path != nil && (inDev(e.Path) || fstree.CheckDevice(e.Mode, e.Major, e.Minor) != nil) {
+			devices[*e.Path] = *e
+			return nil
+		}
+		if err := unshift.Apply(e); err != nil {
+			return fmt.Errorf("%v: %w", e.Path, err)
+		}
+		return visit(e)
 	})
 }
 
-func (r *Root) relative(name string) (string, bool) {
-	if name = clean(name); name+"/" == r.prefix {
-		return ".", true
+func inDev(p *fstree.Path) bool { return strings.HasPrefix(shallow(p), "dev/") }
+
+// relative returns a function that takes the prefix off a path, if it has it.
+func (r *Root) relative() func(*fstree.Path) (*fstree.Path, bool) {
+	depth := strings.Count(r.prefix, "/")
+	dirs := map[*fstree.Path]*fstree.Path{} // those in the root that were seen
+	return func(p *fstree.Path) (out *fstree.Path, inside bool) {
+		if depth == 0 {
+			return p, true
+		}
+		var way []*fstree.Path
+		for out, inside = dirs[p]; !inside && p.Depth() > depth; out, inside = dirs[p] {
+			way, p = append(way, p), p.Parent()
+		}
+		if !inside && p.Text()+"/" != r.prefix {
+			return nil, false
+		}
+		for i, p := range slices.Backward(way) {
+			if out = out.Join(p.Name()); i > 0 {
+				dirs[p] = out
+			}
+		}
+		return out, true
 	}
-	return strings.CutPrefix(name, r.prefix)
 }
 
 // Template returns a file that nodes can unpack. That is the source itself if possible, so that its digest stays the same.
 func (r *Root) Template() (string, error) {
-	if r.native != "" && r.prefix == "" && !r.survey.irregular && r.survey.shift("") == 0 {
+	if r.native != "" && r.prefix == "" && !r.survey.irregular && !r.names.foreign && r.survey.shift("") == 0 {
 		return r.native, nil
 	}
 	f, err := os.CreateTemp(r.temp, "")
@@ -213,49 +272,15 @@ func (r *Root) Template() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return f.Name(), errors.Join(writeTar(zw, r.Walk), zw.Close(), f.Close())
+	return f.Name(), errors.Join(writeTar(zw, false, r.Walk), zw.Close(), f.Close())
 }
 
-// writeTar writes all entries as one archive. After an error the archive has no end marker.
-func writeTar(w io.Writer, walk walker) error {
-	tw := tar.NewWriter(w)
-	err := walk(func(h *tar.Header, content io.Reader) error {
-		if err := tw.WriteHeader(h); err != nil || h.Typeflag != tar.TypeReg {
-			return err
-		}
-		if _, err := io.CopyN(tw, content, h.Size); err != nil {
-			return fmt.Errorf("%s: %w", h.Name, err)
-		}
-		return nil
-	})
-	if err != nil {
-		return err
+// shallow returns the text of a path that is short enough to be one that we look for, and else nothing.
+func shallow(p *fstree.Path) string {
+	if p.Depth() > 2*maxDepth {
+		return ""
 	}
-	return tw.Close()
-}
-
-// clean makes the name of an entry relative; the top is ".".
-func clean(name string) string { return path.Clean(strings.TrimLeft(name, "/")) }
-
-func isDevice(h *tar.Header) bool { return h.Typeflag == tar.TypeChar || h.Typeflag == tar.TypeBlock }
-
-const paxXattr = "SCHILY.xattr."
-
-func xattrs(h *tar.Header) map[string]string {
-	out := map[string]string{}
-	for k, v := range h.PAXRecords {
-		if strings.HasPrefix(k, paxXattr) {
-			out[k] = v
-		}
-	}
-	return out
-}
-
-func unshift(id, by int) int {
-	if id >= by {
-		return id - by
-	}
-	return id
+	return p.Text()
 }
 
 // contextReader stops reading when its context ends.

@@ -21,6 +21,7 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/tarball"
 	"github.com/mholt/archives"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 )
 
@@ -49,7 +50,7 @@ func archive(owner int, entries ...string) []byte {
 		} else if h.Name, h.Linkname, ok = strings.Cut(e, "=>"); ok {
 			h.Typeflag = tar.TypeLink
 		} else if h.Name, ok = strings.CutSuffix(e, ":device"); ok {
-			h.Typeflag = tar.TypeChar
+			h.Typeflag, h.Devmajor, h.Devminor = tar.TypeChar, 1, 1
 		} else {
 			h.Name, content, _ = strings.Cut(e, "=")
 			h.Typeflag, h.Size = tar.TypeReg, int64(len(content))
@@ -154,20 +155,23 @@ func contents(t *testing.T, template string) map[string]string {
 	defer f.Close()
 	must(f.Seek(0, io.SeekStart))
 	got := map[string]string{}
-	check(walkTar(f, func(h *tar.Header, content io.Reader) error {
-		if h.Uid >= 1<<16 || isDevice(h) || filepath.IsAbs(h.Name) {
+	for in := tar.NewReader(f); ; {
+		h, err := in.Next()
+		if err == io.EOF {
+			break
+		}
+		if check(err); h.Uid >= 1<<16 || h.Typeflag == tar.TypeChar || filepath.IsAbs(h.Name) {
 			t.Errorf("a node would refuse %+v", h)
 		}
-		switch h.Typeflag {
+		switch name := filepath.Clean(h.Name); h.Typeflag {
 		case tar.TypeReg:
-			got[clean(h.Name)] = string(must(io.ReadAll(content)))
+			got[name] = string(must(io.ReadAll(in)))
 		case tar.TypeLink:
-			got[clean(h.Name)] = got[clean(h.Linkname)]
+			got[name] = got[filepath.Clean(h.Linkname)]
 		case tar.TypeSymlink:
-			got[clean(h.Name)] = "->" + h.Linkname
+			got[name] = "->" + h.Linkname
 		}
-		return nil
-	}))
+	}
 	return got
 }
 
@@ -282,9 +286,9 @@ func FuzzOpen(f *testing.F) {
 			return
 		}
 		defer r.Close()
-		_ = r.Walk(func(h *tar.Header, _ io.Reader) error {
-			if !filepath.IsLocal(h.Name) {
-				t.Errorf("entry %q", h.Name)
+		_ = r.Walk(func(e *fstree.Entry) error {
+			if !filepath.IsLocal("./" + e.Path.Text()) {
+				t.Errorf("entry %v", e.Path)
 			}
 			return nil
 		})

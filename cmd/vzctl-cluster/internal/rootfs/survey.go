@@ -1,7 +1,6 @@
 package rootfs
 
 import (
-	"archive/tar"
 	"errors"
 	"fmt"
 	"io"
@@ -11,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -28,6 +28,8 @@ var (
 	programRE = regexp.MustCompile(`^([^/]+|(bin|sbin|usr|opt|app|srv|ko-app)/.*)$`)
 	memberRE  = regexp.MustCompile(`(?i)\.(tar(\.[a-z0-9]+)?|t[gx]z|tbz2?|tzst|squashfs|sqfs|hdd?s?|qcow2|raw|img)$`)
 
+	errTooManyEntries = fmt.Errorf("it has more than %d entries", maxEntries)
+
 	errNoRoot = errors.New("no root file system in it: no directory has sbin/init or bin/sh; " +
 		"give a tar, directory, squashfs or container image of a whole distribution")
 )
@@ -35,65 +37,56 @@ var (
 // survey is what one pass over all entries has found.
 type survey struct {
 	bytes     int64
-	owners    map[string]int  // for each directory that may be a root: the owner of its first marker
-	inits     map[string]bool // those with sbin/init
-	program   bool            // the top has an ELF executable
-	irregular bool            // nodes would refuse an entry
-	devices   map[string]bool
-	top       map[string]bool // the files that identify a container image
-	members   []string        // archives and disk images inside
+	owners    map[string]uint32 // for each directory that may be a root: the owner of its first marker
+	inits     map[string]bool   // those with sbin/init
+	program   bool              // the top has an ELF executable
+	irregular bool              // nodes would refuse an entry
+	refused   []*fstree.Path    // device nodes that no container may have
+	top       map[string]bool   // the files that identify a container image
+	members   []string          // archives and disk images inside
 }
 
 func (r *Root) scan() (*survey, error) {
-	s := &survey{owners: map[string]int{}, inits: map[string]bool{}, devices: map[string]bool{}, top: map[string]bool{}}
+	s := &survey{owners: map[string]uint32{}, inits: map[string]bool{}, top: map[string]bool{}}
 	entries := 0
-	return s, r.walk(func(h *tar.Header, content io.Reader) error {
+	return s, r.walk(func(e *fstree.Entry) error {
 		if entries++; entries > maxEntries {
-			return fmt.Errorf("it has more than %d entries", maxEntries)
+			return errTooManyEntries
 		}
-		if h.Size > r.limit-s.bytes {
+		if e.DataSize() > r.limit-s.bytes {
 			return r.tooLarge()
 		}
-		s.bytes += h.Size
-		return errors.Join(r.ctx.Err(), s.add(h, content))
+		s.bytes += e.DataSize()
+		s.add(e)
+		return r.ctx.Err()
 	})
 }
 
-func (s *survey) add(h *tar.Header, content io.Reader) error {
-	if slices.Contains(strings.Split(h.Name, "/"), "..") {
-		return fmt.Errorf("entry %q: a name with .. in it", h.Name)
-	}
-	name := clean(h.Name)
-	if path.IsAbs(h.Name) || h.Typeflag == tar.TypeLink && path.IsAbs(h.Linkname) {
-		s.irregular = true
-	}
+func (s *survey) add(e *fstree.Entry) {
+	name := shallow(e.Path)
 	switch m := markerRE.FindStringSubmatch(name); {
-	case isDevice(h):
-		s.devices[name] = true
-		s.irregular = s.irregular || !usualDevice(name)
-	case h.Typeflag == tar.TypeDir:
+	case e.IsDevice():
+		if fstree.CheckDevice(e.Mode, e.Major, e.Minor) != nil && !fstree.HostDevice(e.Path) {
+			s.refused, s.irregular = append(s.refused, e.Path), true
+		}
+	case e.IsDir():
+	case fstree.HostDevice(e.Link):
+		s.irregular = true
 	case m != nil && strings.Count(m[1], "/") <= maxDepth:
 		if _, known := s.owners[m[1]]; !known {
-			s.owners[m[1]] = h.Uid
+			s.owners[m[1]] = e.UID
 		}
 		s.inits[m[1]] = s.inits[m[1]] || m[2] == "sbin/init"
-	case h.Typeflag != tar.TypeReg:
+	case !e.IsRegular():
 	case name == ociLayout || name == dockerManifest:
 		s.top[name] = true
 	case memberRE.MatchString(name) && len(s.members) < 100:
 		s.members = append(s.members, name)
-	case !s.program && h.Mode&0o111 != 0 && programRE.MatchString(name):
+	case !s.program && e.Mode&0o111 != 0 && programRE.MatchString(name):
 		var magic [4]byte
-		_, _ = io.ReadFull(content, magic[:]) // a shorter file is no program
+		_, _ = io.ReadFull(e.Content(), magic[:]) // a shorter file is no program
 		s.program = string(magic[:]) == "\x7fELF"
 	}
-	return nil
-}
-
-// usualDevice tells whether nodes skip a device node; they refuse the others.
-func usualDevice(name string) bool {
-	rest, ok := strings.CutPrefix(name, "dev/")
-	return ok && slices.Contains([]string{"null", "zero", "full", "random", "urandom", "tty", "console", "ptmx", "tty0", "fuse", "net/tun"}, rest)
 }
 
 // root returns the topmost directory that is a root.
@@ -124,7 +117,7 @@ func (s *survey) member() string {
 }
 
 // shift is the host id of the root user, if the files come from a container with a user namespace.
-func (s *survey) shift(root string) int {
+func (s *survey) shift(root string) uint32 {
 	if owner := s.owners[root]; owner >= cluster.IDRange {
 		return owner
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -76,7 +77,7 @@ func (d *dirDriver) Usage(path string) (u Usage, ok bool) {
 
 func (d *dirDriver) Remove(path string) error {
 	_ = d.Resize(context.Background(), path, cluster.Disk{}) // frees a project id; btrfs needs room even to delete
-	return os.RemoveAll(path)
+	return fstree.RemoveAll(path)
 }
 
 func withDir(path string, f func(dir int) error) error {

@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
 )
 
 // templateLife is how long an unpacked template is kept after its last use.
@@ -47,11 +49,11 @@ func (t *template) acquire(dir string, unpack Unpacker) error {
 	defer t.mu.Unlock()
 	if t.expiry == nil {
 		// The parent is closed: these files belong to the host's root, set-uid programs included.
-		if err := errors.Join(os.RemoveAll(dir), os.MkdirAll(filepath.Dir(dir), 0o700), os.Mkdir(dir, 0o755)); err != nil {
+		if err := errors.Join(fstree.RemoveAll(dir), os.MkdirAll(filepath.Dir(dir), 0o700), os.Mkdir(dir, 0o755)); err != nil {
 			return err
 		}
 		if err := unpack(dir, 0); err != nil {
-			return errors.Join(err, os.RemoveAll(dir))
+			return errors.Join(err, fstree.RemoveAll(dir))
 		}
 		t.expiry = time.AfterFunc(templateLife, func() { t.expire(dir) })
 	}
@@ -71,12 +73,12 @@ func (t *template) expire(dir string) {
 	defer t.mu.Unlock()
 	if t.users == 0 {
 		t.expiry = nil
-		_ = os.RemoveAll(dir) // the next use or Sweep tries again
+		_ = fstree.RemoveAll(dir) // the next use or Sweep tries again
 	}
 }
 
 // Sweep removes the templates that an earlier agent has unpacked. Call it before Populate.
 func (s *Store) Sweep() error {
 	s.templates.entries.Clear()
-	return os.RemoveAll(s.templates.base)
+	return fstree.RemoveAll(s.templates.base)
 }

@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -53,8 +54,8 @@ func build(t *testing.T, base uint32) string {
 		when := unix.NsecToTimespec(1e18 + 7)
 		return errors.Join(os.Lchown(p, int(base)+1, int(base)+2), unix.UtimesNanoAt(unix.AT_FDCWD, p, []unix.Timespec{when, when}, unix.AT_SYMLINK_NOFOLLOW))
 	}))
-	check(t, unix.Setxattr(at("acl"), accessACL, acl, 0), unix.Setxattr(at("acl"), defaultACL, acl, 0), unix.Chmod(at("ping"), 0o4755),
-		unix.Setxattr(at("ping"), xattrCaps, caps, 0), unix.Setxattr(at("holes"), "user.a=b%3D", []byte("\x00\n"), 0))
+	check(t, unix.Setxattr(at("acl"), fstree.AccessACL, acl, 0), unix.Setxattr(at("acl"), fstree.DefaultACL, acl, 0), unix.Chmod(at("ping"), 0o4755),
+		unix.Setxattr(at("ping"), fstree.Capabilities, caps, 0), unix.Setxattr(at("holes"), "user.a=b%3D", []byte("\x00\n"), 0))
 	return dir
 }
 
@@ -120,7 +121,7 @@ func TestGNUTar(t *testing.T) {
 	}
 	want := build(t, 0)
 	for _, d := range []string{filepath.Join(dir, "rootfs"), want} { // tar lets it inherit the default ACL
-		_ = unix.Removexattr(filepath.Join(d, "acl/older"), accessACL)
+		_ = unix.Removexattr(filepath.Join(d, "acl/older"), fstree.AccessACL)
 	}
 	if got, want := describe(t, filepath.Join(dir, "rootfs")), describe(t, want); got != want {
 		t.Errorf("%s\nwant\n%s", got, want)
