@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
@@ -115,7 +116,7 @@ func (s *server) tryTemplate(ctx context.Context, in *incoming) error {
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
+	defer fstree.RemoveAll(dir)
 	return unpack.File(ctx, in.f.Name(), dir, unpack.Options{MaxBytes: MaxTemplate, IDRange: cluster.IDRange})
 }
 

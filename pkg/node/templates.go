@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
@@ -47,7 +48,7 @@ func (a *Agent) openTemplates() error {
 		case isTar && digestRE.MatchString(digest):
 			a.templates[digest] = &storedTemplate{stored: time.Now()}
 		case strings.HasPrefix(e.Name(), ".incoming-"):
-			if err := os.RemoveAll(filepath.Join(a.templateDir(), e.Name())); err != nil {
+			if err := fstree.RemoveAll(filepath.Join(a.templateDir(), e.Name())); err != nil {
 				return err
 			}
 		}

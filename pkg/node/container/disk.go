@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
@@ -33,7 +34,7 @@ func (r *Runtime) removeStage(stage string) error {
 	if err := r.roots.Remove(stageRoot(stage)); err != nil {
 		return err
 	}
-	return os.RemoveAll(stage)
+	return fstree.RemoveAll(stage)
 }
 
 // sweepRoots calls remove for the entries of dir that are not kept.

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 	"github.com/vishvananda/netlink"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
@@ -150,5 +151,5 @@ func isCTID(s string) bool {
 
 // removeEntries empties a directory but for what is kept.
 func removeEntries(dir string, keep func(name string) bool) error {
-	return sweepRoots(dir, os.RemoveAll, keep)
+	return sweepRoots(dir, fstree.RemoveAll, keep)
 }

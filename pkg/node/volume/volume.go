@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -163,7 +164,7 @@ func (s *Storage) Claim(ctid string, epoch cluster.Epoch) error {
 // Stage makes an empty volume that does not count yet, and returns the directory that is to be filled as its root.
 func (s *Storage) Stage(ctid string, epoch cluster.Epoch) (root string, err error) {
 	dir := s.stage(ctid, epoch)
-	if err := os.RemoveAll(dir); err != nil {
+	if err := fstree.RemoveAll(dir); err != nil {
 		return "", err
 	}
 	root = filepath.Join(dir, "root")
@@ -184,7 +185,7 @@ func (s *Storage) stage(ctid string, epoch cluster.Epoch) string {
 
 // Unstage removes what [Storage.Stage] made, if it was not published.
 func (s *Storage) Unstage(ctid string, epoch cluster.Epoch) error {
-	return os.RemoveAll(s.stage(ctid, epoch))
+	return fstree.RemoveAll(s.stage(ctid, epoch))
 }
 
 // Publish turns a staged volume into the container's, owned by this node. It may be repeated. What a container of this number has left
@@ -250,7 +251,7 @@ func (s *Storage) remove(ctid string, was Owner) error {
 		}
 		return errors.Join(err, os.Rename(trash, s.volume(ctid)))
 	}
-	if err := os.RemoveAll(trash); err != nil {
+	if err := fstree.RemoveAll(trash); err != nil {
 		return fmt.Errorf("remove the disk of %s: %w", ctid, err)
 	}
 	return nil
