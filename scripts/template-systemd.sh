@@ -1,6 +1,7 @@
 #!/bin/bash
 # Makes debian-12-systemd.tar and debian-13-systemd.tar: Debian as mmdebstrap leaves it, with systemd, dbus, cron, sshd and Redis.
-# No unit is edited or masked. Only Redis is configured, so that a client on another host may connect.
+# debian-12-systemd-postgres.tar has PostgreSQL in place of Redis.
+# No unit is edited or masked. Only the database is configured, so that a client on another host may connect.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=common.sh
@@ -14,12 +15,16 @@ build() {
 	uri=$(debian_mirror) || die 'no Debian archive among this host'\''s apt sources'
 	TMPDIR=$work quiet "$VZ_CACHE/log/template-$suite.log" \
 		mmdebstrap --mode=root --variant=minbase --format=directory --aptopt='APT::Sandbox::User "root"' \
-		--include=systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server,redis-server,iproute2,procps \
+		--include=systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server,"$database",iproute2,procps \
 		--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
 		"$suite" "$root" "deb $uri $suite main"
 	rm -f "$root/etc/apt/sources.list"
-	cat >>"$root/etc/redis/redis.conf" <<-'CONF'
+	"configure_${database%-server}" "$root"
+}
+
+configure_redis() {
+	cat >>"$1/etc/redis/redis.conf" <<-'CONF'
 
 		# Set for the vzcluster test template.
 		bind 0.0.0.0
@@ -29,7 +34,15 @@ build() {
 	CONF
 }
 
-for release in 12:bookworm 13:trixie; do
-	suite=${release#*:}
-	(template "debian-${release%:*}-systemd" "${BASH_SOURCE[0]}" "$here/template.sh")
+configure_postgresql() {
+	local conf
+	conf=$(compgen -G "$1/etc/postgresql/*/main") || die 'the template has no database'
+	printf '%s\n' '' '# Set for the vzcluster test template.' "listen_addresses = '*'" 'jit = off' >>"$conf/postgresql.conf"
+	echo 'host all all samenet trust' >>"$conf/pg_hba.conf"
+	rm -rf "$1"/usr/lib/*/lib{LLVM,z3}* "$1"/usr/lib/postgresql/*/lib/{bitcode,llvmjit*} # only for jit
+}
+
+for recipe in debian-12-systemd:bookworm:redis-server debian-13-systemd:trixie:redis-server debian-12-systemd-postgres:bookworm:postgresql; do
+	IFS=: read -r name suite database <<<"$recipe"
+	(template "$name" "${BASH_SOURCE[0]}" "$here/template.sh")
 done

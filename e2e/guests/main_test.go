@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 func run(m *testing.M) (code int, err error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	if c, err = harness.Up(ctx, lab.Config{Name: fmt.Sprint("guests", os.Getpid()), Masters: 1, Nodes: 3, Ephemeral: true}); err != nil {
+	if c, err = harness.Up(ctx, lab.Config{Name: fmt.Sprint("guests", os.Getpid()), Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true}); err != nil {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, c.Close(code != 0 || err != nil)) }()

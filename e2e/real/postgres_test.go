@@ -46,7 +46,7 @@ func TestPostgres(t *testing.T) {
 		out, err := client(ctx, "pgbench -n -c 8 -T 14 postgres")
 		done <- result{out, err}
 	}()
-	time.Sleep(2 * time.Second)
+	poll(t, ctx, "the load has begun", func() bool { return sql("select count(*) from pgbench_history") != "0" })
 	for _, to := range []string{"n2", "n1"} {
 		t.Log(must(t, ctx, "migrate", "db", "--to", to))
 	}
