@@ -40,6 +40,7 @@ type keeper struct {
 
 type keptConsole struct {
 	fifo *os.File
+	log  *throttledLog
 	done chan struct{} // closed when the reader has ended
 }
 
@@ -182,7 +183,7 @@ func received(oob []byte) ([]*os.File, error) {
 
 func (k *keeper) attach(ctid string, fifo *os.File) error {
 	k.detach(ctid) // an older hold of the same FIFO, or one of a former life
-	c := &keptConsole{fifo, make(chan struct{})}
+	c := &keptConsole{fifo, newThrottledLog(func(b []byte) { _ = appendLog(consoleLogIn(k.logDir, ctid), b) }), make(chan struct{})}
 	k.mu.Lock()
 	if k.leaving {
 		k.mu.Unlock()
@@ -192,14 +193,7 @@ func (k *keeper) attach(ctid string, fifo *os.File) error {
 	k.mu.Unlock()
 	go func() {
 		defer close(c.done)
-		buf := make([]byte, 1<<16)
-		for {
-			n, err := fifo.Read(buf)
-			if err != nil {
-				return // closed by detach
-			}
-			_ = appendLog(consoleLogIn(k.logDir, ctid), buf[:n])
-		}
+		c.log.readFrom(fifo) // until detach closes it
 	}()
 	return nil
 }
@@ -216,6 +210,7 @@ func (k *keeper) detach(ctid string) {
 	fd, err := unix.FcntlInt(c.fifo.Fd(), unix.F_DUPFD_CLOEXEC, 0)
 	_ = c.fifo.Close()
 	<-c.done
+	defer c.log.close()
 	if err != nil {
 		return
 	}
@@ -229,7 +224,7 @@ func (k *keeper) detach(ctid string) {
 		if n <= 0 || err != nil {
 			return
 		}
-		_ = appendLog(consoleLogIn(k.logDir, ctid), buf[:n])
+		c.log.write(buf[:n])
 	}
 }
 
