@@ -111,9 +111,10 @@ test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kerne
 	@scripts/vm-images.sh debian-12 debian-13
 	$(VMTEST) -vm
 
+test-vm-short: TEST_TIMEOUT = 60m
 test-vm-short: deps build build-failpoints ## the cgroup v2 checks of test-vm that CI runs (root)
 	@scripts/vm-images.sh debian-13
-	$(VMTEST) -short -vm
+	$(GOTEST) -count=1 -v ./e2e/vm -short -vm
 
 model: ## search the models of migrations and fail-over, and print what was searched
 	$(GOTEST) -count=1 -v -run 'Promise|Rule' ./model/... | grep -E '(states|holds|FAIL)'

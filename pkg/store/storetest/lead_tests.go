@@ -197,15 +197,13 @@ func testDeposed(t *testing.T, r *rig) {
 }
 
 func testOldLeadership(t *testing.T, r *rig) {
+	// Move the leadership until some member has it a second time; the context of its first one is still in somebody's hand.
+	terms, leads := map[*node]uint64{}, map[*node]context.Context{}
 	old := r.leader(0)
-	term, lead := r.termOf(old)
-	// Move the leadership until the same member has it again; the context of its first one is still in somebody's hand.
-	now := r.depose(old)
-	for ctx := r.ctx(); now != old; now = r.depose(now) {
-		if ctx.Err() != nil {
-			t.Skip("the back end never elected the same member again")
-		}
+	for ; leads[old] == nil; old = r.depose(old) {
+		terms[old], leads[old] = r.termOf(old)
 	}
+	term, lead := terms[old], leads[old]
 	if again, _ := r.termOf(old); again <= term {
 		t.Fatalf("term %d after %d", again, term)
 	}

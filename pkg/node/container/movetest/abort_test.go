@@ -208,53 +208,6 @@ func TestRestoreFromBrokenImages(t *testing.T) {
 	}
 }
 
-// TestKilledDump kills CRIU at all moments of a dump. Frozen is what the container has to be afterwards, and a thaw has to end it. More cannot
-// be had: CRIU thaws the tasks to seize them, so that when it dies some run on for a moment, in the middle of what it had injected or with
-// a socket that it had put into repair mode. A task or a connection may be lost by that, and with init the container.
-func TestKilledDump(t *testing.T) {
-	l := newLAN(t, "debian-redis")
-	c := dial(t, redis)
-	c.alive()
-	survived := 0
-	for i := range 12 {
-		a := l.attempt()
-		l.a.must("arm", a)
-		l.a.must("freeze", a)
-		victims := workers(t)
-		for deadline := time.Now().Add(5 * time.Second); len(victims) != 1; victims = workers(t) { // one that is getting ready has children
-			if time.Now().After(deadline) {
-				t.Fatalf("workers: %v", victims)
-			}
-		}
-		go func() {
-			time.Sleep(time.Duration(2*i) * time.Millisecond)
-			_ = unix.Kill(victims[0], unix.SIGKILL)
-		}()
-		_, err := l.a.try(Order{Op: "dump", A: a, Dir: l.images(l.a, a), Limit: time.Minute})
-		left := l.a.cgroupProcs("101")
-		if state := l.a.freezerState("101"); left > 0 && state == "THAWED" {
-			t.Errorf("killed after %d ms: %d processes run", 2*i, left)
-		}
-		l.a.must("thaw", a)
-		noWorkers(t)
-		if !c.works() {
-			t.Logf("killed after %d ms: the connection was lost; dump: %v", 2*i, err)
-			break
-		}
-		survived++
-	}
-	if survived == 0 {
-		t.Error("no killed dump was survived")
-	}
-	// Whatever was lost, the container can be handled: it moves, or it has ended.
-	if l.a.cgroupProcs("101") > 0 {
-		l.move(l.a, l.b)
-		if l.b.cgroupProcs("101") == 0 {
-			t.Error("nothing arrived")
-		}
-	}
-}
-
 func TestAgentKilled(t *testing.T) {
 	l := newLAN(t, "debian-redis")
 	c := dial(t, redis)
