@@ -43,9 +43,12 @@ func (a *app) show(ctx context.Context, name string) error {
 	if a.json {
 		return a.document(d)
 	}
-	s := d.Spec
+	s, status := d.Spec, d.status()
+	if u := d.Usage; u != nil && u.Counters != nil && u.Counters.RootReadOnly {
+		status += ", but its root is read-only; 'verify' says what to do"
+	}
 	rows := [][2]string{
-		{"ctid", d.CTID}, {"name", d.Name}, {"node", d.Node}, {"status", d.status()}, {"wanted", string(d.Want)},
+		{"ctid", d.CTID}, {"name", d.Name}, {"node", d.Node}, {"status", status}, {"wanted", string(d.Want)},
 		{"reason", d.Reason}, {"migration", d.Migration}, {"epoch", fmt.Sprint(d.Epoch)},
 		{"ostemplate", s.Template}, {"hostname", s.Hostname},
 	}

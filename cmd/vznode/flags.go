@@ -87,6 +87,7 @@ func (f *flags) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	go rt.KeepReserve(ctx)
 	if f.node.Identity, err = f.identity(ctx); err != nil {
 		return err
 	}

@@ -263,6 +263,7 @@ func TestServices(t *testing.T) {
 	s.test("PostgreSQL", testPostgreSQL)
 	s.test("Systemd", testSystemd)
 	s.test("Pools", testPools)
+	s.test("ClosedToUsers", testClosedToUsers)
 	s.test("LeaderKilled", testLeaderKilled)
 	s.test("AnotherCluster", testAnotherCluster)
 	s.test("Restic", testRestic)

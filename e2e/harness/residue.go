@@ -36,7 +36,7 @@ func (c *Cluster) Residue(host string, owns ...string) error {
 		want []string
 	}{
 		{"/vz/lib/migrations", nil}, {"/vz/private/.staging", nil}, {"/vz/private/.retired", nil}, {"/vz/private", owns}, {"/vz/conf", records},
-		{"/vz/root", owns}, {"/run/vzcluster/images", nil}, {"/run/vzcluster/criu", nil}, {"/run/vzcluster/runc", owns}, {"/run/vzcluster/dev", owns},
+		{"/vz/root", owns}, {"/run/vzcluster/images", nil}, {"/run/vzcluster/criu", nil}, {"/run/vzcluster/runc", owns}, {"/run/vzcluster/dev", owns}, {"/run/vzcluster/enter", owns},
 		{"/sys/fs/cgroup/freezer" + c.Lab.CgroupParent(host), owns}, {"/sys/fs/cgroup" + c.Lab.CgroupParent(host), owns},
 	} {
 		names, err := subjects(filepath.Join(root, look.dir))

@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
 )
 
 // Files in an identity directory.
@@ -18,7 +20,15 @@ const (
 )
 
 // writeFile leaves the whole new content or the whole old one, whenever the power goes, for nobody else to read.
-func writeFile(path string, data []byte) (err error) {
+func writeFile(path string, data []byte) error {
+	err := replaceFile(path, data)
+	if durable.Full(err) { // a node with a full disk still has to renew its certificate
+		return durable.WriteReserved(path, data, 0o600, err)
+	}
+	return err
+}
+
+func replaceFile(path string, data []byte) (err error) {
 	dir := filepath.Dir(path)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return err

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"path/filepath"
 	"regexp"
 	"sync"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/journal"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -115,7 +115,7 @@ func openJournal(path string, b Begin) (*journal.Journal, map[string]journal.Rec
 	if !attemptID.MatchString(b.Attempt.ID) {
 		return nil, nil, fmt.Errorf("attempt %q: not a migration's id", b.Attempt.ID)
 	}
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
+	if err := durable.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, nil, err
 	}
 	j, recs, err := journal.Open(path)

@@ -9,6 +9,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"net"
+	"os"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -186,6 +187,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	if a.state, err = openState(filepath.Join(a.cfg.DataDir, "lib")); err != nil {
 		return err
 	}
+	_ = os.MkdirAll(a.journalDir(), 0o700) // while there is room; a migration tries again
 	if a.boot, err = bootID(a.cfg.RunDir); err != nil {
 		return fmt.Errorf("boot id: %w", err)
 	}

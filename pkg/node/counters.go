@@ -63,7 +63,7 @@ func countersPB(c *cluster.Counters) *vzpb.Counters {
 	if c == nil {
 		return nil
 	}
-	p := &vzpb.Counters{IoprioUnenforced: c.IOPrioUnenforced}
+	p := &vzpb.Counters{IoprioUnenforced: c.IOPrioUnenforced, RootReadOnly: c.RootReadOnly}
 	for _, r := range c.Resources() {
 		p.Resources = append(p.Resources, &vzpb.Counter{Held: r.Held, Peak: r.Peak, Limit: r.Limit, Failures: r.Failures, Unenforced: r.Unenforced})
 	}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/turn"
 )
@@ -68,30 +69,17 @@ func (s *state) save() error {
 	if err != nil {
 		return err
 	}
-	return writeDurably(s.path, raw)
-}
-
-// writeDurably replaces a file in one step.
-func writeDurably(path string, raw []byte) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
+	err = durable.WriteFile(s.path, raw, 0o600)
+	if !durable.Full(err) {
+		return err
+	}
+	// Even without a reserve the agent has to start, to destroy containers. The state lies within one sector, and never gets shorter.
+	f, openErr := os.OpenFile(s.path, os.O_WRONLY, 0)
+	if openErr != nil {
 		return err
 	}
 	_, err = f.Write(raw)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(tmp, path)
-	}
-	if err != nil {
-		return err
-	}
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	return errors.Join(err, f.Sync(), f.Close())
 }
 
 // bootID names this boot of the host: a marker in dir, which does not survive one. Not the kernel's own, since several hosts of a lab
@@ -111,5 +99,5 @@ func bootID(dir string) (string, error) {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	id := hex.EncodeToString(b[:])
-	return id, writeDurably(path, []byte(id+"\n"))
+	return id, durable.WriteFile(path, []byte(id+"\n"), 0o600)
 }

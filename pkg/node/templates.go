@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
@@ -35,7 +36,7 @@ func (a *Agent) templatePath(digest string) string {
 
 // openTemplates lists what is here, and clears away what was half written.
 func (a *Agent) openTemplates() error {
-	if err := os.MkdirAll(a.templateDir(), 0o755); err != nil {
+	if err := errors.Join(os.MkdirAll(a.templateDir(), 0o700), durable.Chmod(a.templateDir(), 0o700)); err != nil {
 		return err
 	}
 	list, err := os.ReadDir(a.templateDir())

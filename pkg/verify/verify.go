@@ -61,7 +61,7 @@ type found func(cluster.Finding)
 type check func(s *Snapshot, f found)
 
 var checks = []check{
-	quorum, silentMasters, alarms, nodesDown, fullDisks, quotas, clocks, versions,
+	quorum, silentMasters, alarms, nodesDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	backups,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,

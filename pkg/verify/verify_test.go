@@ -72,6 +72,9 @@ func TestChecks(t *testing.T) {
 		{"alarm", func(s *Snapshot) { s.Masters[2].State.Alarms = []string{"the disk is slow"} }, "master-alarm master m3"},
 		{"a dead node", offline, "node-offline node n1"},
 		{"full disk", func(s *Snapshot) { s.Nodes[1].Live.Host.Load.Disk = 95 }, "disk-full node n2"},
+		{"read-only root", func(s *Snapshot) {
+			s.Counters = map[string]*cluster.Counters{s.Containers[0].CTID: {RootReadOnly: true}}
+		}, "root-read-only container 101 (web)"},
 		{"a master's full disk", func(s *Snapshot) { s.Gossip[0].Load.Disk = 95 }, "disk-full master m1"},
 		{"clock ahead", func(s *Snapshot) { s.Nodes[1].Live.Host.Drift = time.Hour }, "clock-drift node n2"},
 		{"clock behind", func(s *Snapshot) { s.Masters[1].Drift = -3 * time.Second }, "clock-drift master m2"},

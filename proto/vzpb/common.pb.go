@@ -207,6 +207,7 @@ type Counters struct {
 	Resources        []*Counter             `protobuf:"bytes,1,rep,name=resources,proto3" json:"resources,omitempty"`   // in the order of its Resources
 	Totals           []uint64               `protobuf:"varint,2,rep,packed,name=totals,proto3" json:"totals,omitempty"` // in the order of its Totals: OOM kills first
 	IoprioUnenforced bool                   `protobuf:"varint,3,opt,name=ioprio_unenforced,json=ioprioUnenforced,proto3" json:"ioprio_unenforced,omitempty"`
+	RootReadOnly     bool                   `protobuf:"varint,4,opt,name=root_read_only,json=rootReadOnly,proto3" json:"root_read_only,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -258,6 +259,13 @@ func (x *Counters) GetTotals() []uint64 {
 func (x *Counters) GetIoprioUnenforced() bool {
 	if x != nil {
 		return x.IoprioUnenforced
+	}
+	return false
+}
+
+func (x *Counters) GetRootReadOnly() bool {
+	if x != nil {
+		return x.RootReadOnly
 	}
 	return false
 }
@@ -508,11 +516,12 @@ const file_common_proto_rawDesc = "" +
 	"\x10disk_write_bytes\x18= \x01(\x04R\x0ediskWriteBytes\x12\x1d\n" +
 	"\n" +
 	"anon_bytes\x18> \x01(\x04R\tanonBytes\x12+\n" +
-	"\bcounters\x18? \x01(\v2\x0f.vz.v1.CountersR\bcounters\"}\n" +
+	"\bcounters\x18? \x01(\v2\x0f.vz.v1.CountersR\bcounters\"\xa3\x01\n" +
 	"\bCounters\x12,\n" +
 	"\tresources\x18\x01 \x03(\v2\x0e.vz.v1.CounterR\tresources\x12\x16\n" +
 	"\x06totals\x18\x02 \x03(\x04R\x06totals\x12+\n" +
-	"\x11ioprio_unenforced\x18\x03 \x01(\bR\x10ioprioUnenforced\"\x83\x01\n" +
+	"\x11ioprio_unenforced\x18\x03 \x01(\bR\x10ioprioUnenforced\x12$\n" +
+	"\x0eroot_read_only\x18\x04 \x01(\bR\frootReadOnly\"\x83\x01\n" +
 	"\aCounter\x12\x12\n" +
 	"\x04held\x18\x01 \x01(\x04R\x04held\x12\x12\n" +
 	"\x04peak\x18\x02 \x01(\x04R\x04peak\x12\x14\n" +

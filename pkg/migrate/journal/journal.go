@@ -20,6 +20,8 @@ import (
 	"os"
 	"path/filepath"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
 )
 
 // MaxRecord is how long one record's payload may be, in bytes.
@@ -52,7 +54,7 @@ type Journal struct {
 
 // Open opens or creates the journal and returns the records it holds. A torn tail is removed, durably, first.
 func Open(path string) (*Journal, []Record, error) {
-	f, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	f, err := durable.OpenLog(path)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -77,18 +79,16 @@ func salvage(f *os.File, path string) ([]Record, error) {
 		}
 		return nil, err
 	}
-	if good == 0 {
-		if err := f.Truncate(0); err != nil {
+	if good < int64(len(raw)) { // only then: it gives up the room that the file was made with
+		if err := f.Truncate(good); err != nil {
 			return nil, err
 		}
+	}
+	if good == 0 {
 		if _, err := f.WriteAt([]byte(magic), 0); err != nil {
 			return nil, err
 		}
 		good = int64(len(magic))
-	} else if good < int64(len(raw)) {
-		if err := f.Truncate(good); err != nil {
-			return nil, err
-		}
 	}
 	if _, err := f.Seek(good, 0); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func salvage(f *os.File, path string) ([]Record, error) {
 	if err := f.Sync(); err != nil {
 		return nil, err
 	}
-	return recs, syncDir(filepath.Dir(path))
+	return recs, durable.SyncDir(filepath.Dir(path))
 }
 
 func readAll(f *os.File) ([]byte, error) {
@@ -133,7 +133,7 @@ func (j *Journal) Append(step string, data any) error {
 	if err != nil {
 		return fmt.Errorf("journal %s: %w", step, err)
 	}
-	if _, err = j.f.Write(raw); err == nil {
+	if err = durable.Append(j.f, raw); err == nil {
 		err = j.f.Sync()
 	}
 	if err != nil {
@@ -151,14 +151,5 @@ func (j *Journal) Remove() error {
 	if err := os.Remove(j.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return err
 	}
-	return syncDir(filepath.Dir(j.path))
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
+	return durable.SyncDir(filepath.Dir(j.path))
 }

@@ -2,6 +2,7 @@ package container
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -45,8 +46,9 @@ func (r *Runtime) adopt(ctid string, cfg *configs.Config, m cgroups.Manager, pid
 	if err != nil {
 		return nil, fmt.Errorf("adopt %s: %w", ctid, err)
 	}
+	_ = r.closeEntrance(ctid) // clean tries again
 	dir := filepath.Join(r.stateRoot(), ctid)
-	if err := os.MkdirAll(dir, 0o711); err != nil {
+	if err := errors.Join(os.MkdirAll(dir, 0o711), os.MkdirAll(cfg.Rootfs, 0o700)); err != nil {
 		return nil, fmt.Errorf("adopt %s: %w", ctid, err)
 	}
 	// The state is on a tmpfs and lives as long as the process: a rename is enough.

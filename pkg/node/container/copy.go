@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -71,42 +72,17 @@ func (r *Runtime) held(ctid string) (rec Record, ok bool, err error) {
 	return rec, err == nil, err
 }
 
-// writeDurably replaces a file by way of a temporary name and syncs file and directory.
+// writeDurably replaces a small file of the agent's own in one step, also on a full disk.
 func writeDurably(path string, b []byte, mode os.FileMode) error {
-	tmp := path + ".tmp"
-	f, err := os.OpenFile(tmp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, mode)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(b)
-	if err == nil {
-		err = f.Sync()
-	}
-	if cerr := f.Close(); err == nil {
-		err = cerr
-	}
-	if err != nil {
-		return err
-	}
-	if err := os.Rename(tmp, path); err != nil {
-		return err
-	}
-	return syncDir(filepath.Dir(path))
+	return durable.WriteFile(path, b, mode)
 }
 
 // syncDir makes renames in a directory durable.
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
-}
+func syncDir(dir string) error { return durable.SyncDir(dir) }
 
 // renameDurably moves a directory entry and syncs both parents.
 func renameDurably(from, to string) error {
-	if err := os.Rename(from, to); err != nil {
+	if err := durable.Rename(from, to); err != nil {
 		return err
 	}
 	if err := syncDir(filepath.Dir(to)); err != nil {

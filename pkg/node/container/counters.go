@@ -61,6 +61,7 @@ func (r *Runtime) limits(m *usageMeter, cpuNanos uint64) (c cluster.Counters) {
 	c.IOBytes = cluster.Counter{Limit: s.IOLimit, Unenforced: noThrottle && s.IOLimit > 0}
 	c.IOOps = cluster.Counter{Limit: s.IOPSLimit, Unenforced: noThrottle && s.IOPSLimit > 0}
 	c.IOPrioUnenforced = s.IOPrio != nil && (s.Storage != "" || !cglimit.Weighs(storage.Disks(r.privateDir())))
+	c.RootReadOnly = r.rootReadOnly(m.ctid, s)
 
 	var u storage.Usage
 	var counted bool

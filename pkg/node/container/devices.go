@@ -8,6 +8,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
 )
 
 // shmSize bounds a container's /dev and /dev/shm together. What is in them is charged to its memory cgroup.
@@ -106,7 +108,7 @@ func (r *Runtime) removeDevices(ctid string) error {
 // was mounted there before is unmounted.
 func (r *Runtime) mountRoot(ctid, from string) error {
 	at := r.mountPoint(ctid)
-	if err := os.MkdirAll(at, 0o711); err != nil {
+	if err := durable.MkdirAll(at, 0o700); err != nil {
 		return err
 	}
 	if err := unmountAll(at); err != nil {

@@ -17,6 +17,8 @@
 //	root/CTID                        where the root is mounted while the container runs
 //	log/CTID/console.log             what init wrote to /dev/console
 //	log/CTID/counters.json           peaks and fail counts
+//	.reserve/                        room for records on a full disk: see package durable
+//	run: enter/CTID/root             where a container that is being started or restored finds its root
 //	run: runc/CTID                   libcontainer's state
 //	run: dev/CTID/{dev,shm,mask}     a tmpfs made by the host, bind-mounted as the container's /dev and /dev/shm
 //

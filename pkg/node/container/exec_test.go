@@ -29,6 +29,7 @@ func (h *host) halfStart(c cluster.Container) *libcontainer.Container {
 	h.must(writeRecord(h.r.confPath(c.CTID), rec))
 	h.must(h.r.mountRoot(c.CTID, h.r.rootDir(c.CTID)))
 	h.must(h.r.makeDevices(c.CTID, c.IDBase))
+	h.must(h.r.openEntrance(c))
 	lc, err := libcontainer.Create(h.r.stateRoot(), c.CTID, h.r.config(c))
 	h.must(err)
 	p := &libcontainer.Process{Args: initArgs(c), Env: initEnv(c), Cwd: "/", Init: true}

@@ -94,6 +94,7 @@ func (r *Runtime) clean(ctid string) error {
 		err,
 		r.detachConsole(ctid),
 		r.detachNetwork(ctid),
+		r.removeEntrance(ctid),
 		r.unmountRoot(ctid),
 		r.removeDevices(ctid),
 		os.RemoveAll(filepath.Join(r.stateRoot(), ctid)),

@@ -39,6 +39,7 @@ type Runtime struct {
 
 	oldParents []string // other cgroup parents, under which a previous agent started containers
 
+	readOnly sync.Map // the directories of roots, images and shared storages that take no writes
 	starting sync.Map // CTIDs whose init is watched by survivesStart
 	disk     diskMeter
 	steady   steadyCache
@@ -60,19 +61,8 @@ func New(cfg Config) (*Runtime, error) {
 	}
 	r := &Runtime{cfg: cfg, log: cfg.Log, sessions: map[string]int{}, watch: newWatcher()}
 	r.networks.Bridge, r.networks.Gateway = cfg.Bridge, cfg.Gateway
-	// The parent is closed to others: files in it carry the set-uid bits and ids of containers.
-	for _, d := range []struct {
-		path string
-		mode os.FileMode
-	}{
-		{cfg.DataDir, 0o755}, {r.privateDir(), 0o711}, {r.stagingBase(), 0o700}, {r.retiredBase(), 0o700}, {r.formerBase(), 0o700},
-		{r.confDir(), 0o700},
-		{r.mountPoint(""), 0o711}, {cfg.LogDir(), 0o750},
-		{cfg.RunDir, 0o711}, {r.stateRoot(), 0o711}, {r.deviceBase(), 0o711}, {r.imageBase(), 0o700}, {r.nothing(), 0o755},
-	} {
-		if err := os.MkdirAll(d.path, d.mode); err != nil {
-			return nil, fmt.Errorf("make the runtime's directories: %w", err)
-		}
+	if err := r.makeDirs(); err != nil {
+		return nil, fmt.Errorf("make the runtime's directories: %w", err)
 	}
 	if r.roots, err = storage.Open(r.privateDir()); err != nil {
 		return nil, err

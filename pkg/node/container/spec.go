@@ -22,7 +22,7 @@ func (r *Runtime) config(c cluster.Container) *configs.Config {
 		host = "ct" + c.CTID
 	}
 	cfg := &configs.Config{
-		Rootfs:          r.mountPoint(c.CTID),
+		Rootfs:          r.entrance(c.CTID),
 		RootPropagation: unix.MS_PRIVATE | unix.MS_REC,
 		Hostname:        host,
 		Version:         "1.3.0",

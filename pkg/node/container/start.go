@@ -79,6 +79,9 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
 	if err := errors.Join(r.clean(c.CTID), lazypages.Forget(r.memoryRecord(c.CTID))); err != nil { // what a former life left
 		return err
 	}
+	if err := r.repairRoot(ctx, c.CTID); err != nil {
+		return err
+	}
 	if err := r.planNetwork(c); err != nil {
 		return errors.Join(err, r.clean(c.CTID))
 	}
@@ -125,6 +128,9 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 		r.log.Warn("the guest's host name and DNS files are out of date", "ctid", c.CTID, "err", err)
 	}
 	if err := r.makeDevices(c.CTID, c.IDBase); err != nil {
+		return err
+	}
+	if err := r.openEntrance(c); err != nil {
 		return err
 	}
 	dev := r.deviceDir(c.CTID)
@@ -198,6 +204,7 @@ func (r *Runtime) finishStart(ctx context.Context, c cluster.Container, lc *libc
 		return fmt.Errorf("run %q: %w", initArgs(c), err)
 	}
 	r.watch.add(c.CTID, s.InitProcessPid)
+	_ = r.closeEntrance(c.CTID)                            // clean tries again
 	if c.Spec.Storage != "" || c.Spec.Net.Needs() != nil { // it, or an address from a pool, may have been elsewhere before
 		if err := announce(ctx, n); err != nil {
 			r.log.Warn("container not announced; its network learns it from its traffic", "ctid", c.CTID, "err", err)

@@ -39,6 +39,7 @@ func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
 		r.sweepSnapshots(busy),
 	}
 	r.mountImages(ctx)
+	r.closeRunning()
 	remains, err := r.remains()
 	errs = append(errs, err)
 	for ctid := range remains {
@@ -91,7 +92,7 @@ func (r *Runtime) sweepRecords(busy map[string]bool) error {
 func (r *Runtime) remains() (map[string]bool, error) {
 	ids := map[string]bool{}
 	var errs []error
-	dirs := []string{r.stateRoot(), r.deviceBase(), r.mountPoint("")}
+	dirs := []string{r.stateRoot(), r.deviceBase(), r.entranceBase(), r.mountPoint("")}
 	for _, root := range cgroupRoots() {
 		dirs = append(dirs, filepath.Join(root, r.cfg.CgroupParent))
 	}

@@ -242,6 +242,9 @@ func (r *Runtime) makeReady(ctx context.Context, a migrate.Attempt, root string,
 	if err := r.makeDevices(ctid, a.Container.IDBase); err != nil {
 		return nil, err
 	}
+	if err := r.openEntrance(a.Container); err != nil {
+		return nil, err
+	}
 	if err := r.attachConsole(ctx, ctid); err != nil {
 		return nil, err
 	}
@@ -321,7 +324,7 @@ func (r *Runtime) restoreOptions(a migrate.Attempt, t *targetMove, dir string, l
 		return nil, err
 	}
 	opts := commonOpts(t.files)
-	opts.Root = proto.String(r.mountPoint(a.Container.CTID))
+	opts.Root = proto.String(r.entrance(a.Container.CTID))
 	opts.EvasiveDevices = proto.Bool(true)
 	opts.ShellJob = proto.Bool(true) // else an open console must be a controlling terminal; init leads its session, so nothing else changes
 	opts.LazyPages = proto.Bool(lazy)

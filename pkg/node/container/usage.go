@@ -107,7 +107,7 @@ func (r *Runtime) sample(m *usageMeter) (cluster.Usage, error) {
 		if cpu != m.last.CPUNanos {
 			m.busy = time.Now()
 		}
-		if u := m.last; err != nil || time.Since(m.at) < m.idleInterval() && m.idle(cpu) {
+		if u := m.last; err != nil || time.Since(m.at) < m.idleInterval() && m.idle(cpu) && u.Counters.RootReadOnly == r.rootReadOnly(m.ctid, m.spec) {
 			u.CPUNanos = cpu
 			return u, err
 		}

@@ -126,6 +126,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return r.watchExits(ctx) })
 	g.Go(func() error { return r.keepConsoles(ctx) })
+	g.Go(func() error { r.watchDisks(ctx); return nil })
 	if r.lxcfs != nil {
 		g.Go(func() error { return r.keepProcFiles(ctx) })
 	}

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -98,7 +99,7 @@ func (s *Storage) put(name, content string) error {
 	if err := os.Link(tmp, filepath.Join(s.path, name)); err != nil {
 		return err
 	}
-	return syncDir(filepath.Dir(tmp))
+	return durable.SyncDir(filepath.Dir(tmp))
 }
 
 // Owner returns who claimed a volume last. The error wraps fs.ErrNotExist if there is no such volume.
@@ -148,7 +149,7 @@ func (s *Storage) Claim(ctid string, epoch cluster.Epoch) error {
 		return &OwnedError{ctid, owner, epoch}
 	}
 	es, err := os.ReadDir(dir)
-	if err != nil {
+	if err = errors.Join(err, s.Restrict(ctid)); err != nil {
 		return fmt.Errorf("claim the disk of %s: %w", ctid, err)
 	}
 	for _, e := range es {
@@ -161,6 +162,9 @@ func (s *Storage) Claim(ctid string, epoch cluster.Epoch) error {
 	return nil
 }
 
+// Restrict closes a volume to the hosts' users. Earlier releases made volumes that everybody could search.
+func (s *Storage) Restrict(ctid string) error { return durable.Chmod(s.volume(ctid), 0o700) }
+
 // Stage makes an empty volume that does not count yet, and returns the directory that is to be filled as its root.
 func (s *Storage) Stage(ctid string, epoch cluster.Epoch) (root string, err error) {
 	dir := s.stage(ctid, epoch)
@@ -168,13 +172,8 @@ func (s *Storage) Stage(ctid string, epoch cluster.Epoch) (root string, err erro
 		return "", err
 	}
 	root = filepath.Join(dir, "root")
-	for _, d := range []struct {
-		path string
-		mode os.FileMode
-	}{{filepath.Dir(dir), 0o700}, {dir, 0o711}, {root, 0o755}} {
-		if err := os.MkdirAll(d.path, d.mode); err != nil {
-			return "", fmt.Errorf("new disk for %s: %w", ctid, err)
-		}
+	if err := errors.Join(os.MkdirAll(dir, 0o700), os.Mkdir(root, 0o755)); err != nil {
+		return "", fmt.Errorf("new disk for %s: %w", ctid, err)
 	}
 	return root, nil
 }
@@ -214,7 +213,7 @@ func (s *Storage) Publish(ctid string, epoch cluster.Epoch) error {
 	if err := os.Rename(dir, s.volume(ctid)); err != nil {
 		return fmt.Errorf("new disk for %s: %w", ctid, err)
 	}
-	return syncDir(s.path)
+	return durable.SyncDir(s.path)
 }
 
 // Remove removes a volume if this node owns it for just this epoch, or an older one; another's is left alone, with an [OwnedError].
@@ -261,13 +260,4 @@ func randomName() string {
 	var b [16]byte
 	_, _ = rand.Read(b[:]) // never fails
 	return hex.EncodeToString(b[:])
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

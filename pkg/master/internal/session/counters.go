@@ -10,7 +10,7 @@ func counters(p *vzpb.Counters) *cluster.Counters {
 	if p == nil {
 		return nil
 	}
-	c := &cluster.Counters{IOPrioUnenforced: p.IoprioUnenforced}
+	c := &cluster.Counters{IOPrioUnenforced: p.IoprioUnenforced, RootReadOnly: p.RootReadOnly}
 	resources, totals := c.Resources(), c.Totals()
 	for i, r := range p.Resources[:min(len(p.Resources), len(resources))] {
 		*resources[i].Counter = cluster.Counter{Held: r.Held, Peak: r.Peak, Limit: r.Limit, Failures: r.Failures, Unenforced: r.Unenforced}
