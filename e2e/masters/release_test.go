@@ -17,20 +17,27 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// released is the commit whose stored data every later version must open.
-const released = "496292b3493cfeeed7fc21543758366676f7cdb4"
-
-// TestUpgradeFromRelease has the released programs write master data, a snapshot and node directories, and opens each with this
+// TestUpgradeFromRelease has the programs of each release write master data, a snapshot and node directories, and opens each with this
 // version. They are built from the history because stored fixtures would hold certificates that expire.
 func TestUpgradeFromRelease(t *testing.T) {
+	for commit, format := range map[string]int{
+		"496292b3493cfeeed7fc21543758366676f7cdb4": cluster.Format3,
+		"6a452d4605ab39952a8f27efc523d701a4698d79": cluster.Format4,
+	} {
+		t.Run(commit[:7], func(t *testing.T) { upgradeFrom(t, commit, format) })
+	}
+}
+
+func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
-	old := buildRelease(t, ctx)
+	old := buildRelease(t, ctx, commit)
 	bin, err := harness.BinDir()
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, BinDir: old, KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}})
+	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, Unlike: true, SharedStorage: true,
+		BinDir: old, KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}})
 	ok := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -77,6 +84,10 @@ func TestUpgradeFromRelease(t *testing.T) {
 	must("exec", "ct-2", "--", "sh", "-c", "echo kept >/note")
 	must("stop", "ct-2", "--force")
 	must("migrate", "ct-2", "--to", "n2")
+	sideBySide, afterwards := func() {}, func() {}
+	if oldFormat >= cluster.Format4 {
+		sideBySide, afterwards = useFormat4(t, ctx, c, must)
+	}
 	snapshot := filepath.Join(t.TempDir(), "cluster.snap")
 	must("store", "snapshot", "save", snapshot)
 	// state is what must survive: the records, and the running container's init.
@@ -102,9 +113,15 @@ func TestUpgradeFromRelease(t *testing.T) {
 
 	upgrade("m1", "n1")
 	eventually("beside the release", unchanged)
-	format(cluster.Format3)
+	format(oldFormat)
+	ok(c.Exposed(ctx, "n1"))
+	if c.Exposed(ctx, "n2") == nil {
+		t.Error("the released agent has left no file open to the host's users, so this test cannot tell whether an upgrade closes them")
+	}
+	sideBySide()
 	upgrade("m2", "m3")
 	format(store.Format)
+	sideBySide()
 	upgrade("n2")
 	eventually("after the upgrade", unchanged)
 
@@ -113,6 +130,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	eventually("after the restore", unchanged)
 	format(store.Format)
 
+	afterwards()
 	must("start", "ct-2")
 	if got := must("exec", "ct-2", "--", "cat", "/note"); got != "kept\n" {
 		t.Errorf("the container's file has %q", got)
@@ -123,11 +141,65 @@ func TestUpgradeFromRelease(t *testing.T) {
 	}
 }
 
+// useFormat4 has the release make what came with format 4: an image, a snapshot, saved memory and a backup. sideBySide migrates live from the upgraded n1
+// to the released n2 and back. afterwards opens what was made.
+func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func(...string) string) (sideBySide, afterwards func()) {
+	const write = "echo $0 | tee /data >/dev/shm/data"
+	holds := func(name, want string) {
+		t.Helper()
+		if got := must("exec", name, "--", "sh", "-c", "echo $(cat /data /dev/shm/data 2>/dev/null)"); got != want+"\n" {
+			t.Errorf("disk and memory of %s: %q, want %q", name, got, want)
+		}
+	}
+	for name, arg := range map[string]string{"image": "--layout=image", "suspended": "--layout=dir", "shared": "--storage=shared"} {
+		must("create", name, arg, "--start", "--ostemplate=busybox", "--on=n1", "--cpus=0.2", "--ram=64M", "--diskspace=64M")
+		must("exec", name, "--", "sh", "-c", write, "old")
+	}
+	_, client, err := c.Work(ctx, ctx, "server", "10.77.1.10", "n1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	// The agents must agree on more than plain files.
+	must("exec", "server", "--", "sh", "-ec", "mkdir -p /tree/a/b; cd /tree; echo x >a/b/x; ln a/b/x hard; ln -s a/b soft; mkfifo fifo; "+
+		"dd if=/dev/urandom of=sparse bs=4k seek=1000 count=3; chown 7:8 hard; chmod 4750 hard")
+	tree := func() string {
+		return must("exec", "server", "--", "sh", "-ec", "cd /tree; find . ! -type d | sort | xargs stat -c '%N %a %u %g %h %s %Y %F'; md5sum hard sparse")
+	}
+	files, backup := tree(), filepath.Join(t.TempDir(), "image.tar.zst")
+	must("snapshot", "create", "image", "old", "--memory")
+	must("backup", "image", "--output", backup)
+	must("suspend", "suspended")
+	must("exec", "image", "--", "sh", "-c", write, "later")
+
+	sideBySide = func() {
+		for _, to := range []string{"n2", "n1"} {
+			must("migrate", "server", "--to", to, "--mode", "precopy")
+			must("migrate", "image", "--to", to, "--mode", "precopy") // with its snapshot
+			if err := client.Answer(ctx); err != nil {
+				t.Fatalf("the connection after the move to %s: %v", to, err)
+			}
+			if got := tree(); got != files {
+				t.Errorf("on %s:\n%s\nwant:\n%s", to, got, files)
+			}
+			holds("image", "later later")
+		}
+	}
+	return sideBySide, func() {
+		holds("shared", "old old")
+		must("resume", "suspended")
+		holds("suspended", "old old")
+		must("snapshot", "restore", "image", "old")
+		holds("image", "old old")
+		must("restore-backup", backup, "--as", "restored", "--on", "n2", "--start")
+		holds("restored", "old")
+	}
+}
+
 // buildRelease returns a directory with the released daemons.
-func buildRelease(t *testing.T, ctx context.Context) string {
+func buildRelease(t *testing.T, ctx context.Context, released string) string {
 	t.Helper()
 	if out, err := exec.CommandContext(ctx, "git", "cat-file", "-e", released).CombinedOutput(); err != nil {
-		t.Skipf("commit %.7s is not in this checkout (git fetch --unshallow gets it): %v %s", released, err, out)
+		t.Fatalf("commit %.7s is not in this checkout (git fetch --unshallow gets it): %v %s", released, err, out)
 	}
 	dir := t.TempDir()
 	archive := filepath.Join(dir, "source.tar")
