@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
@@ -54,7 +55,7 @@ func TestFullDisk(t *testing.T) {
 			first.must("create", "doomed", "--ostemplate=tools", "--on="+node, "--diskspace=64M", "--cpus=0.2", "--ram=64M", "--start")
 			defer c.CLI(context.Background(), "destroy", "doomed", "--force") //nolint:errcheck // it is gone unless the test has failed
 			filler := first.newFiller()
-			defer func() { first.check(filler.Close()) }()
+			defer func() { first.check(errors.Join(filler.Close(), c.Lab.Start(node))) }() // the agent may have ended
 			whileFull := func(steps func()) {
 				first.check(filler.Fill())
 				stop := filler.Keep(20 * time.Millisecond)
