@@ -144,13 +144,13 @@ func (a *app) networkSetCommand() *cobra.Command {
 	var o order
 	req := &vzpb.SetNetworkRequest{}
 	cmd := &cobra.Command{
-		Use:     "set NETWORK [--gateway-node NODE] [--nodes NODE,...|all]",
-		Short:   "change a network's gateway node, or which nodes have it",
-		Long:    "change a network's gateway node, or which nodes have it. Connections through the old gateway's NAT break.",
-		Example: "  vzctl-cluster network set back --gateway-node n2",
+		Use:     "set NETWORK [--gateway-node NODE] [--nodes NODE,...|all] [--anti-spoofing yes|no]",
+		Short:   "change a network's gateway node, which nodes have it, or the default network's filter",
+		Long:    "change a network's gateway node, which nodes have it, or the default network's filter. Connections through the old gateway's NAT break.",
+		Example: "  vzctl-cluster network set back --gateway-node n2\n  vzctl-cluster network set default --anti-spoofing yes",
 		Args:    operands("NETWORK"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			if req.GatewayNode == "" && len(req.Nodes) == 0 {
+			if req.GatewayNode == "" && len(req.Nodes) == 0 && req.AntiSpoofing == "" {
 				return hinted(cmd, "no parameter to set")
 			}
 			if slices.Equal(req.Nodes, []string{"all"}) {
@@ -166,6 +166,11 @@ func (a *app) networkSetCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&req.GatewayNode, "gateway-node", "", "the `NODE` that takes the gateway's addresses over")
 	cmd.Flags().StringSliceVar(&req.Nodes, "nodes", nil, "only these `NODES` have it; all: every node")
+	cmd.Flags().Var(&param{typ: "yes|no", set: func(v string) error {
+		on, err := cli.ParseYesNo(v)
+		req.AntiSpoofing = yesNo(on)
+		return err
+	}}, "anti-spoofing", "network default: drop what a container outside created networks sends from an address that is not its own")
 	a.completeNodeFlag(cmd, "gateway-node")
 	o.register(cmd.Flags())
 	return cmd

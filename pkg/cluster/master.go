@@ -11,6 +11,8 @@ type Master struct {
 	Instance string `json:"instance,omitempty"`
 	Starts   uint64 `json:"starts,omitempty"`
 	Nonce    string `json:"nonce,omitempty"`
+	// Addresses are those that its host had when it last answered. Since [Format5].
+	Addresses AddressSet `json:"addresses,omitempty"`
 }
 
 // Presence is what a master says of itself and its data directory. A vote is only worth something if the voter remembers what it has
@@ -49,6 +51,8 @@ type MasterState struct {
 	URL string `json:"url,omitempty"`
 	// Alarms says in words what an operator should look at, as it sees it.
 	Alarms []string `json:"alarms,omitempty"`
+	// Addresses are all by which others know its host.
+	Addresses AddressSet `json:"addresses,omitempty"`
 }
 
 // MasterInfo is one line of the list of masters.

@@ -175,6 +175,10 @@ type NodeNet struct {
 	Underlay netip.Addr        `json:"underlay,omitzero"`  // the host's end of overlays
 	MTU      int               `json:"mtu,omitempty"`      // of the device with that address
 	Bridge   []netip.Prefix    `json:"bridge,omitempty"`   // the addresses of the default bridge
+	// Addresses are all by which others know the host. Since [Format5].
+	Addresses AddressSet `json:"addresses,omitempty"`
+	// AntiSpoofing: [Reserved.AntiSpoofing] is in force for all its containers. Since [Format5].
+	AntiSpoofing bool `json:"anti_spoofing,omitempty"`
 }
 
 // Has tells whether a network is set up.
@@ -182,7 +186,8 @@ func (n NodeNet) Has(network string) bool { return slices.Contains(n.Networks, n
 
 // Equal compares two reports.
 func (n NodeNet) Equal(o NodeNet) bool {
-	return slices.Equal(n.Networks, o.Networks) && maps.Equal(n.Problems, o.Problems) && n.Underlay == o.Underlay && n.MTU == o.MTU && slices.Equal(n.Bridge, o.Bridge)
+	return slices.Equal(n.Networks, o.Networks) && maps.Equal(n.Problems, o.Problems) && n.Underlay == o.Underlay && n.MTU == o.MTU && slices.Equal(n.Bridge, o.Bridge) &&
+		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing
 }
 
 // Clone returns a deep copy.

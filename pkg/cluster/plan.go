@@ -81,6 +81,8 @@ type Setting struct {
 	Rebalance Rebalance       `json:"rebalance,omitzero"`
 	Migration MigrationLimits `json:"migration,omitzero"`
 	Changed   time.Time       `json:"changed"`
+
+	AntiSpoofing bool `json:"anti_spoofing,omitempty"` // see [SettingDefaultNetwork]
 }
 
 // SettingRebalance is the name of the setting that has [Rebalance].

@@ -79,8 +79,9 @@ func New(cfg Config, log Log, members Members, lis net.Listener, opts ...Option)
 		}
 		url = "https://" + m.web.Advertise
 	}
+	_, onHost := lis.(*net.TCPListener)
 	m.peers, err = peers.New(peers.Config{ID: cfg.ID, Advertise: cfg.Advertise, RaftAdvertise: cfg.RaftAdvertise, Join: cfg.Join,
-		Identity: cfg.Identity, Seal: cfg.Seal, Audit: cfg.Audit, Gossip: cfg.Gossip, Dial: m.dial, URL: url}, log, m.store, members)
+		Identity: cfg.Identity, Seal: cfg.Seal, Audit: cfg.Audit, Gossip: cfg.Gossip, Dial: m.dial, URL: url, OnHost: onHost}, log, m.store, members)
 	if err != nil {
 		return nil, err
 	}

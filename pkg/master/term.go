@@ -51,7 +51,7 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	defer m.peers.Lead(&peers.Leadership{Resign: resign, Probe: t.Registry.Probe})()
 	defer m.api.Lead(t)()
 
-	for _, run := range []func(context.Context) error{t.Hub.Run, t.Provision.Run, t.Rebalance.Watch, t.Rebalance.Execute, m.peers.Promote, m.peers.RaiseFormat} {
+	for _, run := range []func(context.Context) error{t.Hub.Run, t.Provision.Run, t.Rebalance.Watch, t.Rebalance.Execute, m.peers.Promote, m.peers.RaiseFormat, m.peers.RecordAddresses} {
 		g.Go(func() error { return run(ctx) })
 	}
 	for name, f := range m.reconcilers(t) {

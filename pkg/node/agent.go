@@ -77,6 +77,7 @@ type Agent struct {
 	info  cluster.NodeInfo
 	news  chan struct{} // something to report at once
 
+	reserved    []byte        // cluster.Reserved as the runtime has it
 	networkNews chan struct{} // the networks have changed
 
 	guide  *identity.Guide // to the masters

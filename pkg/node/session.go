@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -261,7 +262,7 @@ func (l *link) directive(d *vzpb.Directive) error {
 
 // take takes a complete directive in.
 func (a *Agent) take(d *vzpb.Directive) error {
-	if err := a.defineNetworks(d.NetworksJson); err != nil {
+	if err := cmp.Or(a.reserve(d.ReservedJson), a.defineNetworks(d.NetworksJson)); err != nil {
 		return err
 	}
 	want := make(map[string]wanted, len(d.Containers))

@@ -65,7 +65,7 @@ var checks = []check{
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	backups,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
-	networks, addressConflicts,
+	networks, addressConflicts, foreignPorts,
 	certificates, authorities, highAvailability,
 }
 

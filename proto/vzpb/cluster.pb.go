@@ -5465,7 +5465,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xcc@\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xdb@\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5474,9 +5474,9 @@ const file_cluster_proto_rawDesc = "" +
 	"CordonNode\x12\x18.vz.v1.CordonNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x06cordonB\x06reason\x12T\n" +
 	"\rCreateNetwork\x12\x1b.vz.v1.CreateNetworkRequest\x1a\x16.vz.v1.NetworkResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x030\x02:\x04name\x12Q\n" +
-	"\fListNetworks\x12\x1a.vz.v1.ListNetworksRequest\x1a\x1b.vz.v1.ListNetworksResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
+	"\fListNetworks\x12\x1a.vz.v1.ListNetworksRequest\x1a\x1b.vz.v1.ListNetworksResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12}\n" +
 	"\n" +
-	"SetNetwork\x12\x18.vz.v1.SetNetworkRequest\x1a\x16.vz.v1.NetworkResponse\".\xea\xe0\x18*\b\x030\x02:\x04nameB\fgateway_nodeB\x05nodesB\tall_nodes\x12Z\n" +
+	"SetNetwork\x12\x18.vz.v1.SetNetworkRequest\x1a\x16.vz.v1.NetworkResponse\"=\xea\xe0\x189\b\x030\x02:\x04nameB\fgateway_nodeB\x05nodesB\tall_nodesB\ranti_spoofing\x12Z\n" +
 	"\rRemoveNetwork\x12\x1b.vz.v1.RemoveNetworkRequest\x1a\x1c.vz.v1.RemoveNetworkResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x030\x02:\x04name\x12\x87\x01\n" +
 	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"G\xea\xe0\x18C\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\x0eoptions.reason\x12u\n" +

@@ -229,7 +229,7 @@ type ClusterClient interface {
 	SaveSnapshot(ctx context.Context, in *SaveSnapshotRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SaveSnapshotResponse], error)
 	// AddUser makes a user known and gives him a certificate. Masters may, too: whoever is root on one can make an admin.
 	AddUser(ctx context.Context, in *AddUserRequest, opts ...grpc.CallOption) (*UserResponse, error)
-	// RenewUser gives the caller another certificate. An admin may do it for others: then only the new one counts.
+	// RenewUser gives the caller another certificate. With a name, which only an admin may give for others, only the new one counts.
 	RenewUser(ctx context.Context, in *RenewUserRequest, opts ...grpc.CallOption) (*UserResponse, error)
 	// SetUserRole changes what a user may do, from his next call on. The last admin stays one.
 	SetUserRole(ctx context.Context, in *SetUserRoleRequest, opts ...grpc.CallOption) (*UserResponse, error)
@@ -1407,7 +1407,7 @@ type ClusterServer interface {
 	SaveSnapshot(*SaveSnapshotRequest, grpc.ServerStreamingServer[SaveSnapshotResponse]) error
 	// AddUser makes a user known and gives him a certificate. Masters may, too: whoever is root on one can make an admin.
 	AddUser(context.Context, *AddUserRequest) (*UserResponse, error)
-	// RenewUser gives the caller another certificate. An admin may do it for others: then only the new one counts.
+	// RenewUser gives the caller another certificate. With a name, which only an admin may give for others, only the new one counts.
 	RenewUser(context.Context, *RenewUserRequest) (*UserResponse, error)
 	// SetUserRole changes what a user may do, from his next call on. The last admin stays one.
 	SetUserRole(context.Context, *SetUserRoleRequest) (*UserResponse, error)

@@ -90,6 +90,7 @@ type SetNetworkRequest struct {
 	GatewayNode   string                 `protobuf:"bytes,3,opt,name=gateway_node,json=gatewayNode,proto3" json:"gateway_node,omitempty"` // empty: unchanged
 	Nodes         []string               `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`                                // empty: unchanged
 	AllNodes      bool                   `protobuf:"varint,5,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
+	AntiSpoofing  string                 `protobuf:"bytes,6,opt,name=anti_spoofing,json=antiSpoofing,proto3" json:"anti_spoofing,omitempty"` // of the network "default": yes or no; empty: unchanged
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +158,13 @@ func (x *SetNetworkRequest) GetAllNodes() bool {
 		return x.AllNodes
 	}
 	return false
+}
+
+func (x *SetNetworkRequest) GetAntiSpoofing() string {
+	if x != nil {
+		return x.AntiSpoofing
+	}
+	return ""
 }
 
 type RemoveNetworkRequest struct {
@@ -475,13 +483,14 @@ const file_network_proto_rawDesc = "" +
 	"\x14CreateNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04json\x18\x03 \x01(\fR\x04json\"\x94\x01\n" +
+	"\x04json\x18\x03 \x01(\fR\x04json\"\xb9\x01\n" +
 	"\x11SetNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
 	"\fgateway_node\x18\x03 \x01(\tR\vgatewayNode\x12\x14\n" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12\x1b\n" +
-	"\tall_nodes\x18\x05 \x01(\bR\ballNodes\"A\n" +
+	"\tall_nodes\x18\x05 \x01(\bR\ballNodes\x12#\n" +
+	"\ranti_spoofing\x18\x06 \x01(\tR\fantiSpoofing\"A\n" +
 	"\x14RemoveNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x17\n" +

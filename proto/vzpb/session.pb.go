@@ -459,6 +459,7 @@ type Directive struct {
 	Look          bool                   `protobuf:"varint,31,opt,name=look,proto3" json:"look,omitempty"`                                    // gossip suspects this node: it should report at once
 	ClockUnixNs   int64                  `protobuf:"varint,32,opt,name=clock_unix_ns,json=clockUnixNs,proto3" json:"clock_unix_ns,omitempty"` // the leader's wall clock when it sent this
 	NetworksJson  []byte                 `protobuf:"bytes,35,opt,name=networks_json,json=networksJson,proto3" json:"networks_json,omitempty"` // []cluster.NodeNetwork: those that the node is to have
+	ReservedJson  []byte                 `protobuf:"bytes,36,opt,name=reserved_json,json=reservedJson,proto3" json:"reserved_json,omitempty"` // cluster.Reserved: what no guest may use
 	Identities    *Identities            `protobuf:"bytes,40,opt,name=identities,proto3" json:"identities,omitempty"`
 	GraceNs       int64                  `protobuf:"varint,43,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"` // after the end of the lease: containers that may be started elsewhere are frozen so long, then killed
 	Parked        bool                   `protobuf:"varint,44,opt,name=parked,proto3" json:"parked,omitempty"`                  // the acknowledged wish to be parked is recorded
@@ -585,6 +586,13 @@ func (x *Directive) GetClockUnixNs() int64 {
 func (x *Directive) GetNetworksJson() []byte {
 	if x != nil {
 		return x.NetworksJson
+	}
+	return nil
+}
+
+func (x *Directive) GetReservedJson() []byte {
+	if x != nil {
+		return x.ReservedJson
 	}
 	return nil
 }
@@ -1080,7 +1088,7 @@ const file_session_proto_rawDesc = "" +
 	"\x04ctid\x18\t \x01(\tR\x04ctid\x12\x14\n" +
 	"\x05epoch\x18\n" +
 	" \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tadvancing\x18\v \x01(\bR\tadvancing\"\xe5\x04\n" +
+	"\tadvancing\x18\v \x01(\bR\tadvancing\"\x8a\x05\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1099,7 +1107,8 @@ const file_session_proto_rawDesc = "" +
 	"gossipJson\x12\x12\n" +
 	"\x04look\x18\x1f \x01(\bR\x04look\x12\"\n" +
 	"\rclock_unix_ns\x18  \x01(\x03R\vclockUnixNs\x12#\n" +
-	"\rnetworks_json\x18# \x01(\fR\fnetworksJson\x121\n" +
+	"\rnetworks_json\x18# \x01(\fR\fnetworksJson\x12#\n" +
+	"\rreserved_json\x18$ \x01(\fR\freservedJson\x121\n" +
 	"\n" +
 	"identities\x18( \x01(\v2\x11.vz.v1.IdentitiesR\n" +
 	"identities\x12\x19\n" +

@@ -94,8 +94,9 @@ func (x *AddUserRequest) GetCsr() []byte {
 type RenewUserRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // empty: the caller
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // empty: the caller, whose other certificates and tokens stay. With a name they are revoked
 	Csr           []byte                 `protobuf:"bytes,3,opt,name=csr,proto3" json:"csr,omitempty"`
+	RevokeOthers  bool                   `protobuf:"varint,4,opt,name=revoke_others,json=revokeOthers,proto3" json:"revoke_others,omitempty"` // without name and csr: revoke the caller's tokens, and all certificates but the one of this call
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -149,6 +150,13 @@ func (x *RenewUserRequest) GetCsr() []byte {
 		return x.Csr
 	}
 	return nil
+}
+
+func (x *RenewUserRequest) GetRevokeOthers() bool {
+	if x != nil {
+		return x.RevokeOthers
+	}
+	return false
 }
 
 type SetUserRoleRequest struct {
@@ -593,11 +601,12 @@ const file_user_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04role\x18\x03 \x01(\tR\x04role\x12\x10\n" +
-	"\x03csr\x18\x04 \x01(\fR\x03csr\"O\n" +
+	"\x03csr\x18\x04 \x01(\fR\x03csr\"t\n" +
 	"\x10RenewUserRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x10\n" +
-	"\x03csr\x18\x03 \x01(\fR\x03csr\"S\n" +
+	"\x03csr\x18\x03 \x01(\fR\x03csr\x12#\n" +
+	"\rrevoke_others\x18\x04 \x01(\bR\frevokeOthers\"S\n" +
 	"\x12SetUserRoleRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +

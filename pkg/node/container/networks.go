@@ -33,7 +33,11 @@ func (r *Runtime) SyncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {
 	} else if raw, err := json.Marshal(networks); err == nil && !bytes.Equal(raw, stored) && len(networks)+len(stored) > 0 {
 		errs = append(errs, writeDurably(file, raw, 0o600))
 	}
+	reserved, err := r.recallReserved()
+	errs = append(errs, err)
 	status, err := r.networks.Sync(underlay)
+	protected, failure := r.protectAll()
+	status.AntiSpoofing, errs = reserved.AntiSpoofing && protected, append(errs, failure)
 	if slices.ContainsFunc(networks, func(n cluster.NodeNetwork) bool { return n.Driver == cluster.DriverRouted }) {
 		for _, ctid := range r.attached() {
 			errs = append(errs, r.repairRoutes(ctid))

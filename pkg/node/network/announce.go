@@ -25,9 +25,10 @@ const (
 // for IPv6, and without any address a RARP frame, so that at least the switches learn the new port. The first round is sent before it
 // returns; the rest follows in the background until ctx ends.
 func Announce(ctx context.Context, c Config) error {
-	if c.MAC == "" {
+	if c.MAC == "" || !c.router && isReserved(c.MAC) {
 		return nil
 	}
+	c = c.unreserved()
 	br, err := netlink.LinkByName(cmp.Or(c.Uplink, c.Bridge))
 	if err != nil {
 		return fmt.Errorf("announce %s: %w", c.Host, err)

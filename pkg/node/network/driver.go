@@ -59,7 +59,7 @@ func (switched) router() net.HardwareAddr { return nil }
 
 // The devices of a network are named by one of these prefixes and its ID.
 const (
-	bridgePrefix = "vzn"
+	bridgePrefix = cluster.NetworkBridgePrefix
 	portPrefix   = "vzu" // its VLAN or VXLAN device, or what keeps a routed network's bridge up
 	peerPrefix   = "vzp" // the other end of the latter
 )

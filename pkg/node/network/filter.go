@@ -151,6 +151,12 @@ const (
 	priorityShaper = 2
 )
 
+// Handles of the programs with priorityFilter. A frame must pass both.
+const (
+	handleClassic    = 1
+	handleHostFilter = 2
+)
+
 func addClsact(l netlink.Link) error {
 	err := netlink.QdiscAdd(&netlink.Clsact{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: l.Attrs().Index, Handle: netlink.MakeHandle(0xffff, 0), Parent: netlink.HANDLE_CLSACT}})
 	if err != nil && !errors.Is(err, unix.EEXIST) {
@@ -162,7 +168,7 @@ func addClsact(l netlink.Link) error {
 // setFilter replaces the program on a device's ingress or egress atomically; nil removes it.
 func setFilter(l netlink.Link, parent uint32, p program) error {
 	if p == nil {
-		return deleteFilter(l, parent, priorityFilter)
+		return deleteFilter(l, parent, priorityFilter, handleClassic)
 	}
 	raw, err := bpf.Assemble(p)
 	if err != nil {
@@ -172,14 +178,19 @@ func setFilter(l netlink.Link, parent uint32, p program) error {
 	if err != nil {
 		return err
 	}
+	return setProgram(l, parent, handleClassic, nl.NewRtAttr(nl.TCA_BPF_OPS_LEN, nl.Uint16Attr(uint16(len(raw)))), nl.NewRtAttr(nl.TCA_BPF_OPS, ops))
+}
+
+func setProgram(l netlink.Link, parent, handle uint32, code ...*nl.RtAttr) error {
 	if err := addClsact(l); err != nil {
 		return err
 	}
-	req := filterRequest(unix.RTM_NEWTFILTER, unix.NLM_F_CREATE, l, parent, priorityFilter, 1)
+	req := filterRequest(unix.RTM_NEWTFILTER, unix.NLM_F_CREATE, l, parent, priorityFilter, handle)
 	req.AddData(nl.NewRtAttr(nl.TCA_KIND, nl.ZeroTerminated("bpf")))
 	options := nl.NewRtAttr(nl.TCA_OPTIONS, nil)
-	options.AddRtAttr(nl.TCA_BPF_OPS_LEN, nl.Uint16Attr(uint16(len(raw))))
-	options.AddRtAttr(nl.TCA_BPF_OPS, ops)
+	for _, attr := range code {
+		options.AddChild(attr)
+	}
 	options.AddRtAttr(nl.TCA_BPF_FLAGS, nl.Uint32Attr(nl.TCA_BPF_FLAG_ACT_DIRECT))
 	req.AddData(options)
 	if _, err := req.Execute(unix.NETLINK_ROUTE, 0); err != nil {
@@ -188,8 +199,9 @@ func setFilter(l netlink.Link, parent uint32, p program) error {
 	return nil
 }
 
-func deleteFilter(l netlink.Link, parent uint32, priority uint16) error {
-	_, err := filterRequest(unix.RTM_DELTFILTER, 0, l, parent, priority, 0).Execute(unix.NETLINK_ROUTE, 0)
+// deleteFilter removes a filter; with handle 0, all of the priority.
+func deleteFilter(l netlink.Link, parent uint32, priority uint16, handle uint32) error {
+	_, err := filterRequest(unix.RTM_DELTFILTER, 0, l, parent, priority, handle).Execute(unix.NETLINK_ROUTE, 0)
 	if err != nil && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.EINVAL) { // no such filter, or no qdisc
 		return fmt.Errorf("remove a tc filter from %s: %w", l.Attrs().Name, err)
 	}
@@ -202,10 +214,17 @@ func filterRequest(typ, flags int, l netlink.Link, parent uint32, priority uint1
 	return req
 }
 
-// protect puts the anti-spoofing filter on the host's end of an interface, if its network asks for one.
+// protect puts the host filter on the host's end of an interface, and the anti-spoofing filter if its network asks for one.
 func protect(host netlink.Link, c Config) error {
+	p, err := reserved.program(latitudeOf(c))
+	if err != nil {
+		return err
+	}
+	if err := setProgram(host, netlink.HANDLE_MIN_INGRESS, handleHostFilter, nl.NewRtAttr(nl.TCA_BPF_FD, nl.Uint32Attr(uint32(p.FD())))); err != nil {
+		return err
+	}
 	if !c.AntiSpoofing {
-		return nil
+		return setFilter(host, netlink.HANDLE_MIN_INGRESS, nil)
 	}
 	mac, err := net.ParseMAC(c.MAC)
 	if err != nil {

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/hostaddr"
 )
 
 // Host keeps the cluster's networks set up on this host.
@@ -26,6 +27,7 @@ type Host struct {
 
 	mu    sync.Mutex // held while devices are changed
 	facts hostFacts
+	own   cluster.AddressSet
 	tidy  *[]cluster.NodeNetwork // the defs beside which no other network is left
 }
 
@@ -40,11 +42,21 @@ func (h *Host) Defined() (networks []cluster.NodeNetwork, ok bool) {
 	return nil, false
 }
 
-// Sync sets up or repairs every network, and removes the devices of those that are gone, which is all that the error is about.
-// underlay is the node's address.
+// Sync sets up or repairs every network, removes the devices of those that are gone, and reserves the host's own addresses. A network
+// that cannot be set up is no error, but one of the Problems. underlay is the node's address.
 func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	status, err := h.syncNetworks(underlay)
+	own, failure := hostaddr.Own(h.Bridge)
+	if failure == nil {
+		h.own, failure = own, reserveOwn(own)
+	}
+	status.Addresses = h.own
+	return status, errors.Join(err, failure)
+}
+
+func (h *Host) syncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {
 	h.facts = hostFacts{bridge: h.Bridge, underlay: underlay}
 	if l, err := linkWith(underlay); err == nil {
 		h.facts.mtu = l.Attrs().MTU
@@ -142,7 +154,11 @@ func prefixesOf(device string) (all []netip.Prefix) {
 // find returns a network, set up. The empty name is the given bridge, or the default one.
 func (h *Host) find(name, bridge string) (cluster.NetworkDef, segment, error) {
 	if name == "" {
-		return cluster.NetworkDef{AllowSpoofing: true}, segment{bridge: cmp.Or(bridge, h.Bridge)}, nil
+		var err error
+		if bridge = cmp.Or(bridge, h.Bridge); cluster.IsNetworkBridge(bridge) {
+			err = fmt.Errorf("%s is the bridge of a created network; join that with 'set --network'", bridge)
+		}
+		return cluster.NetworkDef{AllowSpoofing: !filtersBridge(bridge)}, segment{bridge: bridge}, err
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()

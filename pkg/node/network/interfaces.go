@@ -33,8 +33,8 @@ func (all Interfaces) Check() error {
 // Prepare makes what does not need the container's network namespace, so that a restore has less to do.
 func (all Interfaces) Prepare() error {
 	return all.each(func(c Config) error {
-		if c.Rate == 0 {
-			return nil
+		if _, err := reserved.program(latitudeOf(c)); err != nil || c.Rate == 0 {
+			return err
 		}
 		br, err := netlink.LinkByName(c.Bridge)
 		if err == nil {

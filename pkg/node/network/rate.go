@@ -58,7 +58,7 @@ func limit(host netlink.Link, c Config) error {
 		Actions:     []netlink.Action{netlink.NewMirredAction(ifb.Attrs().Index)},
 	}
 	err = cmp.Or(netlink.QdiscReplace(tokenBucket(host, c.Rate, host.Attrs().MTU)), addClsact(host),
-		deleteFilter(host, netlink.HANDLE_MIN_INGRESS, priorityShaper), netlink.FilterAdd(redirect))
+		deleteFilter(host, netlink.HANDLE_MIN_INGRESS, priorityShaper, 0), netlink.FilterAdd(redirect))
 	if err != nil {
 		return fmt.Errorf("rate limit of %s (modules cls_u32, act_mirred): %w", c.Host, err)
 	}
@@ -71,7 +71,7 @@ func unlimit(host netlink.Link) error {
 	if errors.Is(err, unix.ENOENT) || errors.Is(err, unix.EINVAL) {
 		err = nil
 	}
-	return errors.Join(err, deleteFilter(host, netlink.HANDLE_MIN_INGRESS, priorityShaper), Detach(shaperName(host.Attrs().Name)))
+	return errors.Join(err, deleteFilter(host, netlink.HANDLE_MIN_INGRESS, priorityShaper, 0), Detach(shaperName(host.Attrs().Name)))
 }
 
 // emptyQueue returns when no frame waits for the container in its token bucket: one that came during a dump would change a socket that

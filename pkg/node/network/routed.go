@@ -162,7 +162,7 @@ func (routedDriver) publish(c Config) error {
 }
 
 func addHostRoutes(c Config) error {
-	all, err := hostRoutes(c)
+	all, err := hostRoutes(c.unreserved())
 	for _, r := range all {
 		if r.proxy.LinkIndex == 0 { // the kernel would answer on every device
 			return fmt.Errorf("uplink %s is gone", c.Uplink)
@@ -226,7 +226,7 @@ func (all Interfaces) Repair() error {
 		routesMu.Lock()
 		defer routesMu.Unlock()
 		proxies, err := redump(func() ([]netlink.Neigh, error) { return netlink.NeighProxyList(0, netlink.FAMILY_ALL) })
-		missing := slices.ContainsFunc(c.Addresses, func(a string) bool {
+		missing := slices.ContainsFunc(c.unreserved().Addresses, func(a string) bool {
 			ip := cluster.AddrOf(a)
 			return !slices.ContainsFunc(proxies, func(p netlink.Neigh) bool { return addrOf(p.IP) == ip })
 		})

@@ -28,7 +28,7 @@ func (all Interfaces) Update(ctx context.Context, want Interfaces, pid int) (Int
 	var errs []error
 	for _, old := range all {
 		stays := slices.ContainsFunc(want, func(c Config) bool {
-			return c.Host == old.Host && c.Bridge == old.Bridge && c.MAC == old.MAC && c.Driver == old.Driver && c.AntiSpoofing == old.AntiSpoofing
+			return c.Host == old.Host && c.Bridge == old.Bridge && c.MAC == old.MAC && c.Driver == old.Driver && (c.AntiSpoofing == old.AntiSpoofing || c.Driver == "")
 		})
 		if _, err := netlink.LinkByName(old.Host); stays && err == nil { // the guest can delete its end
 			now = append(now, old)
@@ -85,7 +85,7 @@ func change(ctx context.Context, old, c Config, pid int) error {
 	} else if c.Rate != old.Rate {
 		err = limit(host, c)
 	}
-	if err != nil || slices.Equal(old.Addresses, c.Addresses) && slices.Equal(old.Routes, c.Routes) && old.Gateway == c.Gateway {
+	if err != nil || slices.Equal(old.Addresses, c.Addresses) && slices.Equal(old.Routes, c.Routes) && old.Gateway == c.Gateway && old.AntiSpoofing == c.AntiSpoofing {
 		return err
 	}
 	d := driverOf(c.Driver)

@@ -40,7 +40,17 @@ func (s *Server) CreateNetwork(ctx context.Context, r *vzpb.CreateNetworkRequest
 
 // SetNetwork implements the Cluster service.
 func (s *Server) SetNetwork(ctx context.Context, r *vzpb.SetNetworkRequest) (*vzpb.NetworkResponse, error) {
-	_, _, _, err := s.reserve(ctx, "SetNetwork", r, func(_ *Term, tx *placement.Txn, _ time.Time) (string, error) {
+	switch {
+	case r.AntiSpoofing == "":
+	case r.AntiSpoofing != "yes" && r.AntiSpoofing != "no":
+		return nil, rpcerr.Invalid("anti-spoofing", r.AntiSpoofing, "neither yes nor no", "give one of them")
+	case r.Name != cluster.DefaultNetwork || r.GatewayNode != "" || len(r.Nodes) > 0 || r.AllNodes:
+		return nil, rpcerr.Invalid("anti-spoofing", r.AntiSpoofing, "a created network keeps what it was created with", "give it alone, for the network "+cluster.DefaultNetwork)
+	}
+	_, _, _, err := s.reserve(ctx, "SetNetwork", r, func(_ *Term, tx *placement.Txn, now time.Time) (string, error) {
+		if r.AntiSpoofing != "" {
+			return r.Name, networks.SetAntiSpoofing(tx.Tx, r.AntiSpoofing == "yes", now)
+		}
 		return r.Name, networks.Set(tx.Tx, r.Name, networks.Change{GatewayNode: r.GatewayNode, Nodes: r.Nodes, AllNodes: r.AllNodes})
 	})
 	if err != nil {

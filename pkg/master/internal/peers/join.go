@@ -42,6 +42,8 @@ func (m *Manager) Register(ctx context.Context) error {
 		if why := refusal(p, tables{tx.Meta(), tx.Masters(), tx.State().Counters()}, 0); why != "" {
 			return &RefusedError{fmt.Sprintf("master %s may not lead: %s", m.cfg.ID, why)}
 		}
+		known, _ := tx.Masters().Get(self.ID)
+		self.Addresses = known.Addresses
 		tx.Masters().Put(self)
 		return nil
 	})
@@ -66,7 +68,8 @@ func (m *Manager) Expel(why *RefusedError) {
 func (m *Manager) join(ctx context.Context) error {
 	for try := 0; ; try++ {
 		self, ok := m.self()
-		if have, there := m.store.View().Masters().Get(m.cfg.ID); ok && there && have == self {
+		have, there := m.store.View().Masters().Get(m.cfg.ID)
+		if self.Addresses = have.Addresses; ok && there && have == self {
 			slog.Info("member of the masters", "master", m.cfg.ID, "start", self.Starts)
 			return m.stay(ctx, self)
 		}

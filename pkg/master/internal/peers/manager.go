@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vzcluster/vzcluster/pkg/audit"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/member"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -23,6 +24,7 @@ type Config struct {
 	Gossip                       *member.Config // nil: no gossip
 	Dial                         Dialer
 	URL                          string // of the REST API; empty: none
+	OnHost                       bool   // it serves on the host's network, not in a simulated one
 }
 
 // Leadership is what the manager may do with this master's current term.
@@ -44,6 +46,7 @@ type Manager struct {
 	told      atomic.Pointer[toldSetup]
 	term      atomic.Pointer[Leadership] // nil: not leading
 	peaks     peaks
+	addresses atomic.Pointer[cluster.AddressSet] // of this host; nil: not known
 	diverged  divergence
 	expelled  chan *RefusedError
 	confirmed atomic.Int64 // when a quorum last confirmed the leadership, as UnixNano
@@ -64,6 +67,12 @@ func (m *Manager) Run(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { return m.join(ctx) })
 	g.Go(func() error { return m.watchState(ctx) })
+	if m.cfg.OnHost {
+		g.Go(func() error {
+			m.watchAddresses(ctx)
+			return nil
+		})
+	}
 	if m.Gossip != nil {
 		g.Go(func() error { return m.Gossip.Run(ctx) })
 		g.Go(func() error { return m.followKeyring(ctx) })

@@ -55,6 +55,9 @@ func (m *Manager) State() cluster.MasterState {
 	out.Certificate = m.cfg.Identity.Info()
 	out.Contact, out.Sums, out.Alarms = m.Contact(), m.sums(), m.Alarms()
 	out.Clock = time.Now()
+	if own := m.addresses.Load(); own != nil {
+		out.Addresses = *own
+	}
 	if m.Gossip != nil {
 		out.Gossip, out.Keyring = m.Gossip.Self(), m.Gossip.Generation()
 	}

@@ -43,7 +43,33 @@ func (tx *Txn) AssignAddresses(ctid string, old, n cluster.Network) (cluster.Net
 	if err := n.Validate(); err != nil { // auto may have become two addresses
 		return n, err
 	}
-	return n, tx.CheckAddresses(ctid, n)
+	return n, cmp.Or(tx.checkBridge(old, n), tx.checkMACs(old, n), tx.CheckAddresses(ctid, n))
+}
+
+// checkBridge refuses the bridge of a created network: its filter, its pool and its list of members would not know the container.
+func (tx *Txn) checkBridge(old, n cluster.Network) error {
+	if n.Bridge == "" || n.Bridge == old.Bridge {
+		return nil
+	}
+	for def := range tx.Networks().All() {
+		if def.OwnsBridge(n.Bridge) {
+			return rpcerr.Refuse("bridge %s: it belongs to network %s; join that with --network %[2]s", n.Bridge, def.Name)
+		}
+	}
+	if cluster.IsNetworkBridge(n.Bridge) {
+		return rpcerr.Refuse("bridge %s: such names are kept for created networks; join one with --network", n.Bridge)
+	}
+	return nil
+}
+
+func (tx *Txn) checkMACs(old, n cluster.Network) error {
+	had := macsOf(old)
+	for _, mac := range macsOf(n) {
+		if host := record.HostWithMAC(tx.State(), mac); host != "" && !slices.Contains(had, mac) {
+			return rpcerr.Refuse("mac %s: %s has this address; leave it out and the cluster chooses one", mac, host)
+		}
+	}
+	return nil
 }
 
 // network returns the record of a network; the zero value for the default one.

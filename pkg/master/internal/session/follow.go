@@ -1,6 +1,7 @@
 package session
 
 import (
+	"bytes"
 	"context"
 
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -8,12 +9,17 @@ import (
 
 // follow wakes who is concerned after each change of the records.
 func (h *Hub) follow(ctx context.Context) error {
+	var reserved []byte
 	for old := (&store.State{}); ; {
 		st, err := h.store.Wait(ctx, old.Rev())
 		if err != nil {
 			return err
 		}
-		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) {
+		was := reserved
+		if reserved, err = h.reserved.of(st); err != nil {
+			return err
+		}
+		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) || !bytes.Equal(was, reserved) {
 			h.Registry.pokeAll()
 		} else {
 			h.Registry.poke(concerned(old, st))

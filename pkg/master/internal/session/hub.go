@@ -29,6 +29,8 @@ type Hub struct {
 	cfg   Config
 	store *store.Store
 	check leaderCheck
+
+	reserved reservedCache
 }
 
 // NewHub returns the hub of a term that begins now and ends with ctx.

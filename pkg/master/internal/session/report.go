@@ -91,6 +91,7 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 	if err := json.Unmarshal(r.InfoJson, &out.Info); err != nil {
 		return nil, fmt.Errorf("info_json: %w", err)
 	}
+	out.Info.Net.Addresses = out.Info.Net.Addresses.Bounded()
 	if len(out.Info.Features.CPUFlags) == 0 {
 		out.Info.Features.CPUFlags = nil // as it comes back from the store
 	}

@@ -165,6 +165,9 @@ func (h *Hub) directive(ctx context.Context, node string) (d *vzpb.Directive, pr
 		d.GossipJson, err = h.cfg.GossipSetup()
 	}
 	if err == nil {
+		d.ReservedJson, err = h.reserved.of(st)
+	}
+	if err == nil {
 		print, err = fingerprint(d)
 	}
 	if err != nil {

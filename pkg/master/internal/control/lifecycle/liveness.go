@@ -102,10 +102,14 @@ func (ctl *Controller) logNode(old, n cluster.Node) {
 
 // storable returns r without the host features that the format in force does not have.
 func storable(r *session.Report, format int) *session.Report {
-	if r == nil || format >= cluster.Format4 {
+	if r == nil || format >= cluster.Format5 {
 		return r
 	}
 	older := *r
+	older.Info.Net.Addresses, older.Info.Net.AntiSpoofing = "", false
+	if format == cluster.Format4 {
+		return &older
+	}
 	older.Info.Features.XSaveSize = 0
 	older.Info.Net = cluster.NodeNet{}
 	f := &older.Info.Features

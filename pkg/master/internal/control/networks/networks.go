@@ -26,6 +26,11 @@ func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
 	if err := cmp.Or(def.Validate(), record.RequireFormat(tx.State(), cluster.Format4, "networks"), checkNodes(tx, def)); err != nil {
 		return err
 	}
+	for _, device := range []string{def.Bridge, def.Uplink} {
+		if cluster.IsNetworkBridge(device) {
+			return rpcerr.Refuse("network %s: %s is the bridge of another network; name a device of the hosts", def.Name, device)
+		}
+	}
 	others := slices.Collect(tx.Networks().All())
 	if len(others) >= cluster.MaxNetworks {
 		return rpcerr.Refuse("network %s: the cluster has %d networks, which is the most; remove one", def.Name, len(others))
@@ -125,6 +130,23 @@ type Change struct {
 	AllNodes    bool
 }
 
+// SetAntiSpoofing turns the anti-spoofing filter on or off for all containers outside created networks.
+func SetAntiSpoofing(tx *store.Tx, on bool, now time.Time) error {
+	if err := record.RequireFormat(tx.State(), cluster.Format5, "anti-spoofing on the default network"); err != nil {
+		return err
+	}
+	for n := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return on && tooOldToFilter(n) }) {
+		return rpcerr.Refuse("network %s: the agent of node %s is too old for anti-spoofing; upgrade it first", cluster.DefaultNetwork, n.Name)
+	}
+	tx.Settings().Put(cluster.Setting{Name: cluster.SettingDefaultNetwork, AntiSpoofing: on, Changed: now})
+	return nil
+}
+
+// tooOldToFilter is false for a node whose agent has never reported.
+func tooOldToFilter(n *cluster.Node) bool {
+	return n.BootID != "" && n.Info.Features.Format < cluster.Format5
+}
+
 // Set changes a network. The caller holds the allocator's lock, so no container joins it or moves meanwhile.
 func Set(tx *store.Tx, name string, c Change) error {
 	def, err := get(tx, name)
@@ -171,7 +193,7 @@ func get(tx *store.Tx, name string) (cluster.NetworkDef, error) {
 	def, ok := tx.Networks().Get(name)
 	switch {
 	case name == cluster.DefaultNetwork:
-		return def, rpcerr.Refuse("network %s is the bridge that each vznode is started with; change it there (--bridge)", name)
+		return def, rpcerr.Refuse("network %s is the bridge that each vznode is started with; change it there (--bridge). Only its --anti-spoofing is set here", name)
 	case !ok:
 		return def, rpcerr.UnknownNetwork(name)
 	}

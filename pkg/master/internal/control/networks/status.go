@@ -10,7 +10,8 @@ import (
 
 // Status describes the default network and all others. The one that is named comes with its leases.
 func Status(st *store.State, named string) []cluster.NetworkStatus {
-	all := []cluster.NetworkStatus{{NetworkDef: cluster.NetworkDef{Name: cluster.DefaultNetwork, Driver: cluster.DriverBridged, AllowSpoofing: true}}}
+	setting, _ := st.Settings().Get(cluster.SettingDefaultNetwork)
+	all := []cluster.NetworkStatus{{NetworkDef: cluster.NetworkDef{Name: cluster.DefaultNetwork, Driver: cluster.DriverBridged, AllowSpoofing: !setting.AntiSpoofing}}}
 	at := map[string]int{"": 0}
 	for def := range st.Networks().All() {
 		at[def.Name] = len(all)
@@ -28,6 +29,10 @@ func Status(st *store.State, named string) []cluster.NetworkStatus {
 		for i := range all {
 			switch s := &all[i]; {
 			case !s.On(n.Name):
+			case i == 0 && setting.AntiSpoofing && tooOldToFilter(&n):
+				s.Problems[n.Name] = "its agent is too old for anti-spoofing"
+			case i == 0 && setting.AntiSpoofing && !n.Info.Net.AntiSpoofing && n.BootID != "":
+				s.Problems[n.Name] = "it has not confirmed anti-spoofing for all its containers yet"
 			case i == 0 || n.Info.Net.Has(s.Name):
 				s.Ready = append(s.Ready, n.Name)
 			case len(n.Info.Net.Networks) == 0:
@@ -60,8 +65,12 @@ func Status(st *store.State, named string) []cluster.NetworkStatus {
 // Settled tells whether every online node has reacted to the present record of a network, or to its removal.
 func Settled(st *store.State, name string) bool {
 	def, exists := st.Networks().Get(name)
+	setting, _ := st.Settings().Get(cluster.SettingDefaultNetwork)
 	for range st.Nodes().Where(func(n *cluster.Node) bool {
 		net := n.Info.Net
+		if name == cluster.DefaultNetwork {
+			return n.State == cluster.NodeOnline && net.AntiSpoofing != setting.AntiSpoofing
+		}
 		knows := net.Has(name) || net.Problems[name] != ""
 		return n.State == cluster.NodeOnline && len(net.Networks) > 0 && knows != (exists && def.On(n.Name))
 	}) {
