@@ -153,9 +153,11 @@ func (a *app) result(doc any, format string, args ...any) error {
 // cluster returns the client, made at the first use.
 func (a *app) cluster() (*cli.Client, error) {
 	if a.client == nil {
-		who, err := a.identify()
-		if err != nil {
-			return nil, err
+		who, err := a.self, error(nil)
+		if who == nil {
+			if who, err = a.identify(); err != nil {
+				return nil, err
+			}
 		}
 		addrs, err := cli.Masters(a.masters, a.env("VZ_MASTERS"), who.Masters)
 		if err != nil {

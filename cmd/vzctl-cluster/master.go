@@ -80,7 +80,7 @@ func masterColumns() []cli.Column[cluster.MasterInfo] {
 	}
 	return []cli.Column[d]{
 		text("id", "MASTER", "its id", func(r d) string { return r.ID }),
-		text("role", "ROLE", "leader, voter, or follower (without a vote so far)", masterRole),
+		text("role", "ROLE", "leader, voter, follower (without a vote so far), or enrolled (it has a certificate, but has not joined)", masterRole),
 		text("status", "STATUS", "up, or silent: it does not answer", func(r d) string {
 			if r.State == nil {
 				return "silent"
@@ -104,6 +104,8 @@ func masterRole(r cluster.MasterInfo) string {
 		return "leader"
 	case r.Voter:
 		return "voter"
+	case r.NotJoined:
+		return "enrolled"
 	}
 	return "follower"
 }
@@ -152,7 +154,7 @@ func (a *app) awaitMaster(ctx context.Context, id string, wait time.Duration) er
 			return err
 		}
 		i := slices.IndexFunc(docs, func(m cluster.MasterInfo) bool { return m.ID == id })
-		if i < 0 {
+		if i < 0 || docs[i].NotJoined {
 			return cli.Errorf(cli.Conflict, "master %s was removed in the meantime", id)
 		}
 		m := docs[i]
@@ -183,7 +185,14 @@ func voters(docs []cluster.MasterInfo) (n int) {
 	return n
 }
 
-func followers(docs []cluster.MasterInfo) int { return len(docs) - voters(docs) }
+func followers(docs []cluster.MasterInfo) (n int) {
+	for _, m := range docs {
+		if !m.Voter && !m.NotJoined {
+			n++
+		}
+	}
+	return n
+}
 
 func (a *app) masterRemoveCommand() *cobra.Command {
 	var o order
@@ -213,7 +222,7 @@ func (a *app) masterRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.result(docs, "%s removed; %d of %d masters vote", strings.Join(args, ", "), voters(docs), len(docs))
+			return a.result(docs, "%s removed; %d of %d masters vote", strings.Join(args, ", "), voters(docs), voters(docs)+followers(docs))
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "also if an even number of voters remains")

@@ -142,6 +142,9 @@ func (a *app) restoreBackup(ctx context.Context, c *copyFlags, file, as string) 
 	}
 	archive.Close()
 	m := archive.Manifest
+	if m.Spec.Privileged {
+		a.warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
+	}
 	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(as, m.Name, m.CTID), On: c.on}
 	if as == "" && m.Name != "" {
 		h.Ctid = m.CTID

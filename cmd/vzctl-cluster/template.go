@@ -89,5 +89,6 @@ func templateColumns() []cli.Column[templateDoc] {
 		{Name: "size", Title: "SIZE", Help: "size of the tar", Right: true, Value: func(r d) any { return r.Size }, Text: func(r d) string { return cli.HumanSize(r.Size) }},
 		{Name: "digest", Title: "DIGEST", Help: "blake3 of the tar", Value: func(r d) any { return r.Digest }},
 		{Name: "created", Title: "CREATED", Help: "when it was imported", Value: func(r d) any { return stamp(r.Created) }},
+		{Name: "importer", Title: "IMPORTER", Help: "admin, or operator: then no privileged container is made from it; empty if not recorded", Value: func(r d) any { return string(r.Importer) }},
 	}
 }

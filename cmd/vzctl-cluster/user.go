@@ -56,7 +56,7 @@ func (a *app) userAddCommand() *cobra.Command {
 			}
 			return a.handOver(cmd.Context(), args[0], file, &o, "user "+args[0]+" is "+string(r), func(ctx context.Context, csr []byte, key string, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.UserResponse, error) {
 				return stub.AddUser(ctx, &vzpb.AddUserRequest{OpKey: key, Name: args[0], Role: string(r), Csr: csr}, opts...)
-			})
+			}, nil)
 		}),
 	}
 	f := cmd.Flags()
@@ -72,13 +72,21 @@ func (a *app) userRenewCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
 		Short: "make a new context for a user, and revoke their old certificates",
-		Long: "make a new context for a user who has lost theirs, or whose certificate has expired. Their old certificates are revoked. Using the\n" +
-			"cluster now and then renews a certificate without this.",
+		Long: "make a new context for a user who has lost theirs, or whose certificate has expired. Their old certificates and API tokens are revoked,\n" +
+			"also if they are yours. Using the cluster now and then renews a certificate without this.",
 		Args: operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if _, err := a.cluster(); err != nil {
+				return err
+			}
+			// Whoever renews their own must hold the new context before the old one ends: there may be no other admin.
+			name, then := args[0], (func(context.Context, cli.Context, string) error)(nil)
+			if name == a.self.id.Self().Name {
+				name, then = "", a.revokeOthers
+			}
 			return a.handOver(cmd.Context(), args[0], file, &o, "user "+args[0]+" has a new certificate", func(ctx context.Context, csr []byte, key string, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.UserResponse, error) {
-				return stub.RenewUser(ctx, &vzpb.RenewUserRequest{OpKey: key, Name: args[0], Csr: csr}, opts...)
-			})
+				return stub.RenewUser(ctx, &vzpb.RenewUserRequest{OpKey: key, Name: name, Csr: csr}, opts...)
+			}, then)
 		}),
 		ValidArgsFunction: a.completeUser,
 	}
@@ -87,8 +95,22 @@ func (a *app) userRenewCommand() *cobra.Command {
 	return cmd
 }
 
-// handOver has a user's new key certified and writes his context.
-func (a *app) handOver(ctx context.Context, name, file string, o *order, what string, sign signCall) error {
+// revokeOthers goes on with the caller's new context, and has all their other credentials revoked.
+func (a *app) revokeOthers(ctx context.Context, c cli.Context, file string) error {
+	id, err := c.Identity()
+	if err != nil {
+		return err
+	}
+	a.client.Close()
+	a.client, a.self = nil, &self{c, file, id.WithClock(a.now)}
+	if _, err := submit(ctx, a, vzpb.ClusterClient.RenewUser, &vzpb.RenewUserRequest{OpKey: newKey(), RevokeOthers: true}); err != nil {
+		return cli.Errorf(cli.Partial, "the new context is in %s, but the old certificates may still count (%v); run 'user renew %s' with it", file, err, c.Name)
+	}
+	return nil
+}
+
+// handOver has a user's new key certified and writes his context. then, if not nil, runs once that is done.
+func (a *app) handOver(ctx context.Context, name, file string, o *order, what string, sign signCall, then func(context.Context, cli.Context, string) error) error {
 	if file == "" {
 		file = name + ".context.json"
 	}
@@ -109,6 +131,11 @@ func (a *app) handOver(ctx context.Context, name, file string, o *order, what st
 	}
 	if err := cli.WriteContext(file, c); err != nil {
 		return cli.Errorf(cli.Partial, "%s, but their context could not be written (%v); 'user renew %s' makes another one", what, err, name)
+	}
+	if then != nil {
+		if err := then(ctx, c, file); err != nil {
+			return err
+		}
 	}
 	d := userDoc{User: cluster.User{Name: name}, File: file, Op: o.key()}
 	if docs, err := a.users(ctx); err == nil {

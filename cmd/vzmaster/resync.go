@@ -146,7 +146,7 @@ func (o *resyncOptions) remove(ctx context.Context, api vzpb.ClusterClient, know
 		return known, err
 	}
 	for _, info := range infos {
-		if info.ID != o.id {
+		if info.ID != o.id || info.NotJoined {
 			continue
 		}
 		if info.State != nil {

@@ -196,6 +196,7 @@ func notReady(ctx context.Context, api vzpb.ClusterClient, hosts []Host) string 
 	if err := json.Unmarshal(masters.GetJson(), &members); err != nil {
 		return err.Error()
 	}
+	members = slices.DeleteFunc(members, func(m cluster.MasterInfo) bool { return m.NotJoined })
 	list, err := api.ListNodes(ctx, &vzpb.ListNodesRequest{})
 	if err != nil {
 		return err.Error()

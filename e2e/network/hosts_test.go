@@ -38,10 +38,10 @@ func sendsAs(t *testing.T, g Guest, address string) (arrived bool) {
 		check(t, ns.Do(func() error { return send(g.Addresses[0]) }))
 		check(t, listener.SetReadDeadline(time.Now().Add(patience)))
 		for buf, text := make([]byte, 100), ""; text != g.Addresses[0].String(); {
-			n, err := listener.Read(buf)
+			n, from, err := listener.ReadFromUDP(buf)
 			check(t, err)
 			text = string(buf[:n])
-			arrived = arrived || text == address
+			arrived = arrived || from.IP.String() == address
 		}
 	}
 	genuine() // from now on the guest knows the client
@@ -50,7 +50,7 @@ func sendsAs(t *testing.T, g Guest, address string) (arrived bool) {
 		if err != nil {
 			return err
 		}
-		a := &netlink.Addr{IPNet: &net.IPNet{IP: foreign.AsSlice(), Mask: net.CIDRMask(32, 32)}}
+		a := &netlink.Addr{IPNet: &net.IPNet{IP: foreign.AsSlice(), Mask: net.CIDRMask(32, 32)}, Broadcast: net.IPv4zero}
 		return errors.Join(netlink.AddrAdd(eth, a), send(foreign), netlink.AddrDel(eth, a))
 	}))
 	genuine()
@@ -59,9 +59,11 @@ func sendsAs(t *testing.T, g Guest, address string) (arrived bool) {
 
 func TestHostAddressesAreReserved(t *testing.T) {
 	g := start(t, "claimant", "n1", "--ipadd 10.77.5.1/16")
-	if !sendsAs(t, g, "10.77.5.2") {
-		t.Fatal("a guest on the default bridge cannot use an address that it has added")
+	canUse := func(t *testing.T, g Guest, address string) { // the genuine datagram may overtake on another CPU
+		t.Helper()
+		eventually(t, g.Name+" can use "+address, func() bool { return sendsAs(t, g, address) })
 	}
+	canUse(t, g, "10.77.5.2")
 	for _, address := range []string{"10.77.0.21", "10.77.0.22", "10.77.0.12"} {
 		if sendsAs(t, g, address) {
 			t.Errorf("the guest can use %s", address)
@@ -90,17 +92,16 @@ func TestHostAddressesAreReserved(t *testing.T) {
 			t.Error("a guest can use an address that it was not given")
 		}
 		ctl(t, "network set default --anti-spoofing no")
-		if !sendsAs(t, late, "10.77.5.2") || sendsAs(t, late, "10.77.0.21") {
-			t.Error("without it, a guest must be able to use any address but a host's")
+		if canUse(t, late, "10.77.5.2"); sendsAs(t, late, "10.77.0.21") {
+			t.Error("without it, a guest can use a host's address")
 		}
 	})
 	t.Run("a new agent protects a port that has no filter", func(t *testing.T) {
 		sh(t, "n2", fmt.Sprintf("tc qdisc del dev vz%s clsact; rm /run/vzcluster/net/%[1]s.json", g.CTID))
-		if !sendsAs(t, g, "10.77.0.12") {
-			t.Fatal("the port still has a filter")
-		}
+		canUse(t, g, "10.77.0.12")
 		check(t, l.Lab.Kill("n2", lab.RoleNode, syscall.SIGKILL))
-		eventually(t, "n2's agent starts", func() bool { return l.Lab.Start("n2") == nil })
+		check(t, l.Lab.Start("n2"))
+		check(t, l.Lab.WaitReady(timely(t)))
 		eventually(t, "the guest cannot use a master's address", func() bool { return !sendsAs(t, g, "10.77.0.12") })
 	})
 }

@@ -45,7 +45,7 @@ func TestRoles(t *testing.T) {
 		{cluster.RoleOperator, "create roles-2 --ostemplate busybox --ram 32M --diskspace 64M"},
 		{cluster.RoleOperator, "destroy roles-2 --yes"},
 		{cluster.RoleAdmin, "create roles-3 --ostemplate busybox --ram 32M --diskspace 64M --privileged"},
-		{cluster.RoleOperator, "destroy roles-3 --yes"},
+		{cluster.RoleAdmin, "destroy roles-3 --yes"},
 		{cluster.RoleAdmin, "user role e2e-viewer viewer"},
 		{cluster.RoleAdmin, "audit list"},
 		{cluster.RoleAdmin, "ha disarm"},

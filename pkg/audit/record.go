@@ -18,6 +18,7 @@ const (
 	Begin     Event = "begin"     // a call was let in and is about to be carried out
 	End       Event = "end"       // it ended; Result says how
 	Denied    Event = "denied"    // it was not let in
+	Omitted   Event = "omitted"   // calls beyond their caller's allowance had no record of their own; Params says how many
 	Recovered Event = "recovered" // the log was opened and its last record was not whole: the host had lost power
 )
 

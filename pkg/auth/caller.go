@@ -60,13 +60,20 @@ func Forward(ctx context.Context, md metadata.MD) {
 }
 
 // Require refuses a call whose user has a lesser role than least: for objects that need more than the method does. why says what is
-// special about the object.
+// special about the object. A stream that has passed ends when its user loses that role.
 func Require(ctx context.Context, least cluster.Role, why string) error {
+	if t, ok := grantOf(ctx); ok {
+		return t.require(least, why)
+	}
 	c, ok := CallerOf(ctx)
-	switch {
-	case !ok:
+	if !ok {
 		return anonymous("this call")
-	case c.Kind == identity.User && !c.Role.Includes(least):
+	}
+	return c.lacks(least, why)
+}
+
+func (c Caller) lacks(least cluster.Role, why string) error {
+	if c.Kind == identity.User && !c.Role.Includes(least) {
 		return status.Errorf(codes.PermissionDenied, "%s: that needs the role %s, and user %s is %s; ask an admin to do it", why, least, c.Name, c.Role)
 	}
 	return nil

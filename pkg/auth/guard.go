@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -25,13 +26,16 @@ type Guard struct {
 	Users func(name string) (cluster.User, bool)
 	// Ready tells whether the records are there, so that a user who is not among them is none. nil: always.
 	Ready func() bool
+	// Current tells whether the records follow the cluster's now. While they do not, users lose their streams. nil: always.
+	Current func() bool
 	// Log takes the records of calls that change something. Without it nothing is recorded: agents carry out what masters have recorded.
 	Log Recorder
 	// Object finds what a request's reference means, for the audit log: a container's CTID and epoch for its name.
 	Object func(method, ref string) (object string, epoch uint64)
 
-	rules   rules
-	recheck time.Duration // Recheck, but in tests
+	rules      rules
+	allowances *allowances
+	recheck    time.Duration // Recheck, but in tests
 }
 
 // New completes g. It fails if a method that is linked into the program has no rule.
@@ -39,6 +43,7 @@ func New(g Guard) (*Guard, error) {
 	var err error
 	g.rules, err = newRules()
 	g.recheck = Recheck
+	g.allowances = &allowances{buckets: map[account]*rate.Limiter{}, omitted: map[string]int{}}
 	return &g, err
 }
 

@@ -55,6 +55,8 @@ func (g *Guard) Stream(srv any, ss grpc.ServerStream, info *grpc.StreamServerInf
 // whileAllowed runs a handler until it is done or the caller may not have it any more. What the handler waits for ends then, too: gRPC
 // ends the stream's context, and with it all that is sent and received, when the interceptor returns.
 func (g *Guard) whileAllowed(s *stream, c Caller, handler func() error) error {
+	t := &grant{g: g, r: s.r, c: c}
+	s.grant = t
 	type outcome struct {
 		err   error
 		panic any
@@ -80,7 +82,7 @@ func (g *Guard) whileAllowed(s *stream, c Caller, handler func() error) error {
 			}
 			return o.err
 		case <-tick.C:
-			if err := g.judge(s.r, &c); err != nil {
+			if err := t.check(); err != nil {
 				return err
 			}
 		}
@@ -90,8 +92,9 @@ func (g *Guard) whileAllowed(s *stream, c Caller, handler func() error) error {
 // stream looks at what comes in: the first message says what the call is about.
 type stream struct {
 	grpc.ServerStream
-	g *Guard
-	r *Rule
+	g     *Guard
+	r     *Rule
+	grant *grant // of a user; set before the handler runs
 
 	mu      sync.Mutex
 	ctx     context.Context
@@ -104,6 +107,9 @@ type stream struct {
 func (s *stream) Context() context.Context {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if s.grant != nil {
+		return context.WithValue(s.ctx, grantKey{}, s.grant)
+	}
 	return s.ctx
 }
 

@@ -26,12 +26,16 @@ func (g *Guard) begin(ctx context.Context, r *Rule, req any) (context.Context, *
 	if g.Log == nil || !r.Recorded() {
 		return ctx, nil, nil
 	}
+	overdrawn := g.overdrawn(ctx, r)
+	if overdrawn && r.Method != vzpb.Cluster_RevokeAPIToken_FullMethodName { // that succeeds once for each token, and must always work
+		return ctx, nil, tooOften(r)
+	}
 	strict := r.Changes == vzpb.Access_SECURITY
 	rec := g.describe(ctx, r, req)
-	rec.Event = audit.Begin
 	var mark audit.Mark
 	var err error
-	if _, known := CallerOf(ctx); known {
+	if _, known := CallerOf(ctx); known && !overdrawn {
+		rec.Event = audit.Begin
 		mark, err = g.Log.Append(rec, strict)
 	} else if err = g.Log.Err(); err == nil {
 		// Only what he achieves is written: whoever can connect could fill the log with attempts, and the oldest records would go.
@@ -49,9 +53,9 @@ func (g *Guard) begin(ctx context.Context, r *Rule, req any) (context.Context, *
 	return context.WithValue(ctx, markKey{}, mark.String()), &rec, nil
 }
 
-// end writes how a call ended whose record begun is. An error's text may quote what was asked for, so only its code is taken.
+// end writes how a call ended whose record begun is; if that was not written, only a success. An error's text may quote what was asked for, so only its code is taken.
 func (g *Guard) end(r *Rule, begun *audit.Record, err error) {
-	if begun == nil || begun.Caller == "" && err != nil {
+	if begun == nil || begun.Event == "" && err != nil {
 		return
 	}
 	rec := *begun
@@ -64,7 +68,7 @@ func (g *Guard) end(r *Rule, begun *audit.Record, err error) {
 
 // denied writes that somebody was refused a change. Those without a certificate or a valid token are left out: they could fill the log.
 func (g *Guard) denied(ctx context.Context, r *Rule, req any, err error) {
-	if _, known := CallerOf(ctx); !known || r == nil || g.Log == nil || !r.Recorded() || unproven(ctx, err) {
+	if c, known := CallerOf(ctx); !known || r == nil || g.Log == nil || !r.Recorded() || unproven(ctx, err) || !g.take(c, true) {
 		return
 	}
 	rec := g.describe(ctx, r, req)

@@ -65,4 +65,6 @@ type MasterInfo struct {
 	Lag    uint64       `json:"lag"`             // log entries that it is behind the leader
 	// Drift is by how much its wall clock is certainly ahead of the leader's, or behind if negative.
 	Drift time.Duration `json:"drift,omitempty"`
+	// NotJoined: it has a master's certificate but is no member, so only its ID is known.
+	NotJoined bool `json:"not_joined,omitempty"`
 }

@@ -94,6 +94,8 @@ type Template struct {
 	Digest  string    `json:"digest"` // blake3, hex
 	Size    uint64    `json:"size"`   // bytes of the tar
 	Created time.Time `json:"created"`
+	// Importer is the highest role that has imported it; empty if that was before [Format5]. No privileged container is made from an operator's.
+	Importer Role `json:"importer,omitempty"`
 }
 
 // Operation remembers how the mutation with a key ended.

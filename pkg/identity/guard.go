@@ -1,6 +1,7 @@
 package identity
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"net"
@@ -8,32 +9,36 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/slots"
 )
 
 // Limits of a server against those who have not shown who they are.
 const (
-	maxHandshakes     = 256              // at the same time; the others are refused
 	handshakeTimeout  = 5 * time.Second  // of one
-	maxAnonymous      = 64               // connections without a certificate, which can do nothing but join
-	anonymousLifetime = 30 * time.Second // of one
+	anonymousLifetime = 30 * time.Second // of a connection without a certificate, which can do nothing but join
 )
+
+var anonymousLimits = slots.Limits{Total: 128, PerSource: 32}
+
+var errNoSlot = errors.New("too many connections from this address that have shown no certificate")
 
 // guard knows the open connections and who was thrown out.
 type guard struct {
-	mu         sync.Mutex
-	handshakes int
-	anonymous  int
-	revoked    map[string]uint64 // by KIND/NAME: the highest enrolment that is refused
-	conns      map[*guarded]struct{}
+	handshakes, anonymous slots.Pool
+
+	mu      sync.Mutex
+	revoked map[string]uint64 // by KIND/NAME: the highest enrolment that is refused
+	conns   map[*guarded]struct{}
 }
 
 // guarded is a connection of a known peer, or of one without a certificate.
 type guarded struct {
 	net.Conn
-	guard *guard
-	peer  *Peer
-	timer *time.Timer
-	once  sync.Once
+	guard   *guard
+	peer    *Peer
+	timer   *time.Timer
+	dialled bool // by this end
+	once    sync.Once
 }
 
 // Close implements net.Conn.
@@ -45,40 +50,24 @@ func (c *guarded) Close() error {
 		c.guard.mu.Lock()
 		defer c.guard.mu.Unlock()
 		delete(c.guard.conns, c)
-		if c.peer == nil {
-			c.guard.anonymous--
-		}
 	})
 	return c.Conn.Close()
 }
 
-// begin counts a handshake that begins; false: there are too many.
-func (g *guard) begin() bool {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if g.handshakes >= maxHandshakes {
-		return false
-	}
-	g.handshakes++
-	return true
-}
-
-func (g *guard) end() {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.handshakes--
-}
-
 // keep takes a connection into the list, or says why it may not stay.
-func (g *guard) keep(conn net.Conn, p *Peer) (net.Conn, error) {
-	c := &guarded{Conn: conn, guard: g, peer: p}
+func (g *guard) keep(conn net.Conn, p *Peer, dialled bool) (net.Conn, error) {
+	if p == nil {
+		slot, ok := g.anonymous.Admit(conn, anonymousLimits)
+		if !ok {
+			return nil, errNoSlot
+		}
+		slot.SetIdle(false)
+		conn = slot
+	}
+	c := &guarded{Conn: conn, guard: g, peer: p, dialled: dialled}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if p == nil {
-		if g.anonymous >= maxAnonymous {
-			return nil, fmt.Errorf("more than %d connections without a certificate", maxAnonymous)
-		}
-		g.anonymous++
 		c.timer = time.AfterFunc(anonymousLifetime, func() { c.Close() })
 	} else if err := g.refused(*p); err != nil {
 		return nil, err
@@ -130,12 +119,12 @@ func (i *Identity) Revoke(list []cluster.Revocation) {
 	}
 }
 
-// Peers is how many connections of somebody with a certificate are open.
+// Peers is how many connections from somebody with a certificate are open.
 func (i *Identity) Peers() (n int) {
 	i.guard.mu.Lock()
 	defer i.guard.mu.Unlock()
 	for c := range i.guard.conns {
-		if c.peer != nil {
+		if c.peer != nil && !c.dialled {
 			n++
 		}
 	}

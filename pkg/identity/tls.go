@@ -10,7 +10,10 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc/credentials"
+
+	"github.com/vzcluster/vzcluster/pkg/internal/slots"
 )
 
 // acceptPause is how long a listener that can't accept waits before it tries again.
@@ -113,11 +116,12 @@ func (c serverCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.
 }
 
 func (c serverCredentials) handshake(raw net.Conn, conf *tls.Config) (net.Conn, credentials.AuthInfo, error) {
-	if !c.i.guard.begin() {
-		return nil, nil, errors.New("too many handshakes at the same time")
+	slot, ok := c.i.guard.handshakes.Admit(raw, slots.Strangers)
+	if !ok {
+		return nil, nil, errNoSlot
 	}
-	defer c.i.guard.end()
-	conn, info, err := credentials.NewTLS(conf).ServerHandshake(raw)
+	defer slot.Release()
+	conn, info, err := credentials.NewTLS(conf).ServerHandshake(slot)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -128,7 +132,7 @@ func (c serverCredentials) handshake(raw net.Conn, conf *tls.Config) (net.Conn, 
 	if auth.Peer != nil && c.i.Revoked(*auth.Peer) {
 		auth.Refused, auth.Peer = &RevokedError{*auth.Peer}, nil
 	}
-	kept, err := c.i.guard.keep(conn, auth.Peer)
+	kept, err := c.i.guard.keep(conn, auth.Peer, false)
 	if err != nil {
 		return nil, nil, errors.Join(err, conn.Close())
 	}
@@ -183,7 +187,11 @@ func (c clientCredentials) ClientHandshake(ctx context.Context, _ string, raw ne
 	if err != nil {
 		return nil, nil, errors.Join(err, conn.Close())
 	}
-	return conn, auth, nil
+	kept, err := c.i.guard.keep(conn, auth.Peer, true)
+	if err != nil {
+		return nil, nil, errors.Join(err, conn.Close())
+	}
+	return kept, auth, nil
 }
 
 // ServerHandshake implements credentials.TransportCredentials.
@@ -213,11 +221,14 @@ type Listener struct {
 	conns chan net.Conn
 	done  chan struct{}
 	err   error // why Accept of the listener below ended; set before done is closed
+
+	refusals rate.Sometimes // are logged: anybody can cause them
 }
 
 // Listen puts TLS on lis.
 func (i *Identity) Listen(lis net.Listener, kinds ...Kind) *Listener {
-	l := &Listener{Listener: lis, i: i, a: access{kinds: kinds}, conns: make(chan net.Conn), done: make(chan struct{})}
+	l := &Listener{Listener: lis, i: i, a: access{kinds: kinds}, conns: make(chan net.Conn), done: make(chan struct{}),
+		refusals: rate.Sometimes{First: 20, Interval: 10 * time.Second}}
 	go l.run()
 	return l
 }
@@ -243,7 +254,7 @@ func (l *Listener) handshake(raw net.Conn) {
 	conn, err := l.secure(raw)
 	if err != nil {
 		raw.Close()
-		slog.Warn("connection refused", "from", raw.RemoteAddr(), "err", err)
+		l.refusals.Do(func() { slog.Warn("connection refused", "from", raw.RemoteAddr(), "err", err) })
 		return
 	}
 	select {
@@ -254,13 +265,14 @@ func (l *Listener) handshake(raw net.Conn) {
 }
 
 func (l *Listener) secure(raw net.Conn) (net.Conn, error) {
-	if !l.i.guard.begin() {
-		return nil, errors.New("too many handshakes at the same time")
+	slot, ok := l.i.guard.handshakes.Admit(raw, slots.Strangers)
+	if !ok {
+		return nil, errNoSlot
 	}
-	defer l.i.guard.end()
+	defer slot.Release()
 	ctx, cancel := context.WithTimeout(context.Background(), handshakeTimeout)
 	defer cancel()
-	conn := tls.Server(raw, l.i.serverConfig(l.a))
+	conn := tls.Server(slot, l.i.serverConfig(l.a))
 	if err := conn.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
@@ -268,7 +280,7 @@ func (l *Listener) secure(raw net.Conn) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.i.guard.keep(conn, &p)
+	return l.i.guard.keep(conn, &p, false)
 }
 
 // Accept implements net.Listener.

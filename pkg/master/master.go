@@ -100,6 +100,7 @@ func (m *Master) View() (st *store.State, leads bool) { return m.store.View(), m
 // then the log, which hands a leadership over while it still can.
 func (m *Master) Run(ctx context.Context) error {
 	defer m.peers.Conns.Close()
+	defer m.api.FlushAudit()
 	srv, err := m.api.GRPC()
 	if err != nil {
 		return err

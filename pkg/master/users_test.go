@@ -146,13 +146,16 @@ func TestRenewUser(t *testing.T) {
 			return err
 		}
 		wantCode(t, "own", renew(vera, ""), codes.OK)
-		wantCode(t, "own by name", renew(vera, "vera"), codes.OK)
 		wantCode(t, "another's", renew(vera, "admin"), codes.PermissionDenied)
 		_, err := vera.Status(w.ctx, &vzpb.StatusRequest{})
 		wantCode(t, "with the former one", err, codes.OK)
 		wantCode(t, "by an admin", renew(admin, "vera"), codes.OK)
 		_, err = vera.Status(w.ctx, &vzpb.StatusRequest{})
 		wantCode(t, "with one of before an admin's renewal", err, codes.PermissionDenied)
+		viola := w.join(admin, 0, "viola", cluster.RoleViewer)
+		wantCode(t, "own by name", renew(viola, "viola"), codes.OK)
+		_, err = viola.Status(w.ctx, &vzpb.StatusRequest{})
+		wantCode(t, "with one of before that", err, codes.PermissionDenied)
 	})
 }
 

@@ -231,17 +231,10 @@ func (l *List) open(ctx context.Context) (memberlist.NodeAwareTransport, error) 
 		return nil, err
 	}
 	t, err := memberlist.NewNetTransport(&memberlist.NetTransportConfig{BindAddrs: []string{host}, BindPort: port, Logger: l.log.logger()})
-	return transport{t, ctx}, err
-}
-
-// transport is memberlist's, but that a member which ends does not wait for one that does not answer.
-type transport struct {
-	*memberlist.NetTransport
-	ctx context.Context
-}
-
-func (t transport) DialAddressTimeout(a memberlist.Address, timeout time.Duration) (net.Conn, error) {
-	return (&net.Dialer{Timeout: timeout}).DialContext(t.ctx, "tcp", a.Addr)
+	if err != nil {
+		return nil, err
+	}
+	return newTransport(ctx, t), nil
 }
 
 // hostPort resolves an address; without a host it is everywhere.

@@ -52,8 +52,8 @@ func NewServer(creds credentials.TransportCredentials, opts ...grpc.ServerOption
 		grpc.ConnectionTimeout(connectTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: keepaliveMin, PermitWithoutStream: true}),
-		grpc.ChainUnaryInterceptor(recoverUnary, identifyUnary, deadlineUnary),
-		grpc.ChainStreamInterceptor(recoverStream, identifyStream),
+		grpc.ChainUnaryInterceptor(recoverUnary, clipUnary, identifyUnary, deadlineUnary),
+		grpc.ChainStreamInterceptor(recoverStream, clipStream, identifyStream),
 	}, opts...)...)
 }
 

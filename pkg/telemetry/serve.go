@@ -7,6 +7,8 @@ import (
 	"net"
 	"net/http"
 	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/internal/slots"
 )
 
 // serve answers on lis until ctx ends, which is no error. Whoever reaches it may ask, so nobody may hold a connection for long.
@@ -20,7 +22,7 @@ func serve(ctx context.Context, lis net.Listener, h http.Handler) error {
 		MaxHeaderBytes:    16 << 10,
 	}
 	defer context.AfterFunc(ctx, func() { srv.Close() })() // a scrape that is cut off is done again
-	if err := srv.Serve(lis); !errors.Is(err, http.ErrServerClosed) {
+	if err := srv.Serve(slots.Listen(lis, slots.Strangers)); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serve %s: %w", lis.Addr(), err)
 	}
 	return nil

@@ -47,7 +47,10 @@ func quorum(s *Snapshot, f found) {
 
 func silentMasters(s *Snapshot, f found) {
 	for _, m := range s.Masters {
-		if m.State == nil {
+		if m.NotJoined {
+			f(cluster.Finding{Code: "master-not-joined", Object: "master " + m.ID, Text: m.Error, Passing: true,
+				Do: fmt.Sprintf("see its log and start it again, or revoke the certificate: 'vzctl-cluster master remove %s'", m.ID)})
+		} else if m.State == nil {
 			f(cluster.Finding{Code: "master-silent", Object: "master " + m.ID, Text: "it does not answer: " + m.Error, Passing: true,
 				Do: fmt.Sprintf("start it again; if it is gone for ever: 'vzctl-cluster master remove %s'", m.ID)})
 		}

@@ -49,8 +49,9 @@ func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
 	defer h.mu.Unlock()
 	status, err := h.syncNetworks(underlay)
 	own, failure := hostaddr.Own(h.Bridge)
-	if failure == nil {
-		h.own, failure = own, reserveOwn(own)
+	vnis, unlisted := redump(ownVNIs)
+	if failure = errors.Join(failure, unlisted); failure == nil {
+		h.own, failure = own, reserveOwn(cluster.Reserved{Addresses: own, VNIs: vnis})
 	}
 	status.Addresses = h.own
 	return status, errors.Join(err, failure)

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"crypto/rand"
 	"fmt"
 	"net"
 	"net/netip"
@@ -20,7 +21,7 @@ func reserveForTest(t testing.TB, more ...string) {
 	if os.Geteuid() != 0 {
 		t.Skip("eBPF needs root")
 	}
-	t.Cleanup(func() { _, _ = Reserve(cluster.Reserved{}), reserveOwn("") })
+	t.Cleanup(func() { _, _ = Reserve(cluster.Reserved{}), reserveOwn(cluster.Reserved{}) })
 	set := cluster.NewAddressSet(append(more, "10.0.0.9", "fd00::9", "fe80::9", hostMAC.String())...)
 	if err := Reserve(cluster.Reserved{Addresses: set, VLANs: []int{300}, VNIs: []int{100_001}}); err != nil {
 		t.Fatal(err)
@@ -99,13 +100,16 @@ var hostFilterCases = []struct {
 	{"that overlay over IPv6", ipv6Frame("fd00::5", unix.IPPROTO_UDP, 64, overlay(100_001)...), never},
 }
 
-// leaves sends a frame from the container's end, and tells whether it has reached the bridge's uplink. Without a rate limit the
-// kernel delivers it before the call returns.
-func leaves(t *testing.T, guest, uplink int, frame []byte) bool {
+// leaves sends a frame from the container's end, and tells whether it has reached the bridge's uplink. The kernel delivers it before the
+// call returns unless it is very busy, so only an expected one is waited for.
+func leaves(t *testing.T, guest, uplink int, frame []byte, expected bool) bool {
 	t.Helper()
-	mark := []byte("this is the frame that the test has sent")
+	mark := []byte(rand.Text())
 	if _, err := unix.Write(guest, slices.Concat(frame, mark)); err != nil && err != unix.ENOBUFS {
 		t.Fatal(err)
+	}
+	if expected {
+		return seen(uplink, mark, 1) > 0
 	}
 	return seenNow(uplink, mark) > 0
 }
@@ -142,8 +146,8 @@ func TestHostFilter(t *testing.T) {
 			c.Driver = driver
 			guest, uplink := wired(t, c, pid)
 			for _, tc := range hostFilterCases {
-				if got := leaves(t, guest, uplink, tc.frame); got != (latitude(may) >= tc.needs) {
-					t.Errorf("%s: leaves is %v", tc.name, got)
+				if want := latitude(may) >= tc.needs; leaves(t, guest, uplink, tc.frame, want) != want {
+					t.Errorf("%s: leaves is %v", tc.name, !want)
 				}
 			}
 		})
@@ -162,12 +166,15 @@ func TestProtectRunningContainer(t *testing.T) {
 	all := Interfaces{c}
 	claims := func(when string, want ...string) {
 		t.Helper()
-		got := slices.DeleteFunc([]string{"10.79.0.5", "10.79.0.6", "10.79.0.1", "10.0.0.9"}, func(ip string) bool { return !leaves(t, guest, uplink, arpFrame(ownMAC, ip)) })
+		got := slices.DeleteFunc([]string{"10.79.0.5", "10.79.0.6", "10.79.0.1", "10.0.0.9"}, func(ip string) bool {
+			return !leaves(t, guest, uplink, arpFrame(ownMAC, ip), slices.Contains(want, ip))
+		})
 		if !slices.Equal(got, want) {
 			t.Errorf("%s it can claim %v, want %v", when, got, want)
 		}
 	}
 	claims("without a filter", "10.79.0.5", "10.79.0.6", "10.79.0.1", "10.0.0.9")
+	must(t, netlink.LinkAdd(&netlink.Vxlan{LinkAttrs: netlink.LinkAttrs{Name: "vxlan-vz"}, VxlanId: 42, Port: vxlanPort}))
 	status, err := (&Host{Bridge: "br0"}).Sync(netip.MustParseAddr("10.79.0.1"))
 	must(t, err)
 	if !status.Addresses.Has("10.79.0.1") || !status.Addresses.Has("02:00:00:00:00:01") || status.Addresses.Has(port.Attrs().HardwareAddr.String()) {
@@ -176,6 +183,9 @@ func TestProtectRunningContainer(t *testing.T) {
 	all, err = all.Protect(true)
 	must(t, err)
 	claims("after the upgrade", "10.79.0.5", "10.79.0.6")
+	if leaves(t, guest, uplink, ipv4Frame(ownMAC, "10.79.0.5", unix.IPPROTO_UDP, overlay(42)...), false) {
+		t.Error("it can send into a VXLAN device of the host")
+	}
 	must(t, Reserve(cluster.Reserved{Addresses: "10.79.0.6"}))
 	claims("when one host has left and one has come", "10.79.0.5", "10.0.0.9")
 	for _, on := range []bool{true, false} {
@@ -203,7 +213,7 @@ func TestHostDoesNotAnnounceReserved(t *testing.T) {
 		t.Error("a host's address was announced")
 	}
 	must(t, Announce(t.Context(), c))
-	if seenNow(uplink, gratuitousARP(testMAC, netip.MustParseAddr("10.79.0.5"))) == 0 {
+	if seen(uplink, gratuitousARP(testMAC, netip.MustParseAddr("10.79.0.5")), 1) == 0 {
 		t.Error("its own address was not announced")
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/cilium/ebpf"
 	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -57,7 +58,7 @@ func addressKey(address string) reservedKey {
 type reservations struct {
 	mu       sync.Mutex
 	cluster  cluster.Reserved
-	own      cluster.AddressSet // this host's, which need not wait for the leader
+	own      cluster.Reserved // this host's, which need not wait for the leader
 	keys     map[reservedKey]bool
 	table    *ebpf.Map
 	programs map[latitude]*ebpf.Program
@@ -73,11 +74,29 @@ func Reserve(r cluster.Reserved) error {
 	return reserved.sync()
 }
 
-func reserveOwn(own cluster.AddressSet) error {
+func reserveOwn(own cluster.Reserved) error {
 	reserved.mu.Lock()
 	defer reserved.mu.Unlock()
 	reserved.own = own
 	return reserved.sync()
+}
+
+// ownVNIs lists those of all VXLAN devices, such as the one that joins the default bridges: what a guest sent into it would pass no filter.
+func ownVNIs() (all []int, err error) {
+	req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_DUMP)
+	req.AddData(nl.NewIfInfomsg(unix.AF_UNSPEC))
+	kind := nl.NewRtAttr(unix.IFLA_LINKINFO, nil) // the kernel leaves other devices out, unless it does not know the kind
+	kind.AddRtAttr(nl.IFLA_INFO_KIND, nl.NonZeroTerminated("vxlan"))
+	req.AddData(kind)
+	replies, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
+	for _, reply := range replies {
+		l, failure := netlink.LinkDeserialize(nil, reply)
+		if v, ok := l.(*netlink.Vxlan); ok {
+			all = append(all, v.VxlanId)
+		}
+		err = errors.Join(err, failure)
+	}
+	return all, err
 }
 
 // sync brings the table up to date. mu is held.
@@ -89,13 +108,13 @@ func (r *reservations) sync() (err error) {
 		}
 	}
 	want := map[reservedKey]bool{}
-	for _, a := range slices.Concat(r.cluster.Addresses.List(), r.own.List()) {
+	for _, a := range slices.Concat(r.cluster.Addresses.List(), r.own.Addresses.List()) {
 		want[addressKey(a)] = true
 	}
 	for _, id := range r.cluster.VLANs {
 		want[keyOf(reservedVLAN, byte(id>>8), byte(id))] = true
 	}
-	for _, id := range r.cluster.VNIs {
+	for _, id := range slices.Concat(r.cluster.VNIs, r.own.VNIs) {
 		want[keyOf(reservedVNI, byte(id>>16), byte(id>>8), byte(id))] = true
 	}
 	for k := range r.keys {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -25,7 +26,7 @@ func (s *Server) change(ctx context.Context, method string, r keyed, name string
 		if !ok {
 			return "", rpcerr.UnknownContainer(name)
 		}
-		if err := record.Unlocked(tx, c); err != nil {
+		if err := cmp.Or(mayOrder(ctx, method, c), record.Unlocked(tx, c)); err != nil {
 			return "", err
 		}
 		was := c

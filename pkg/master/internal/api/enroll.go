@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -28,7 +29,8 @@ const (
 // joiner is the Join service.
 type joiner struct {
 	vzpb.UnimplementedJoinServer
-	api *Server
+	api      *Server
+	refusals rate.Sometimes // are logged: anybody can cause them
 }
 
 // Enroll implements the Join service, on the leader.
@@ -56,7 +58,9 @@ func (s *joiner) Enroll(ctx context.Context, r *vzpb.EnrollRequest) (*vzpb.Enrol
 		return nil
 	})
 	if err != nil {
-		slog.Warn("not let in", "kind", record.ClipText(r.Kind), "name", r.Name, "token", record.ClipText(r.Token), "err", err)
+		s.refusals.Do(func() {
+			slog.Warn("not let in", "kind", record.ClipText(r.Kind), "name", r.Name, "token", record.ClipText(r.Token), "err", err)
+		})
 		return nil, rpcerr.ToStatus(err)
 	}
 	slog.Info("let into the cluster", "kind", r.Kind, "name", r.Name, "token", r.Token)

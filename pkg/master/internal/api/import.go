@@ -75,6 +75,9 @@ func (s *Server) Clone(r *vzpb.CloneRequest, stream grpc.ServerStreamingServer[v
 	if err != nil {
 		return err
 	}
+	if err := s.checkCloneSource(ctx, r.Name, call.Requests[0].Spec); err != nil {
+		return err
+	}
 	for i := range call.Requests {
 		call.Requests[i].Task.NewIdentity = true
 	}

@@ -35,7 +35,7 @@ func (s *Server) ListMasters(ctx context.Context, _ *vzpb.ListMastersRequest) (*
 }
 
 func (s *Server) listMasters(ctx context.Context, st *store.State) (*vzpb.ListMastersResponse, error) {
-	b, err := record.Encode(s.peers.List(ctx, st))
+	b, err := record.Encode(peers.WithEnrolled(s.peers.List(ctx, st), st))
 	return &vzpb.ListMastersResponse{Json: b}, err
 }
 
@@ -60,7 +60,9 @@ func (s *Server) RemoveMaster(ctx context.Context, r *vzpb.RemoveMasterRequest) 
 				tx.Next(peers.RemovedCounter(rec.Instance))
 			}
 			tx.Masters().Delete(id)
-			if !r.KeepIdentity {
+			if r.KeepIdentity {
+				pki.KeepMaster(tx, id)
+			} else {
 				pki.Revoke(tx, identity.Master, id, now)
 			}
 		}

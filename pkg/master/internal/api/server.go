@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/audit"
@@ -78,9 +79,12 @@ func (s *Server) GRPC() (*grpc.Server, error) {
 	vzpb.RegisterClusterServer(srv, s)
 	vzpb.RegisterSessionServer(srv, &sessions{api: s})
 	vzpb.RegisterShutdownServer(srv, &shutdown{api: s})
-	vzpb.RegisterJoinServer(srv, &joiner{api: s})
+	vzpb.RegisterJoinServer(srv, &joiner{api: s, refusals: rate.Sometimes{First: 20, Interval: 10 * time.Second}})
 	return srv, s.guard.Covers(srv)
 }
+
+// FlushAudit writes what the audit log is still owed.
+func (s *Server) FlushAudit() { s.guard.Flush() }
 
 // Lead serves calls from t until end is called.
 func (s *Server) Lead(t *Term) (end func()) {
@@ -116,9 +120,10 @@ func (s *sessions) Session(stream grpc.BidiStreamingServer[vzpb.Report, vzpb.Dir
 // newGuard makes what stands before every method. What this master passes on to the leader is judged there.
 func (s *Server) newGuard() (*auth.Guard, error) {
 	g := auth.Guard{
-		Users:  func(name string) (cluster.User, bool) { return s.store.View().Users().Get(name) },
-		Ready:  func() bool { _, rev := s.store.View().Meta(); return rev != 0 },
-		Object: s.objectOf,
+		Users:   func(name string) (cluster.User, bool) { return s.store.View().Users().Get(name) },
+		Ready:   func() bool { _, rev := s.store.View().Meta(); return rev != 0 },
+		Object:  s.objectOf,
+		Current: s.peers.InTouch,
 	}
 	if s.cfg.Audit != nil {
 		g.Log = s.cfg.Audit

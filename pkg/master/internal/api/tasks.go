@@ -117,6 +117,9 @@ func (s *Server) amend(ctx context.Context, method string, r keyed, name string,
 		if !ok {
 			return "", rpcerr.UnknownContainer(name)
 		}
+		if err := mayOrder(ctx, method, c); err != nil {
+			return "", err
+		}
 		if err := fn(tx, &c, now); err != nil {
 			return "", err
 		}

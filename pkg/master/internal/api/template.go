@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -44,6 +45,10 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 	if h.Size == 0 || h.Size > maxTemplate {
 		return rpcerr.Invalid("template", h.Name, fmt.Sprintf("a size of %d bytes", h.Size), "import a tar of 1 byte to 1 TiB")
 	}
+	importer := cluster.RoleOperator
+	if auth.Require(ctx, cluster.RoleAdmin, "this template is being imported as an admin's") == nil {
+		importer = cluster.RoleAdmin
+	}
 	node, err := s.templateNode(ctx)
 	if err != nil {
 		return err
@@ -55,11 +60,20 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 	hash := requestHash(h) + digest
 	st, name, _, err := s.mutateHash(ctx, s.store.Update, "ImportTemplate", h.OpKey, hash, func(tx *store.Tx, now time.Time) (string, error) {
 		old, ok := tx.Templates().Get(h.Name)
+		role := importer
+		if err := record.RequireFormat(tx.State(), cluster.Format5, "an operator's template"); err != nil && role != cluster.RoleAdmin && !ok {
+			return "", err // it would pass for an admin's
+		} else if err != nil {
+			role = ""
+		}
 		switch {
 		case ok && old.Digest != digest:
 			return "", status.Errorf(codes.AlreadyExists, "template %s exists with other content (%.12s, now %.12s); choose another name, or 'template remove' it", h.Name, old.Digest, digest)
 		case !ok:
-			tx.Templates().Put(cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now})
+			tx.Templates().Put(cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now, Importer: role})
+		case role == cluster.RoleAdmin:
+			old.Importer = role
+			tx.Templates().Put(old)
 		}
 		return h.Name, nil
 	})

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -57,6 +58,9 @@ func (s *Server) AddUser(ctx context.Context, r *vzpb.AddUserRequest) (*vzpb.Use
 
 // RenewUser implements the Cluster service.
 func (s *Server) RenewUser(ctx context.Context, r *vzpb.RenewUserRequest) (*vzpb.UserResponse, error) {
+	if r.RevokeOthers {
+		return s.revokeOthers(ctx, r)
+	}
 	name, own := r.Name, false
 	if c, ok := auth.CallerOf(ctx); ok && c.Kind == identity.User && (name == "" || name == c.Name) {
 		name, own = c.Name, true
@@ -80,13 +84,34 @@ func (s *Server) RenewUser(ctx context.Context, r *vzpb.RenewUserRequest) (*vzpb
 		if !ok {
 			return "", unknownUser(name)
 		}
-		if !own {
+		if c, _ := auth.CallerOf(ctx); own && !u.Has(c.Serial) { // else a leaked certificate could outrun its revocation
+			return "", rpcerr.Denied("this certificate of user %s was revoked just now", name)
+		}
+		if r.Name != "" {
 			u.Certificates, u.Tokens = nil, nil // the key may be in wrong hands
 		}
 		u = u.WithCertificate(cert, now)
 		u.Changed = now
 		tx.Users().Put(u)
 		return name, nil
+	})
+}
+
+// revokeOthers leaves the caller only the certificate of this call. Unlike a renewal by name, it can be repeated if its answer is lost.
+func (s *Server) revokeOthers(ctx context.Context, r *vzpb.RenewUserRequest) (*vzpb.UserResponse, error) {
+	if r.Name != "" || len(r.Csr) > 0 {
+		return nil, rpcerr.Invalid("revoke_others", "true", "given with a name or a key", "send it alone")
+	}
+	c, _ := auth.CallerOf(ctx)
+	return s.changeUser(ctx, "RenewUser", r, func(tx *store.Tx, now time.Time) (string, error) {
+		u, ok := tx.Users().Get(c.Name)
+		if !ok || !u.Has(c.Serial) {
+			return "", rpcerr.Denied("this certificate of user %s was revoked just now", c.Name)
+		}
+		u.Certificates = slices.DeleteFunc(u.Certificates, func(o cluster.UserCertificate) bool { return o.Serial != c.Serial })
+		u.Tokens, u.Changed = nil, now
+		tx.Users().Put(u)
+		return u.Name, nil
 	})
 }
 
@@ -212,12 +237,4 @@ func (s *Server) ListUsers(ctx context.Context, _ *vzpb.ListUsersRequest) (*vzpb
 	}
 	b, err := record.Encode(list)
 	return &vzpb.ListUsersResponse{Json: b}, err
-}
-
-// hostRoot refuses what would make somebody root on a host who is not an admin: root in a privileged container is that.
-func hostRoot(ctx context.Context, name string, privileged bool) error {
-	if !privileged {
-		return nil
-	}
-	return auth.Require(ctx, cluster.RoleAdmin, "container "+name+" is privileged, so root in it is root on its host")
 }

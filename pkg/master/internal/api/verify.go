@@ -8,6 +8,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -32,7 +33,7 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 
 // verifySnapshot puts together what the checks look at.
 func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen session.Snapshot, now time.Time) verify.Snapshot {
-	out := verify.Snapshot{Now: now, Since: seen.Since, Masters: s.peers.List(ctx, st), Gone: map[string]cluster.Gone{}}
+	out := verify.Snapshot{Now: now, Since: seen.Since, Masters: peers.WithEnrolled(s.peers.List(ctx, st), st), Gone: map[string]cluster.Gone{}}
 	meta, _ := st.Meta()
 	out.Cluster = meta.ClusterID
 	for n := range st.Nodes().All() {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -205,4 +206,27 @@ func (m *Manager) Confirm(ctx context.Context) (*store.State, error) {
 		m.confirmed.Store(now.UnixNano())
 	}
 	return st, err
+}
+
+// etcdSilence is after how long without an answer a master takes its records to be behind. It asks etcd every second.
+const etcdSilence = 2 * time.Second
+
+// InTouch tells whether this master would hear of a change now: it leads, or follows a leader.
+func (m *Manager) InTouch() bool {
+	if log, ok := m.log.(interface{ Contact() time.Time }); ok && m.members == nil { // an election in etcd outlasts the connection to it
+		return time.Since(log.Contact()) < etcdSilence
+	}
+	_, led := m.store.Leader()
+	return led
+}
+
+// WithEnrolled adds those to a list of members who have a master's certificate without being one.
+func WithEnrolled(infos []cluster.MasterInfo, st *store.State) []cluster.MasterInfo {
+	for _, name := range pki.EnrolledMasters(st) {
+		if !slices.ContainsFunc(infos, func(m cluster.MasterInfo) bool { return m.ID == name }) {
+			infos = append(infos, cluster.MasterInfo{Master: cluster.Master{ID: name}, NotJoined: true, Error: "it has a master's certificate, but has not joined"})
+		}
+	}
+	slices.SortFunc(infos, func(a, b cluster.MasterInfo) int { return strings.Compare(a.ID, b.ID) })
+	return infos
 }

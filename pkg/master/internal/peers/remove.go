@@ -22,7 +22,7 @@ func RemovedCounter(instance string) string { return "removed-master-" + instanc
 
 // RemoveServers takes the masters out of the agreement, one after the other, those that don't answer first.
 func (m *Manager) RemoveServers(ctx context.Context, st *store.State, r *vzpb.RemoveMasterRequest) error {
-	infos := m.List(ctx, st)
+	infos := WithEnrolled(m.List(ctx, st), st)
 	voting := infos
 	if m.members == nil {
 		// Others decide, so any number of masters will do; the last one can't go because nobody could take over from it.
@@ -47,7 +47,9 @@ func (m *Manager) RemoveServers(ctx context.Context, st *store.State, r *vzpb.Re
 	if m.members == nil {
 		return nil
 	}
-	ids := slices.Clone(r.Ids)
+	ids := slices.DeleteFunc(slices.Clone(r.Ids), func(id string) bool {
+		return slices.ContainsFunc(infos, func(i cluster.MasterInfo) bool { return i.ID == id && i.NotJoined })
+	})
 	slices.SortStableFunc(ids, func(a, b string) int { return boolInt(answers(infos, a)) - boolInt(answers(infos, b)) })
 	for _, id := range ids {
 		if err := m.members.RemoveServer(ctx, id); err != nil {

@@ -211,5 +211,9 @@ func (m *Manager) Sign(ctx context.Context, csr []byte, kind identity.Kind, name
 
 // Revoke makes every certificate worthless that somebody has.
 func Revoke(tx *store.Tx, kind identity.Kind, name string, now time.Time) {
-	tx.Revocations().Put(cluster.Revocation{Kind: string(kind), Name: name, Upto: tx.Next(enrolments), At: now})
+	upto := tx.Next(enrolments)
+	tx.Revocations().Put(cluster.Revocation{Kind: string(kind), Name: name, Upto: upto, At: now})
+	if kind == identity.Master {
+		tx.Raise(revokedPrefix+name, upto)
+	}
 }

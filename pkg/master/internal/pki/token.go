@@ -21,12 +21,13 @@ func RedeemToken(tx *store.Tx, r *vzpb.EnrollRequest, now time.Time) (uint64, er
 	}
 	sum := sha256.Sum256(r.Csr)
 	request := hex.EncodeToString(sum[:])
+	revoked, removed := tx.Revocations().Get(cluster.RevocationID(t.Kind, t.UsedBy))
 	switch {
 	case t.Kind != r.Kind:
 		return 0, rpcerr.Denied("this join token is for a %s, not for a %s", t.Kind, record.ClipText(r.Kind))
 	case t.Name != "" && t.Name != r.Name:
 		return 0, rpcerr.Denied("this join token is for %s %s only, not for %s", t.Kind, t.Name, r.Name)
-	case !t.Used.IsZero() && t.Request == request && t.UsedBy == r.Name:
+	case !t.Used.IsZero() && t.Request == request && t.UsedBy == r.Name && (!removed || t.Enrolment > revoked.Upto):
 		return t.Enrolment, nil // the answer was lost on its way
 	case !t.Used.IsZero():
 		return 0, rpcerr.Denied("this join token was used already, by %s %s at %s; make another one", t.Kind, t.UsedBy, t.Used.Format(time.RFC3339))
@@ -41,6 +42,7 @@ func RedeemToken(tx *store.Tx, r *vzpb.EnrollRequest, now time.Time) (uint64, er
 			tx.Nodes().Put(cluster.Node{Name: r.Name, State: cluster.NodeOffline, Created: now, Changed: now})
 		}
 	case identity.Master:
+		tx.Raise(enrolledPrefix+r.Name, number)
 		m, known := tx.Masters().Get(r.Name)
 		// One that keeps the log may have been added before its host came: then no start of it was ever admitted.
 		taken = known && (m.Instance != "" || m.RaftAddr == "")

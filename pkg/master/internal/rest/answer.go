@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/vzcluster/vzcluster/pkg/rpc"
 )
 
 // render turns a message into plain JSON: 64-bit integers are numbers, and embedded JSON stands in place. Without fields it takes all.
@@ -83,7 +85,7 @@ type Problem struct {
 func (p *Problem) Error() string { return p.Detail }
 
 func problem(code int, name, format string, args ...any) *Problem {
-	return &Problem{Status: code, Title: http.StatusText(code), Detail: fmt.Sprintf(format, args...), Code: name}
+	return &Problem{Status: code, Title: http.StatusText(code), Detail: rpc.ClipError(fmt.Sprintf(format, args...)), Code: name}
 }
 
 func invalid(format string, args ...any) error {

@@ -14,9 +14,10 @@ import (
 
 // Limits of one master.
 const (
-	maxBody        = 1 << 20
-	maxHeader      = 16 << 10
-	maxConnections = 1024
+	maxBody           = 1 << 20
+	maxHeader         = 16 << 10
+	maxConnections    = 1024
+	sourceConnections = 256 // of one address, unless the rate is higher: a proxy needs more of both
 	// DefaultRate is how many requests a second one client address may send. It may save up for burstSeconds.
 	DefaultRate  = 50
 	burstSeconds = 4

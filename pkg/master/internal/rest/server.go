@@ -18,11 +18,11 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/gzhttp"
-	"golang.org/x/net/netutil"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/internal/slots"
 )
 
 // Config is what a [Server] needs.
@@ -123,7 +123,12 @@ func (s *Server) Serve(ctx context.Context, lis net.Listener) error {
 		BaseContext: func(net.Listener) context.Context { return ctx },
 		ErrorLog:    slog.NewLogLogger(slog.Default().Handler(), slog.LevelDebug)} // failed handshakes, which anybody can cause
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
-	err := srv.ServeTLS(netutil.LimitListener(lis, maxConnections), "", "")
+	srv.ConnState = func(c net.Conn, state http.ConnState) {
+		if state == http.StateActive || state == http.StateIdle {
+			c.(*tls.Conn).NetConn().(*slots.Conn).SetIdle(state == http.StateIdle)
+		}
+	}
+	err := srv.ServeTLS(slots.Listen(lis, slots.Limits{Total: maxConnections, PerSource: max(sourceConnections, s.cfg.Rate)}), "", "")
 	if ctx.Err() != nil {
 		return nil
 	}

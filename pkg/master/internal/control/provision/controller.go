@@ -98,6 +98,12 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 	} else if !ok {
 		return c, rpcerr.NotFound("template %q: unknown; 'template list' shows the templates, 'template import' adds one", r.Spec.Template)
 	}
+	if c.Spec.Privileged && tmpl.Importer == cluster.RoleOperator {
+		if r.Task.Kind == "" {
+			return c, rpcerr.Refuse("template %s: an operator has imported it, and its files would run as root of the host; import a tar that you trust, as an admin", tmpl.Name)
+		}
+		tmpl.Digest = "" // no migration builds on it either
+	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
 	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: exclude})
 	if err != nil {

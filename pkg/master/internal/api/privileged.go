@@ -1,0 +1,44 @@
+package api
+
+import (
+	"context"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+)
+
+// hostRoot refuses what would make somebody root on a host who is not an admin: root in a privileged container is that.
+func hostRoot(ctx context.Context, name string, privileged bool) error {
+	if !privileged {
+		return nil
+	}
+	return auth.Require(ctx, cluster.RoleAdmin, "container "+name+" is privileged, so root in it is root on its host")
+}
+
+// runOrders decide only whether a container runs. They leave its parameters, files and snapshots alone.
+var runOrders = []string{"StartContainer", "StopContainer", "SuspendContainer"}
+
+// mayOrder refuses an operator all orders for a privileged container but the runOrders, and cancelling what those have begun.
+func mayOrder(ctx context.Context, method string, c cluster.Container) error {
+	harmless := slices.Contains(runOrders, method) || method == "CancelTask" && c.Task.Kind == cluster.TaskSuspend
+	return hostRoot(ctx, record.Label(c), c.Spec.Privileged && !harmless)
+}
+
+// checkCloneSource keeps the files of an unprivileged container, which any operator can change, out of a privileged one.
+func (s *Server) checkCloneSource(ctx context.Context, source string, clone cluster.Spec) error {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return err
+	}
+	c, ok := st.FindContainer(source)
+	switch {
+	case !ok:
+		return rpcerr.UnknownContainer(source)
+	case clone.Privileged && !c.Spec.Privileged:
+		return rpcerr.Refuse("container %s is unprivileged, so operators can change its files; its clones cannot be privileged", record.Label(c))
+	}
+	return nil
+}
