@@ -58,12 +58,12 @@ func sendsAs(t *testing.T, g Guest, address string) (arrived bool) {
 }
 
 func TestHostAddressesAreReserved(t *testing.T) {
-	g := start(t, "claimant", "n1", "--ipadd 10.77.5.1/16")
+	g := start(t, "claimant", "n1", "--ipadd 10.77.15.1/16")
 	canUse := func(t *testing.T, g Guest, address string) { // the genuine datagram may overtake on another CPU
 		t.Helper()
 		eventually(t, g.Name+" can use "+address, func() bool { return sendsAs(t, g, address) })
 	}
-	canUse(t, g, "10.77.5.2")
+	canUse(t, g, "10.77.15.2")
 	for _, address := range []string{"10.77.0.21", "10.77.0.22", "10.77.0.12"} {
 		if sendsAs(t, g, address) {
 			t.Errorf("the guest can use %s", address)
@@ -74,7 +74,7 @@ func TestHostAddressesAreReserved(t *testing.T) {
 	}
 	for i, host := range []string{"n2", "m2"} {
 		t.Run("an address that "+host+" gets later", func(t *testing.T) {
-			address, mac := fmt.Sprint("10.77.5.", 10+i), fmt.Sprint("02:00:00:00:05:1", i)
+			address, mac := fmt.Sprint("10.77.15.", 10+i), fmt.Sprint("02:00:00:00:05:1", i)
 			sh(t, host, fmt.Sprintf("ip link add later address %s type bridge; ip addr add %s/32 dev later", mac, address))
 			defer sh(t, host, "ip link del later")
 			eventually(t, "the guest cannot use it", func() bool { return !sendsAs(t, g, address) })
@@ -84,15 +84,15 @@ func TestHostAddressesAreReserved(t *testing.T) {
 	}
 	t.Run("the full filter", func(t *testing.T) {
 		has(t, ctl(t, "network set default --anti-spoofing yes"), "3 of 3")
-		late := start(t, "late", "n2", "--ipadd 10.77.5.3/16")
+		late := start(t, "late", "n2", "--ipadd 10.77.15.3/16")
 		c := connect(t, g)
 		ctl(t, "migrate claimant --to n2")
 		c.unbroken(t)
-		if sendsAs(t, g, "10.77.5.2") || sendsAs(t, late, "10.77.5.2") {
+		if sendsAs(t, g, "10.77.15.2") || sendsAs(t, late, "10.77.15.2") {
 			t.Error("a guest can use an address that it was not given")
 		}
 		ctl(t, "network set default --anti-spoofing no")
-		if canUse(t, late, "10.77.5.2"); sendsAs(t, late, "10.77.0.21") {
+		if canUse(t, late, "10.77.15.2"); sendsAs(t, late, "10.77.0.21") {
 			t.Error("without it, a guest can use a host's address")
 		}
 	})
@@ -107,7 +107,7 @@ func TestHostAddressesAreReserved(t *testing.T) {
 }
 
 func TestNetworkBridgesAreClosed(t *testing.T) {
-	g := start(t, "outsider", "n1", "--ipadd 10.77.5.1/16")
+	g := start(t, "outsider", "n1", "--ipadd 10.77.15.1/16")
 	for name := range strings.FieldsSeq(sh(t, "n1", "ip -br link show type bridge | grep -o '^vzn[0-9]*'")) {
 		refused(t, "set outsider --bridge "+name, 4, "--network")
 		refused(t, "create side --ostemplate "+g.Spec.Template+" --bridge "+name, 4, "--network")
