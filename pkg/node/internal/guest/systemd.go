@@ -4,7 +4,6 @@ import (
 	_ "embed"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
@@ -34,22 +33,7 @@ func FindSystemd(root, init string) *Systemd {
 	if err != nil || filepath.Base(path) != "systemd" {
 		return nil
 	}
-	s := &Systemd{}
-	dir, err := os.OpenRoot(root)
-	if err != nil {
-		return s
-	}
-	defer dir.Close()
-	for _, lib := range []string{"usr/lib*", "usr/lib/*", "lib"} {
-		found, _ := fs.Glob(dir.FS(), lib+"/systemd/libsystemd-shared-*")
-		for _, f := range found {
-			var v int
-			if _, err := fmt.Sscanf(filepath.Base(f), "libsystemd-shared-%d", &v); err == nil {
-				s.Version = max(s.Version, v)
-			}
-		}
-	}
-	return s
+	return &Systemd{Version: systemdVersion(root)}
 }
 
 // RemembersPidfds tells whether systemd identifies processes by the inode numbers of their pidfds, which a restore cannot keep. After
