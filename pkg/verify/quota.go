@@ -11,6 +11,11 @@ func quotas(s *Snapshot, f found) {
 	unenforced := map[string]int{}
 	for _, c := range s.Containers {
 		counters := s.Counters[c.CTID]
+		if counters != nil && !counters.DiskSpace.Unenforced && counters.DiskSpace.Limit > 0 && counters.DiskSpace.Held > counters.DiskSpace.Limit+counters.DiskSpace.Limit/10 {
+			f(cluster.Finding{Code: "over-quota", Severity: cluster.Note, Object: title(c),
+				Text: fmt.Sprintf("it uses %d %% of its --diskspace; a quota does not limit the btrfs subvolumes that it makes", counters.DiskSpace.Held*100/counters.DiskSpace.Limit),
+				Do:   fmt.Sprintf("delete files in it, or raise the limit with 'vzctl-cluster set %s --diskspace'", c.CTID)})
+		}
 		if counters == nil || !counters.DiskSpace.Unenforced && !counters.DiskInodes.Unenforced {
 			continue
 		}

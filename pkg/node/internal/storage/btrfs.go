@@ -2,6 +2,7 @@ package storage
 
 import (
 	"cmp"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -19,6 +20,7 @@ const (
 	btrfsLookupInode     = 0xd0009412 // BTRFS_IOC_INO_LOOKUP
 	btrfsInfo            = 0x8400941f // BTRFS_IOC_FS_INFO
 	btrfsLimitQgroup     = 0x8030942b // BTRFS_IOC_QGROUP_LIMIT
+	btrfsSearch          = 0xd0009411 // BTRFS_IOC_TREE_SEARCH
 	limitReferenced      = 1          // BTRFS_QGROUP_LIMIT_MAX_RFER
 	subvolumeInode       = 256        // of every subvolume's top directory
 )
@@ -76,12 +78,39 @@ func (qgroups) limit(dir int, bytes, _ uint64) error {
 
 func (q qgroups) usage(dir int) (Usage, error) {
 	id, err := subvolumeOf(dir)
-	read := func(name string) uint64 {
+	read := func(id uint64, name string) uint64 {
 		b, rerr := os.ReadFile(fmt.Sprintf("%s/qgroups/0_%d/%s", q.sysfs, id, name))
 		n, perr := strconv.ParseUint(strings.TrimSpace(string(b)), 10, 64)
 		err = errors.Join(err, rerr, perr)
 		return n
 	}
-	u := Usage{Bytes: read("referenced") + read("rsv_data"), MaxBytes: read("max_referenced")} // rsv_data is not on the disk yet
+	u := Usage{MaxBytes: read(id, "max_referenced")}
+	for todo := []uint64{id}; len(todo) > 0 && err == nil; todo = todo[1:] {
+		var inner []uint64
+		inner, err = subvolumesIn(dir, todo[0])
+		u.Bytes += read(todo[0], "referenced") + read(todo[0], "rsv_data") // rsv_data is not on the disk yet
+		todo = append(todo, inner...)
+	}
 	return u, err
+}
+
+// subvolumesIn lists the subvolumes whose top directories are in another one. dir is any on the file system.
+func subvolumesIn(dir int, parent uint64) (ids []uint64, err error) {
+	const rootTree, rootRef, headerSize = 1, 156, 32 // BTRFS_ROOT_TREE_OBJECTID, BTRFS_ROOT_REF_KEY, struct btrfs_ioctl_search_header
+	for from := uint64(0); ; {
+		args := struct {
+			tree, minObject, maxObject, minOffset, maxOffset, minTransaction, maxTransaction uint64
+			minType, maxType, items, _                                                       uint32
+			_                                                                                [4]uint64
+			found                                                                            [3992]byte
+		}{tree: rootTree, minObject: parent, maxObject: parent, minOffset: from, maxOffset: math.MaxUint64, maxTransaction: math.MaxUint64, minType: rootRef, maxType: rootRef, items: math.MaxUint32}
+		if err := ioctl(dir, btrfsSearch, &args); err != nil || args.items == 0 {
+			return ids, err
+		}
+		for rest := args.found[:]; args.items > 0; args.items-- {
+			ids = append(ids, binary.NativeEndian.Uint64(rest[16:])) // the key's offset
+			rest = rest[headerSize+binary.NativeEndian.Uint32(rest[28:]):]
+		}
+		from = ids[len(ids)-1] + 1
+	}
 }
