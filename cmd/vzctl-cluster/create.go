@@ -113,6 +113,7 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 		if d, err = a.await(ctx, o, d.CTID, "the creation of "+cli.Title(&d.Container), cli.Created); err != nil {
 			return err
 		}
+		a.warnOmitted(d)
 		a.noteQuota(d)
 	}
 	made := fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)

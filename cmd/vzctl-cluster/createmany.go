@@ -73,6 +73,7 @@ func (a *app) createMany(ctx context.Context, o *order, s *specFlags, name, on s
 			if *d, err = a.await(ctx, o, d.CTID, "the creation of "+cli.Title(&d.Container), cli.Created); err != nil {
 				return partly(err, fmt.Sprintf("%d containers were placed, %d of them are made", len(doc.Containers), i), o.key())
 			}
+			a.warnOmitted(*d)
 		}
 	}
 	if start {

@@ -73,7 +73,12 @@ func (a *app) didDestroy(ctx context.Context, o *order, err error) bool {
 
 // awaitGone waits until the container's record is gone. A new container with its number is not it.
 func (a *app) awaitGone(ctx context.Context, o *order, c *cluster.Container) error {
+	told := ""
 	_, err := a.await(ctx, o, c.CTID, "the destruction of "+cli.Title(c), func(now *cluster.Container) (bool, error) {
+		if why, stuck := strings.CutPrefix(now.Reason, "destroy: "); stuck && why != told {
+			a.warn("%s tries again: %s", now.Node, why)
+			told = why
+		}
 		return !now.Created.Equal(c.Created), nil
 	})
 	if err != nil && cli.AsError(err).Code == cli.NotFound {

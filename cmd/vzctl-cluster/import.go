@@ -69,8 +69,8 @@ func (a *app) openRoot(ctx context.Context, source string, limit int64) (*rootfs
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "%s: %v", source, err)
 	}
-	for _, path := range root.LeftOut() {
-		a.warn("the device node %s is left out: a container may not have it", path)
+	for _, warning := range root.Warnings() {
+		a.warn("%s", warning)
 	}
 	return root, nil
 }

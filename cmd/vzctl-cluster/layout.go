@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -59,6 +60,13 @@ func (a *app) awaitDisk(ctx context.Context, o *order, d containerDoc) (containe
 	})
 	done.Op = d.Op
 	return done, err
+}
+
+// warnOmitted tells the creator of a container which attributes its storage could not hold.
+func (a *app) warnOmitted(d containerDoc) {
+	if text := cmp.Or(d.Omitted, d.Task.Warning); text != "" {
+		a.warn("container %s: %s", cli.Title(&d.Container), text)
+	}
 }
 
 // noteQuota tells the creator of a container that its disk limits are not enforced.

@@ -64,6 +64,7 @@ func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err erro
 // finishCopy gives a container that was just made its name and logins, and starts it if asked to.
 func (a *app) finishCopy(ctx context.Context, c *copyFlags, d containerDoc) (containerDoc, error) {
 	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
+	a.warnOmitted(d)
 	var err error
 	if c.name != "" && c.name != d.Name {
 		rename := &vzpb.SetContainerRequest{OpKey: newKey(), Name: d.CTID, SpecJson: []byte("{}"), Rename: c.name}

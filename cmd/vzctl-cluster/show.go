@@ -65,6 +65,9 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"storage", s.Storage}, {"ha", haText(d.Container)},
 		{"id range", idRange(d.IDBase)}, {"created", stamp(d.Created)}, {"changed", stamp(d.Changed)},
 	}...)
+	if d.Omitted != "" {
+		rows = append(rows, [2]string{"omitted", d.Omitted})
+	}
 	rows = append(rows, taskRows(d.Container)...)
 	if u := d.Usage; u != nil {
 		if c := u.Counters; c != nil { // over all nodes

@@ -56,9 +56,9 @@ func Empty(root int) error {
 		leave:  func(dir int, p *Path) error { return removeDir(dir, p.name) },
 	}
 	defer t.cursor.Close()
-	t.skip = func(err error) bool {
+	t.skip = func(p *Path, err error) bool {
 		if err == ErrMount {
-			mount = err
+			mount = &Error{p, err}
 		}
 		return err == ErrMount || err == unix.ENOENT || err == unix.ENOTEMPTY && mount != nil
 	}

@@ -46,8 +46,10 @@ type traversal struct {
 	// leave, which may be nil, is called in the same way after what is below a directory.
 	leave func(dir int, p *Path) error
 	// skip, which may be nil, tells the errors after which the next name follows.
-	skip func(error) bool
+	skip func(*Path, error) bool
 }
+
+func skipGone(_ *Path, err error) bool { return Gone(err) }
 
 func (t traversal) run(ctx context.Context, top *Path) error {
 	type level struct {
@@ -90,7 +92,7 @@ func (t traversal) run(ctx context.Context, top *Path) error {
 		return p, descend(p)
 	}
 	for p, err := top, descend(top); ; p, err = step() {
-		if named := new(Error); err != nil && (t.skip == nil || !t.skip(err)) {
+		if named := new(Error); err != nil && (t.skip == nil || !t.skip(p, err)) {
 			if errors.As(err, &named) {
 				return err
 			}
@@ -132,7 +134,7 @@ func Walk(ctx context.Context, dir string, o WalkOptions, visit func(*Entry) err
 	t := traversal{cursor: NewCursor(root), enter: w.entry}
 	defer t.cursor.Close()
 	if t.cursor.mounts = o.Mount != nil; o.Changing {
-		t.skip = Gone
+		t.skip = skipGone
 	}
 	return t.run(ctx, nil)
 }
@@ -212,7 +214,7 @@ func Measure(ctx context.Context, root int) (u Usage, err error) {
 	}
 	defer unix.Close(own)
 	seen := map[inode]bool{}
-	t := traversal{cursor: NewCursor(own), skip: func(err error) bool { return Gone(err) || err == ErrMount }}
+	t := traversal{cursor: NewCursor(own), skip: func(_ *Path, err error) bool { return Gone(err) || err == ErrMount }}
 	defer t.cursor.Close()
 	t.enter = func(dir int, p *Path) (bool, error) {
 		var st unix.Stat_t

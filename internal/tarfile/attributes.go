@@ -134,8 +134,8 @@ func parseACLEntry(item string, accounts *Accounts) (e fstree.ACLEntry, err erro
 
 // Accounts knows the IDs of users and groups, which GNU tar does not write into an ACL. The zero value knows none.
 type Accounts struct {
-	// Lenient has unknown names stand for nobody, and sets Missed: for a first pass over an archive, which learns them.
-	Lenient, Missed bool
+	// Guess, which may be nil, is asked for a name that no owner in the archive has had so far.
+	Guess func(name string, group bool) (id uint32, ok bool)
 
 	ids map[account]uint32
 }
@@ -163,24 +163,14 @@ func (a *Accounts) learn(h *tar.Header) {
 	a.add(account{true, h.Gname}, uint32(h.Gid))
 }
 
-// AddDatabase adds the names in the text of a passwd or group file that are not known yet.
-func (a *Accounts) AddDatabase(text string, group bool) {
-	for line := range strings.Lines(text) {
-		if fields := strings.Split(strings.TrimSpace(line), ":"); len(fields) > 2 {
-			if id, err := strconv.ParseUint(fields[2], 10, 32); err == nil {
-				a.add(account{group, fields[0]}, uint32(id))
-			}
-		}
-	}
-}
-
 func (a *Accounts) id(who account) (uint32, error) {
 	if id, known := a.ids[who]; known {
 		return id, nil
 	}
-	if a.Lenient {
-		a.Missed = true
-		return fstree.Nobody, nil
+	if a.Guess != nil {
+		if id, ok := a.Guess(who.name, who.group); ok {
+			return id, nil
+		}
 	}
 	return 0, fmt.Errorf("it names %.100q, whose ID the archive does not tell; make the archive with tar --xattrs --xattrs-include='*'", who.name)
 }

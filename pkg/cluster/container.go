@@ -123,6 +123,9 @@ type Container struct {
 	Snapshots []Snapshot     `json:"snapshots,omitempty"` // oldest first
 	Suspended Snapshot       `json:"suspended,omitzero"`  // the processes that its next start resumes
 	Backups   BackupSchedule `json:"backups,omitzero"`
+
+	// Omitted says which attributes its files did not get when it was made, since its storage cannot hold them. Store format 5.
+	Omitted string `json:"omitted,omitempty"`
 }
 
 // IDRange is how many user and group ids each container has.

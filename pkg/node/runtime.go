@@ -19,6 +19,8 @@ type Copy struct {
 	Guarded bool // it may be started elsewhere, and this host stops it when its lease ends
 	Fenced  bool // it did not end by itself: its host had to kill it, and it is to start anew
 	Torn    bool // that was since its memory could not be completed after a migration
+	// Omitted says which attributes its files did not get when it was made here.
+	Omitted string
 }
 
 // Runtime is what the agent needs of the container runtime. Implemented by pkg/node/container; a fake implements it in tests.

@@ -117,7 +117,7 @@ func (s *server) tryTemplate(ctx context.Context, in *incoming) error {
 		return err
 	}
 	defer fstree.RemoveAll(dir)
-	return unpack.File(ctx, in.f.Name(), dir, unpack.Options{MaxBytes: MaxTemplate, IDRange: cluster.IDRange})
+	return unpack.File(ctx, in.f.Name(), dir, unpack.Options{MaxBytes: MaxTemplate, IDRange: cluster.IDRange, Omitted: &unpack.Omissions{}})
 }
 
 // GetTemplate implements the Node service.

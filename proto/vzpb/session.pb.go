@@ -193,6 +193,7 @@ type CopyReport struct {
 	Guarded       bool                   `protobuf:"varint,40,opt,name=guarded,proto3" json:"guarded,omitempty"`                // its host stops it when the lease ends
 	Fenced        bool                   `protobuf:"varint,41,opt,name=fenced,proto3" json:"fenced,omitempty"`                  // it did not end by itself: its host had to kill it
 	Torn          bool                   `protobuf:"varint,42,opt,name=torn,proto3" json:"torn,omitempty"`                      // that was since its memory could not be completed after a migration
+	Omitted       string                 `protobuf:"bytes,60,opt,name=omitted,proto3" json:"omitted,omitempty"`                 // which attributes its files did not get when it was made here
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -316,6 +317,13 @@ func (x *CopyReport) GetTorn() bool {
 		return x.Torn
 	}
 	return false
+}
+
+func (x *CopyReport) GetOmitted() string {
+	if x != nil {
+		return x.Omitted
+	}
+	return ""
 }
 
 // MigrationReport is one side's part of a migration's record. Steps only go forward within one attempt.
@@ -1058,7 +1066,7 @@ const file_session_proto_rawDesc = "" +
 	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12\x16\n" +
 	"\x06parked\x18( \x01(\bR\x06parked\x12\x1a\n" +
 	"\breleased\x18) \x01(\bR\breleased\x12$\n" +
-	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xd4\x02\n" +
+	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xee\x02\n" +
 	"\n" +
 	"CopyReport\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1074,7 +1082,8 @@ const file_session_proto_rawDesc = "" +
 	" \x01(\x04R\aspecGen\x12\x18\n" +
 	"\aguarded\x18( \x01(\bR\aguarded\x12\x16\n" +
 	"\x06fenced\x18) \x01(\bR\x06fenced\x12\x12\n" +
-	"\x04torn\x18* \x01(\bR\x04torn\"\xb5\x02\n" +
+	"\x04torn\x18* \x01(\bR\x04torn\x12\x18\n" +
+	"\aomitted\x18< \x01(\tR\aomitted\"\xb5\x02\n" +
 	"\x0fMigrationReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +

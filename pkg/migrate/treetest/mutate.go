@@ -103,7 +103,7 @@ func (m *Mutator) Step() error {
 func normal(err error) bool {
 	return slices.ContainsFunc([]error{
 		unix.ENOENT, unix.EEXIST, unix.ENOTDIR, unix.EISDIR, unix.ENOTEMPTY, unix.ELOOP, unix.ESTALE, unix.EINVAL, unix.EBUSY, unix.ENXIO,
-		unix.EPERM, unix.EACCES, unix.ENODATA, unix.EOPNOTSUPP, unix.EMLINK, unix.ENOSPC, unix.EDQUOT, unix.EFBIG,
+		unix.EPERM, unix.EACCES, unix.ENODATA, unix.EOPNOTSUPP, unix.EMLINK, unix.ENOSPC, unix.EDQUOT, unix.EFBIG, unix.EXDEV,
 	}, func(e error) bool { return errors.Is(err, e) })
 }
 

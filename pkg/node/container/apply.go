@@ -132,6 +132,9 @@ func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch) 
 	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.clean(ctid) }); err != nil {
 		return err
 	}
+	if err := r.checkUnmounted(ctid); err != nil {
+		return err
+	}
 	retired, err := failpoint.Get(ctx, failpoint.HostRetire, func() (string, error) { return r.retire(ctid, epoch) })
 	if err != nil {
 		return err

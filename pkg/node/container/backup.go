@@ -10,11 +10,13 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/restic"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
+	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 )
 
 // DefaultResticDir is the default of [Config.ResticDir].
@@ -75,7 +77,7 @@ func (t *taskRun) backUpToRepository(ctx context.Context) error {
 // importArchive creates the container from an archive in the place of a template.
 func (t *taskRun) importArchive(ctx context.Context) error {
 	c := t.c
-	return t.createWith(ctx, c, func(root string) error {
+	return t.createWith(ctx, c, func(root string, omitted *unpack.Omissions) error {
 		stream, err := t.Stream(ctx)
 		if err != nil {
 			return err
@@ -86,7 +88,9 @@ func (t *taskRun) importArchive(ctx context.Context) error {
 		}
 		defer in.Close()
 		disk := c.Spec.Limits().DiskBytes
-		if err := t.extractRoot(ctx, in, root, disk+disk/10); err != nil || !c.Task.NewIdentity { // the limit of a migration
+		opt := tartree.Options{MaxBytes: disk + disk/10, MaxEntries: max(fstree.MaxEntries, c.Spec.DiskInodes), Omitted: omitted} // the limits of a migration
+		err = t.extractRoot(ctx, in, root, opt)
+		if t.result.Warning = omitted.String(); err != nil || !c.Task.NewIdentity {
 			return err
 		}
 		if err := guestid.Renew(root, hostname(c)); err != nil {
@@ -96,8 +100,8 @@ func (t *taskRun) importArchive(ctx context.Context) error {
 	})
 }
 
-// extractRoot unpacks an archive into a new root, and gives it the container's names. limit is in bytes; 0: only the disk's.
-func (t *taskRun) extractRoot(ctx context.Context, in *backup.Reader, root string, limit uint64) error {
+// extractRoot unpacks an archive into a new root, and gives it the container's names. opt has the limits, besides that of the disk.
+func (t *taskRun) extractRoot(ctx context.Context, in *backup.Reader, root string, opt tartree.Options) error {
 	disk := t.privateDir() // an image or a quota shows its own size
 	if t.c.Spec.Storage != "" {
 		disk = root
@@ -106,8 +110,7 @@ func (t *taskRun) extractRoot(ctx context.Context, in *backup.Reader, root strin
 	if err != nil {
 		return err
 	}
-	opt := rootOptions(t.c)
-	opt.MaxBytes = min(room, cmp.Or(limit, room))
+	opt.Tree, opt.IDBase, opt.MaxBytes = backup.RootTree, t.c.IDBase, min(room, cmp.Or(opt.MaxBytes, room))
 	err = tartree.Extract(ctx, in, root, opt)
 	tooLarge := errors.Is(err, tartree.ErrTooLarge)
 	switch _, full := checkRoom(disk, 1); {
@@ -115,6 +118,8 @@ func (t *taskRun) extractRoot(ctx context.Context, in *backup.Reader, root strin
 		return fmt.Errorf("the disk is full: its files do not fit into the %d MiB that are free; free some space and try again", room>>20)
 	case tooLarge, full == nil && (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT)):
 		return fmt.Errorf("its files do not fit into its --diskspace of %d MiB, or its --diskinodes; give it more", t.c.Spec.Resources.DiskBytes>>20)
+	case errors.Is(err, unpack.ErrTooManyEntries):
+		return fmt.Errorf("%w; give it more --diskinodes", err)
 	case err != nil:
 		return err
 	}

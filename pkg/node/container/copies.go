@@ -81,7 +81,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	if err != nil {
 		r.log.Warn("a copy's state cannot be read", "ctid", ctid, "err", err)
 	}
-	c = node.Copy{CTID: ctid, Epoch: rec.Epoch, RunGen: rec.RunGen, SpecGen: rec.SpecGen, State: cluster.CopyStopped}
+	c = node.Copy{CTID: ctid, Epoch: rec.Epoch, RunGen: rec.RunGen, SpecGen: rec.SpecGen, State: cluster.CopyStopped, Omitted: rec.Omitted}
 	if _, starting := r.starting.Load(ctid); starting || wasStarting {
 		st, lc = libcontainer.Stopped, nil // the start may still fail
 	}

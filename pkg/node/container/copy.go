@@ -21,6 +21,8 @@ type Record struct {
 	RunGen  uint64            `json:"run_gen"`
 	SpecGen uint64            `json:"spec_gen"`
 	Spec    cluster.Container `json:"container"` // as last ordered
+	// Omitted says what its files did not get when it was made here. The masters keep that.
+	Omitted string `json:"omitted,omitempty"`
 }
 
 func recordOf(c cluster.Container) Record {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 )
 
@@ -19,9 +20,12 @@ const createAttempt = "create"
 
 // Create implements [node.Runtime]. The record that it leaves has run generation 0: no order to start or stop has been carried out.
 func (r *Runtime) Create(ctx context.Context, c cluster.Container, templateTar string) error {
-	err := r.createWith(ctx, c, func(root string) error {
-		if err := r.populate(ctx, c, templateTar, root); err != nil {
+	err := r.createWith(ctx, c, func(root string, omitted *unpack.Omissions) error {
+		if err := r.populate(ctx, c, templateTar, root, omitted); err != nil {
 			return fmt.Errorf("unpack template: %w", err)
+		}
+		if err := guestid.Renew(root, hostname(c)); err != nil {
+			return fmt.Errorf("give it its own identity: %w", err)
 		}
 		return r.writeNames(root, c)
 	})
@@ -31,8 +35,11 @@ func (r *Runtime) Create(ctx context.Context, c cluster.Container, templateTar s
 	return nil
 }
 
-// createWith makes a container whose files fill writes into root.
-func (r *Runtime) createWith(ctx context.Context, c cluster.Container, fill func(root string) error) error {
+// rootFiller writes the files of a new container into root, and notes the attributes that it has to leave out.
+type rootFiller func(root string, omitted *unpack.Omissions) error
+
+// createWith makes a container from the files of fill.
+func (r *Runtime) createWith(ctx context.Context, c cluster.Container, fill rootFiller) error {
 	defer r.locks.lock(c.CTID)()
 	if err := checkIDs(c); err != nil {
 		return err
@@ -72,7 +79,7 @@ func checkIDs(c cluster.Container) error {
 	return nil
 }
 
-func (r *Runtime) create(ctx context.Context, c cluster.Container, fill func(root string) error, stage string) error {
+func (r *Runtime) create(ctx context.Context, c cluster.Container, fill rootFiller, stage string) error {
 	if err := os.MkdirAll(stage, 0o755); err != nil {
 		return err
 	}
@@ -88,9 +95,11 @@ func (r *Runtime) create(ctx context.Context, c cluster.Container, fill func(roo
 	if err := writeRecord(stageRecord(stage), rec); err != nil {
 		return err
 	}
-	if err := fill(root); err != nil {
+	var omitted unpack.Omissions
+	if err := fill(root, &omitted); err != nil {
 		return err
 	}
+	rec.Omitted = omitted.String()
 	if c.Spec.Storage != "" {
 		return r.publish(ctx, c, rec, stage, root)
 	}
@@ -98,10 +107,14 @@ func (r *Runtime) create(ctx context.Context, c cluster.Container, fill func(roo
 }
 
 // populate fills a new root from its template.
-func (r *Runtime) populate(ctx context.Context, c cluster.Container, templateTar, root string) error {
+func (r *Runtime) populate(ctx context.Context, c cluster.Container, templateTar, root string, omitted *unpack.Omissions) error {
 	limit := c.Spec.Limits().DiskBytes
 	into := func(dir string, idBase uint32) error {
-		return unpack.File(ctx, templateTar, dir, unpack.Options{IDBase: idBase, IDRange: cluster.IDRange, MaxBytes: limit})
+		o := unpack.Options{IDBase: idBase, IDRange: cluster.IDRange, MaxBytes: limit}
+		if dir == root { // what other roots are copied from has to be whole
+			o.Omitted = omitted
+		}
+		return unpack.File(ctx, templateTar, dir, o)
 	}
 	if c.Spec.Storage != "" || c.Spec.Layout == cluster.LayoutImage || limit > 0 && uint64(fileSize(templateTar)) > limit { // unpack checks the limit
 		return into(root, c.IDBase)

@@ -48,7 +48,12 @@ func (r *Runtime) Blockers(ctx context.Context, ctid string) (cluster.Blockers, 
 	if err != nil || !ok {
 		return nil, errors.Join(err, ErrNotRunning)
 	}
-	return r.blockers(ctx, rec.Spec, checkPatience)
+	found, err := r.blockers(ctx, rec.Spec, checkPatience)
+	if err != nil {
+		return nil, err
+	}
+	files, err := r.rootBlockers(ctx, rec.Spec)
+	return append(found, files...), err
 }
 
 func (r *Runtime) blockers(ctx context.Context, c cluster.Container, patience time.Duration) (cluster.Blockers, error) {
@@ -189,7 +194,7 @@ func checkProcess(g *carry.Guest, p *carry.Process, hosts []int) (found []cluste
 			found = append(found, p.Blocker("descriptor", "holds "+f.Link+", which cannot be dumped", remedy))
 		}
 	}
-	return found
+	return append(found, checkPaths(p)...)
 }
 
 func openOrEmpty(file string) *strings.Reader {

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 
@@ -135,7 +136,7 @@ func (t *taskRun) stageSnapshot(ctx context.Context, snap cluster.Snapshot, stag
 	}
 	progress := func(done, total uint64) { t.Progress("unpacking", done, total) }
 	err = t.readSnapshotFile(t.c, cluster.RootFile(snap.ID), progress, func(in *backup.Reader) error {
-		return t.extractRoot(ctx, in, root, 0)
+		return t.extractRoot(ctx, in, root, tartree.Options{MaxEntries: math.MaxInt})
 	})
 	if err != nil {
 		return err

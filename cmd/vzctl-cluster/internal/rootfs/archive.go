@@ -18,6 +18,7 @@ import (
 type names struct {
 	index    fstree.Index
 	accounts tarfile.Accounts
+	unknown  bool // an ACL has a name that no owner had before it
 	foreign  bool // see [tarfile.Decoder.Foreign]
 }
 

@@ -10,7 +10,6 @@ import (
 	"path"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
-	"github.com/vzcluster/vzcluster/internal/tarfile"
 
 	"golang.org/x/sys/unix"
 )
@@ -22,8 +21,7 @@ func Extract(in io.Reader, dir string) error {
 		return err
 	}
 	defer root.Close()
-	names := &names{accounts: tarfile.Accounts{Lenient: true}}
-	return names.walkTar(in, func(e *fstree.Entry) error {
+	return newNames().walkTar(in, func(e *fstree.Entry) error {
 		if err := extractEntry(root, e); err != nil {
 			return fmt.Errorf("entry %v: %w", e.Path, err)
 		}

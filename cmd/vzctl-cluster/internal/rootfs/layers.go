@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
-	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 // The names by which a layer deletes what lower ones have: OCI image specification, "Whiteouts".
@@ -38,7 +37,7 @@ type layerNode struct {
 // merge applies layers in order, as a container runtime does. A first pass finds the names that each entry ends up with, and a second one yields
 // the entries under those.
 func (r *Root) merge(layers []v1.Layer) walker {
-	names := &names{accounts: tarfile.Accounts{Lenient: true}}
+	names := newNames()
 	each := func(visit func(layer int, e *fstree.Entry) error) error {
 		for i, l := range layers {
 			in, err := l.Uncompressed()
@@ -69,7 +68,7 @@ func (r *Root) merge(layers []v1.Layer) walker {
 			return err
 		}
 		t.name()
-		names.accounts.Lenient = false
+		names.accounts.Guess = nil
 		return each(func(_ int, e *fstree.Entry) (err error) {
 			if len(files) == 0 {
 				return errors.New("the image has changed while it was read")

@@ -18,7 +18,6 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
-	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
 // maxNesting bounds archives and compressions inside each other.
@@ -36,11 +35,12 @@ type Root struct {
 	temp  string
 	limit int64 // of each temporary file, and of the root's content
 
-	names  *names
-	walk   walker
-	native string // the file that walk reads, if it is in a format that nodes read
-	survey *survey
-	prefix string // of the root's entries: empty, or a directory and a slash
+	names   *names
+	walk    walker
+	native  string // the file that walk reads, if it is in a format that nodes read
+	survey  *survey
+	guesses []string // see guessAccounts
+	prefix  string   // of the root's entries: empty, or a directory and a slash
 }
 
 // Open finds the root in a file, a directory or a pipe; "-" is stdin. limit bounds its size in bytes.
@@ -110,7 +110,7 @@ func (r *Root) tooLarge() error {
 
 // unwrap looks at one file or directory. It either finds the root, or returns the file to look at next.
 func (r *Root) unwrap(source string) (inner string, err error) {
-	r.walk, r.native, r.names = nil, "", &names{accounts: tarfile.Accounts{Lenient: true}}
+	r.walk, r.native, r.names = nil, "", newNames()
 	if inner, err = r.identify(source); err != nil || inner != "" {
 		return inner, err
 	}
@@ -121,7 +121,7 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 		return r.flatten(kind)
 	}
 	if r.prefix, err = r.survey.root(); err == nil {
-		return "", r.learnAccounts()
+		return "", r.guessAccounts()
 	}
 	if !errors.Is(err, errNoRoot) {
 		return "", err
@@ -138,25 +138,6 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 		})
 	}
 	return inner, err
-}
-
-// learnAccounts adds the root's own users and groups to the owners that the archive has named, if an ACL needs more than those.
-func (r *Root) learnAccounts() error {
-	accounts := &r.names.accounts
-	defer func() { accounts.Lenient = false }()
-	if !accounts.Missed {
-		return nil
-	}
-	const maxDatabase = 16 << 20
-	for name, isGroup := range map[string]bool{"etc/passwd": false, "etc/group": true} {
-		text, err := r.ReadFile(name, maxDatabase)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return err
-		}
-		accounts.AddDatabase(string(text), isGroup)
-	}
-	accounts.Lenient = false
-	return r.walk(func(*fstree.Entry) error { return r.ctx.Err() })
 }
 
 // visit calls f with the content of the first regular file of that name.
@@ -191,19 +172,19 @@ func (r *Root) HasInit() bool { return r.survey.inits[r.prefix] }
 // Size is the size of its files together without their holes, in bytes.
 func (r *Root) Size() int64 { return r.survey.bytes }
 
-// LeftOut names the device nodes outside of /dev that a container may not have.
-func (r *Root) LeftOut() (paths []string) {
-	inside := r.relative()
+// Warnings says where a container will differ from the source, or may.
+func (r *Root) Warnings() []string {
+	warnings, relative := slices.Clone(r.guesses), r.relative()
 	for _, p := range r.survey.refused {
-		if p, ok := inside(p); ok && !inDev(p) {
-			paths = append(paths, p.String())
+		if p, inside := relative(p); inside && !inDev(p) {
+			warnings = append(warnings, fmt.Sprintf("the device node %v is left out: a container may not have it", p))
 		}
 	}
-	return paths
+	return warnings
 }
 
 // Walk visits the root's entries, with paths relative to it. Device nodes in /dev are left out, since the host provides them, and so are those
-// of [Root.LeftOut]. IDs are shifted back if the root is that of a container with a user namespace.
+// of [Root.Warnings]. IDs are shifted back if the root is that of a container with a user namespace.
 func (r *Root) Walk(visit func(*fstree.Entry) error) error {
 	relative, unshift := r.relative(), fstree.Shift{From: fstree.IDRange{Base: r.survey.shift(r.prefix)}}
 	devices := map[fstree.Path]fstree.Entry{} // that were left out

@@ -23,7 +23,7 @@ func SameContainer(a, b cluster.Container) bool {
 	return a.State == b.State && a.Want == b.Want && a.RunGen == b.RunGen && a.Epoch == b.Epoch && a.Reason == b.Reason &&
 		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
 		a.Task.ID == b.Task.ID && a.Task.Open == b.Task.Open && a.Suspended.ID == b.Suspended.ID && len(a.Snapshots) == len(b.Snapshots) &&
-		a.OOMKills == b.OOMKills && (a.DiskBefore == nil) == (b.DiskBefore == nil)
+		a.OOMKills == b.OOMKills && a.Omitted == b.Omitted && (a.DiskBefore == nil) == (b.DiskBefore == nil)
 }
 
 // Getter reads records: from a snapshot or inside a transaction.

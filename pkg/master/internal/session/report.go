@@ -25,9 +25,10 @@ type CopyReport struct {
 	SpecGen  uint64
 	ErrorGen uint64
 	Usage    cluster.Usage
-	Guarded  bool // its node stops it when the lease ends
-	Fenced   bool // it did not end by itself: its host had to kill it
-	Torn     bool // that was since its memory could not be completed after a migration
+	Guarded  bool   // its node stops it when the lease ends
+	Fenced   bool   // it did not end by itself: its host had to kill it
+	Torn     bool   // that was since its memory could not be completed after a migration
+	Omitted  string // see [cluster.Container.Omitted]
 }
 
 // SideReport is one side of a migration as an agent reports it.
@@ -107,6 +108,7 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		out.Copies = append(out.Copies, CopyReport{
 			CopyInfo: cluster.CopyInfo{CTID: c.Ctid, Epoch: cluster.Epoch(c.Epoch), State: cluster.CopyState(c.State), Pid: int(c.Pid), Error: record.ClipText(c.Error)},
 			RunGen:   c.RunGen, SpecGen: c.SpecGen, ErrorGen: c.ErrorGen, Usage: usage(c.Usage), Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn,
+			Omitted: record.ClipText(c.Omitted),
 		})
 	}
 	out.Index()

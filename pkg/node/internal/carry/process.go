@@ -18,8 +18,13 @@ type Process struct {
 	PID    int    // pid in the container
 	Status string // /proc/PID/status
 	Files  []File
-	pidfd  int
+	// LongPaths: one of its files has a path of more than [MaxPath] bytes. Files lacks those that the kernel does not name.
+	LongPaths bool
+	pidfd     int
 }
+
+// MaxPath is the longest path that is restored, in bytes. CRIU adds to it, within PATH_MAX.
+const MaxPath = 4000
 
 // File is an open descriptor.
 type File struct {
@@ -97,7 +102,8 @@ func readProcess(pid, depth int) (p *Process, err error) {
 	}
 	var buf [unix.PathMax]byte
 	for _, name := range names {
-		if n, err := unix.Readlinkat(dir, name, buf[:]); err == nil { // else it was closed meanwhile
+		n, err := unix.Readlinkat(dir, name, buf[:])
+		if p.LongPaths = p.LongPaths || n > MaxPath || err == unix.ENAMETOOLONG; err == nil { // else it was closed meanwhile
 			fd, _ := strconv.Atoi(name)
 			p.Files = append(p.Files, File{p, fd, string(buf[:n])})
 		}

@@ -30,15 +30,15 @@ type template struct {
 type Unpacker func(dir string, idBase uint32) error
 
 // Populate fills a new root of the dir layout from the template with that digest. Where there are reflinks, a template is unpacked once, and the roots
-// share its blocks.
+// share its blocks. If that fails, it is unpacked into the root itself.
 func (s *Store) Populate(ctx context.Context, root, digest string, idBase uint32, unpack Unpacker) error {
 	if !s.templates.reflinks || digest == "" {
 		return unpack(root, idBase)
 	}
 	entry, _ := s.templates.entries.LoadOrStore(digest, &template{})
 	t, dir := entry.(*template), filepath.Join(s.templates.base, filepath.Base(digest))
-	if err := t.acquire(dir, unpack); err != nil {
-		return err
+	if t.acquire(dir, unpack) != nil {
+		return unpack(root, idBase)
 	}
 	defer t.release()
 	return CopyTree(ctx, dir, root, Shift{To: idBase})

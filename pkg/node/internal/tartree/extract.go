@@ -13,7 +13,7 @@ var ErrTooLarge = unpack.ErrTooLarge
 
 // Extract unpacks the archive into dir, which must exist. It succeeds only if the archive is intact. Nothing is synced.
 func Extract(ctx context.Context, r *backup.Reader, dir string, o Options) error {
-	ids := o.ids()
+	ids := o.IDs()
 	from := r.Tree(o.Tree)
 	err := unpack.Entries(ctx, from, dir, unpack.Options{
 		IDBase: ids.Base, IDRange: ids.Count, Privileged: ids.Base == 0, MaxBytes: o.MaxBytes, MaxEntries: o.MaxEntries, Omitted: o.Omitted,

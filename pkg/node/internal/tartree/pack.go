@@ -24,7 +24,8 @@ type Options struct {
 	Omitted              *unpack.Omissions
 }
 
-func (o Options) ids() fstree.IDRange {
+// IDs are the container's.
+func (o Options) IDs() fstree.IDRange {
 	if o.IDBase == 0 {
 		return fstree.IDRange{}
 	}
@@ -34,7 +35,7 @@ func (o Options) ids() fstree.IDRange {
 // Pack adds the tree at dir, which nobody may change meanwhile.
 func Pack(ctx context.Context, w *backup.Writer, dir string, o Options) error {
 	out := w.Tree(o.Tree)
-	unshift := fstree.Shift{From: o.ids(), Outside: func(uint32, string) (uint32, error) { return fstree.Nobody, nil }}
+	unshift := fstree.Shift{From: o.IDs(), Outside: func(uint32, string) (uint32, error) { return fstree.Nobody, nil }}
 	return fstree.Walk(ctx, dir, fstree.WalkOptions{Privileged: o.IDBase == 0}, func(e *fstree.Entry) error {
 		if e.IsDevice() {
 			if err := fstree.CheckDevice(e.Mode, e.Major, e.Minor); err != nil {

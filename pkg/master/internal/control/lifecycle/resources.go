@@ -5,6 +5,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // applyFailed begins an agent's error about a spec. Its generation alone could also be that of a start or stop.
@@ -20,6 +21,16 @@ func observeDisk(c *cluster.Container, cp session.CopyReport) {
 		c.SpecGen++
 	} else if cp.SpecGen >= c.SpecGen {
 		c.DiskBefore, c.Reason = nil, ""
+	}
+}
+
+// observeOmitted keeps what the node that has made a container says of attributes that were left out.
+func observeOmitted(c *cluster.Container, st *store.State, r *session.Report) {
+	if r == nil || c.Omitted != "" || st.FormatInForce() < cluster.Format5 {
+		return
+	}
+	if cp, there := r.Find(c.CTID); there {
+		c.Omitted = cp.Omitted
 	}
 }
 
