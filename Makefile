@@ -29,7 +29,7 @@ GOTEST = scripts/test.sh -vet=off -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(G
 # deps comes before build, and no two targets share the machine.
 .NOTPARALLEL:
 .PHONY: web bench-web
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-trees bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -75,7 +75,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests storage faults backup fidelity maintenance web network balance openvz gossip lab demo bench/migrate faultfs)
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests storage trees faults backup fidelity maintenance web network balance openvz gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
@@ -157,6 +157,9 @@ bench-containers: deps build ## a full node: the idle agent, 200 creations besid
 
 bench-rootfs: deps build ## copying root file systems between agents, beside rsync (root)
 	bin/vzbenchrootfs
+
+bench-trees: ## how the CPU time of each path that a root takes grows with ten times the files, or the depth (root)
+	go test -vet=off -tags $(TESTTAGS) -run '^$$' -bench Scale -benchtime 3x ./pkg/node/internal/tartree
 
 bench-store: build ## the masters' agreement beside etcd: writes per second, fail-over, a state of 100,000 containers
 	bin/vzbenchstore
