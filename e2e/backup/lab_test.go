@@ -226,9 +226,6 @@ func (s site) revive(host string) {
 		}
 		return nil
 	})
-	for _, ctid := range strings.Fields(s.run(0, "list -a -1")) { // the leader's connection from before a boot fails once
-		_, _ = s.CLI(s.ctx, "console", ctid)
-	}
 }
 
 func (s site) file(name string) string { return filepath.Join(s.t.TempDir(), name) }

@@ -26,7 +26,16 @@ const restartWait = 3 * time.Second
 type Dialer func(addr string, creds credentials.TransportCredentials, opts ...grpc.DialOption) (*grpc.ClientConn, error)
 
 // Endpoint is who a connection is to: an address alone may change hands.
-type Endpoint struct{ addr, name string }
+type Endpoint struct {
+	addr, name string
+	boot       string // of a node's host
+}
+
+// kept is a connection with the boots of the host that it was made for: the present one, and the one before.
+type kept struct {
+	*grpc.ClientConn
+	boot, former string
+}
 
 // Conns keeps one connection to each address that this master talks to: other masters and agents.
 type Conns struct {
@@ -34,34 +43,40 @@ type Conns struct {
 	id   *identity.Identity
 
 	mu   sync.Mutex
-	open map[Endpoint]*grpc.ClientConn
+	open map[Endpoint]kept // without the boot
 }
 
 // Master returns the connection to a master.
 func (c *Conns) Master(addr string) (*grpc.ClientConn, error) {
-	return c.Get(Endpoint{addr, identity.AnyMaster})
+	return c.Get(Endpoint{addr: addr, name: identity.AnyMaster})
 }
 
 // NodeAt is how a node is dialled: nobody else at its address will do.
 func NodeAt(n cluster.Node) Endpoint {
-	return Endpoint{n.Info.Address, identity.ServerName(identity.Node, n.Name)}
+	return Endpoint{n.Info.Address, identity.ServerName(identity.Node, n.Name), n.BootID}
 }
 
-// Get returns the connection to a server. It connects, and connects again, by itself.
+// Get returns the connection to a server. It connects, and connects again, by itself. A host that has lost its power has closed
+// nothing, and the first call on its old connection would fail: so a node gets a new one with each boot.
 func (c *Conns) Get(to Endpoint) (*grpc.ClientConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if conn := c.open[to]; conn != nil {
-		return conn, nil
+	key := Endpoint{addr: to.addr, name: to.name}
+	old, ok := c.open[key]
+	if ok && (to.boot == old.boot || to.boot == old.former) { // the caller may have an older record
+		return old.ClientConn, nil
 	}
 	conn, err := c.dial(to.addr, c.id.Client(to.name))
 	if err != nil {
 		return nil, err
 	}
 	if c.open == nil {
-		c.open = map[Endpoint]*grpc.ClientConn{}
+		c.open = map[Endpoint]kept{}
 	}
-	c.open[to] = conn
+	if ok {
+		old.Close()
+	}
+	c.open[key] = kept{conn, to.boot, old.boot}
 	return conn, nil
 }
 
