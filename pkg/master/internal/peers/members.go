@@ -213,6 +213,9 @@ const etcdSilence = 2 * time.Second
 
 // InTouch tells whether this master would hear of a change now: it leads, or follows a leader.
 func (m *Manager) InTouch() bool {
+	if m.term.Load() != nil {
+		return true
+	}
 	if log, ok := m.log.(interface{ Contact() time.Time }); ok && m.members == nil { // an election in etcd outlasts the connection to it
 		return time.Since(log.Contact()) < etcdSilence
 	}
