@@ -1,4 +1,4 @@
-// Package slotstest fills the slots of a test's own server on loopback.
+// Package slotstest fills the slots of a test's own server.
 package slotstest
 
 import (

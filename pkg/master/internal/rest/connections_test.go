@@ -2,17 +2,18 @@ package rest_test
 
 import (
 	"net/http"
-	"strings"
 	"testing"
 
+	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/internal/slots/slotstest"
-	"github.com/vzcluster/vzcluster/pkg/master"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rest"
 )
 
-func TestOneSourceCannotTakeAllConnections(t *testing.T) {
-	r := newRig(t, func(c *master.HTTPConfig) { c.Rate = 0 })
-	for _, url := range r.urls {
-		slotstest.Crowd(t, strings.TrimPrefix(url, "https://"), 1100, 256)
+func TestConnectionsOfOneSourceAreLimited(t *testing.T) {
+	for rate, want := range map[int]int{0: 256, 400: 400} {
+		s := must(rest.New(rest.Config{TLS: identitytest.Master("m1").HTTPS(nil), Page: http.NotFoundHandler(), Rate: rate}))
+		if held := slotstest.Held(t, 500, s.Serve); held != want {
+			t.Errorf("with --http-rate %d it keeps %d, want %d", rate, held, want)
+		}
 	}
-	r.admin().want(http.StatusOK, "GET /v1/status", "")
 }
