@@ -12,7 +12,7 @@ log=$VZ_CACHE/log/restic.log
 
 if [[ ! -x $dir/restic ]]; then
 	apt_lists
-	uri=$(debian_mirror) || die 'no Debian archive among this host'\''s apt sources'
+	uri=$(debian_mirror Debian) || die 'no Debian archive among this host'\''s apt sources'
 	keyring=$(debian_keyring) || die 'debian-archive-keyring is not installed: the package could not be verified'
 	mkdir -p "$dir" "$VZ_CACHE/log"
 	work=$(mktemp -d "$dir.XXXXXX")

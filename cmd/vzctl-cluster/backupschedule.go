@@ -2,6 +2,8 @@ package main
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,6 +50,7 @@ func (a *app) setScheduleCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			a.warnOfUnknownRepository(cmd.Context(), d.Container)
 			return a.done(&o, d, "schedule", "is next backed up at "+stamp(d.Backups.Next))
 		}),
 		ValidArgsFunction: a.completeContainer,
@@ -56,6 +59,15 @@ func (a *app) setScheduleCommand() *cobra.Command {
 	registerRepository(cmd.Flags(), req)
 	o.register(cmd.Flags())
 	return cmd
+}
+
+func (a *app) warnOfUnknownRepository(ctx context.Context, c cluster.Container) {
+	nodes, _ := a.nodes(ctx, c.Node) // the schedule is set, and 'verify' tells too
+	for _, n := range nodes {
+		if n.Info.Features.Format >= cluster.Format5 && !n.KnowsRepository(c.Backups.Repository) {
+			fmt.Fprintf(a.err, "warning: its node %s has not reported the repository %s; backups fail unless it has restic and %[2]s.env\n", n.Name, c.Backups.Repository)
+		}
+	}
 }
 
 func (a *app) deleteScheduleCommand() *cobra.Command {

@@ -103,6 +103,8 @@ func moveEvent(mv cluster.PlannedMove) string {
 	switch mv.State {
 	case cluster.MovePending:
 		switch {
+		case strings.HasPrefix(mv.Reason, "waiting for "):
+			return mv.Reason
 		case mv.RetryAt.IsZero():
 			return ""
 		case mv.StopGen != 0 && mv.Migration == "":

@@ -264,5 +264,6 @@ func TestServices(t *testing.T) {
 	s.test("LeaderKilled", testLeaderKilled)
 	s.test("AnotherCluster", testAnotherCluster)
 	s.test("Restic", testRestic)
+	s.test("ResticLocks", testResticLocks)
 	s.test("Failover", testFailover)
 }

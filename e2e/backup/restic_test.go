@@ -2,8 +2,10 @@ package backup
 
 import (
 	"encoding/json"
+	"errors"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -35,6 +37,7 @@ func testRestic(s site) {
 		s.t.Errorf("the first backup added %d bytes; the second: %+v; %+v", first.Bytes, t, c.Backups)
 	}
 	s.run(0, "backup-schedule delete web")
+	s.awaitPrune("offsite")
 	var kept []struct{ ID string }
 	check(s.t, json.Unmarshal([]byte(restic("snapshots --json")), &kept))
 	if len(kept) != 1 {
@@ -50,4 +53,61 @@ func testRestic(s site) {
 		s.t.Fatalf("restore-backup -: %+v %v", r, err)
 	}
 	s.holds("copy", "two", "none")
+}
+
+// awaitOutput repeats a command until its output has want in it.
+func (s site) awaitOutput(want, line string) {
+	s.t.Helper()
+	s.await(want+" from "+line, func() error {
+		r, err := s.CLI(s.ctx, strings.Fields(line)...)
+		if err == nil && !strings.Contains(r.Stdout, want) {
+			err = errors.New(r.Stdout + r.Stderr)
+		}
+		return err
+	})
+}
+
+func (s site) awaitPrune(repository string) { s.awaitOutput("): done", "job show prune/"+repository) }
+
+// The lock of a node that has lost its power holds up the prune, and nothing else.
+func testResticLocks(s site) {
+	s.small("w1")
+	s.small("w2")
+	s.run(0, "migrate w2 --to n2")
+	repo := filepath.Join(s.restic, "locks")
+	s.host("sh", "-ec", "RESTIC_PASSWORD=x restic --no-cache -r $0 init", repo)
+	count := func(kind string) int {
+		files, _ := os.ReadDir(filepath.Join(repo, kind))
+		return len(files)
+	}
+	s.run(0, "backup-schedule set w1 --repository locks --schedule @yearly")
+	s.awaitOutput("repository-unknown", "verify -j")
+	check(s.t, os.WriteFile(filepath.Join(s.restic, "locks.env"), []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+repo), 0o600))
+	s.run(0, "backup w1 --repository locks")
+
+	// n2 runs a backup that does not end.
+	stalled := make(chan struct{})
+	go func() {
+		defer close(stalled)
+		_, _ = s.Lab.Exec(s.ctx, "n2", "sh", "-c", "sleep 600 | RESTIC_PASSWORD=x restic --no-cache -r $0 backup --stdin", repo) // ends with its host
+	}()
+	s.await("a lock", func() error {
+		if count("locks") == 0 {
+			return errors.New("there is none")
+		}
+		return nil
+	})
+	s.run(0, "backup w2 --repository locks")
+	check(s.t, s.Lab.Poweroff("n2"))
+	<-stalled
+
+	s.run(0, "backup w1 --repository locks --keep-last 1")
+	s.awaitOutput("on n2; if that process is gone", "job list")
+	s.run(0, "restart w1")
+	s.run(0, "backup w1 --repository locks --keep-last 1")
+	s.revive("n2")
+	s.awaitPrune("locks")
+	if count("snapshots") != 2 || count("locks") != 0 {
+		s.t.Errorf("%d snapshots and %d locks are left", count("snapshots"), count("locks"))
+	}
 }

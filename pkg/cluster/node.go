@@ -44,6 +44,8 @@ type NodeInfo struct {
 	Net         NodeNet         `json:"net,omitzero"`
 	// Tasks: the agent carries out a container's [Task] and keeps its snapshots. Since [Format4].
 	Tasks bool `json:"tasks,omitempty"`
+	// Repositories are the restic repositories that it can use, sorted. Since [Format5].
+	Repositories []string `json:"repositories,omitempty"`
 }
 
 // Node is the record of one host.

@@ -1,6 +1,9 @@
 package cluster
 
-import "time"
+import (
+	"fmt"
+	"time"
+)
 
 // TaskKind says what a [Task] does.
 type TaskKind string
@@ -24,6 +27,8 @@ type Task struct {
 	Kind   TaskKind `json:"kind"`
 	Open   bool     `json:"open,omitempty"`
 	Cancel bool     `json:"cancel,omitempty"` // the operator has asked to end it
+	// CancelledBy names the job or the user that has asked. Store format 5.
+	CancelledBy string `json:"cancelled_by,omitempty"`
 
 	Snapshot    string `json:"snapshot,omitempty"` // the name of the snapshot to create or restore
 	Description string `json:"description,omitempty"`
@@ -31,6 +36,8 @@ type Task struct {
 
 	Repository string    `json:"repository,omitempty"` // of a backup; empty: a client reads it
 	Keep       Retention `json:"keep,omitzero"`
+	// PruneLater: a [Prune] applies Keep, and the container's node is not told of it. Store format 5.
+	PruneLater bool `json:"prune_later,omitempty"`
 
 	NewIdentity bool `json:"new_identity,omitempty"` // an import replaces the machine ID and the SSH host keys
 
@@ -51,6 +58,12 @@ type TaskResult struct {
 	ResticID string `json:"restic_id,omitempty"`
 }
 
+// TaskCancelled begins the error of a task that was cancelled.
+const TaskCancelled = "it was cancelled"
+
+// TaskJob is the ID of the container's latest task among all jobs.
+func (c Container) TaskJob() string { return fmt.Sprintf("task/%s.%d", c.CTID, c.Task.ID) }
+
 // Stops reports whether the task ends the container's processes or makes its files. The container's state is then not known until it ends.
 func (t Task) Stops() bool {
 	return t.Kind == TaskSuspend || t.Kind == TaskRestoreSnapshot || t.Kind == TaskImport
@@ -65,6 +78,9 @@ func (c *Container) OpenTask(t Task, now time.Time) {
 // CloseTask ends the open task, and records what it has made.
 func (c *Container) CloseTask(r TaskResult, now time.Time) {
 	t := &c.Task
+	if r.Error == TaskCancelled && t.CancelledBy != "" {
+		r.Error += " by " + t.CancelledBy
+	}
 	t.Open, t.Cancel, t.TaskResult, t.Ended = false, false, r, now
 	if t.Repository != "" && t.Repository == c.Backups.Repository {
 		if c.Backups.LastError = r.Error; r.Error == "" {

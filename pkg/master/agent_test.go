@@ -40,6 +40,7 @@ type agent struct {
 	copies     []*vzpb.CopyReport
 	migrations map[string]*vzpb.MigrationReport
 	tasks      []*vzpb.TaskReport
+	prunes     []*vzpb.PruneReport
 	templates  []string
 	wanted     *vzpb.Directive   // the last complete one
 	failed     map[string]string // containers that it can't create, and why: reported for as long as they are wanted
@@ -171,7 +172,7 @@ func (a *agent) report(seq uint64) *vzpb.Report {
 	defer a.mu.Unlock()
 	info, _ := json.Marshal(a.info)
 	r := &vzpb.Report{Seq: seq, Node: a.name, BootId: a.boot, AgentStarts: a.starts, InfoJson: info, Templates: slices.Clone(a.templates),
-		Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks)}
+		Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks), Prunes: slices.Clone(a.prunes)}
 	if a.gossip != nil {
 		r.HostJson, _ = json.Marshal(cluster.HostNow{Keyring: a.gossip.Generation()})
 	}

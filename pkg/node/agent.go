@@ -99,6 +99,7 @@ type Agent struct {
 	jobsEnded  uint64               // how many of those have ended
 	running    map[string]*task     // by CTID: open tasks, until the masters have their result
 	pruned     map[string][3]uint64 // by CTID: see startPrune
+	prunes     map[string]*prune    // by repository: open prunes, until the masters have their result
 	migrations map[string]*migration
 	desired    map[string]desiredMigration
 	sessions   map[string][]*execSession  // by CTID
@@ -172,7 +173,7 @@ func New(cfg Config) (*Agent, error) {
 		cfg: cfg, log: cfg.Log.With("node", cfg.Name), lease: newLease(cfg.Clock), fence: newFence(cfg.Guard), news: make(chan struct{}, 1),
 		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, busy: map[string]*job{},
-		running: map[string]*task{}, pruned: map[string][3]uint64{},
+		running: map[string]*task{}, pruned: map[string][3]uint64{}, prunes: map[string]*prune{},
 		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string][]*execSession{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{},
 	}, nil
@@ -220,6 +221,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.info.Features.Format = cluster.Format5
 	_, a.info.Tasks = a.cfg.Runtime.(TaskRunner)
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}
+	a.findRepositories()
 	a.syncNetworks(ctx)
 	if a.cfg.Gossip != nil {
 		if a.gossip, err = a.newGossip(*a.cfg.Gossip); err != nil {
@@ -245,7 +247,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent runs", "address", a.info.Address, "boot", a.boot, "start", a.state.AgentStarts)
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return rpc.Serve(ctx, srv, lis) },
-		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks,
+		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.keepRepositories,
 	}
 	if a.gossip != nil {
 		parts = append(parts, a.gossip.Run)
@@ -339,6 +341,9 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 	defer a.mu.Unlock()
 	r.Host = a.host
 	if r.Tasks, err = a.taskReports(); err != nil {
+		return nil, err
+	}
+	if r.Prunes, err = a.pruneReports(); err != nil {
 		return nil, err
 	}
 	for ctid, list := range a.copies {

@@ -301,5 +301,5 @@ func (a *Agent) take(d *vzpb.Directive) error {
 	a.mu.Unlock()
 	a.forgetClosed()
 	a.reconcile()
-	return nil
+	return a.takePrunes(d.PrunesJson)
 }

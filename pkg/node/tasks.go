@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"sync/atomic"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -30,6 +29,8 @@ type TaskRunner interface {
 type TaskEnv struct {
 	// Progress says what the task is doing. total is 0 if it is not known.
 	Progress func(what string, done, total uint64)
+	// LockWait names the restic lock that the task waits for, in the place of its progress. Empty: it no longer waits.
+	LockWait func(lock string, exclusive bool)
 	// Quiesce keeps exec sessions out for the rest of the exclusive part. It fails if one is open.
 	Quiesce func() error
 	// Unlock ends the exclusive part: the task has a copy of the container, and other calls of the runtime may follow.
@@ -40,19 +41,19 @@ type TaskEnv struct {
 
 // task is this agent's run of a container's open task.
 type task struct {
-	id       uint64
-	cancel   context.CancelCauseFunc
-	progress atomic.Pointer[vzpb.Progress]
-	streams  chan io.ReadWriter
-	stopped  <-chan struct{} // closed when it is cancelled, and after done
-	done     chan struct{}   // closed when result is set
+	activity
+	id      uint64
+	cancel  context.CancelCauseFunc
+	streams chan io.ReadWriter
+	stopped <-chan struct{} // closed when it is cancelled, and after done
+	done    chan struct{}   // closed when result is set
 
 	// Guarded by the agent's mu.
 	result   *cluster.TaskResult
 	quiesced bool
 }
 
-var errTaskCancelled = errors.New("it was cancelled")
+var errTaskCancelled = errors.New(cluster.TaskCancelled)
 
 // settleTasks cancels the tasks that the masters no longer want, and forgets those whose result they have. Called with mu held.
 func (a *Agent) settleTasks() {
@@ -102,14 +103,9 @@ func (a *Agent) runTask(rt TaskRunner, c cluster.Container, t *task, j *job) {
 		a.refresh(a.ctx) // no report has the result together with the container's state before it
 		a.release(c.CTID)
 	}
-	result := rt.RunTask(failpoint.About(j.ctx, c.CTID), c, TaskEnv{
-		Progress: func(what string, done, total uint64) {
-			t.progress.Store(&vzpb.Progress{What: what, DoneBytes: done, TotalBytes: total})
-		},
-		Quiesce: func() error { return a.quiesceFor(c.CTID, t) },
-		Unlock:  release,
-		Stream:  t.awaitStream,
-	})
+	env := t.env(a.wake)
+	env.Quiesce, env.Unlock, env.Stream = func() error { return a.quiesceFor(c.CTID, t) }, release, t.awaitStream
+	result := rt.RunTask(failpoint.About(j.ctx, c.CTID), c, env)
 	release()
 	log := a.log.With("ctid", c.CTID, "task", c.Task.Kind, "id", t.id)
 	if result.Error != "" {
@@ -141,8 +137,8 @@ var errTaskExec = errors.New("the container's memory is being saved; try again i
 // taskReports is called with mu held.
 func (a *Agent) taskReports() (out []*vzpb.TaskReport, err error) {
 	for ctid, t := range a.running {
-		r := &vzpb.TaskReport{Ctid: ctid, Task: t.id, Progress: t.progress.Load()}
-		if t.result != nil {
+		r := &vzpb.TaskReport{Ctid: ctid, Task: t.id}
+		if r.Progress, r.LockWait = t.now(); t.result != nil {
 			if r.ResultJson, err = json.Marshal(t.result); err != nil {
 				return nil, err
 			}

@@ -32,6 +32,8 @@ import (
 //	maintenance/ID     cluster.Maintenance
 //	rolling/ID         cluster.Rolling
 //	network/NAME       cluster.NetworkDef
+//	repository/NAME    cluster.Repository
+//	expiry/ID          cluster.Expiry
 //	meta/cluster       Meta                with the number of the format of all this
 //	guard/KIND         {}                  its revision is that of the last write to any record of the kind
 //
@@ -93,6 +95,8 @@ var (
 	networkKind     = kind[cluster.NetworkDef]{"network", func(n *cluster.NetworkDef) string { return n.Name }, cluster.NetworkDef.Clone}
 	maintenanceKind = kind[cluster.Maintenance]{"maintenance", func(j *cluster.Maintenance) string { return j.ID }, cluster.Maintenance.Clone}
 	rollingKind     = kind[cluster.Rolling]{"rolling", func(j *cluster.Rolling) string { return j.ID }, cluster.Rolling.Clone}
+	repositoryKind  = kind[cluster.Repository]{"repository", func(r *cluster.Repository) string { return r.Name }, cluster.Repository.Clone}
+	expiryKind      = kind[cluster.Expiry]{"expiry", (*cluster.Expiry).ID, same[cluster.Expiry]}
 )
 
 // key is the key of the record with id.
@@ -156,6 +160,7 @@ func cloneNode(n cluster.Node) cluster.Node {
 	n.Info.Features.Transfer = slices.Clone(n.Info.Features.Transfer)
 	n.Info.Certificate.Trusts = slices.Clone(n.Info.Certificate.Trusts)
 	n.Info.Net = n.Info.Net.Clone()
+	n.Info.Repositories = slices.Clone(n.Info.Repositories)
 	n.Info.Storage = slices.Clone(n.Info.Storage)
 	return n
 }

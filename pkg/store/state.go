@@ -28,6 +28,8 @@ type State struct {
 	gone        Table[cluster.Gone]
 	guards      map[string]Rev // by guard key; shared between snapshots until one changes
 	networks    Table[cluster.NetworkDef]
+	repos       Table[cluster.Repository]
+	expiries    Table[cluster.Expiry]
 	plans       Table[cluster.Plan]
 	settings    Table[cluster.Setting]
 	batches     Table[cluster.Batch]
@@ -55,6 +57,8 @@ func newState() *State {
 		counters:    Table[Counter]{kind: &counterKind},
 		gone:        Table[cluster.Gone]{kind: &goneKind},
 		networks:    Table[cluster.NetworkDef]{kind: &networkKind},
+		repos:       Table[cluster.Repository]{kind: &repositoryKind},
+		expiries:    Table[cluster.Expiry]{kind: &expiryKind},
 		plans:       Table[cluster.Plan]{kind: &planKind},
 		settings:    Table[cluster.Setting]{kind: &settingKind},
 		batches:     Table[cluster.Batch]{kind: &batchKind},
@@ -117,6 +121,12 @@ func (s *State) Settings() Table[cluster.Setting] { return s.settings }
 // Batches are keyed by id.
 func (s *State) Batches() Table[cluster.Batch] { return s.batches }
 
+// Repositories are keyed by name.
+func (s *State) Repositories() Table[cluster.Repository] { return s.repos }
+
+// Expiries are keyed by [cluster.Expiry.ID].
+func (s *State) Expiries() Table[cluster.Expiry] { return s.expiries }
+
 // Networks are keyed by name.
 func (s *State) Networks() Table[cluster.NetworkDef] { return s.networks }
 
@@ -174,6 +184,8 @@ func (s *State) apply(b Batch) (*State, error) {
 	step(counterKind.name, func(c *change) error { return applyTable(&next.counters, c, b.Reset) })
 	step(goneKind.name, func(c *change) error { return applyTable(&next.gone, c, b.Reset) })
 	step(networkKind.name, func(c *change) error { return applyTable(&next.networks, c, b.Reset) })
+	step(repositoryKind.name, func(c *change) error { return applyTable(&next.repos, c, b.Reset) })
+	step(expiryKind.name, func(c *change) error { return applyTable(&next.expiries, c, b.Reset) })
 	step(planKind.name, func(c *change) error { return applyTable(&next.plans, c, b.Reset) })
 	step(settingKind.name, func(c *change) error { return applyTable(&next.settings, c, b.Reset) })
 	step(batchKind.name, func(c *change) error { return applyTable(&next.batches, c, b.Reset) })

@@ -42,6 +42,8 @@ type Tx struct {
 	counters    TxTable[Counter]
 	gone        TxTable[cluster.Gone]
 	networks    TxTable[cluster.NetworkDef]
+	repos       TxTable[cluster.Repository]
+	expiries    TxTable[cluster.Expiry]
 	plans       TxTable[cluster.Plan]
 	settings    TxTable[cluster.Setting]
 	batches     TxTable[cluster.Batch]
@@ -65,6 +67,8 @@ func newTx(s *State) *Tx {
 	tx.counters = TxTable[Counter]{tx: tx, base: s.counters}
 	tx.gone = TxTable[cluster.Gone]{tx: tx, base: s.gone}
 	tx.networks = TxTable[cluster.NetworkDef]{tx: tx, base: s.networks}
+	tx.repos = TxTable[cluster.Repository]{tx: tx, base: s.repos}
+	tx.expiries = TxTable[cluster.Expiry]{tx: tx, base: s.expiries}
 	tx.plans = TxTable[cluster.Plan]{tx: tx, base: s.plans}
 	tx.settings = TxTable[cluster.Setting]{tx: tx, base: s.settings}
 	tx.batches = TxTable[cluster.Batch]{tx: tx, base: s.batches}
@@ -120,6 +124,12 @@ func (tx *Tx) Settings() *TxTable[cluster.Setting] { return &tx.settings }
 
 // Batches are keyed by id.
 func (tx *Tx) Batches() *TxTable[cluster.Batch] { return &tx.batches }
+
+// Repositories are keyed by name.
+func (tx *Tx) Repositories() *TxTable[cluster.Repository] { return &tx.repos }
+
+// Expiries are keyed by [cluster.Expiry.ID].
+func (tx *Tx) Expiries() *TxTable[cluster.Expiry] { return &tx.expiries }
 
 // Networks are keyed by name.
 func (tx *Tx) Networks() *TxTable[cluster.NetworkDef] { return &tx.networks }
@@ -189,7 +199,7 @@ func (tx *Tx) FindContainer(ref string) (cluster.Container, bool) {
 func (tx *Tx) txn() (t Txn, changed bool, err error) {
 	t = Txn{If: maps.Clone(tx.reads), Put: make(map[string][]byte)}
 	tables := []interface{ collect(t *Txn) error }{&tx.containers, &tx.nodes, &tx.migrations, &tx.templates, &tx.operations, &tx.masters, &tx.counters, &tx.gone,
-		&tx.networks,
+		&tx.networks, &tx.repos, &tx.expiries,
 		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches, &tx.maintenance, &tx.rollings}
 	for _, table := range tables {
 		tx.err = errors.Join(tx.err, table.collect(&t))

@@ -19,7 +19,7 @@ func backups(s *Snapshot, f found) {
 				Do: fmt.Sprintf("correct that, then 'vzctl-cluster backup %s --repository %s'", c.CTID, b.Repository)})
 		case b.Schedule != "" && s.Now.Sub(b.Next) > backupOverdue:
 			f(cluster.Finding{Code: "backup-overdue", Object: title(c), Text: fmt.Sprintf("its backup to %s has been due since %s", b.Repository, day(b.Next)),
-				Do: fmt.Sprintf("'vzctl-cluster backup %s --repository %s' says what holds it up", c.CTID, b.Repository)})
+				Do: fmt.Sprintf("'vzctl-cluster job show backup/%s' says what holds it up", c.CTID)})
 		}
 	}
 }

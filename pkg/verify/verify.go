@@ -38,6 +38,10 @@ type Snapshot struct {
 	Networks   []cluster.NetworkStatus
 	Hosts      map[netip.Addr]string // who of masters and nodes has an address
 
+	Format       int // in force
+	Repositories []cluster.Repository
+	Expiries     []cluster.Expiry
+
 	Authorities []cluster.AuthorityInfo
 	HA          *cluster.HAStatus // nil: not known
 }
@@ -63,7 +67,7 @@ type check func(s *Snapshot, f found)
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
-	backups,
+	backups, unknownRepositories, prunes,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts,
 	certificates, authorities, highAvailability,

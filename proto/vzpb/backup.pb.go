@@ -23,6 +23,56 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// LockWait says that a task or a prune waits for a restic lock. Its progress names the holder.
+type LockWait int32
+
+const (
+	LockWait_LOCK_WAIT_UNSPECIFIED LockWait = 0 // it does not wait
+	LockWait_LOCK_WAIT_SHARED      LockWait = 1 // the lock lets backups run
+	LockWait_LOCK_WAIT_EXCLUSIVE   LockWait = 2
+)
+
+// Enum value maps for LockWait.
+var (
+	LockWait_name = map[int32]string{
+		0: "LOCK_WAIT_UNSPECIFIED",
+		1: "LOCK_WAIT_SHARED",
+		2: "LOCK_WAIT_EXCLUSIVE",
+	}
+	LockWait_value = map[string]int32{
+		"LOCK_WAIT_UNSPECIFIED": 0,
+		"LOCK_WAIT_SHARED":      1,
+		"LOCK_WAIT_EXCLUSIVE":   2,
+	}
+)
+
+func (x LockWait) Enum() *LockWait {
+	p := new(LockWait)
+	*p = x
+	return p
+}
+
+func (x LockWait) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (LockWait) Descriptor() protoreflect.EnumDescriptor {
+	return file_backup_proto_enumTypes[0].Descriptor()
+}
+
+func (LockWait) Type() protoreflect.EnumType {
+	return &file_backup_proto_enumTypes[0]
+}
+
+func (x LockWait) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use LockWait.Descriptor instead.
+func (LockWait) EnumDescriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{0}
+}
+
 // TaskRequest names a container.
 type TaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -852,6 +902,7 @@ type TaskReport struct {
 	Task          uint64                 `protobuf:"varint,2,opt,name=task,proto3" json:"task,omitempty"`
 	ResultJson    []byte                 `protobuf:"bytes,3,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"` // cluster.TaskResult; empty while it runs
 	Progress      *Progress              `protobuf:"bytes,4,opt,name=progress,proto3" json:"progress,omitempty"`
+	LockWait      LockWait               `protobuf:"varint,5,opt,name=lock_wait,json=lockWait,proto3,enum=vz.v1.LockWait" json:"lock_wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -914,6 +965,90 @@ func (x *TaskReport) GetProgress() *Progress {
 	return nil
 }
 
+func (x *TaskReport) GetLockWait() LockWait {
+	if x != nil {
+		return x.LockWait
+	}
+	return LockWait_LOCK_WAIT_UNSPECIFIED
+}
+
+// PruneReport is an agent's word on a prune that is open in its repository's record.
+type PruneReport struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Prune         uint64                 `protobuf:"varint,1,opt,name=prune,proto3" json:"prune,omitempty"`
+	ResultJson    []byte                 `protobuf:"bytes,2,opt,name=result_json,json=resultJson,proto3" json:"result_json,omitempty"` // cluster.PruneResult; empty while it runs
+	Progress      *Progress              `protobuf:"bytes,3,opt,name=progress,proto3" json:"progress,omitempty"`
+	LockWait      LockWait               `protobuf:"varint,4,opt,name=lock_wait,json=lockWait,proto3,enum=vz.v1.LockWait" json:"lock_wait,omitempty"`
+	Repository    string                 `protobuf:"bytes,5,opt,name=repository,proto3" json:"repository,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PruneReport) Reset() {
+	*x = PruneReport{}
+	mi := &file_backup_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PruneReport) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PruneReport) ProtoMessage() {}
+
+func (x *PruneReport) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PruneReport.ProtoReflect.Descriptor instead.
+func (*PruneReport) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *PruneReport) GetPrune() uint64 {
+	if x != nil {
+		return x.Prune
+	}
+	return 0
+}
+
+func (x *PruneReport) GetResultJson() []byte {
+	if x != nil {
+		return x.ResultJson
+	}
+	return nil
+}
+
+func (x *PruneReport) GetProgress() *Progress {
+	if x != nil {
+		return x.Progress
+	}
+	return nil
+}
+
+func (x *PruneReport) GetLockWait() LockWait {
+	if x != nil {
+		return x.LockWait
+	}
+	return LockWait_LOCK_WAIT_UNSPECIFIED
+}
+
+func (x *PruneReport) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
 type RestoreBackupRequest_Header struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
@@ -927,7 +1062,7 @@ type RestoreBackupRequest_Header struct {
 
 func (x *RestoreBackupRequest_Header) Reset() {
 	*x = RestoreBackupRequest_Header{}
-	mi := &file_backup_proto_msgTypes[13]
+	mi := &file_backup_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -939,7 +1074,7 @@ func (x *RestoreBackupRequest_Header) String() string {
 func (*RestoreBackupRequest_Header) ProtoMessage() {}
 
 func (x *RestoreBackupRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[13]
+	mi := &file_backup_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1001,7 +1136,7 @@ type PutSnapshotRequest_Header struct {
 
 func (x *PutSnapshotRequest_Header) Reset() {
 	*x = PutSnapshotRequest_Header{}
-	mi := &file_backup_proto_msgTypes[14]
+	mi := &file_backup_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1013,7 +1148,7 @@ func (x *PutSnapshotRequest_Header) String() string {
 func (*PutSnapshotRequest_Header) ProtoMessage() {}
 
 func (x *PutSnapshotRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[14]
+	mi := &file_backup_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,14 +1254,28 @@ const file_backup_proto_rawDesc = "" +
 	"\x04file\x18\x02 \x01(\tR\x04file\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
 	"\x04part\"\t\n" +
-	"\aWritten\"\x82\x01\n" +
+	"\aWritten\"\xb0\x01\n" +
 	"\n" +
 	"TaskReport\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\x04R\x04task\x12\x1f\n" +
 	"\vresult_json\x18\x03 \x01(\fR\n" +
 	"resultJson\x12+\n" +
-	"\bprogress\x18\x04 \x01(\v2\x0f.vz.v1.ProgressR\bprogressB+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
+	"\bprogress\x18\x04 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12,\n" +
+	"\tlock_wait\x18\x05 \x01(\x0e2\x0f.vz.v1.LockWaitR\blockWait\"\xbf\x01\n" +
+	"\vPruneReport\x12\x14\n" +
+	"\x05prune\x18\x01 \x01(\x04R\x05prune\x12\x1f\n" +
+	"\vresult_json\x18\x02 \x01(\fR\n" +
+	"resultJson\x12+\n" +
+	"\bprogress\x18\x03 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12,\n" +
+	"\tlock_wait\x18\x04 \x01(\x0e2\x0f.vz.v1.LockWaitR\blockWait\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x05 \x01(\tR\n" +
+	"repository*T\n" +
+	"\bLockWait\x12\x19\n" +
+	"\x15LOCK_WAIT_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10LOCK_WAIT_SHARED\x10\x01\x12\x17\n" +
+	"\x13LOCK_WAIT_EXCLUSIVE\x10\x02B+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
 
 var (
 	file_backup_proto_rawDescOnce sync.Once
@@ -1140,37 +1289,43 @@ func file_backup_proto_rawDescGZIP() []byte {
 	return file_backup_proto_rawDescData
 }
 
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_backup_proto_goTypes = []any{
-	(*TaskRequest)(nil),                 // 0: vz.v1.TaskRequest
-	(*ContainerSnapshotRequest)(nil),    // 1: vz.v1.ContainerSnapshotRequest
-	(*Retention)(nil),                   // 2: vz.v1.Retention
-	(*RepositoryRequest)(nil),           // 3: vz.v1.RepositoryRequest
-	(*WatchTaskRequest)(nil),            // 4: vz.v1.WatchTaskRequest
-	(*TaskStatus)(nil),                  // 5: vz.v1.TaskStatus
-	(*RestoreBackupRequest)(nil),        // 6: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                // 7: vz.v1.CloneRequest
-	(*NodeTask)(nil),                    // 8: vz.v1.NodeTask
-	(*WriteBackupRequest)(nil),          // 9: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),          // 10: vz.v1.PutSnapshotRequest
-	(*Written)(nil),                     // 11: vz.v1.Written
-	(*TaskReport)(nil),                  // 12: vz.v1.TaskReport
-	(*RestoreBackupRequest_Header)(nil), // 13: vz.v1.RestoreBackupRequest.Header
-	(*PutSnapshotRequest_Header)(nil),   // 14: vz.v1.PutSnapshotRequest.Header
-	(*Progress)(nil),                    // 15: vz.v1.Progress
+	(LockWait)(0),                       // 0: vz.v1.LockWait
+	(*TaskRequest)(nil),                 // 1: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),    // 2: vz.v1.ContainerSnapshotRequest
+	(*Retention)(nil),                   // 3: vz.v1.Retention
+	(*RepositoryRequest)(nil),           // 4: vz.v1.RepositoryRequest
+	(*WatchTaskRequest)(nil),            // 5: vz.v1.WatchTaskRequest
+	(*TaskStatus)(nil),                  // 6: vz.v1.TaskStatus
+	(*RestoreBackupRequest)(nil),        // 7: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                // 8: vz.v1.CloneRequest
+	(*NodeTask)(nil),                    // 9: vz.v1.NodeTask
+	(*WriteBackupRequest)(nil),          // 10: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),          // 11: vz.v1.PutSnapshotRequest
+	(*Written)(nil),                     // 12: vz.v1.Written
+	(*TaskReport)(nil),                  // 13: vz.v1.TaskReport
+	(*PruneReport)(nil),                 // 14: vz.v1.PruneReport
+	(*RestoreBackupRequest_Header)(nil), // 15: vz.v1.RestoreBackupRequest.Header
+	(*PutSnapshotRequest_Header)(nil),   // 16: vz.v1.PutSnapshotRequest.Header
+	(*Progress)(nil),                    // 17: vz.v1.Progress
 }
 var file_backup_proto_depIdxs = []int32{
-	2,  // 0: vz.v1.RepositoryRequest.keep:type_name -> vz.v1.Retention
-	15, // 1: vz.v1.TaskStatus.progress:type_name -> vz.v1.Progress
-	13, // 2: vz.v1.RestoreBackupRequest.header:type_name -> vz.v1.RestoreBackupRequest.Header
-	8,  // 3: vz.v1.WriteBackupRequest.task:type_name -> vz.v1.NodeTask
-	14, // 4: vz.v1.PutSnapshotRequest.header:type_name -> vz.v1.PutSnapshotRequest.Header
-	15, // 5: vz.v1.TaskReport.progress:type_name -> vz.v1.Progress
-	6,  // [6:6] is the sub-list for method output_type
-	6,  // [6:6] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	3,  // 0: vz.v1.RepositoryRequest.keep:type_name -> vz.v1.Retention
+	17, // 1: vz.v1.TaskStatus.progress:type_name -> vz.v1.Progress
+	15, // 2: vz.v1.RestoreBackupRequest.header:type_name -> vz.v1.RestoreBackupRequest.Header
+	9,  // 3: vz.v1.WriteBackupRequest.task:type_name -> vz.v1.NodeTask
+	16, // 4: vz.v1.PutSnapshotRequest.header:type_name -> vz.v1.PutSnapshotRequest.Header
+	17, // 5: vz.v1.TaskReport.progress:type_name -> vz.v1.Progress
+	0,  // 6: vz.v1.TaskReport.lock_wait:type_name -> vz.v1.LockWait
+	17, // 7: vz.v1.PruneReport.progress:type_name -> vz.v1.Progress
+	0,  // 8: vz.v1.PruneReport.lock_wait:type_name -> vz.v1.LockWait
+	9,  // [9:9] is the sub-list for method output_type
+	9,  // [9:9] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -1196,13 +1351,14 @@ func file_backup_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   15,
+			NumEnums:      1,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
 		GoTypes:           file_backup_proto_goTypes,
 		DependencyIndexes: file_backup_proto_depIdxs,
+		EnumInfos:         file_backup_proto_enumTypes,
 		MessageInfos:      file_backup_proto_msgTypes,
 	}.Build()
 	File_backup_proto = out.File

@@ -38,6 +38,7 @@ type Report struct {
 	Copies        []*CopyReport          `protobuf:"bytes,6,rep,name=copies,proto3" json:"copies,omitempty"`
 	Migrations    []*MigrationReport     `protobuf:"bytes,7,rep,name=migrations,proto3" json:"migrations,omitempty"`
 	Tasks         []*TaskReport          `protobuf:"bytes,90,rep,name=tasks,proto3" json:"tasks,omitempty"`
+	Prunes        []*PruneReport         `protobuf:"bytes,91,rep,name=prunes,proto3" json:"prunes,omitempty"`
 	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                // digests of templates held
 	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`    // the highest leader term that the agent obeyed
 	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"` // cluster.HostNow: what changes all the time, and is news to nobody
@@ -130,6 +131,13 @@ func (x *Report) GetMigrations() []*MigrationReport {
 func (x *Report) GetTasks() []*TaskReport {
 	if x != nil {
 		return x.Tasks
+	}
+	return nil
+}
+
+func (x *Report) GetPrunes() []*PruneReport {
+	if x != nil {
+		return x.Prunes
 	}
 	return nil
 }
@@ -468,6 +476,7 @@ type Directive struct {
 	ClockUnixNs   int64                  `protobuf:"varint,32,opt,name=clock_unix_ns,json=clockUnixNs,proto3" json:"clock_unix_ns,omitempty"` // the leader's wall clock when it sent this
 	NetworksJson  []byte                 `protobuf:"bytes,35,opt,name=networks_json,json=networksJson,proto3" json:"networks_json,omitempty"` // []cluster.NodeNetwork: those that the node is to have
 	ReservedJson  []byte                 `protobuf:"bytes,36,opt,name=reserved_json,json=reservedJson,proto3" json:"reserved_json,omitempty"` // cluster.Reserved: what no guest may use
+	PrunesJson    [][]byte               `protobuf:"bytes,91,rep,name=prunes_json,json=prunesJson,proto3" json:"prunes_json,omitempty"`       // cluster.Prune: the open ones of this node
 	Identities    *Identities            `protobuf:"bytes,40,opt,name=identities,proto3" json:"identities,omitempty"`
 	GraceNs       int64                  `protobuf:"varint,43,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"` // after the end of the lease: containers that may be started elsewhere are frozen so long, then killed
 	Parked        bool                   `protobuf:"varint,44,opt,name=parked,proto3" json:"parked,omitempty"`                  // the acknowledged wish to be parked is recorded
@@ -601,6 +610,13 @@ func (x *Directive) GetNetworksJson() []byte {
 func (x *Directive) GetReservedJson() []byte {
 	if x != nil {
 		return x.ReservedJson
+	}
+	return nil
+}
+
+func (x *Directive) GetPrunesJson() [][]byte {
+	if x != nil {
+		return x.PrunesJson
 	}
 	return nil
 }
@@ -1049,7 +1065,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xc3\x03\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xef\x03\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1060,7 +1076,8 @@ const file_session_proto_rawDesc = "" +
 	"\n" +
 	"migrations\x18\a \x03(\v2\x16.vz.v1.MigrationReportR\n" +
 	"migrations\x12'\n" +
-	"\x05tasks\x18Z \x03(\v2\x11.vz.v1.TaskReportR\x05tasks\x12\x1c\n" +
+	"\x05tasks\x18Z \x03(\v2\x11.vz.v1.TaskReportR\x05tasks\x12*\n" +
+	"\x06prunes\x18[ \x03(\v2\x12.vz.v1.PruneReportR\x06prunes\x12\x1c\n" +
 	"\ttemplates\x18\b \x03(\tR\ttemplates\x12\x19\n" +
 	"\bmax_term\x18\t \x01(\x04R\amaxTerm\x12\x1b\n" +
 	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12\x16\n" +
@@ -1097,7 +1114,7 @@ const file_session_proto_rawDesc = "" +
 	"\x04ctid\x18\t \x01(\tR\x04ctid\x12\x14\n" +
 	"\x05epoch\x18\n" +
 	" \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tadvancing\x18\v \x01(\bR\tadvancing\"\x8a\x05\n" +
+	"\tadvancing\x18\v \x01(\bR\tadvancing\"\xab\x05\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1117,7 +1134,9 @@ const file_session_proto_rawDesc = "" +
 	"\x04look\x18\x1f \x01(\bR\x04look\x12\"\n" +
 	"\rclock_unix_ns\x18  \x01(\x03R\vclockUnixNs\x12#\n" +
 	"\rnetworks_json\x18# \x01(\fR\fnetworksJson\x12#\n" +
-	"\rreserved_json\x18$ \x01(\fR\freservedJson\x121\n" +
+	"\rreserved_json\x18$ \x01(\fR\freservedJson\x12\x1f\n" +
+	"\vprunes_json\x18[ \x03(\fR\n" +
+	"prunesJson\x121\n" +
 	"\n" +
 	"identities\x18( \x01(\v2\x11.vz.v1.IdentitiesR\n" +
 	"identities\x12\x19\n" +
@@ -1186,30 +1205,32 @@ var file_session_proto_goTypes = []any{
 	(*TemplateWant)(nil),        // 8: vz.v1.TemplateWant
 	(*HostUsage)(nil),           // 9: vz.v1.HostUsage
 	(*TaskReport)(nil),          // 10: vz.v1.TaskReport
-	(*Usage)(nil),               // 11: vz.v1.Usage
-	(*StageTime)(nil),           // 12: vz.v1.StageTime
-	(*Progress)(nil),            // 13: vz.v1.Progress
+	(*PruneReport)(nil),         // 11: vz.v1.PruneReport
+	(*Usage)(nil),               // 12: vz.v1.Usage
+	(*StageTime)(nil),           // 13: vz.v1.StageTime
+	(*Progress)(nil),            // 14: vz.v1.Progress
 }
 var file_session_proto_depIdxs = []int32{
 	1,  // 0: vz.v1.Report.copies:type_name -> vz.v1.CopyReport
 	2,  // 1: vz.v1.Report.migrations:type_name -> vz.v1.MigrationReport
 	10, // 2: vz.v1.Report.tasks:type_name -> vz.v1.TaskReport
-	9,  // 3: vz.v1.Report.host:type_name -> vz.v1.HostUsage
-	11, // 4: vz.v1.CopyReport.usage:type_name -> vz.v1.Usage
-	12, // 5: vz.v1.MigrationReport.stages:type_name -> vz.v1.StageTime
-	13, // 6: vz.v1.MigrationReport.progress:type_name -> vz.v1.Progress
-	5,  // 7: vz.v1.Directive.containers:type_name -> vz.v1.Assignment
-	6,  // 8: vz.v1.Directive.migrations:type_name -> vz.v1.MigrationAssignment
-	7,  // 9: vz.v1.Directive.discards:type_name -> vz.v1.Discard
-	8,  // 10: vz.v1.Directive.templates:type_name -> vz.v1.TemplateWant
-	4,  // 11: vz.v1.Directive.identities:type_name -> vz.v1.Identities
-	0,  // 12: vz.v1.Session.Session:input_type -> vz.v1.Report
-	3,  // 13: vz.v1.Session.Session:output_type -> vz.v1.Directive
-	13, // [13:14] is the sub-list for method output_type
-	12, // [12:13] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	11, // 3: vz.v1.Report.prunes:type_name -> vz.v1.PruneReport
+	9,  // 4: vz.v1.Report.host:type_name -> vz.v1.HostUsage
+	12, // 5: vz.v1.CopyReport.usage:type_name -> vz.v1.Usage
+	13, // 6: vz.v1.MigrationReport.stages:type_name -> vz.v1.StageTime
+	14, // 7: vz.v1.MigrationReport.progress:type_name -> vz.v1.Progress
+	5,  // 8: vz.v1.Directive.containers:type_name -> vz.v1.Assignment
+	6,  // 9: vz.v1.Directive.migrations:type_name -> vz.v1.MigrationAssignment
+	7,  // 10: vz.v1.Directive.discards:type_name -> vz.v1.Discard
+	8,  // 11: vz.v1.Directive.templates:type_name -> vz.v1.TemplateWant
+	4,  // 12: vz.v1.Directive.identities:type_name -> vz.v1.Identities
+	0,  // 13: vz.v1.Session.Session:input_type -> vz.v1.Report
+	3,  // 14: vz.v1.Session.Session:output_type -> vz.v1.Directive
+	14, // [14:15] is the sub-list for method output_type
+	13, // [13:14] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_session_proto_init() }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path/filepath"
 
 	"golang.org/x/sys/unix"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/restic"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 )
@@ -49,7 +47,7 @@ func (t *taskRun) backUp(ctx context.Context) error {
 }
 
 func (t *taskRun) backUpToRepository(ctx context.Context) error {
-	repo, err := restic.Open(cmp.Or(t.cfg.ResticDir, DefaultResticDir), t.c.Task.Repository, filepath.Join(t.cfg.DataDir, "lib", "restic-cache"))
+	repo, err := t.repository(t.c.Task.Repository, t.TaskEnv)
 	if err != nil {
 		return err
 	}
@@ -64,12 +62,17 @@ func (t *taskRun) backUpToRepository(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	t.result.ResticID, t.result.Bytes = made.ID, made.Added
+	if t.c.Task.Keep == (cluster.Retention{}) {
+		return nil
+	}
+	// Masters from before store format 5 order no prunes.
 	t.Unlock()
 	t.removeScratch(t.dir)
-	t.result.ResticID, t.result.Bytes = made.ID, made.Added
-	t.Progress("removing old backups", 0, 0)
-	if err := repo.Forget(ctx, t.c, t.c.Task.Keep); err != nil {
-		t.result.Warning = "old backups were not removed: " + err.Error()
+	repo.Patience = inlinePatience
+	p := cluster.Prune{Free: true, Expiries: []cluster.Expiry{{CTID: t.c.CTID, Created: t.c.Created, Keep: t.c.Task.Keep}}}
+	if result := prune(ctx, repo, p, t.TaskEnv); result.Error != "" {
+		t.result.Warning = "old backups were not removed: " + result.Error
 	}
 	return nil
 }

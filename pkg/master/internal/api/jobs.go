@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -18,32 +19,43 @@ import (
 type jobKind struct {
 	name   string // a job's ID is name/number
 	method string // the operation that starts such a job; its object is the number
-	list   func(st *store.State) []cluster.Job
+	list   func(*store.State, session.Snapshot) []cluster.Job
 	// cancel is called for a job that exists. logged, if not nil, runs once the transaction is stored.
 	cancel func(t *Term, tx *store.Tx, number, by string, now time.Time) (logged func(), err error)
 }
 
 var jobKinds = []jobKind{
-	{"batch", "CreateBatch", batchJobs, cancelBatch},
-	{"maintenance", "Evacuate", maintenanceJobs(cluster.Evacuation), cancelMaintenance},
-	{"maintenance", "RestoreNode", maintenanceJobs(cluster.Restoration), cancelMaintenance},
-	{"migration", "Migrate", migrationJobs, cancelMigration},
-	{"plan", "Rebalance", planJobs, cancelPlan},
-	{"rolling", "StartRolling", rollingJobs, cancelRolling},
+	{"batch", "CreateBatch", stored(batchJobs), cancelBatch},
+	{"maintenance", "Evacuate", stored(maintenanceJobs(cluster.Evacuation)), cancelMaintenance},
+	{"maintenance", "RestoreNode", stored(maintenanceJobs(cluster.Restoration)), cancelMaintenance},
+	{"migration", "Migrate", stored(migrationJobs), cancelMigration},
+	{"plan", "Rebalance", stored(planJobs), cancelPlan},
+	{"rolling", "StartRolling", stored(rollingJobs), cancelRolling},
+	{"task", "", taskJobs, cancelTaskJob},
+	{"backup", "", dueBackupJobs, cancelDueBackup},
+	{"prune", "", pruneJobs, cancelPrune},
+}
+
+// stored adapts a kind whose records say everything.
+func stored(list func(*store.State) []cluster.Job) func(*store.State, session.Snapshot) []cluster.Job {
+	return func(st *store.State, _ session.Snapshot) []cluster.Job { return list(st) }
 }
 
 // findJob looks a job up by its ID, or by the key of the operation that started it.
-func findJob(st *store.State, ref string) (jobKind, cluster.Job, error) {
+func findJob(st *store.State, seen session.Snapshot, ref string) (jobKind, cluster.Job, error) {
 	op, isKey := st.Operations().Get(ref)
+	if id, ok := taskOpenedBy(st, op); ok {
+		ref = id
+	}
 	for _, kind := range jobKinds {
 		id := ref
-		if op.Method == kind.method {
+		if isKey && op.Method == kind.method {
 			id = kind.name + "/" + op.Object
 		}
 		if !strings.HasPrefix(id, kind.name+"/") {
 			continue
 		}
-		for _, job := range kind.list(st) {
+		for _, job := range kind.list(st, seen) {
 			if job.ID == id {
 				return kind, job, nil
 			}
@@ -57,17 +69,17 @@ func findJob(st *store.State, ref string) (jobKind, cluster.Job, error) {
 
 // ListJobs implements the Cluster service.
 func (s *Server) ListJobs(ctx context.Context, r *vzpb.ListJobsRequest) (*vzpb.ListJobsResponse, error) {
-	st, _, err := s.fresh(ctx)
+	st, seen, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
 	if r.Id != "" {
-		one, err := jobResponse(st, r.Id)
+		one, err := jobResponse(st, seen, r.Id)
 		return &vzpb.ListJobsResponse{Jobs: []*vzpb.JobResponse{one}}, err
 	}
 	var jobs []cluster.Job
 	for _, kind := range jobKinds {
-		jobs = append(jobs, kind.list(st)...)
+		jobs = append(jobs, kind.list(st, seen)...)
 	}
 	slices.SortFunc(jobs, func(a, b cluster.Job) int { return cmp.Compare(a.ID, b.ID) })
 	out, page := &vzpb.ListJobsResponse{}, newPager(r.Page)
@@ -92,7 +104,7 @@ func (s *Server) CancelJob(ctx context.Context, r *vzpb.CancelJobRequest) (*vzpb
 	}
 	var logged func()
 	st, id, replayed, err := s.mutate(ctx, "CancelJob", r, func(tx *store.Tx, now time.Time) (string, error) {
-		kind, job, err := findJob(tx.State(), r.Id)
+		kind, job, err := findJob(tx.State(), session.Snapshot{}, r.Id)
 		if err != nil {
 			return "", err
 		}
@@ -105,11 +117,11 @@ func (s *Server) CancelJob(ctx context.Context, r *vzpb.CancelJobRequest) (*vzpb
 	if logged != nil && !replayed {
 		logged()
 	}
-	return jobResponse(st, id)
+	return jobResponse(st, session.Snapshot{}, id)
 }
 
-func jobResponse(st *store.State, ref string) (*vzpb.JobResponse, error) {
-	_, job, err := findJob(st, ref)
+func jobResponse(st *store.State, seen session.Snapshot, ref string) (*vzpb.JobResponse, error) {
+	_, job, err := findJob(st, seen, ref)
 	if err != nil {
 		return nil, err
 	}

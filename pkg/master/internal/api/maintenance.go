@@ -205,6 +205,8 @@ func maintenanceJobs(kind cluster.MaintenanceKind) func(*store.State) []cluster.
 		for m := range st.Maintenance().Where(func(m *cluster.Maintenance) bool { return m.Kind == kind }) {
 			if m.Paused {
 				m.Reason = "paused"
+			} else if m.Reason == "" && m.State.Open() {
+				m.Reason = maintenance.Waits(m)
 			}
 			jobs = append(jobs, cluster.Job{ID: maintenance.JobID(m.ID), State: m.State, Summary: m.Summary(), Reason: m.Reason,
 				Done: m.Count(cluster.MoveDone, cluster.MoveFellBack, cluster.MoveGone), Total: len(m.Moves), Created: m.Created})

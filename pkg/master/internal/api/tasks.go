@@ -153,11 +153,11 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryReques
 
 // CancelTask implements the Cluster service.
 func (s *Server) CancelTask(ctx context.Context, r *vzpb.TaskRequest) (*vzpb.ContainerResponse, error) {
-	return s.amend(ctx, "CancelTask", r, r.Name, func(_ *store.Tx, c *cluster.Container, _ time.Time) error {
+	return s.amend(ctx, "CancelTask", r, r.Name, func(tx *store.Tx, c *cluster.Container, _ time.Time) error {
 		if !c.Task.Open {
 			return rpcerr.Refuse("container %s: no backup, snapshot or suspension of it is under way", record.Label(*c))
 		}
-		c.Task.Cancel = true
+		record.CancelTask(tx.State(), c, callerOf(ctx).Name)
 		return nil
 	})
 }

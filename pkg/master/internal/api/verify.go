@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -54,6 +55,8 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 		}
 	}
 	out.Networks, out.Hosts = networks.Status(st, ""), record.HostAddresses(st)
+	out.Repositories, out.Expiries = slices.Collect(st.Repositories().Values()), slices.Collect(st.Expiries().Values())
+	out.Format = st.FormatInForce()
 	for g := range st.Gone().All() {
 		out.Gone[g.CTID] = g
 	}

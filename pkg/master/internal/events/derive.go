@@ -28,6 +28,7 @@ func between(old, st *store.State, now time.Time) []cluster.Event {
 		changes("batch", old.Batches(), st.Batches(), batchStatus),
 		changes("maintenance", old.Maintenance(), st.Maintenance(), maintenanceStatus),
 		changes("rolling", old.Rollings(), st.Rollings(), rollingStatus),
+		changes("prune", old.Repositories(), st.Repositories(), pruneStatus),
 		changes("container", old.Gone(), st.Gone(), func(g cluster.Gone) status { return status{id: g.CTID, what: "destroyed", at: g.When} }),
 	)
 	_, removed := st.Nodes().Since(old.Nodes())
@@ -56,6 +57,9 @@ func changes[T any](kind string, old, next store.Table[T], of func(T) status) (o
 	put, _ := next.Since(old)
 	for _, rec := range put {
 		is := of(rec)
+		if is.what == "" {
+			continue
+		}
 		if before, ok := old.Get(is.id); ok {
 			if was := of(before); was.what == is.what && was.why == is.why {
 				continue
@@ -135,6 +139,21 @@ func maintenanceStatus(m cluster.Maintenance) status {
 
 func rollingStatus(r cluster.Rolling) status {
 	return status{r.ID, string(r.State), r.Reason, r.Changed}
+}
+
+func pruneStatus(r cluster.Repository) status {
+	switch p := r.Prune; {
+	case p.Open:
+		return status{r.Name, "running on " + p.Node, "", p.Began}
+	case p.ID == 0:
+		return status{id: r.Name} // no event
+	case p.Interrupted != "":
+		return status{r.Name, "interrupted", p.Interrupted, p.Ended}
+	case p.Error != "":
+		return status{r.Name, "failed on " + p.Node, p.Error, p.Ended}
+	default:
+		return status{r.Name, "done", fmt.Sprintf("%d backup(s) removed", p.Removed), p.Ended}
+	}
 }
 
 func batchStatus(b cluster.Batch) status {

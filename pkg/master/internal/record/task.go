@@ -14,6 +14,7 @@ func OpenTask(tx *store.Tx, c *cluster.Container, t cluster.Task, now time.Time)
 	n, _ := tx.Nodes().Get(c.Node)
 	err := CanOpenTask(tx.State(), tx.Migrations(), *c, n, t.Kind)
 	if err == nil {
+		t.PruneLater = t.Keep != cluster.Retention{} && prunedApart(tx.State(), t.Repository)
 		c.OpenTask(t, now)
 	}
 	return err
@@ -35,6 +36,14 @@ func CanOpenTask(st *store.State, migrations Getter[cluster.Migration], c cluste
 		return rpcerr.RefuseForNow("container %s: it is being created, started or stopped; try again in a moment", Label(c))
 	}
 	return nil
+}
+
+// CancelTask asks c's node to end its open task. The caller stores c.
+func CancelTask(st *store.State, c *cluster.Container, by string) {
+	if !c.Task.Cancel && st.FormatInForce() >= cluster.Format5 {
+		c.Task.CancelledBy = by
+	}
+	c.Task.Cancel = true
 }
 
 // NodesWithoutTasks lists the nodes that can neither import an archive nor keep snapshots, for [placement.Request.Exclude].

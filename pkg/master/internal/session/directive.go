@@ -29,6 +29,9 @@ func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, er
 		if failover.Leaving(c) {
 			c.Want = cluster.WantStopped
 		}
+		if c.Task.PruneLater {
+			c.Task.Keep = cluster.Retention{}
+		}
 		b, err := json.Marshal(c)
 		if err != nil {
 			return nil, fmt.Errorf("container %s: %w", c.CTID, err)
@@ -43,6 +46,9 @@ func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, er
 	d.Templates = templateWants(st, node, seen)
 	var err error
 	if d.NetworksJson, err = networksOf(st, node); err != nil {
+		return nil, err
+	}
+	if d.PrunesJson, err = prunesOf(st, node); err != nil {
 		return nil, err
 	}
 	d.Identities, err = pki.Identities(st)

@@ -46,5 +46,10 @@ func concerned(old, st *store.State) map[string]bool {
 	for _, m := range migrations {
 		nodes[m.Source], nodes[m.Target] = true, true
 	}
+	repositories, _ := st.Repositories().Since(old.Repositories())
+	for _, r := range repositories {
+		was, _ := old.Repositories().Get(r.Name)
+		nodes[r.Prune.Node], nodes[was.Prune.Node] = true, true
+	}
 	return nodes
 }

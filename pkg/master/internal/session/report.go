@@ -60,9 +60,10 @@ type Report struct {
 	Starts     uint64
 	Info       cluster.NodeInfo
 	Copies     []CopyReport
-	Migrations map[string]SideReport // by migration id
-	Tasks      map[string]TaskReport // by CTID
-	Templates  map[string]bool       // digests
+	Migrations map[string]SideReport  // by migration id
+	Tasks      map[string]TaskReport  // by CTID
+	Prunes     map[string]PruneReport // by repository
+	Templates  map[string]bool        // digests
 	MaxTerm    uint64
 	Host       cluster.HostNow
 	Parked     bool               // it is parked, or asks to be
@@ -123,6 +124,9 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 	if out.Tasks, err = decodeTasks(r.Tasks); err != nil {
 		return nil, err
 	}
+	if out.Prunes, err = decodePrunes(r.Prunes); err != nil {
+		return nil, err
+	}
 	for _, d := range r.Templates {
 		out.Templates[d] = true
 	}
@@ -170,6 +174,10 @@ func essence(r *vzpb.Report) string {
 		t.Progress = nil
 	}
 	slices.SortFunc(r.Tasks, func(a, b *vzpb.TaskReport) int { return strings.Compare(a.Ctid, b.Ctid) })
+	for _, p := range r.Prunes {
+		p.Progress = nil
+	}
+	slices.SortFunc(r.Prunes, func(a, b *vzpb.PruneReport) int { return strings.Compare(a.Repository, b.Repository) })
 	slices.Sort(r.Templates)
 	b, err := proto.MarshalOptions{Deterministic: true}.Marshal(r)
 	if err != nil {
@@ -269,5 +277,6 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 // InfoEqual compares what agents say about their hosts.
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
-		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net) && a.Tasks == b.Tasks
+		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net) && a.Tasks == b.Tasks &&
+		slices.Equal(a.Repositories, b.Repositories)
 }

@@ -14,6 +14,7 @@ type TaskReport struct {
 	ID       uint64
 	Result   *cluster.TaskResult // nil: it runs
 	Progress *vzpb.Progress
+	LockWait vzpb.LockWait
 }
 
 func decodeTasks(all []*vzpb.TaskReport) (out map[string]TaskReport, err error) {
@@ -21,7 +22,7 @@ func decodeTasks(all []*vzpb.TaskReport) (out map[string]TaskReport, err error) 
 		return nil, fmt.Errorf("more than %d tasks", maxCopies)
 	}
 	for _, t := range all {
-		r := TaskReport{ID: t.Task, Progress: t.Progress}
+		r := TaskReport{ID: t.Task, Progress: t.Progress, LockWait: t.LockWait}
 		if len(t.ResultJson) > 0 {
 			r.Result = new(cluster.TaskResult)
 			if err := json.Unmarshal(t.ResultJson, r.Result); err != nil {

@@ -12,20 +12,40 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// lockPatience is how long a repository may be locked by others: a prune excludes backups, and backups exclude a prune.
-const lockPatience = 15 * time.Minute
-
 // Repository is one that the operator has configured on this host.
 type Repository struct {
-	env []string
+	// Patience is how long a command waits for the locks of others.
+	Patience time.Duration
+	// Waiting is told of the lock that a command waits for, and of nil when the wait is over.
+	Waiting func(*Lock)
+
+	program string
+	env     []string
+	secrets secrets
+}
+
+// Names lists the repositories that this host can use: none without restic.
+func Names(dir string) (names []string) {
+	files, _ := os.ReadDir(dir) // it need not exist
+	for _, f := range files {
+		if name, ok := strings.CutSuffix(f.Name(), ".env"); ok && cluster.ValidateRepository(name) == nil {
+			names = append(names, name)
+		}
+	}
+	slices.Sort(names)
+	if len(names) > 0 {
+		if _, err := exec.LookPath("restic"); err != nil {
+			return nil
+		}
+	}
+	return names
 }
 
 // Open reads the environment of the repository name from dir/name.env.
@@ -45,16 +65,17 @@ func Open(dir, name, cache string) (*Repository, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
-	if _, err := exec.LookPath("restic"); err != nil {
+	program, err := exec.LookPath("restic")
+	if err != nil {
 		return nil, errors.New("restic is not installed on this node: apt install restic")
 	}
 	base := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"), "RESTIC_CACHE_DIR=" + cache}
-	return &Repository{env: append(base, env...)}, nil
+	return &Repository{Patience: lockPatience, Waiting: func(*Lock) {}, program: program, env: append(base, env...), secrets: secretsOf(env)}, nil
 }
 
 // selector names the backups of one container, and not those of an earlier one with its CTID or of another cluster's.
-func selector(c cluster.Container) []string {
-	return []string{"--host", "ct" + c.CTID, "--tag", "vzcluster,created=" + c.Created.UTC().Format("20060102T150405.000Z")}
+func selector(ctid string, created time.Time) []string {
+	return []string{"--host", "ct" + ctid, "--tag", "vzcluster,created=" + created.UTC().Format("20060102T150405.000Z")}
 }
 
 // Summary describes a new backup.
@@ -65,88 +86,70 @@ type Summary struct {
 
 // Backup stores what write produces as the file ctCTID.tar. write may be called again. If it fails, no backup is recorded.
 func (r *Repository) Backup(ctx context.Context, c cluster.Container, write func(io.Writer) error) (s Summary, err error) {
-	args := append([]string{"backup", "--json", "--quiet", "--stdin", "--stdin-filename", "ct" + c.CTID + ".tar"}, selector(c)...)
-	out, err := r.whenUnlocked(ctx, args, write)
-	if err != nil {
-		return s, err
-	}
+	args := append([]string{"backup", "--json", "--quiet", "--stdin", "--stdin-filename", "ct" + c.CTID + ".tar"}, selector(c.CTID, c.Created)...)
+	out, err := r.whenUnlocked(ctx, args, func(w io.Writer) error { return write(&admitted{Writer: w, tell: func() { r.Waiting(nil) }}) })
 	for line := range bytes.Lines(out) {
 		if json.Unmarshal(line, &s) == nil && s.ID != "" {
-			return s, nil
+			break
 		}
-	}
-	return s, errors.New("restic backup: it reported no snapshot")
-}
-
-// Forget removes the container's backups that the policy does not keep, and frees their space.
-func (r *Repository) Forget(ctx context.Context, c cluster.Container, keep cluster.Retention) error {
-	flags := keep.Flags()
-	if len(flags) == 0 {
-		return nil
-	}
-	_, err := r.whenUnlocked(ctx, append(append([]string{"forget", "--quiet", "--prune"}, selector(c)...), flags...), nil)
-	return err
-}
-
-func (r *Repository) whenUnlocked(ctx context.Context, args []string, write func(io.Writer) error) ([]byte, error) {
-	deadline := time.Now().Add(lockPatience)
-	for pause := time.Second; ; pause = min(2*pause, time.Minute) {
-		out, err := r.run(ctx, args, write)
-		if err == nil || !strings.Contains(err.Error(), "already locked") || time.Now().After(deadline) {
-			return out, err
-		}
-		_, _ = r.run(ctx, []string{"unlock"}, nil) // removes only the locks of dead processes; the next try tells
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(pause):
-		}
-	}
-}
-
-func (r *Repository) run(ctx context.Context, args []string, write func(io.Writer) error) ([]byte, error) {
-	cmd := exec.CommandContext(ctx, "restic", args...)
-	var stdout, stderr bytes.Buffer
-	cmd.Env, cmd.Stdout, cmd.Stderr = r.env, &stdout, &stderr
-	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 10*time.Second // so that it removes its lock
-	var err, writeErr error
-	if write == nil {
-		err = cmd.Run()
-	} else {
-		writeErr, err = feed(cmd, write)
 	}
 	switch {
-	case err == nil && writeErr == nil:
-		return stdout.Bytes(), nil
-	case ctx.Err() != nil:
-		return nil, ctx.Err()
-	case writeErr != nil && !errors.Is(writeErr, unix.EPIPE) && !errors.Is(writeErr, unix.ECONNRESET):
-		return nil, writeErr
+	case err == nil && s.ID == "":
+		err = errors.New("restic backup: it reported no snapshot")
+	case err != nil && s.ID != "":
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+		defer cancel()
+		if _, stays := r.whenUnlocked(ctx, []string{"forget", "--quiet", s.ID}, nil); stays != nil {
+			err = fmt.Errorf("%w; remove what it has recorded with 'restic forget %.8s' (%v)", err, s.ID, stays)
+		}
+		s = Summary{}
 	}
-	return nil, fmt.Errorf("restic %s: %.600s (%w)", args[0], strings.Join(strings.Fields(stderr.String()), " "), errors.Join(err, writeErr))
+	return s, err
 }
 
-// feed runs cmd on what write produces. At the end of a pipe restic would record a backup, also when the agent was killed halfway. So its
-// input is a socket, with one byte that this side never reads: closing it then resets the connection, and only a shutdown ends it properly.
-func feed(cmd *exec.Cmd, write func(io.Writer) error) (writeErr, err error) {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
+// admitted tells when restic has taken more than a socket buffers, which it does only once it has its lock.
+type admitted struct {
+	io.Writer
+	written int
+	tell    func()
+}
+
+func (a *admitted) Write(p []byte) (int, error) {
+	const buffered = 4 << 20
+	n, err := a.Writer.Write(p)
+	if a.written < buffered {
+		if a.written += n; a.written >= buffered {
+			a.tell()
+		}
 	}
-	ours, theirs := os.NewFile(uintptr(fds[0]), "restic's input"), os.NewFile(uintptr(fds[1]), "stdin")
-	defer ours.Close()
-	cmd.Stdin = theirs
-	if _, err = theirs.Write([]byte{0}); err == nil {
-		err = cmd.Start()
+	return n, err
+}
+
+// Forget removes the container's backups that the policy does not keep. found: the backup that has asked for it is in this repository.
+func (r *Repository) Forget(ctx context.Context, e cluster.Expiry) (removed int, found bool, err error) {
+	flags := e.Keep.Flags()
+	if len(flags) == 0 {
+		return 0, true, nil
 	}
-	theirs.Close()
-	if err != nil {
-		return nil, err
+	out, err := r.whenUnlocked(ctx, slices.Concat([]string{"forget", "--json", "--quiet"}, selector(e.CTID, e.Created), flags), nil)
+	if err != nil || len(bytes.TrimSpace(out)) == 0 {
+		return 0, false, err
 	}
-	if writeErr = write(ours); writeErr == nil {
-		writeErr = unix.Shutdown(fds[0], unix.SHUT_WR)
-	} else {
-		ours.Close()
+	var groups []struct{ Keep, Remove []struct{ ID string } }
+	if err := json.Unmarshal(out, &groups); err != nil {
+		return 0, false, fmt.Errorf("restic forget: its report: %w", err)
 	}
-	return writeErr, cmd.Wait()
+	for _, g := range groups {
+		removed += len(g.Remove)
+		for _, s := range slices.Concat(g.Keep, g.Remove) {
+			found = found || strings.HasPrefix(s.ID, e.ResticID)
+		}
+	}
+	return removed, found, nil
+}
+
+// Prune frees the space that no backup needs.
+func (r *Repository) Prune(ctx context.Context) error {
+	_, err := r.whenUnlocked(ctx, []string{"prune", "--quiet"}, nil)
+	return err
 }

@@ -1,18 +1,11 @@
 package restic
 
 import (
-	"errors"
-	"io"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
 	"golang.org/x/text/encoding/unicode"
-
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func TestEnv(t *testing.T) {
@@ -45,30 +38,3 @@ func FuzzEnv(f *testing.F) {
 	})
 }
 
-// A writer that fails closes restic's input just as the death of the agent does.
-func TestHalfABackupIsNotRecorded(t *testing.T) {
-	if _, err := exec.LookPath("restic"); err != nil {
-		t.Skip("needs restic")
-	}
-	dir := t.TempDir()
-	if err := os.WriteFile(filepath.Join(dir, "r.env"), []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+dir+"/repo"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r, err := Open(dir, "r", dir+"/cache")
-	if err == nil {
-		_, err = r.run(t.Context(), []string{"init"}, nil)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	broken := errors.New("broken")
-	for recorded, end := range []error{broken, nil} {
-		_, err = r.Backup(t.Context(), cluster.Container{CTID: "101"}, func(w io.Writer) error {
-			_, err := w.Write(make([]byte, 3<<20))
-			return errors.Join(err, end)
-		})
-		if found, _ := os.ReadDir(dir + "/repo/snapshots"); !errors.Is(err, end) || len(found) != recorded {
-			t.Fatalf("after %v: %v, and %d snapshots", end, err, len(found))
-		}
-	}
-}

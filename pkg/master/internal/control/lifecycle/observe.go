@@ -227,6 +227,9 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 	}
 	o.c.Changed = now
 	tx.Containers().Put(o.c)
+	if c.Task.Open && !o.c.Task.Open {
+		record.NoteBackup(tx, o.c)
+	}
 	if o.torn {
 		recordLostMemory(tx, c)
 	}

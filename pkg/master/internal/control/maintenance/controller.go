@@ -46,7 +46,7 @@ const tick = time.Second
 func running(j *cluster.Maintenance) bool { return j.State.Open() }
 
 // Jobs is the reconciler of evacuations, restores and drain states.
-func (ctl *Controller) Jobs(st *store.State, _ session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+func (ctl *Controller) Jobs(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
 	out := outOfService(st)
 	if self, _ := st.Masters().Get(ctl.Self); hostedOn(self, out) {
 		wake = now.Add(handoverRetry)
@@ -57,7 +57,7 @@ func (ctl *Controller) Jobs(st *store.State, _ session.Snapshot, now time.Time) 
 	for job := range st.Maintenance().Where(running) {
 		wake = now.Add(tick)
 		steps = append(steps, reconcile.Step{What: job.Summary(), Reserve: func(tx *placement.Txn) (func(), error) {
-			return ctl.advance(tx, job.ID, now.UTC())
+			return ctl.advance(tx, seen, job.ID, now.UTC())
 		}})
 	}
 	for _, n := range out {

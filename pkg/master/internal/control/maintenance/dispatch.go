@@ -75,6 +75,9 @@ func (r *run) dispatch() error {
 		if other := record.OpenMigration(r.st.Migrations(), c); other != nil && !r.stalled(*other) {
 			continue
 		}
+		if r.awaitsTask(mv, c) {
+			continue
+		}
 		if !r.spend() {
 			break
 		}

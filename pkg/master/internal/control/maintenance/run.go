@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -26,6 +27,7 @@ const (
 type run struct {
 	*planner
 	st     *store.State
+	seen   session.Snapshot
 	writes int
 	logs   []func()
 }
@@ -36,12 +38,12 @@ func (r *run) spend() bool {
 }
 
 // advance takes every step of a job that is due.
-func (ctl *Controller) advance(tx *placement.Txn, id string, now time.Time) (logged func(), err error) {
+func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id string, now time.Time) (logged func(), err error) {
 	job, ok := tx.Maintenance().Get(id)
 	if !ok || !job.State.Open() {
 		return nil, nil
 	}
-	was, r := job.Clone(), &run{planner: ctl.newPlanner(tx, &job, now), st: tx.State()}
+	was, r := job.Clone(), &run{planner: ctl.newPlanner(tx, &job, now), st: tx.State(), seen: seen}
 	for i := range job.Moves {
 		r.observe(&job.Moves[i])
 	}

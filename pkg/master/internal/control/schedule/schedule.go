@@ -1,9 +1,10 @@
-// Package schedule begins the backups that are due.
+// Package schedule begins the backups that are due, and prunes their repositories.
 package schedule
 
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"log/slog"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -44,33 +46,61 @@ func Next(expression string, now time.Time) (time.Time, error) {
 	return next, nil
 }
 
-// Backups is the reconciler. A node runs one backup to a repository at a time, the longest overdue first. A backup that cannot begin stays
-// due, and times that were missed count as one.
-func Backups(st *store.State, _ session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
-	var due []cluster.Container
-	busy := map[string]bool{} // nodes
+// Due is a scheduled backup whose time has come.
+type Due struct {
+	cluster.Container
+	Wait string // why it cannot begin; empty: it can
+}
+
+// Queue lists the backups that are due, the longest overdue first, and says when the next one will be. A node runs one backup to a
+// repository at a time. Times that were missed count as one.
+func Queue(st *store.State, seen session.Snapshot, now time.Time) (due []Due, next time.Time) {
+	slots := map[string]string{} // by node: the container that has it
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Task.Open || c.Backups.Schedule != "" }) {
+		if c.Task.Open && c.Task.Repository != "" {
+			slots[c.Node] = c.CTID
+		}
 		switch {
-		case c.Task.Open:
-			busy[c.Node] = busy[c.Node] || c.Task.Repository != ""
+		case c.Backups.Schedule == "":
 		case now.Before(c.Backups.Next):
-			wake = reconcile.Soonest(wake, now.Add(c.Backups.Next.Sub(now)))
+			next = reconcile.Soonest(next, now.Add(c.Backups.Next.Sub(now)))
 		default:
-			due = append(due, c)
+			due = append(due, Due{Container: c})
 		}
 	}
-	slices.SortFunc(due, func(a, b cluster.Container) int {
+	slices.SortFunc(due, func(a, b Due) int {
 		return cmp.Or(a.Backups.Next.Compare(b.Backups.Next), cmp.Compare(a.CTID, b.CTID))
 	})
-	for _, c := range due {
-		n, _ := st.Nodes().Get(c.Node)
-		if busy[c.Node] || n.Maintenance.State == cluster.NodeDraining || record.CanOpenTask(st, st.Migrations(), c, n, cluster.TaskBackup) != nil {
-			continue
+	for i := range due {
+		d := &due[i]
+		n, _ := st.Nodes().Get(d.Node)
+		repo, _ := st.Repositories().Get(d.Backups.Repository)
+		switch err := record.CanOpenTask(st, st.Migrations(), d.Container, n, cluster.TaskBackup); {
+		case err != nil:
+			d.Wait = rpcerr.Message(err)
+		case n.Maintenance.State == cluster.NodeDraining:
+			d.Wait = "its node " + d.Node + " is being evacuated"
+		case slots[d.Node] != "":
+			d.Wait = fmt.Sprintf("%s runs one backup at a time, and that of %s comes first", d.Node, slots[d.Node])
+		case holdsBackups(st, seen, repo, now):
+			d.Wait = fmt.Sprintf("%s is being pruned (job %s)", repo.Name, PruneJob(repo.Name))
+		default:
+			slots[d.Node] = d.CTID
 		}
-		busy[c.Node] = true
-		steps = append(steps, reconcile.Step{What: "backup of container " + c.CTID, Do: func(tx *store.Tx) (func(), error) { return begin(tx, c.CTID, now) }})
 	}
-	return steps, wake
+	return due, next
+}
+
+// Backups is the reconciler of backups and prunes.
+func Backups(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+	due, wake := Queue(st, seen, now)
+	for _, d := range due {
+		if d.Wait == "" {
+			steps = append(steps, reconcile.Step{What: "backup of container " + d.CTID, Do: func(tx *store.Tx) (func(), error) { return begin(tx, d.CTID, now) }})
+		}
+	}
+	more, again := prunes(st, seen, due, now)
+	return append(steps, more...), reconcile.Soonest(wake, again)
 }
 
 func begin(tx *store.Tx, ctid string, now time.Time) (logged func(), err error) {
