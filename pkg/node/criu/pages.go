@@ -75,7 +75,8 @@ const (
 	psClose      = 0x1023 // answered with the status, four bytes
 	psForceClose = 0x1024
 
-	// All answers are zeros, so CRIU gets them beforehand and need not wait for any. There are more than what fits into the socket can ask for.
+	// All answers are zeros, so CRIU gets them beforehand and need not wait for any. It gets more of them in bulk, because
+	// each write takes most of a kilobyte of the socket's buffer until it is read.
 	psAnswers = 4 << 10
 
 	psProcess, psShared = 1, 2
@@ -306,7 +307,10 @@ func (s *pageServer) serve() (closed bool, err error) {
 			return false, err
 		}
 		s.id, s.maps = id, pagemap.Map{PagesID: s.maps.PagesID + 1}
-		err := s.write([]byte{0}) // for a later one
+		if s.maps.PagesID%(psAnswers/2) != 0 {
+			return false, nil
+		}
+		err := s.write(make([]byte, psAnswers/2))
 		if errors.Is(err, unix.EPIPE) {
 			err = nil // CRIU has asked for everything, and closed its end
 		}

@@ -2,10 +2,13 @@ package criu
 
 import (
 	"encoding/binary"
+	"errors"
+	"io"
 	"iter"
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -38,6 +41,43 @@ func TestPagesAreReadLate(t *testing.T) {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(dir, "pagemap-7.img")); err != nil {
+		t.Error(err)
+	}
+}
+
+// CRIU reads its answers from the beginning of the socket, so later ones pile up. They must not fill it.
+func TestManyProcesses(t *testing.T) {
+	w := &Worker{}
+	theirs, err := w.pageSocket()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer theirs.Close()
+	defer w.pages.Close()
+	if err := w.Begin(); err != nil {
+		t.Fatal(err)
+	}
+	dir, served := t.TempDir(), make(chan error, 1)
+	go func() { served <- servePages(int(w.pages.Fd()), dir, noPages{}) }()
+	criu, limit := int(theirs.Fd()), unix.NsecToTimeval(int64(time.Minute))
+	if err := errors.Join(unix.SetsockoptTimeval(criu, unix.SOL_SOCKET, unix.SO_SNDTIMEO, &limit), unix.SetsockoptTimeval(criu, unix.SOL_SOCKET, unix.SO_RCVTIMEO, &limit)); err != nil {
+		t.Fatal(err)
+	}
+	ask := func(command uint32, answer int) {
+		t.Helper()
+		_, err := theirs.Write(append(binary.LittleEndian.AppendUint32(nil, command), make([]byte, psHeader-4)...))
+		if err == nil {
+			_, err = io.ReadFull(theirs, make([]byte, answer))
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 5 * psAnswers {
+		ask(psOpen, 1)
+	}
+	ask(psClose, 4)
+	if err := <-served; err != nil {
 		t.Error(err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +15,12 @@ import (
 // AwaitStall returns true once neither the worker nor its helpers have run for limit, and false when ctx ends. Time in which the worker
 // waits for a hook or for the page server does not count.
 func (w *Worker) AwaitStall(ctx context.Context, limit time.Duration) bool {
+	return w.AwaitStallOf(ctx, limit, func() []int { return nil })
+}
+
+// AwaitStallOf is AwaitStall for a worker that runs code in other threads, which tasks lists. Time in which one of them, or the worker,
+// runs or waits for a processor does not count either.
+func (w *Worker) AwaitStallOf(ctx context.Context, limit time.Duration, tasks func() []int) bool {
 	const looks = 5
 	tick := time.NewTicker(limit / looks)
 	defer tick.Stop()
@@ -24,11 +31,16 @@ func (w *Worker) AwaitStall(ctx context.Context, limit time.Duration) bool {
 			return false
 		case <-tick.C:
 		}
-		if now := w.activity(); now != last || w.serving.Load() > 0 {
+		if now := w.activity(); now != last || w.serving.Load() > 0 || runnable(w.pid) || slices.ContainsFunc(tasks(), runnable) {
 			last, idle = now, -1
 		}
 	}
 	return true
+}
+
+func runnable(tid int) bool {
+	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/stat", tid)) // it has ended
+	return bytes.HasPrefix(b[bytes.LastIndexByte(b, ')')+1:], []byte(" R"))
 }
 
 // activity changes whenever the worker or one of its helpers runs.
