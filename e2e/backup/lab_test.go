@@ -245,6 +245,12 @@ func TestOwnDisks(t *testing.T) {
 	s.test("DamagedSnapshots", testDamagedSnapshots)
 	s.test("Killed", testKilled)
 	s.test("Blockers", testBlockers)
+	s.test("HolesInMemory", testHolesInMemory)
+	s.test("ChangedDevices", testChangedDevices)
+	s.test("Unrestorable", testUnrestorable)
+	s.test("ShmSize", testShmSize)
+	s.test("ManyProcesses", testManyProcesses)
+	s.test("PowerLossInSuspend", testPowerLossInSuspend)
 	s.test("FullDisk", testFullDisk)
 	s.test("Exclusion", testExclusion)
 }

@@ -45,6 +45,9 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 		if err := lc.Set(cfg); err != nil {
 			return err
 		}
+		if err := r.fitDevices(c); err != nil {
+			return err
+		}
 		m, _, err := r.newCgroups(c)
 		if err != nil {
 			return err

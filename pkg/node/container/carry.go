@@ -2,6 +2,7 @@ package container
 
 import (
 	"context"
+	"slices"
 
 	"github.com/opencontainers/cgroups"
 
@@ -59,7 +60,7 @@ func (r *Runtime) guest(c cluster.Container, m cgroups.Manager, init int) *carry
 }
 
 // Carries implements [migrate.Carrier].
-func (r *Runtime) Carries() []string { return carry.Names(r.units()) }
+func (r *Runtime) Carries() []string { return append(carry.Names(r.units()), extendedDevices) }
 
 // TargetCarries implements [migrate.Carrier].
 func (r *Runtime) TargetCarries(a migrate.Attempt, kinds []string) {
@@ -80,6 +81,12 @@ func (r *Runtime) UnlinkedBytes(_ context.Context, a migrate.Attempt) (uint64, e
 func (r *Runtime) armUnits(ctx context.Context, a migrate.Attempt, s *sourceMove) (err error) {
 	if s.peerUnits == nil {
 		s.peerUnits = r.Carries()
+	}
+	s.dump.devices = devicePacker{idBase: a.Container.IDBase, basic: !slices.Contains(s.peerUnits, extendedDevices)}
+	if s.carry == nil && s.dump.devices.basic {
+		if err := r.checkBasicDevices(a.Container, s.memory != nil); err != nil {
+			return err
+		}
 	}
 	if s.carry == nil {
 		g := r.guest(a.Container, s.dump.cgroup, s.dump.pid)

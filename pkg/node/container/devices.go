@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"os"
@@ -10,10 +11,34 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// shmSize bounds a container's /dev and /dev/shm together. What is in them is charged to its memory cgroup.
-const shmSize = "64m"
+// minShmSize is the least room in a container's /dev and /dev/shm together, in bytes. What is in them is charged to its memory cgroup.
+const minShmSize = 64 << 20
+
+// fitDevices gives /dev and /dev/shm half of the container's RAM, as distributions expect, and at least the room that their files take.
+func (r *Runtime) fitDevices(c cluster.Container) error {
+	var host unix.Sysinfo_t
+	if err := unix.Sysinfo(&host); err != nil {
+		return os.NewSyscallError("sysinfo", err)
+	}
+	ram, dir := cmp.Or(c.Spec.Limits().MemoryBytes, uint64(host.Totalram)*uint64(host.Unit)), r.deviceDir(c.CTID)
+	for try := 0; ; try++ {
+		var fs unix.Statfs_t
+		if err := unix.Statfs(dir, &fs); err != nil {
+			return fmt.Errorf("size /dev/shm: %w", err)
+		}
+		size := max(ram/2, minShmSize, (fs.Blocks-fs.Bfree)*uint64(fs.Bsize))
+		err := unix.Mount("", dir, "", unix.MS_REMOUNT, fmt.Sprintf("size=%d", size))
+		if err == nil || err == unix.EINVAL && try == 10 { // its files keep growing beyond that: the size stays, and the memory limit holds
+			return nil
+		}
+		if err != unix.EINVAL {
+			return fmt.Errorf("size /dev/shm: %w", err)
+		}
+	}
+}
 
 type deviceNode struct {
 	name         string
@@ -26,7 +51,8 @@ var deviceLinks = [][2]string{{"/proc/self/fd", "fd"}, {"/proc/self/fd/0", "stdi
 	{"/proc/self/fd/2", "stderr"}, {"pts/ptmx", "ptmx"}}
 
 // makeDevices makes the container's /dev and /dev/shm, owned by its root, on a tmpfs of their own: RunDir itself may be mounted nodev,
-// and device nodes work inside a user namespace only if the host made the file system. Idempotent.
+// and device nodes work inside a user namespace only if the host made the file system. It has room for whatever is restored into it, until
+// [Runtime.fitDevices]. Idempotent.
 func (r *Runtime) makeDevices(ctid string, idBase uint32) error {
 	dir := r.deviceDir(ctid)
 	if err := os.MkdirAll(dir, 0o711); err != nil {
@@ -39,13 +65,17 @@ func (r *Runtime) makeDevices(ctid string, idBase uint32) error {
 	if !mounted {
 		// Without restricting flags: a user namespace may not drop them, and CRIU has to bind the mask with those that libcontainer gave
 		// it. The binds in spec.go restrict.
-		if err := unix.Mount("vzdev", dir, "tmpfs", 0, "mode=711,size="+shmSize); err != nil {
+		if err := unix.Mount("vzdev", dir, "tmpfs", 0, "mode=711,size=100%"); err != nil {
 			return fmt.Errorf("make devices: mount: %w", err)
 		}
 		if err := unix.Mount("", dir, "", unix.MS_PRIVATE, ""); err != nil {
 			return fmt.Errorf("make devices: %w", err)
 		}
 	}
+	return fillDeviceDir(dir, idBase)
+}
+
+func fillDeviceDir(dir string, idBase uint32) error {
 	root := int(idBase)
 	mk := func(err error, path string, mode uint32, uid, gid int) error {
 		if errors.Is(err, os.ErrExist) {

@@ -34,6 +34,7 @@ type dump struct {
 	worker  *criu.Worker
 	memory  *memcopy.Copier // nil: all memory is in the images
 	carry   *carry.Source
+	devices devicePacker
 	calls   blocked.Calls
 	cgroup  cgroups.Manager
 	freezer freezer
@@ -137,7 +138,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	life, kill := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
 	var stalled atomic.Bool
 	go func() {
-		stalled.Store(d.worker.AwaitStall(life, stallLimit))
+		stalled.Store(d.worker.AwaitStallOf(life, stallLimit, func() []int { return threads(d.cgroup) }))
 		kill()
 	}()
 	copying, stop := context.WithCancel(ctx) // ends also when CRIU has failed
@@ -212,15 +213,15 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	})
 	g.Go(func() error {
 		<-held
-		var beforehand copiedFiles
+		packer := d.devices
 		if last != nil {
 			if err := d.memory.Looked(copying); err != nil {
 				return err
 			}
-			beforehand = d.memory.File
+			packer.beforehand = d.memory.File
 		}
-		known, _ := network.Neighbours(d.pid) // without them it has to ask, and if it has no device there are none
-		return packDevices(filepath.Join(d.images, devicesImage), devices, known, beforehand)
+		packer.neighbours, _ = network.Neighbours(d.pid) // without them it has to ask, and if it has no device there are none
+		return packDevices(filepath.Join(d.images, devicesImage), devices, packer)
 	})
 	g.Go(func() error {
 		<-held

@@ -104,7 +104,7 @@ func TestDevicesBeforehand(t *testing.T) {
 	}
 	file := filepath.Join(t.TempDir(), devicesImage)
 	known := []network.Neighbour{{Address: "10.0.0.1", MAC: "02:00:00:00:00:01"}, {Address: "fd00::1", MAC: "02:00:00:00:00:02", Permanent: true}}
-	if err := packDevices(file, from, known, beforehand); err != nil {
+	if err := packDevices(file, from, devicePacker{neighbours: known, beforehand: beforehand, basic: true}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := unpackDevices(file, to, nil, fill); err == nil {
@@ -134,7 +134,7 @@ func TestDevicesBeforehand(t *testing.T) {
 		t.Errorf("small: %q, %v", got, err)
 	}
 	pages.Add(10, 1)
-	if err := packDevices(file, from, nil, beforehand); err != nil {
+	if err := packDevices(file, from, devicePacker{beforehand: beforehand, basic: true}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := unpackDevices(file, t.TempDir(), store, fill); err == nil {

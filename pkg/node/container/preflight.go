@@ -156,6 +156,10 @@ func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		}
 		found = append(found, checkProcess(g, p, hosts)...)
 	}
+	devices, err := u.r.deviceBlockers(g)
+	if found = append(found, devices...); err != nil {
+		return nil, err
+	}
 	if g.Container.Spec.Storage != "" {
 		if err := u.r.checkShared(ctid, g.Init, hosts); err != nil {
 			found = append(found, g.Stable(cluster.Blocker{Code: "shared-storage", Reason: err.Error(), Remedy: "keep it on a tmpfs, or " + carry.RestartRemedy}))

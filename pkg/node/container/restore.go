@@ -70,9 +70,7 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	fill := func(extents []sharedmem.Extent) error {
 		return sharedmem.Fill(ctx, extents, chargedCgroup(t.manager, t.pid), r.cfg.MemoryAllocator)
 	}
-	g.Go(func() error {
-		return imagecheck.Check(os.DirFS(checked), r.allowed(a.Container), devicesImage, tmpfsImage, carry.Image, migrate.LeftFile)
-	})
+	g.Go(func() error { return r.checkImages(a.Container, checked) })
 	g.Go(func() error {
 		neighbours, err := unpackDevices(filepath.Join(checked, devicesImage), r.deviceDir(a.Container.CTID), memory, fill)
 		t.neighbours = neighbours
@@ -160,6 +158,9 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		if err := fillSegments(segments, t.pid, memory, fill); err != nil {
 			return err
 		}
+		if err := r.fitDevices(a.Container); err != nil {
+			return err
+		}
 		if err := r.postCopyFits(a, checked, dir); err != nil {
 			return err
 		}
@@ -173,6 +174,10 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	case <-limit.Done():
 		return limit.Err()
 	}
+}
+
+func (r *Runtime) checkImages(c cluster.Container, dir string) error {
+	return imagecheck.Check(os.DirFS(dir), r.allowed(c), devicesImage, tmpfsImage, carry.Image, migrate.LeftFile)
 }
 
 // feed gives an image to the CRIU that waits for it at a FIFO, or is about to.

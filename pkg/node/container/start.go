@@ -133,6 +133,9 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 	if err := r.openEntrance(c); err != nil {
 		return err
 	}
+	if err := r.fitDevices(c); err != nil {
+		return err
+	}
 	dev := r.deviceDir(c.CTID)
 	if err := markIncomplete.set(dev); err != nil {
 		return err

@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
@@ -85,7 +86,41 @@ func (t *taskRun) dumpFrozen(ctx context.Context, a migrate.Attempt, files *mirr
 	if err := g.Wait(); err != nil {
 		return frozen, err
 	}
-	return frozen, t.EndDump(ctx, a)
+	if err := t.EndDump(ctx, a); err != nil {
+		return frozen, err
+	}
+	return frozen, t.checkFrozen(a)
+}
+
+// checkFrozen looks again for what CRIU dumps and cannot restore: it may have appeared since [taskRun.checkDump].
+func (t *taskRun) checkFrozen(a migrate.Attempt) error {
+	m, _, err := t.newCgroups(t.c)
+	if err != nil {
+		return err
+	}
+	all, err := pids(m)
+	if err != nil {
+		return err
+	}
+	g := t.guest(a.Container, m, findInit(all))
+	defer g.Close()
+	if err := errors.Join(carry.Refuse(t.deviceBlockers(g)), carry.Refuse(new(files.Unlinked).Detect(g)), carry.Refuse(new(files.Tmpfs).Detect(g))); err != nil {
+		return fmt.Errorf("its memory cannot be saved: %w", err)
+	}
+	return nil
+}
+
+// tryImages takes the steps of a resume that come before CRIU's. CRIU's own cannot be tried beside the original processes, which hold
+// the locks and sockets of the same files.
+func (t *taskRun) tryImages() error {
+	err := t.checkImages(t.c, t.imagesDir())
+	if err == nil {
+		err = tryDevices(filepath.Join(t.imagesDir(), devicesImage), filepath.Join(t.dir, "trial"), t.c.IDBase)
+	}
+	if err != nil {
+		return fmt.Errorf("its memory could not be restored, so it is not saved: %w", err)
+	}
+	return nil
 }
 
 // dumpAndThaw is the freeze of a snapshot with memory. It ends as an aborted migration does.
@@ -107,7 +142,7 @@ func (t *taskRun) dumpAndThaw(ctx context.Context, files *mirror) error {
 // packMemory writes the images to the task's memory archive. before is called when it is complete and has no name yet.
 func (t *taskRun) packMemory(ctx context.Context, before func() error) error {
 	info, err := t.Info(ctx)
-	if err != nil {
+	if err = errors.Join(err, t.tryImages()); err != nil {
 		return err
 	}
 	m := backup.ManifestOf(t.c)

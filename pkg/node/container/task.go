@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/opencontainers/runc/libcontainer"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -145,7 +146,14 @@ func (t *taskRun) afterRestart(j taskJournal) cluster.TaskResult {
 	if j.Swap != nil {
 		return cluster.TaskResult{Error: errSwapPending.Error()}
 	}
-	return cluster.TaskResult{Error: "the agent or its host was restarted meanwhile; nothing was changed, try again"}
+	_, st, _, err := t.running(t.c.CTID)
+	if t.c.Task.Kind != cluster.TaskSuspend || err != nil {
+		return cluster.TaskResult{Error: "the agent or its host was restarted meanwhile; try again"}
+	}
+	if st == libcontainer.Stopped { // nothing starts it while a suspension is open
+		return cluster.TaskResult{Error: "its processes ended before their memory was saved, as when the host loses its power; with --onboot it boots anew"}
+	}
+	return cluster.TaskResult{Error: "the agent was restarted meanwhile; the container runs on, try again"}
 }
 
 // recoverTasks runs before the sweep, which would take a root that is being swapped, or resumed processes, for remains.

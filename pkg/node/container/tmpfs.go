@@ -7,14 +7,15 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
-	"syscall"
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
 // tmpfsImage is, among CRIU's images, a tar that says where the content of the large files is that lie in a tmpfs which the container mounted itself: it was
@@ -40,40 +41,49 @@ func ownTmpfs(pid int, devices string) map[uint64]string {
 	return paths
 }
 
-// largeInTmpfs opens the large files in a container's own tmpfs.
-func largeInTmpfs(pid int, devices string) (files []*os.File) {
+// eachLargeInTmpfs is eachLarge for a container's own tmpfs. Paths are relative to its root.
+func eachLargeInTmpfs(pid int, devices string, visit func(path string, f *os.File, st *unix.Stat_t)) error {
 	root, err := rootOf(pid)
 	if err != nil {
-		return nil
+		return err
 	}
 	defer root.Close()
 	for dev, tree := range ownTmpfs(pid, devices) {
-		eachLarge(root, tree, dev, func(p string, _ *syscall.Stat_t) { files = appendRegular(files, root, p) })
+		top, err := root.OpenFile(tree, unix.O_PATH|unix.O_DIRECTORY, 0)
+		if err != nil {
+			continue // it is covered
+		}
+		var st unix.Stat_t
+		if fd := int(top.Fd()); unix.Fstat(fd, &st) == nil && st.Dev == dev {
+			eachLarge(carry.OwnPath(fd), func(p string, f *os.File, st *unix.Stat_t) { visit(tree+"/"+p, f, st) })
+		}
+		top.Close()
 	}
+	return nil
+}
+
+// largeInTmpfs opens the large files in a container's own tmpfs.
+func largeInTmpfs(pid int, devices string) (files []*os.File) {
+	_ = eachLargeInTmpfs(pid, devices, func(_ string, f *os.File, _ *unix.Stat_t) { files = append(files, f) }) // it has ended
 	return files
 }
 
 // packTmpfs writes the image, if there is anything to say, and returns the files that it is about. The container is frozen.
 func packTmpfs(image string, pid int, devices string, beforehand copiedFiles) (files []criu.File, err error) {
-	root, err := rootOf(pid)
-	if err != nil {
-		return nil, err
-	}
-	defer root.Close()
 	var packed strings.Builder
 	tw := tar.NewWriter(&packed)
-	seen := map[criu.File]bool{}
-	for dev, tree := range ownTmpfs(pid, devices) {
-		eachLarge(root, tree, dev, func(p string, st *syscall.Stat_t) {
-			file := criu.File{Dev: st.Dev, Inode: st.Ino}
-			segment, pages, ok := beforehand(st.Dev, st.Ino)
-			if !ok || seen[file] || len(files) == criu.MaxHiddenFiles || err != nil || isProgram(root, p) {
-				return
-			}
-			seen[file] = true
-			files = append(files, file)
-			err = packReference(tw, &tar.Header{Name: p, Typeflag: tar.TypeReg, Size: st.Size, Format: tar.FormatPAX}, segment, pages)
-		})
+	gone := eachLargeInTmpfs(pid, devices, func(p string, f *os.File, st *unix.Stat_t) {
+		defer f.Close()
+		file := criu.File{Dev: st.Dev, Inode: st.Ino}
+		segment, pages, ok := beforehand(st.Dev, st.Ino)
+		if !ok || slices.Contains(files, file) || len(files) == criu.MaxHiddenFiles || err != nil || isProgram(f) {
+			return
+		}
+		files = append(files, file)
+		err = packReference(tw, &tar.Header{Name: p, Typeflag: tar.TypeReg, Size: st.Size, Format: tar.FormatPAX}, segment, pages)
+	})
+	if gone != nil {
+		return nil, gone
 	}
 	if len(files) == 0 {
 		return nil, nil
@@ -88,14 +98,9 @@ func packTmpfs(image string, pid int, devices string, beforehand copiedFiles) (f
 }
 
 // isProgram tells whether a file is an ELF: CRIU compares what such a file begins with before it opens it again.
-func isProgram(root *os.Root, path string) bool {
-	f, err := root.Open(path)
-	if err != nil {
-		return false
-	}
-	defer f.Close()
+func isProgram(f *os.File) bool {
 	var magic [4]byte
-	_, err = f.ReadAt(magic[:], 0)
+	_, err := f.ReadAt(magic[:], 0)
 	return err == nil && string(magic[:]) == "\x7fELF"
 }
 
@@ -161,5 +166,5 @@ func openTmpfsFile(root *os.Root, h *tar.Header, where io.Reader) (copiedFile, e
 		return copiedFile{}, err
 	}
 	f, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", at.Fd()), os.O_RDWR, 0)
-	return copiedFile{h.Name, f, size, runs, fi.ModTime()}, err
+	return copiedFile{name: h.Name, f: f, size: size, runs: runs, mtime: fi.ModTime()}, err
 }

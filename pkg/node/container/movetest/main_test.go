@@ -8,6 +8,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/node/container"
 	"github.com/vzcluster/vzcluster/pkg/node/pidtest"
+	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // asHost in its environment makes this binary a host of the lan.
@@ -21,6 +22,9 @@ func TestMain(m *testing.M) {
 		return
 	case len(os.Args) > 1 && os.Args[1] == "lazy-pages":
 		exitOn(lazyPages(os.Args[2:]))
+		return
+	case len(os.Args) == 2 && os.Args[1] == "memory-allocator":
+		exitOn(sharedmem.Allocate())
 		return
 	case os.Getenv(asHost) != "":
 		exitOn(serveHost(os.Args[1:]))

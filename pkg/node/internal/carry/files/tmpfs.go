@@ -3,10 +3,14 @@ package files
 import (
 	"errors"
 	"fmt"
+	"io/fs"
+	"path"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -28,8 +32,41 @@ type attributes struct {
 // Name implements [carry.Unit].
 func (*Tmpfs) Name() string { return "tmpfs" }
 
+// maxTmpfsPath is the longest path below the mount point of a tmpfs, in bytes. The tar that CRIU runs cannot unpack much more.
+const maxTmpfsPath = 4000
+
+// Detect implements [carry.Detector].
+func (*Tmpfs) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
+	err = eachTmpfs(g, func(m *tmpfsMount, device uint64) (visited bool, err error) {
+		err = m.walk(g, device, func(_ int, name string, _ *unix.Stat_t) error {
+			if visited = true; len(name) <= maxTmpfsPath {
+				return nil
+			}
+			reason := fmt.Sprintf("a path in a tmpfs is longer than %d bytes: %s", maxTmpfsPath, fstree.Quote(path.Join(m.Path, name)))
+			found = append(found, g.Stable(cluster.Blocker{Code: "tmpfs", Reason: reason, Remedy: "remove or move it, or " + carry.RestartRemedy}))
+			return fs.SkipAll
+		})
+		if err == fs.SkipAll || carry.Gone(err) || errors.Is(err, unix.ENOTDIR) {
+			err = nil
+		}
+		return visited, err
+	})
+	return found, err
+}
+
 // Save implements [carry.Saver].
 func (u *Tmpfs) Save(g *carry.Guest) error {
+	return eachTmpfs(g, func(m *tmpfsMount, device uint64) (bool, error) {
+		err := u.read(g, m, device)
+		if len(m.Files) > 0 {
+			u.Mounts = append(u.Mounts, *m)
+		}
+		return len(m.Files) > 0, err
+	})
+}
+
+// eachTmpfs offers the mounts of each tmpfs until visit has reached one.
+func eachTmpfs(g *carry.Guest, visit func(m *tmpfsMount, device uint64) (reached bool, err error)) error {
 	roots, err := g.Roots()
 	type tree struct {
 		minor int
@@ -47,13 +84,11 @@ func (u *Tmpfs) Save(g *carry.Guest) error {
 			if m.FSType != "tmpfs" || m.Mountpoint == "/" || partial || seen[tree{m.Minor, "/"}] || seen[tree{m.Minor, m.Root}] {
 				continue
 			}
-			saved := tmpfsMount{PID: p.PID, Path: m.Mountpoint}
-			if err := u.read(g, &saved, unix.Mkdev(uint32(m.Major), uint32(m.Minor))); err != nil && !absent(err) {
+			reached, err := visit(&tmpfsMount{PID: p.PID, Path: m.Mountpoint}, unix.Mkdev(uint32(m.Major), uint32(m.Minor)))
+			if err != nil && !absent(err) {
 				return fmt.Errorf("%q: %w", m.Mountpoint, err)
 			}
-			if len(saved.Files) > 0 {
-				seen[tree{m.Minor, m.Root}], u.Mounts = true, append(u.Mounts, saved)
-			}
+			seen[tree{m.Minor, m.Root}] = reached
 		}
 	}
 	return err
@@ -67,15 +102,24 @@ func (m *tmpfsMount) open(g *carry.Guest) (int, error) {
 	return p.Open(m.Path, unix.O_PATH)
 }
 
-func (u *Tmpfs) read(g *carry.Guest, m *tmpfsMount, device uint64) error {
+func (m *tmpfsMount) walk(g *carry.Guest, device uint64, visit func(fd int, name string, st *unix.Stat_t) error) error {
 	top, err := m.open(g)
 	if err != nil {
 		return err
 	}
 	defer unix.Close(top)
-	return walk(top, ".", func(fd int, name string, st *unix.Stat_t) (err error) {
+	return walk(top, ".", func(fd int, name string, st *unix.Stat_t) error {
 		if st.Dev != device || name == "." && st.Mode&unix.S_IFMT != unix.S_IFDIR { // it is covered, or a single file
 			return unix.EXDEV
+		}
+		return visit(fd, name, st)
+	})
+}
+
+func (u *Tmpfs) read(g *carry.Guest, m *tmpfsMount, device uint64) error {
+	return m.walk(g, device, func(fd int, name string, st *unix.Stat_t) (err error) {
+		if len(name) > maxTmpfsPath {
+			return fmt.Errorf("%s: %w", fstree.Quote(name), unix.ENAMETOOLONG)
 		}
 		if st.Mode&unix.S_IFMT == unix.S_IFCHR { // the host makes these
 			return nil

@@ -45,6 +45,10 @@ func (f unlinkedFile) size() uint64 {
 	return uint64(f.stat.Blocks) * 512
 }
 
+func (f unlinkedFile) isDevice() bool {
+	return f.stat.Mode&unix.S_IFMT == unix.S_IFCHR || f.stat.Mode&unix.S_IFMT == unix.S_IFBLK
+}
+
 // memoryObjects look like unlinked files, and travel as memory.
 var memoryObjects = []string{"/memfd:", "/dev/zero", "/SYSV", "/[aio]", "/anon_hugepage"}
 
@@ -52,12 +56,13 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 	seen := map[inode]bool{}
 	add := func(p *carry.Process, link, procPath string) {
 		name, deleted := strings.CutSuffix(link, " (deleted)")
-		if !deleted && !sillyRenamed(name) || slices.ContainsFunc(memoryObjects, func(s string) bool { return strings.HasPrefix(name, s) }) {
-			return
-		}
 		f := unlinkedFile{holder: p, name: name}
 		var fs unix.Statfs_t
-		if unix.Stat(procPath, &f.stat) != nil || unix.Statfs(procPath, &fs) != nil || f.stat.Mode&unix.S_IFMT != unix.S_IFREG {
+		if !deleted && !sillyRenamed(name) || unix.Stat(procPath, &f.stat) != nil || unix.Statfs(procPath, &fs) != nil {
+			return
+		}
+		memory := slices.ContainsFunc(memoryObjects, func(s string) bool { return strings.HasPrefix(name, s) })
+		if (memory || f.stat.Mode&unix.S_IFMT != unix.S_IFREG) && (!f.isDevice() || fs.Type == unix.DEVPTS_SUPER_MAGIC) {
 			return
 		}
 		if id := (inode{f.stat.Dev, f.stat.Ino}); !seen[id] && fs.Type != unix.PROC_SUPER_MAGIC && (deleted || fs.Type == unix.NFS_SUPER_MAGIC) {
@@ -101,6 +106,8 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		switch {
 		case f.size() > math.MaxUint32:
 			block(f, "which is larger than CRIU's limit of 4 GiB")
+		case f.stat.Nlink == 0 && f.isDevice() && !g.Container.Spec.Privileged:
+			block(f, "a device node, which cannot be made again in its user namespace")
 		case f.stat.Nlink == 0:
 		case sillyRenamed(f.name):
 			block(f, "which NFS removes as soon as this host closes it")
