@@ -42,9 +42,15 @@ func testChangedDevices(s site) {
 func testUnrestorable(s site) {
 	s.small("web")
 	const long = `name=$(printf 'n%.0s' $(seq 250)); for i in $(seq 17); do mkdir $name; cd -P $name || break; done`
+	const hold = "setsid sleep 9999 </dev/null >/dev/null 2>&1 & until pidof sleep; do :; done; "
 	for _, c := range []struct{ script, want string }{
 		{"rm /dev/null; ln -s zero /dev/null", "/dev/null was removed or replaced"},
-		{"setsid sleep 9999 3</dev/zero </dev/null >/dev/null 2>&1 & until pidof sleep; do :; done; rm /dev/zero", `deleted file "/dev/zero"`},
+		{"exec 3</dev/zero; " + hold + "rm /dev/zero", `deleted file "/dev/zero"`},
+		{"mkdir /a; exec 3>/a/f; " + hold + "rm -r /a; touch /a", `"/a" is no longer a directory`},
+		{"mkdir /b; cd /b; " + hold + "rmdir /b; touch /b", "whose name is in use again"},
+		{"name=/$(printf 'n%.0s' $(seq 250)); exec 3>$name; " + hold + "rm $name", "name is too long"},
+		{"mount -t tmpfs -o nr_inodes=3 none /tmp; exec 3>/tmp/f; " + hold + "rm /tmp/f; touch /tmp/g", "without a free inode"},
+		{"touch /c /d; mount --bind /c /d; rm /c; mkdir /c", `"/c" mounted at "/d"`},
 		{"cd /dev/shm; " + long, "/dev/shm/nnn"},
 		{"mount -t tmpfs none /tmp; cd /tmp; " + long, "/tmp/nnn"},
 	} {

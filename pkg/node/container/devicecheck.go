@@ -7,10 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
-	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
@@ -68,11 +65,7 @@ func (r *Runtime) deviceBlockers(g *carry.Guest) (found []cluster.Blocker, err e
 		}
 		return nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	mounts, err := mountinfo.GetMountsFromReader(openOrEmpty(g.Proc("mountinfo")), nil)
-	if !hasNull || slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return strings.HasPrefix(m.Root, "/"+nullDevice+"//deleted") }) {
+	if err == nil && !hasNull {
 		add(errNullReplaced, "restart the container")
 	}
 	return found, err

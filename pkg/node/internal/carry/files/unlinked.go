@@ -5,12 +5,14 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"os"
 	"path"
 	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
@@ -35,6 +37,7 @@ type unlinkedFile struct {
 	holder *carry.Process
 	name   string
 	stat   unix.Stat_t
+	fs     unix.Statfs_t
 }
 
 // size is how many bytes it adds to the images.
@@ -57,15 +60,14 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 	add := func(p *carry.Process, link, procPath string) {
 		name, deleted := strings.CutSuffix(link, " (deleted)")
 		f := unlinkedFile{holder: p, name: name}
-		var fs unix.Statfs_t
-		if !deleted && !sillyRenamed(name) || unix.Stat(procPath, &f.stat) != nil || unix.Statfs(procPath, &fs) != nil {
+		if !deleted && !sillyRenamed(name) || unix.Stat(procPath, &f.stat) != nil || unix.Statfs(procPath, &f.fs) != nil {
 			return
 		}
 		memory := slices.ContainsFunc(memoryObjects, func(s string) bool { return strings.HasPrefix(name, s) })
-		if (memory || f.stat.Mode&unix.S_IFMT != unix.S_IFREG) && (!f.isDevice() || fs.Type == unix.DEVPTS_SUPER_MAGIC) {
+		if memory && !f.isDevice() || f.fs.Type == unix.DEVPTS_SUPER_MAGIC {
 			return
 		}
-		if id := (inode{f.stat.Dev, f.stat.Ino}); !seen[id] && fs.Type != unix.PROC_SUPER_MAGIC && (deleted || fs.Type == unix.NFS_SUPER_MAGIC) {
+		if id := (inode{f.stat.Dev, f.stat.Ino}); !seen[id] && f.fs.Type != unix.PROC_SUPER_MAGIC && (deleted || f.fs.Type == unix.NFS_SUPER_MAGIC) {
 			seen[id], all, total = true, append(all, f), total+f.size()
 		}
 	}
@@ -73,6 +75,10 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 	for _, p := range processes {
 		for _, f := range p.Files {
 			add(p, f.Link, f.Path())
+		}
+		for _, dir := range []string{p.Proc("cwd"), p.Proc("root")} {
+			link, _ := os.Readlink(dir) // empty if it has exited
+			add(p, link, dir)
 		}
 		maps, _ := carry.ReadFile(p.Proc("maps")) // none if it has exited
 		for line := range strings.Lines(maps) {
@@ -98,7 +104,7 @@ func UnlinkedBytes(g *carry.Guest) (uint64, error) {
 func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, total, err := unlinkedFiles(g)
 	blocker := func(f unlinkedFile, why string) cluster.Blocker {
-		reason := fmt.Sprintf("holds the deleted file %q, %s", f.name, why)
+		reason := fmt.Sprintf("holds the deleted file %s, %s", fstree.Quote(f.name), why)
 		return f.holder.Blocker("deleted-file", reason, "have it close the file, or "+carry.RestartRemedy)
 	}
 	block := func(f unlinkedFile, why string) { found = append(found, blocker(f, why)) }
@@ -109,6 +115,10 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		case f.stat.Nlink == 0 && f.isDevice() && !g.Container.Spec.Privileged:
 			block(f, "a device node, which cannot be made again in its user namespace")
 		case f.stat.Nlink == 0:
+			if why := whyNotRecreated(g, f); why != "" {
+				block(f, why)
+			}
+		case f.stat.Mode&unix.S_IFMT != unix.S_IFREG:
 		case sillyRenamed(f.name):
 			block(f, "which NFS removes as soon as this host closes it")
 		case !g.Supported(u):
@@ -117,6 +127,8 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			block(f, "whose remaining name is not in the same mount")
 		}
 	}
+	mounts, merr := deletedMounts(g)
+	found, err = append(found, mounts...), cmp.Or(err, merr)
 	// Both hosts keep the images in memory.
 	if ram := g.Container.Spec.Resources.MemoryBytes; ram > 0 && total > max(ram, 256<<20) {
 		largest := slices.MaxFunc(all, func(a, b unlinkedFile) int { return cmp.Compare(a.size(), b.size()) })
