@@ -86,12 +86,26 @@ func testShmSize(s site) {
 	s.equal("without a limit", s.sh("web", size), s.host("awk", `/^MemTotal/ { printf "%d", $2 / 2048 }`, "/proc/meminfo"))
 }
 
+// More processes than the page server's socket takes single answers for, and than copies of CRIU fit into the RAM.
 func testManyProcesses(s site) {
 	s.small("web")
-	s.run(0, "set web --ram 400M --cpus 1")
-	s.sh("web", "for i in $(seq 500); do setsid sleep 9999 </dev/null >/dev/null 2>&1 & done; until [ $(pidof sleep | wc -w) = 500 ]; do :; done")
+	s.run(0, "set web --ram 128M --cpus 1")
+	s.sh("web", "for i in $(seq 350); do setsid sleep 9999 </dev/null >/dev/null 2>&1 & done; until [ $(pidof sleep | wc -w) = 350 ]; do sleep 1; done")
 	s.run(0, "migrate web --to n2 --mode precopy --max-downtime 5m")
-	s.equal("its processes", s.sh("web", "pidof sleep | wc -w"), "500")
+	s.equal("its processes", s.sh("web", "pidof sleep | wc -w"), "350")
+}
+
+func testResumeAtProcessLimit(s site) {
+	s.small("web")
+	s.sh("web", "for i in $(seq 30); do setsid sleep 9999 </dev/null >/dev/null 2>&1 & done; until [ $(pidof sleep | wc -w) = 30 ]; do :; done")
+	s.run(0, "set web --numproc 31")
+	s.run(0, "suspend web")
+	s.run(0, "resume web")
+	if r, err := s.CLI(s.ctx, "exec", "web", "--", "sh", "-c", "true | true"); err != nil || r.Code == 0 {
+		s.t.Fatalf("its limit is not in force: %+v, %v", r, err)
+	}
+	s.run(0, "set web --numproc 100")
+	s.holds("web", "one", "one")
 }
 
 func testPowerLossInSuspend(s site) {

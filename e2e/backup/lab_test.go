@@ -250,6 +250,7 @@ func TestOwnDisks(t *testing.T) {
 	s.test("Unrestorable", testUnrestorable)
 	s.test("ShmSize", testShmSize)
 	s.test("ManyProcesses", testManyProcesses)
+	s.test("ResumeAtProcessLimit", testResumeAtProcessLimit)
 	s.test("PowerLossInSuspend", testPowerLossInSuspend)
 	s.test("FullDisk", testFullDisk)
 	s.test("Exclusion", testExclusion)

@@ -64,6 +64,10 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 	t.endBegin()
 	defer t.whole.Close()
 	r.outgrown(ctx, t, a.Container.CTID, dir, memory)
+	endHeadroom, err := t.addHeadroom(dir)
+	if err != nil {
+		return err
+	}
 	// Side by side: all of it but t.writePages is done before CRIU sees anything.
 	var g errgroup.Group
 	checked := dir
@@ -167,7 +171,10 @@ func (r *Runtime) restore(ctx context.Context, a migrate.Attempt, t *targetMove,
 		if err := r.restoreGuest(ctx, a.Container, t.pid, t.worker.TakeMaster()); err != nil {
 			return err
 		}
-		return t.carry.Restore(t.pid, carry.Held)
+		if err := t.carry.Restore(t.pid, carry.Held); err != nil {
+			return err
+		}
+		return endHeadroom()
 	case err := <-t.result:
 		t.result <- nil // for end
 		return errors.Join(err, errors.New("nothing was held"))
