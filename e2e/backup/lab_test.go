@@ -40,7 +40,7 @@ func newSite(t *testing.T, cfg lab.Config, templates ...string) site {
 	check(t, err)
 	t.Cleanup(func() { os.RemoveAll(s.restic) })
 	cfg.Ephemeral, cfg.BinDir, cfg.KeeperArgv = true, filepath.Join(bin, "failpoints"), []string{filepath.Join(bin, "vzlab"), "host-init"}
-	cfg.Env, cfg.NodeArgs = []string{failpoint.Env + "=/run/failpoints"}, []string{"--restic-dir", s.restic}
+	cfg.Env, cfg.NodeArgs = append(cfg.Env, failpoint.Env+"=/run/failpoints"), []string{"--restic-dir", s.restic}
 	s.Cluster, err = harness.Up(ctx, cfg)
 	check(t, err)
 	t.Cleanup(func() { check(t, s.Close(t.Failed())) })
@@ -233,7 +233,8 @@ func (s site) file(name string) string { return filepath.Join(s.t.TempDir(), nam
 // Each node has a small disk, which loses what was not synced when its power goes.
 func TestOwnDisks(t *testing.T) {
 	t.Parallel()
-	s := newSite(t, lab.Config{Name: "backupdisks", Masters: 1, Nodes: 3, Unlike: true, DiskSize: 1 << 30}, "busybox", "debian-redis")
+	env := []string{"PATH=" + trixieRestic() + ":/usr/sbin:/usr/bin:/sbin:/bin"}
+	s := newSite(t, lab.Config{Name: "backupdisks", Masters: 1, Nodes: 3, Unlike: true, DiskSize: 1 << 30, Env: env}, "busybox", "debian-redis")
 	for _, layout := range layouts {
 		s.test("Redis/"+layout.name, func(s site) { testRedis(s, layout.args) })
 		s.test("Snapshots/"+layout.name, func(s site) { testSnapshots(s, layout.args) })
@@ -252,6 +253,7 @@ func TestOwnDisks(t *testing.T) {
 	s.test("ManyProcesses", testManyProcesses)
 	s.test("ResumeAtProcessLimit", testResumeAtProcessLimit)
 	s.test("PowerLossInSuspend", testPowerLossInSuspend)
+	s.test("ResticLocks", testResticLocks)
 	s.test("FullDisk", testFullDisk)
 	s.test("Exclusion", testExclusion)
 }
@@ -271,6 +273,5 @@ func TestServices(t *testing.T) {
 	s.test("LeaderKilled", testLeaderKilled)
 	s.test("AnotherCluster", testAnotherCluster)
 	s.test("Restic", testRestic)
-	s.test("ResticLocks", testResticLocks)
 	s.test("Failover", testFailover)
 }

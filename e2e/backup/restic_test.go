@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
@@ -55,6 +56,11 @@ func testRestic(s site) {
 	s.holds("copy", "two", "none")
 }
 
+// trixieRestic is the directory in which `make deps` has put Debian 13's restic.
+func trixieRestic() string {
+	return filepath.Join(cmp.Or(os.Getenv("VZ_CACHE"), "/var/cache/vzcluster"), "restic", "trixie")
+}
+
 // awaitOutput repeats a command until its output has want in it.
 func (s site) awaitOutput(want, line string) {
 	s.t.Helper()
@@ -69,7 +75,7 @@ func (s site) awaitOutput(want, line string) {
 
 func (s site) awaitPrune(repository string) { s.awaitOutput("): done", "job show prune/"+repository) }
 
-// The lock of a node that has lost its power holds up the prune, and nothing else.
+// The lock of a node that has lost its power holds up the prune, and nothing else. The nodes have Debian 13's restic.
 func testResticLocks(s site) {
 	s.small("w1")
 	s.small("w2")
@@ -84,6 +90,7 @@ func testResticLocks(s site) {
 	s.awaitOutput("repository-unknown", "verify -j")
 	check(s.t, os.WriteFile(filepath.Join(s.restic, "locks.env"), []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+repo), 0o600))
 	s.run(0, "backup w1 --repository locks")
+	s.contains(s.host("sh", "-ec", "RESTIC_PASSWORD=x $0/restic --no-cache -r $1 snapshots --json", trixieRestic(), repo), "restic 0.18")
 
 	// n2 runs a backup that does not end.
 	stalled := make(chan struct{})
