@@ -77,7 +77,7 @@ func (s *supervisor) start(d Daemon) (Process, error) {
 	env := append(hostEnv(s.spec.Lab, s.spec.Host), s.spec.Env...)
 	pid, err := syscall.ForkExec(path, d.Argv, &syscall.ProcAttr{
 		Dir:   "/",
-		Env:   append(env, d.Env...),
+		Env:   (&exec.Cmd{Env: append(env, d.Env...)}).Environ(), // the last value of a variable counts
 		Files: []uintptr{null.Fd(), log.Fd(), log.Fd()},
 		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})

@@ -37,4 +37,3 @@ func FuzzEnv(f *testing.F) {
 		}
 	})
 }
-
