@@ -93,12 +93,6 @@ func (c *client) alive() time.Duration {
 	return gap
 }
 
-// works is alive for connections that may break.
-func (c *client) works() bool {
-	_, err := c.look()
-	return err == nil
-}
-
 func (c *client) look() (time.Duration, error) {
 	c.mu.Lock()
 	want := c.count + 20
