@@ -102,6 +102,9 @@ var (
 		"SetBackupSchedule": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.SetBackupSchedule(w.ctx, &vzpb.RepositoryRequest{OpKey: w.opKey(), Name: "priv"}))
 		},
+		"CancelJob": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.CancelJob(w.ctx, &vzpb.CancelJobRequest{OpKey: w.opKey(), Id: w.restoring().TaskJob()}))
+		},
 		"CancelTask": func(w *world, c vzpb.ClusterClient) error {
 			w.restoring()
 			return errOf(c.CancelTask(w.ctx, &vzpb.TaskRequest{OpKey: w.opKey(), Name: "priv"}))
@@ -125,7 +128,7 @@ var (
 	}
 	// notAboutOneContainer at most move containers. TestOperatorsTemplate covers the templates.
 	notAboutOneContainer = []string{"CordonNode", "LabelNode", "Evacuate", "RestoreNode", "ControlMaintenance", "StartRolling", "ControlRolling",
-		"Rebalance", "ProposeRebalance", "ControlPlan", "ImportTemplate", "RemoveTemplate", "CancelJob"}
+		"Rebalance", "ProposeRebalance", "ControlPlan", "ImportTemplate", "RemoveTemplate"}
 )
 
 func (w *world) restore(c vzpb.ClusterClient, spec []byte) (*vzpb.ContainerResponse, error) {

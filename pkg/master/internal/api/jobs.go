@@ -108,6 +108,9 @@ func (s *Server) CancelJob(ctx context.Context, r *vzpb.CancelJobRequest) (*vzpb
 		if err != nil {
 			return "", err
 		}
+		if err := mayCancel(ctx, tx, job.ID); err != nil {
+			return "", err
+		}
 		logged, err = kind.cancel(t, tx, strings.TrimPrefix(job.ID, kind.name+"/"), callerOf(ctx).Name, now)
 		return job.ID, err
 	})

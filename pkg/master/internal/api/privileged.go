@@ -3,11 +3,13 @@ package api
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // hostRoot refuses what would make somebody root on a host who is not an admin: root in a privileged container is that.
@@ -25,6 +27,17 @@ var runOrders = []string{"StartContainer", "StopContainer", "SuspendContainer"}
 func mayOrder(ctx context.Context, method string, c cluster.Container) error {
 	harmless := slices.Contains(runOrders, method) || method == "CancelTask" && c.Task.Kind == cluster.TaskSuspend
 	return hostRoot(ctx, record.Label(c), c.Spec.Privileged && !harmless)
+}
+
+// mayCancel is mayOrder for a job that is a container's task.
+func mayCancel(ctx context.Context, tx *store.Tx, job string) error {
+	number, isTask := strings.CutPrefix(job, "task/")
+	if !isTask {
+		return nil
+	}
+	ctid, _, _ := strings.Cut(number, ".")
+	c, _ := tx.Containers().Get(ctid)
+	return mayOrder(ctx, "CancelTask", c)
 }
 
 // checkCloneSource keeps the files of an unprivileged container, which any operator can change, out of a privileged one.
