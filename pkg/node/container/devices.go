@@ -65,7 +65,7 @@ func (r *Runtime) makeDevices(ctid string, idBase uint32) error {
 	if !mounted {
 		// Without restricting flags: a user namespace may not drop them, and CRIU has to bind the mask with those that libcontainer gave
 		// it. The binds in spec.go restrict.
-		if err := unix.Mount("vzdev", dir, "tmpfs", 0, "mode=711,size=100%"); err != nil {
+		if err := unix.Mount("vzdev", dir, "tmpfs", 0, "mode=700,size=100%"); err != nil {
 			return fmt.Errorf("make devices: mount: %w", err)
 		}
 		if err := unix.Mount("", dir, "", unix.MS_PRIVATE, ""); err != nil {
