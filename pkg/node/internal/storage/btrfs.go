@@ -76,6 +76,9 @@ func (qgroups) limit(dir int, bytes, _ uint64) error {
 	return ioctl(dir, btrfsLimitQgroup, &args)
 }
 
+// maxSubvolumes bounds what a guest can make each sample cost. With more, its files are walked as if it had no quota.
+const maxSubvolumes = 256
+
 func (q qgroups) usage(dir int) (Usage, error) {
 	id, err := subvolumeOf(dir)
 	read := func(id uint64, name string) uint64 {
@@ -85,7 +88,10 @@ func (q qgroups) usage(dir int) (Usage, error) {
 		return n
 	}
 	u := Usage{MaxBytes: read(id, "max_referenced")}
-	for todo := []uint64{id}; len(todo) > 0 && err == nil; todo = todo[1:] {
+	for todo, n := []uint64{id}, 0; len(todo) > 0 && err == nil; todo, n = todo[1:], n+1 {
+		if n+len(todo) > maxSubvolumes {
+			return u, errNoQuota
+		}
 		var inner []uint64
 		inner, err = subvolumesIn(dir, todo[0])
 		u.Bytes += read(todo[0], "referenced") + read(todo[0], "rsv_data") // rsv_data is not on the disk yet
@@ -104,7 +110,7 @@ func subvolumesIn(dir int, parent uint64) (ids []uint64, err error) {
 			_                                                                                [4]uint64
 			found                                                                            [3992]byte
 		}{tree: rootTree, minObject: parent, maxObject: parent, minOffset: from, maxOffset: math.MaxUint64, maxTransaction: math.MaxUint64, minType: rootRef, maxType: rootRef, items: math.MaxUint32}
-		if err := ioctl(dir, btrfsSearch, &args); err != nil || args.items == 0 {
+		if err := ioctl(dir, btrfsSearch, &args); err != nil || args.items == 0 || len(ids) > maxSubvolumes {
 			return ids, err
 		}
 		for rest := args.found[:]; args.items > 0; args.items-- {
