@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/node/container"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // Status is the outcome of a check.
@@ -65,6 +66,7 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("run directory", runDir(cfg.RunDir))
 	add("swap", swap(root))
 	add("bridge", bridge(root, cfg.Bridge))
+	add("frame filter", frameFilter())
 	add("tun", device("/dev/net/tun", "modprobe tun"))
 	add("userfaultfd", userfaultfd(root))
 	add("pipe size", pipeSize(root))
@@ -75,6 +77,13 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 		add("watchdog", device(cfg.Watchdog, "load the driver of the host's watchdog, or 'modprobe softdog'"))
 	}
 	return results
+}
+
+func frameFilter() Result {
+	if err := network.CheckFilter(); err != nil {
+		return fail(err.Error(), "run it as root, on a stock kernel; 'modprobe -a sch_ingress cls_bpf'")
+	}
+	return ok("guests cannot claim the hosts' addresses")
 }
 
 // read returns a file's trimmed content; empty if it cannot be read.
