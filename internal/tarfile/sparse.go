@@ -82,11 +82,12 @@ func (m *sparseMap) readPAX(h *tar.Header, data io.Reader) error {
 	}
 	var text string
 	next := func() (int64, error) {
-		for block := make([]byte, 0); !strings.Contains(text, "\n") && len(text) < blockSize; text += string(block) {
-			block = make([]byte, blockSize)
+		for !strings.Contains(text, "\n") && len(text) < blockSize {
+			block := make([]byte, blockSize)
 			if _, err := io.ReadFull(data, block); err != nil {
 				return 0, err
 			}
+			text += string(block)
 		}
 		var digits string
 		if digits, text, _ = strings.Cut(text, "\n"); m.bad {
