@@ -22,9 +22,9 @@ func (w workload) Busy(*carry.Guest) ([]cluster.Blocker, error) { return nil, w(
 
 // The test's own process stands for the container. Each condition lasts, but what its blocker names differs at every look.
 func TestBlockersOfABusyContainer(t *testing.T) {
-	r := &Runtime{cfg: Config{DataDir: t.TempDir()}, sessions: map[string]int{}}
+	r := &Runtime{cfg: Config{DataDir: t.TempDir(), RunDir: t.TempDir()}, sessions: map[string]int{}}
 	root := r.rootDir("101")
-	if err := os.MkdirAll(root, 0o700); err != nil {
+	if err := errors.Join(os.MkdirAll(root, 0o700), os.MkdirAll(r.deviceDir("101")+"/dev", 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	var last *os.File
