@@ -19,6 +19,8 @@ func TestRoles(t *testing.T) {
 	ctx := testContext(t, 3*time.Minute)
 	must(t, ctx, "create", "roles", "--ostemplate", "busybox", "--on", "n1", "--ram", "32M", "--diskspace", "64M", "--start")
 	t.Cleanup(func() { must(t, testContext(t, time.Minute), "destroy", "roles", "--force", "--yes") })
+	must(t, ctx, "create", "roles-3", "--ostemplate", "busybox", "--ram", "32M", "--diskspace", "64M", "--privileged")
+	t.Cleanup(func() { must(t, testContext(t, time.Minute), "destroy", "roles-4", "--yes") })
 	contexts := map[cluster.Role]string{}
 	for _, r := range cluster.Roles() {
 		name := "e2e-" + string(r)
@@ -44,8 +46,8 @@ func TestRoles(t *testing.T) {
 		{cluster.RoleOperator, "start roles"},
 		{cluster.RoleOperator, "create roles-2 --ostemplate busybox --ram 32M --diskspace 64M"},
 		{cluster.RoleOperator, "destroy roles-2 --yes"},
-		{cluster.RoleAdmin, "create roles-3 --ostemplate busybox --ram 32M --diskspace 64M --privileged"},
 		{cluster.RoleAdmin, "destroy roles-3 --yes"},
+		{cluster.RoleAdmin, "create roles-4 --ostemplate busybox --ram 32M --diskspace 64M --privileged"},
 		{cluster.RoleAdmin, "user role e2e-viewer viewer"},
 		{cluster.RoleAdmin, "audit list"},
 		{cluster.RoleAdmin, "ha disarm"},
