@@ -11,7 +11,6 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/e2e/workload"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // Drivers are also the names of the lab's networks.
@@ -138,9 +138,7 @@ type Namespace string
 
 // Do runs f on a thread in the namespace. Sockets that it opens stay there.
 func (path Namespace) Do(f func() error) error {
-	done := make(chan error)
-	go func() {
-		runtime.LockOSThread() // never unlocked: the thread ends with the goroutine
+	return thread.Do(func() error {
 		ns, err := netns.GetFromPath(string(path))
 		if err == nil {
 			err = errors.Join(netns.Set(ns), ns.Close())
@@ -148,9 +146,8 @@ func (path Namespace) Do(f func() error) error {
 		if err == nil {
 			err = f()
 		}
-		done <- err
-	}()
-	return <-done
+		return err
+	})
 }
 
 func (l Lab) proc(host string) string {
