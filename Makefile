@@ -159,7 +159,7 @@ bench-rootfs: deps build ## copying root file systems between agents, beside rsy
 	bin/vzbenchrootfs
 
 bench-trees: ## how the CPU time of each path that a root takes grows with ten times the files, or the depth (root)
-	go test -vet=off -tags $(TESTTAGS) -run '^$$' -bench Scale -benchtime 3x ./pkg/node/internal/tartree
+	scripts/scratch-disk.sh go test -vet=off -tags $(TESTTAGS) -run '^$$' -bench Scale -benchtime 1x ./pkg/node/internal/tartree
 
 bench-store: build ## the masters' agreement beside etcd: writes per second, fail-over, a state of 100,000 containers
 	bin/vzbenchstore
