@@ -12,7 +12,7 @@ const MaxEntries = 20 << 20
 
 // Index gives each directory one [Path]. It is safe for concurrent use.
 type Index struct {
-	// Max bounds the number of directories; 0 is [MaxEntries].
+	// Max raises the bound on the number of directories above [MaxEntries].
 	Max int
 
 	mu   sync.Mutex

@@ -31,16 +31,24 @@ var (
 )
 
 // attributes reads the extended attributes among an entry's records, also those that no container keeps.
-func (d *Decoder) attributes(pax map[string]string) (list []fstree.Xattr, err error) {
+func (d *Decoder) attributes(e *fstree.Entry, pax map[string]string) (err error) {
 	if len(pax) == 0 {
-		return nil, nil
+		return nil
+	}
+	unreadable := func(err error) error {
+		if d.Unreadable == nil {
+			return err
+		}
+		d.Unreadable(&fstree.Error{Path: e.Path, Err: err})
+		e.Mode &^= 0o77 // the ACL may have kept anybody out
+		return nil
 	}
 	found := map[string][]byte{}
 	for key, value := range pax {
 		if name, ok := strings.CutPrefix(key, paxLibarchiveXattr); ok {
 			plain, nameErr := url.PathUnescape(name)
 			if found[plain], err = base64.RawStdEncoding.DecodeString(strings.TrimRight(value, "=")); cmp.Or(nameErr, err) != nil {
-				return nil, fmt.Errorf("malformed attribute %.300q", name)
+				return fmt.Errorf("malformed attribute %.300q", name)
 			}
 			d.Foreign = d.Foreign || name != plain || pax[paxXattr+name] != string(found[plain])
 		} else if name, ok := strings.CutPrefix(key, paxXattr); ok {
@@ -50,7 +58,9 @@ func (d *Decoder) attributes(pax map[string]string) (list []fstree.Xattr, err er
 		}
 	}
 	if pax[paxNFS4ACL] != "" {
-		return nil, errors.New("it has an NFSv4 ACL, which Linux file systems cannot store; make the archive without ACLs")
+		if err := unreadable(errors.New("it has an NFSv4 ACL, which Linux file systems cannot store; make the archive without ACLs")); err != nil {
+			return err
+		}
 	}
 	for name, key := range textACLs {
 		if pax[key] == "" || found[name] != nil {
@@ -58,7 +68,10 @@ func (d *Decoder) attributes(pax map[string]string) (list []fstree.Xattr, err er
 		}
 		acl, err := parseACL(pax[key], d.Accounts)
 		if err != nil {
-			return nil, fmt.Errorf("its ACL: %w", err)
+			if err := unreadable(fmt.Errorf("its ACL: %w", err)); err != nil {
+				return err
+			}
+			continue
 		}
 		const sameAsMode = 3 // entries
 		if len(acl) > sameAsMode || name == fstree.DefaultACL && len(acl) > 0 {
@@ -66,9 +79,9 @@ func (d *Decoder) attributes(pax map[string]string) (list []fstree.Xattr, err er
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		list = append(list, fstree.Xattr{Name: name, Value: found[name]})
+		e.Xattrs = append(e.Xattrs, fstree.Xattr{Name: name, Value: found[name]})
 	}
-	return list, nil
+	return nil
 }
 
 // aclTags has the tag of an entry without a name, and with one.

@@ -41,6 +41,8 @@ type Decoder struct {
 	Absolute bool
 	// Accounts resolves the names in ACLs. It is told the owners of the entries as they are read.
 	Accounts *Accounts
+	// Unreadable, if not nil, is told of an ACL that cannot be read. The entry comes without it, and for its owner alone. If nil, that is an error.
+	Unreadable func(*fstree.Error)
 	// Foreign is set once an entry had an absolute name, or attributes in another form than a [Writer] gives them.
 	Foreign bool
 
@@ -128,8 +130,7 @@ func (d *Decoder) entry(h *tar.Header) (e *fstree.Entry, err error) {
 		e.Major, e.Minor = uint32(h.Devmajor), uint32(h.Devminor)
 	}
 	d.Accounts.learn(h)
-	e.Xattrs, err = d.attributes(h.PAXRecords)
-	return e, err
+	return e, d.attributes(e, h.PAXRecords)
 }
 
 func (d *Decoder) path(parser *fstree.Parser, name string, isDir bool) (*fstree.Path, error) {

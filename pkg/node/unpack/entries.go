@@ -25,6 +25,9 @@ func Entries(ctx context.Context, from Source, dir string, o Options) error {
 	return (&unpacker{opt: o}).run(ctx, from, dir)
 }
 
+// unusedID is one that no account has: -1 in 16 bits.
+const unusedID = 65535
+
 // unpacker decides what of an archive a container gets.
 type unpacker struct {
 	opt      Options
@@ -35,15 +38,21 @@ type unpacker struct {
 
 func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 	opt := fstree.WriteOptions{Owner: u.opt.IDBase}
+	in := tarfile.NewDecoder(from, &fstree.Index{Max: int(u.opt.MaxEntries)})
+	var unknown []string // names in the ACLs of the present entry
 	if u.opt.Omitted != nil {
-		opt.Unsupported = u.opt.Omitted.add
+		opt.Unsupported, in.Unreadable = u.opt.Omitted.add, u.opt.Omitted.add
+		in.Accounts.Guess = func(name string, _ bool) (uint32, bool) {
+			unknown = append(unknown, name)
+			return unusedID, true
+		}
 	}
 	w, err := fstree.NewWriter(ctx, dir, opt)
 	if err != nil {
 		return err
 	}
 	defer w.Close()
-	for in := tarfile.NewDecoder(from, &fstree.Index{Max: int(u.opt.MaxEntries)}); ctx.Err() == nil; {
+	for ctx.Err() == nil {
 		e, err := in.Next()
 		if err == io.EOF {
 			return w.Finish()
@@ -53,6 +62,10 @@ func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 		}
 		if err != nil {
 			return err
+		}
+		if len(unknown) > 0 {
+			u.opt.Omitted.add(&fstree.Error{Path: e.Path, Err: fmt.Errorf("its ACL names %.100q without an ID", unknown[0])})
+			unknown = nil
 		}
 		if u.entries++; u.entries > u.opt.MaxEntries {
 			return fmt.Errorf("%w: more than %d", ErrTooManyEntries, u.opt.MaxEntries)
@@ -89,7 +102,7 @@ func (u *unpacker) admit(e *fstree.Entry) (wanted bool, err error) {
 			return 0, err
 		}
 		u.opt.Omitted.add(&fstree.Error{Path: e.Path, Err: err})
-		return u.opt.IDBase + u.opt.IDRange - 1, nil // 65535, which no account has
+		return u.opt.IDBase + unusedID, nil
 	}
 	return true, fstree.Shift{From: fstree.IDRange{Count: u.opt.IDRange}, To: u.opt.IDBase, Outside: outside}.Apply(e)
 }

@@ -44,7 +44,7 @@ type Options struct {
 	MaxEntries uint64
 	// Privileged also sets the trusted.* and security.* attributes that only a privileged container has.
 	Privileged bool
-	// Omitted, if not nil, collects attributes that the file system cannot store or that name an ID outside of the range, and unpacking goes on.
+	// Omitted, if not nil, collects attributes that cannot be read or stored, or that name an ID outside of the range, and unpacking goes on.
 	// A file that loses its ACL gets a mode that gives nobody more. If nil, these are errors.
 	Omitted *Omissions
 }
