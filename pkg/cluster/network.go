@@ -179,6 +179,8 @@ type NodeNet struct {
 	Addresses AddressSet `json:"addresses,omitempty"`
 	// AntiSpoofing: [Reserved.AntiSpoofing] is in force for all its containers. Since [Format5].
 	AntiSpoofing bool `json:"anti_spoofing,omitempty"`
+	// Host has the host's own bridges, and what its firewall drops. Since [Format5].
+	Host HostNet `json:"host,omitzero"`
 }
 
 // Has tells whether a network is set up.
@@ -187,12 +189,13 @@ func (n NodeNet) Has(network string) bool { return slices.Contains(n.Networks, n
 // Equal compares two reports.
 func (n NodeNet) Equal(o NodeNet) bool {
 	return slices.Equal(n.Networks, o.Networks) && maps.Equal(n.Problems, o.Problems) && n.Underlay == o.Underlay && n.MTU == o.MTU && slices.Equal(n.Bridge, o.Bridge) &&
-		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing
+		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing && n.Host.Equal(o.Host)
 }
 
 // Clone returns a deep copy.
 func (n NodeNet) Clone() NodeNet {
 	n.Networks, n.Problems, n.Bridge = slices.Clone(n.Networks), maps.Clone(n.Problems), slices.Clone(n.Bridge)
+	n.Host = n.Host.Clone()
 	return n
 }
 

@@ -247,7 +247,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent runs", "address", a.info.Address, "boot", a.boot, "start", a.state.AgentStarts)
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return rpc.Serve(ctx, srv, lis) },
-		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.keepRepositories,
+		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.watchNetworks, a.keepRepositories,
 	}
 	if a.gossip != nil {
 		parts = append(parts, a.gossip.Run)

@@ -29,6 +29,8 @@ type Host struct {
 	facts hostFacts
 	own   cluster.AddressSet
 	tidy  *[]cluster.NodeNetwork // the defs beside which no other network is left
+
+	surveyed cluster.HostNet
 }
 
 // Define says which networks the host is to have. It does not block; see [Host.Sync].
@@ -54,7 +56,9 @@ func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
 		h.own, failure = own, reserveOwn(cluster.Reserved{Addresses: own, VNIs: vnis})
 	}
 	status.Addresses = h.own
-	return status, errors.Join(err, failure)
+	var unsurveyed error
+	status.Host, unsurveyed = h.survey(status)
+	return status, errors.Join(err, failure, unsurveyed)
 }
 
 func (h *Host) syncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {

@@ -1,0 +1,21 @@
+package node
+
+import "context"
+
+// NetworkWatcher is an optional interface of a [Networker]. Without it, changes to the host are noticed only now and then.
+type NetworkWatcher interface {
+	// WatchNetworks calls changed when the networks should be synced, until the context ends.
+	WatchNetworks(ctx context.Context, changed func())
+}
+
+func (a *Agent) watchNetworks(ctx context.Context) error {
+	if rt, ok := a.cfg.Runtime.(NetworkWatcher); ok {
+		rt.WatchNetworks(ctx, func() {
+			select {
+			case a.networkNews <- struct{}{}:
+			default:
+			}
+		})
+	}
+	return ctx.Err()
+}
