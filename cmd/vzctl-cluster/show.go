@@ -57,7 +57,7 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"nameserver", strings.Join(s.Net.Nameserver, " ")}, {"bridge", s.Net.Bridge}, {"mac", s.Net.MAC},
 		{"description", s.Description}, {"bootorder", nonzero(s.BootOrder, "")},
 		{"network", s.Net.Name}, {"netif", interfacesText(s.Net)}, {"rate", cluster.FormatRate(s.Net.Rate)}, {"searchdomain", strings.Join(s.Net.Search, " ")},
-		{"fallback", string(s.Fallback)},
+		{"fallback", string(s.Fallback)}, {"rebalance", yesNo(!s.NoRebalance)},
 		{"onboot", yesNo(s.OnBoot)}, {"postcopy", allowed(s.PostCopy)}, {"sandbox", sandbox(s.FullSandbox)}, {"inode change", allowed(s.AllowInodeChange)},
 		{"privileged", yesNo(s.Privileged)}, {"init", strings.Join(s.Init, " ")},
 		{"pool", s.Rules.Pool}, {"constraint", strings.Join(s.Rules.Constraints, " ")}, {"affinity", strings.Join(s.Rules.Affinity, " ")},

@@ -67,6 +67,11 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 		}
 		return errors.Join(nonempty(v), s.spec.Fallback.Validate())
 	}, "what an evacuation does if it cannot move live: refuse, leave, restart or stop; inherit: as the job says")
+	s.param(f, "rebalance", "yes|no", cluster.FieldNoRebalance, func(v string) error {
+		yes, err := cli.ParseYesNo(v)
+		s.spec.NoRebalance = !yes
+		return err
+	}, "no: neither rebalancing nor making room for others moves it; the evacuation of its node does (default yes)")
 	s.param(f, "ha", "yes|no", cluster.FieldHA, func(v string) (err error) { s.spec.HA, err = cli.ParseYesNo(v); return err },
 		"start it on another node when its own has died; needs shared storage and three masters")
 	s.param(f, "ha-priority", "N", cluster.FieldHAPriority, func(v string) error {

@@ -80,6 +80,8 @@ type Spec struct {
 	FullSandbox bool `json:"full_sandbox,omitempty"`
 	// Fallback overrides the policy of maintenance jobs. Store format 4.
 	Fallback Fallback `json:"fallback,omitempty"`
+	// NoRebalance keeps it out of rebalancing, and of moves that make room for others. Its own node's evacuation moves it. Store format 5.
+	NoRebalance bool `json:"no_rebalance,omitempty"`
 }
 
 // Container is the record of one container.

@@ -80,13 +80,23 @@ func checkIOPrio(p Param, s *Spec) error {
 	return nil
 }
 
-// mastersOnly are the parameters of [Format4] that no agent reads.
-var mastersOnly = []string{FieldFallback, FieldDescription}
+// mastersOnly are the parameters from [Format4] on that no agent reads.
+var mastersOnly = []string{FieldFallback, FieldDescription, FieldNoRebalance}
 
 // NeedsNewAgent returns the flag of a parameter that an agent before [Format4] would ignore; empty if there is none.
-func (s Spec) NeedsNewAgent() string {
+func (s Spec) NeedsNewAgent() string { return s.ignoredBy(0) }
+
+// ignoredBy returns the flag of a parameter that an agent of this format would ignore. Agents before [Format4] report no format, and
+// know all parameters before it.
+func (s Spec) ignoredBy(format int) string {
 	for _, p := range params {
-		if p.Format >= Format4 && !slices.Contains(mastersOnly, p.Field) && !strings.HasPrefix(p.Field, "net.") && p.IsSet(&s) { // NodeNet covers those
+		if p.Format <= max(format, Format3) || slices.Contains(mastersOnly, p.Field) {
+			continue
+		}
+		if p.Format == Format4 && strings.HasPrefix(p.Field, "net.") { // NodeNet covers those
+			continue
+		}
+		if p.IsSet(&s) {
 			return p.Flag
 		}
 	}
@@ -95,7 +105,7 @@ func (s Spec) NeedsNewAgent() string {
 
 // UnsupportedBy tells why a node cannot run a container with this spec; empty if it can.
 func (s Spec) UnsupportedBy(f Features) string {
-	if flag := s.NeedsNewAgent(); flag != "" && f.Format < Format4 {
+	if flag := s.ignoredBy(f.Format); flag != "" {
 		return "its agent is too old for --" + flag
 	}
 	if s.Layout == LayoutImage && f.NoImage != "" {

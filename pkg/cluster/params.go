@@ -34,6 +34,7 @@ const (
 	FieldFullSandbox = "full_sandbox"
 	FieldFallback    = "fallback"
 	FieldInodes      = "allow_inode_change"
+	FieldNoRebalance = "no_rebalance"
 
 	FieldLayout          = "layout"
 	FieldDiskInodes      = "diskinodes"
@@ -119,6 +120,7 @@ var params = []Param{
 	{FieldFullSandbox, "sandbox", EffectNextStart, Format4, func(s *Spec) any { return &s.FullSandbox }, nil},
 	{FieldFallback, "fallback", EffectLive, Format4, func(s *Spec) any { return &s.Fallback }, func(_ Param, s *Spec) error { return s.Fallback.Validate() }},
 	{FieldInodes, "allow-inode-change", EffectLive, Format4, func(s *Spec) any { return &s.AllowInodeChange }, nil},
+	{FieldNoRebalance, "rebalance", EffectLive, Format5, func(s *Spec) any { return &s.NoRebalance }, nil},
 }
 
 // Params returns the table of container parameters.

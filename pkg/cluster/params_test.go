@@ -15,7 +15,7 @@ func full() Spec {
 		Template: "debian", Hostname: "a", Resources: Resources{1500, 1 << 30, 2 << 30}, SwapBytes: 3, CPUUnits: 4, CPULimit: 5,
 		BootOrder: 8, Description: "d",
 		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7, FullSandbox: true,
-		Fallback: FallbackStop, AllowInodeChange: true,
+		Fallback: FallbackStop, AllowInodeChange: true, NoRebalance: true,
 		Net: Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"},
 			Name: "lan", Search: []string{"example.com"}, Rate: 1e6, Interfaces: []Interface{{Name: "eth1"}}},
 		Layout: LayoutImage, DiskInodes: 1000, CPUMask: "0", IOPrio: new(0), IOLimit: 1 << 20, IOPSLimit: 9, Unlimited: Unlimited{true, true, true},

@@ -137,6 +137,8 @@ func ContainerOf(c cluster.Container) Container {
 		out.Fixed = "is not running"
 	case c.Spec.FullSandbox:
 		out.Fixed = "cannot migrate live"
+	case c.Spec.NoRebalance:
+		out.Fixed = "has --rebalance no"
 	}
 	return out
 }

@@ -184,6 +184,8 @@ func (ctl *Controller) beginStep(tx *placement.Txn, plan string, s cluster.PlanS
 		return "", errors.New("the container is gone")
 	case c.Node != s.From:
 		return "", fmt.Errorf("it is on %s now", c.Node)
+	case c.Spec.NoRebalance:
+		return "", errors.New("it has --rebalance no now")
 	}
 	r := migration.Request{Target: s.To, Plan: plan, Priority: cluster.PriorityRebalance, Job: "plan/" + plan}
 	if _, err := ctl.Mover.Check(tx, c, r, now); err != nil {
