@@ -14,13 +14,14 @@ import (
 // containerDoc is a container in JSON: its record, and what is known besides.
 type containerDoc struct {
 	cluster.Container
-	NodeState cluster.NodeState `json:"node_state,omitempty"` // in lists: of its node
-	Frozen    bool              `json:"frozen,omitempty"`     // in lists: by a migration
-	Usage     *cluster.Usage    `json:"usage,omitempty"`
-	Load      *cluster.Load     `json:"load,omitempty"` // 95th percentile over some minutes
-	Op        string            `json:"op,omitempty"`
-	DryRun    bool              `json:"dry_run,omitempty"`
-	Detached  bool              `json:"detached,omitempty"` // the order was accepted and not waited for
+	NodeState cluster.NodeState      `json:"node_state,omitempty"` // of its node
+	Status    cluster.ContainerState `json:"status,omitempty"`     // now; State is what its node said last
+	Frozen    bool                   `json:"frozen,omitempty"`     // by a migration
+	Usage     *cluster.Usage         `json:"usage,omitempty"`
+	Load      *cluster.Load          `json:"load,omitempty"` // 95th percentile over some minutes
+	Op        string                 `json:"op,omitempty"`
+	DryRun    bool                   `json:"dry_run,omitempty"`
+	Detached  bool                   `json:"detached,omitempty"` // the order was accepted and not waited for
 }
 
 // status is the container's state for people: of a node that is silent nobody knows what runs there.
@@ -28,13 +29,11 @@ func (d containerDoc) status() string {
 	if d.Frozen {
 		return "frozen"
 	}
-	if d.IsSuspended() && d.State == cluster.ContainerStopped {
+	status := d.Container.Status(d.NodeState)
+	if d.IsSuspended() && status == cluster.ContainerStopped {
 		return "suspended"
 	}
-	if d.State == cluster.ContainerRunning && d.NodeState != "" && d.NodeState != cluster.NodeOnline {
-		return "unknown"
-	}
-	return string(d.State)
+	return string(status)
 }
 
 // containerOf reads an answer.
@@ -44,6 +43,7 @@ func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
 		return d, err
 	}
 	d.NodeState, d.Frozen = cluster.NodeState(r.GetNodeState()), r.GetFrozen()
+	d.Status = d.Container.Status(d.NodeState)
 	if u := r.GetUsageJson(); len(u) > 0 {
 		d.Usage = &cluster.Usage{}
 		if err := decode(u, d.Usage); err != nil {

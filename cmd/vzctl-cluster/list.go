@@ -22,7 +22,8 @@ func (a *app) listCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "list [CTID...]",
 		Short: "list containers, as vzlist does: running ones unless -a",
-		Long: `list containers, as vzlist does. Without -a, -S or operands only running ones are shown.
+		Long: `list containers, as vzlist does. Without -a, -S or operands only running ones are shown, and those that ran when their
+node fell silent: their status is unknown.
 With -j the document is an array of records, or with -o of objects with just these fields.`,
 		Example: "  vzctl-cluster list -a -o ctid,node,status,ram -s -ram -H",
 		Args:    cobra.ArbitraryArgs,
@@ -49,7 +50,11 @@ With -j the document is an array of records, or with -o of objects with just the
 				}
 				return !running
 			})
-			return table(a, &l, containerColumns(), listStandard, docs)
+			shown := listStandard
+			if slices.ContainsFunc(docs, func(d containerDoc) bool { return d.Status == cluster.ContainerFailed }) {
+				shown += ",reason"
+			}
+			return table(a, &l, containerColumns(), shown, docs)
 		}),
 		ValidArgsFunction: a.completeContainers,
 	}
@@ -118,7 +123,7 @@ func containerColumns() []cli.Column[containerDoc] {
 		num("ctid", "CTID", "number", func(r d) uint64 { n, _ := cli.ParseCount(r.CTID); return n }, nil),
 		text("name", "NAME", "name", func(r d) string { return r.Name }),
 		text("node", "NODE", "the node that owns it", func(r d) string { return r.Node }),
-		text("status", "STATUS", "creating, stopped, running, destroying or failed; frozen during a switchover; unknown if its node is silent", containerDoc.status),
+		text("status", "STATUS", "creating, stopped, running or destroying; failed if it could not be made or started; frozen during a switchover; unknown if its node is silent", containerDoc.status),
 		text("want", "WANT", "desired state: stopped or running", func(r d) string { return string(r.Want) }),
 		used("nproc", "NPROC", "processes and threads now", func(u *cluster.Usage) uint64 { return u.Pids }, plain),
 		text("ip", "IP_ADDR", "addresses", func(r d) string { return joined(r.Spec.Net.AllAddresses()) }),

@@ -111,7 +111,7 @@ func TestNodeList(t *testing.T) {
 	want := []string{
 		"NODE  STATUS   LEASE  GOSSIP  CORDONED  RUNNING  CPUS  RAM  DISK  CRIU  KERNEL  ADDRESS",
 		"n1    online     14s  -       no              3     2   4G   10G  4.2   6.12    10.9.0.1:7710",
-		"n2    offline      -  -       yes             0     0   0B    0B  -     -       -",
+		"n2    offline      -  -       yes             -     0   0B    0B  -     -       -",
 	}
 	if got := splitLines(r.out); !reflect.DeepEqual(got, want) {
 		t.Errorf("\n%s", strings.Join(got, "\n"))

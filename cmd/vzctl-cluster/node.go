@@ -24,6 +24,9 @@ type nodeDoc struct {
 	Op     string          `json:"op,omitempty"`
 }
 
+// measured tells whether its figures are known.
+func (d nodeDoc) measured() bool { return d.Live != nil && !d.Live.Silent }
+
 const nodeStandard = "name,status,lease,gossip,cordoned,running,cpus,ram,disk,criu,kernel,address"
 
 func (a *app) nodeCommand() *cobra.Command {
@@ -134,6 +137,20 @@ func nodeColumns() []cli.Column[nodeDoc] {
 		}
 		return *r.Live
 	}
+	// figure shows nothing for a node that does not report.
+	figure := func(c cli.Column[d]) cli.Column[d] {
+		show := c.Text
+		c.Text = func(r d) string {
+			switch {
+			case !r.measured():
+				return ""
+			case show == nil:
+				return fmt.Sprint(c.Value(r))
+			}
+			return show(r)
+		}
+		return c
+	}
 	return []cli.Column[d]{
 		text("name", "NODE", "name", func(r d) string { return r.Name }),
 		text("status", "STATUS", "online, unknown or offline", func(r d) string { return string(r.State) }),
@@ -143,16 +160,16 @@ func nodeColumns() []cli.Column[nodeDoc] {
 		text("maintenance", "MAINTENANCE", "draining, drained, incomplete or restoring", func(r d) string { return string(r.Maintenance.State) }),
 		{Name: "cordoned", Title: "CORDONED", Help: "takes no new containers", Value: func(r d) any { return r.Cordoned },
 			Text: func(r d) string { return yesNo(r.Cordoned) }},
-		{Name: "running", Title: "RUNNING", Help: "containers that run there", Right: true, Value: func(r d) any { return int64(live(r).Running) }},
+		figure(cli.Column[d]{Name: "running", Title: "RUNNING", Help: "containers that run there", Right: true, Value: func(r d) any { return int64(live(r).Running) }}),
 		{Name: "cpus", Title: "CPUS", Help: "CPUs", Right: true, Value: func(r d) any { return float64(r.Info.Capacity.CPUMilli) / 1000 },
 			Text: func(r d) string { return cli.FormatThousandths(r.Info.Capacity.CPUMilli) }},
 		size("ram", "RAM", "memory", func(r d) uint64 { return r.Info.Capacity.MemoryBytes }),
 		size("disk", "DISK", "disk space for containers", func(r d) uint64 { return r.Info.Capacity.DiskBytes }),
-		size("ramused", "RAM_USED", "memory in use", func(r d) uint64 { return live(r).Usage.MemoryBytes }),
-		size("diskused", "DISK_USED", "disk space in use", func(r d) uint64 { return live(r).Usage.DiskBytes }),
-		{Name: "cpuload", Title: "CPU%", Help: "CPU in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.CPU) }},
-		{Name: "ramload", Title: "RAM%", Help: "memory in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.Memory) }},
-		{Name: "diskload", Title: "DISK%", Help: "disk for containers in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.Disk) }},
+		figure(size("ramused", "RAM_USED", "memory in use", func(r d) uint64 { return live(r).Usage.MemoryBytes })),
+		figure(size("diskused", "DISK_USED", "disk space in use", func(r d) uint64 { return live(r).Usage.DiskBytes })),
+		figure(cli.Column[d]{Name: "cpuload", Title: "CPU%", Help: "CPU in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.CPU) }}),
+		figure(cli.Column[d]{Name: "ramload", Title: "RAM%", Help: "memory in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.Memory) }}),
+		figure(cli.Column[d]{Name: "diskload", Title: "DISK%", Help: "disk for containers in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.Disk) }}),
 		text("criu", "CRIU", "version of CRIU; none: no live migration", func(r d) string { return r.Info.Features.CRIU }),
 		text("kernel", "KERNEL", "kernel", func(r d) string { return r.Info.Features.Kernel }),
 		text("cgroup", "CGROUP", "v1, hybrid or v2", func(r d) string { return r.Info.Features.Cgroup }),
@@ -204,13 +221,17 @@ func (a *app) nodeShow(ctx context.Context, name string) error {
 		rows = append(rows, [2]string{"gossip", gossipLine(d)}, [2]string{"gossip address", g.Address})
 	}
 	if l := d.Live; l != nil {
-		rows = append(rows, [2]string{"last report", stamp(l.LastReport)}, [2]string{"lease left", l.LeaseLeft.Round(100 * time.Millisecond).String()},
-			[2]string{"ram used", cli.HumanSize(l.Usage.MemoryBytes)}, [2]string{"disk used", cli.HumanSize(l.Usage.DiskBytes)},
+		rows = append(rows, [2]string{"last report", stamp(l.LastReport)}, [2]string{"lease left", l.LeaseLeft.Round(100 * time.Millisecond).String()})
+	}
+	if l := d.Live; d.measured() {
+		rows = append(rows, [2]string{"ram used", cli.HumanSize(l.Usage.MemoryBytes)}, [2]string{"disk used", cli.HumanSize(l.Usage.DiskBytes)},
 			[2]string{"running", fmt.Sprint(l.Running)},
 			[2]string{"host load", fmt.Sprintf("CPU %d %%, memory %d %%, disk %d %%", l.Host.Load.CPU, l.Host.Load.Memory, l.Host.Load.Disk)})
 		if l.Load != nil {
 			rows = append(rows, [2]string{"load", loadText(*l.Load)})
 		}
+	}
+	if l := d.Live; l != nil {
 		for _, c := range l.Copies {
 			rows = append(rows, [2]string{"copy", copyText(c)})
 		}

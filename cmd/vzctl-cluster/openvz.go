@@ -77,7 +77,7 @@ func (a *app) containerStatus(ctx context.Context, name string) error {
 		return err
 	}
 	a.quiet = false // it is the answer
-	return a.result(d, "%s", openvz.StatusLine(name, &d.Container))
+	return a.result(d, "%s", openvz.StatusLine(name, &d.Container, d.NodeState))
 }
 
 // patterns are vzlist's filters.

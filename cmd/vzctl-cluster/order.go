@@ -95,7 +95,14 @@ func (a *app) await(ctx context.Context, o *order, name, what string, rule func(
 			return false, err
 		}
 		last = doc
-		return rule(&last.Container)
+		done, err := rule(&last.Container)
+		switch {
+		case err != nil || doc.Status != cluster.ContainerUnknown:
+			return done, err
+		case doc.NodeState == cluster.NodeOffline && !doc.Spec.HA: // else another node takes it over
+			return false, reattach(o.key(), fmt.Sprintf("node %s is offline, so the result of %s is not known", doc.Node, what))
+		}
+		return false, nil
 	})
 	return last, o.lost(ctx, err, what)
 }

@@ -111,6 +111,9 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if d.Spec.DiskInodes != next.DiskInodes {
 		return a.result(d, "container %s was changed; its inodes grew with the image, to %d", cli.Title(&d.Container), d.Spec.DiskInodes)
 	}
+	if d.NodeState != "" && !d.NodeState.Reporting() {
+		return a.result(d, "container %s was changed in the records; node %s does not report, and applies that when it is back", cli.Title(&d.Container), d.Node)
+	}
 	if d.State == cluster.ContainerRunning {
 		if later := append(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields)...); len(later) > 0 {
 			if s.setMode == "restart" {

@@ -44,6 +44,9 @@ func (a *app) show(ctx context.Context, name string) error {
 		return a.document(d)
 	}
 	s, status := d.Spec, d.status()
+	if d.Status == cluster.ContainerUnknown {
+		status += fmt.Sprintf(": node %s does not report; it was %s", d.Node, d.State)
+	}
 	if u := d.Usage; u != nil && u.Counters != nil && u.Counters.RootReadOnly {
 		status += ", but its root is read-only; 'verify' says what to do"
 	}

@@ -134,7 +134,7 @@ func (d *topDoc) print(w io.Writer, most int) error {
 			return known(load(r), func(l cluster.Load) string { return cli.HumanSize(l.NetBps) })
 		}},
 		{Title: "RUNNING", Right: true, Value: func(r nodeDoc) any {
-			if r.Live == nil {
+			if !r.measured() {
 				return ""
 			}
 			return fmt.Sprint(r.Live.Running)
@@ -143,7 +143,7 @@ func (d *topDoc) print(w io.Writer, most int) error {
 	if err := cli.Render(w, nodes, d.Nodes, true); err != nil {
 		return err
 	}
-	rows := slices.DeleteFunc(slices.Clone(d.Containers), func(c containerDoc) bool { return c.State != cluster.ContainerRunning })
+	rows := slices.DeleteFunc(slices.Clone(d.Containers), func(c containerDoc) bool { return c.Status != cluster.ContainerRunning })
 	left := 0
 	if most > 0 && len(rows) > most {
 		rows, left = rows[:most], len(rows)-most

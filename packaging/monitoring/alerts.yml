@@ -25,7 +25,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "Containers that could not be created: {{ $value }}. See 'vzctl-cluster list -a'."
+          summary: "Containers that could not be created or started: {{ $value }}. See 'vzctl-cluster list -a'."
       - alert: VzclusterMigrationStuck
         # A queue in which migrations keep ending is not stuck.
         expr: >-

@@ -79,6 +79,8 @@ type NodeLive struct {
 	Used       *HostUsage    `json:"used,omitempty"` // absent: the agent does not measure its host
 	// Copies are what the node reported to hold, dead copies included: how an operator sees that a container exists once.
 	Copies []CopyInfo `json:"copies,omitempty"`
+	// Silent: it does not report, so its figures are not known, and are zero here.
+	Silent bool `json:"silent,omitempty"`
 }
 
 // CopyInfo names one copy of a container on one node.

@@ -32,6 +32,7 @@ type ContainerSummary struct {
 	CTID   string         `json:"ctid"`
 	Name   string         `json:"name,omitempty"`
 	State  ContainerState `json:"state"`
+	Status ContainerState `json:"status"` // by [Container.Status]
 	Moving bool           `json:"moving,omitempty"`
 }
 

@@ -10,7 +10,7 @@ type Status struct {
 	Rev        uint64         `json:"rev"` // revision of the state that was counted
 	Masters    []Master       `json:"masters"`
 	Nodes      map[string]int `json:"nodes"`      // by state; "cordoned" counts again those that are cordoned
-	Containers map[string]int `json:"containers"` // by state
+	Containers map[string]int `json:"containers"` // by [Container.Status]
 	Migrations int            `json:"migrations"` // open ones
 	Templates  int            `json:"templates"`
 	Version    string         `json:"version"`

@@ -14,8 +14,12 @@ func (m *Master) Counters() iter.Seq2[cluster.Container, *cluster.Counters] {
 			return
 		}
 		seen, _ := t.Registry.Snapshot()
-		for c := range m.store.View().Containers().All() {
-			if counters := seen.Nodes[c.Node].CountersOf(c.CTID); counters != nil && !yield(c, counters.After(c.Counters)) {
+		st, reporting := m.store.View(), map[string]bool{}
+		for n := range st.Nodes().Values() {
+			reporting[n.Name] = n.State.Reporting()
+		}
+		for c := range st.Containers().All() {
+			if counters := seen.Nodes[c.Node].CountersOf(c.CTID); counters != nil && reporting[c.Node] && !yield(c, counters.After(c.Counters)) {
 				return
 			}
 		}

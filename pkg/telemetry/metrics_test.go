@@ -129,6 +129,7 @@ vzcluster_containers{state="destroying"} 0
 vzcluster_containers{state="failed"} 0
 vzcluster_containers{state="running"} 2
 vzcluster_containers{state="stopped"} 0
+vzcluster_containers{state="unknown"} 0
 # HELP vzcluster_nodes Nodes by state. Only the leader has it.
 # TYPE vzcluster_nodes gauge
 vzcluster_nodes{state="offline"} 1

@@ -35,8 +35,12 @@ func (r records) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(leaderDesc, prometheus.GaugeValue, 1)
 	count(ch, nodesDesc, st.Nodes(), func(n *cluster.Node) cluster.NodeState { return n.State },
 		cluster.NodeOnline, cluster.NodeUnknown, cluster.NodeOffline)
-	count(ch, containersDesc, st.Containers(), func(c *cluster.Container) cluster.ContainerState { return c.State },
-		cluster.ContainerCreating, cluster.ContainerStopped, cluster.ContainerRunning, cluster.ContainerDestroying, cluster.ContainerFailed)
+	nodes := map[string]cluster.NodeState{}
+	for n := range st.Nodes().Values() {
+		nodes[n.Name] = n.State
+	}
+	count(ch, containersDesc, st.Containers(), func(c *cluster.Container) cluster.ContainerState { return c.Status(nodes[c.Node]) },
+		cluster.ContainerCreating, cluster.ContainerStopped, cluster.ContainerRunning, cluster.ContainerDestroying, cluster.ContainerFailed, cluster.ContainerUnknown)
 	count(ch, openDesc, st.Migrations(), openPhase,
 		cluster.PhasePending, cluster.PhasePrepare, cluster.PhaseCopy, cluster.PhaseSwitch, cluster.PhaseCommitted, cluster.PhaseDone, cluster.PhaseAborting)
 }

@@ -1520,9 +1520,10 @@ func (x *CreateContainerRequest) GetAlias() string {
 type ContainerResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                            // cluster.Container
-	UsageJson     []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"` // cluster.Usage from the last report; empty if none
-	NodeState     string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"` // cluster.NodeState of its node: unless online, the record says what was last known. Only in lists
-	Frozen        bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                       // a migration has frozen it; presumed during a switchover if its node cannot be asked. Only in lists
+	UsageJson     []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"` // cluster.Usage from the last report; empty if none, or if its node is silent
+	NodeState     string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"` // cluster.NodeState of its node: unless online, the record says what was last known
+	Frozen        bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                       // a migration has frozen it; presumed during a switchover if its node cannot be asked
+	Status        string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                        // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
 	LoadJson      []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`   // cluster.Load over the last minutes; empty if it is not known yet
 	WhyJson       []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`      // cluster.Placement: only of a dry run of CreateContainer
 	unknownFields protoimpl.UnknownFields
@@ -1585,6 +1586,13 @@ func (x *ContainerResponse) GetFrozen() bool {
 		return x.Frozen
 	}
 	return false
+}
+
+func (x *ContainerResponse) GetStatus() string {
+	if x != nil {
+		return x.Status
+	}
+	return ""
 }
 
 func (x *ContainerResponse) GetLoadJson() []byte {
@@ -5248,14 +5256,15 @@ const file_cluster_proto_rawDesc = "" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x14\n" +
 	"\x05count\x18< \x01(\rR\x05count\x12\x14\n" +
-	"\x05alias\x18= \x01(\tR\x05alias\"\xb5\x01\n" +
+	"\x05alias\x18= \x01(\tR\x05alias\"\xcd\x01\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
 	"usage_json\x18\x02 \x01(\fR\tusageJson\x12\x1d\n" +
 	"\n" +
 	"node_state\x18\x03 \x01(\tR\tnodeState\x12\x16\n" +
-	"\x06frozen\x18\x04 \x01(\bR\x06frozen\x12\x1b\n" +
+	"\x06frozen\x18\x04 \x01(\bR\x06frozen\x12\x16\n" +
+	"\x06status\x18\x05 \x01(\tR\x06status\x12\x1b\n" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
 	"\bwhy_json\x18= \x01(\fR\awhyJson\"x\n" +
 	"\x15ListContainersRequest\x12\x12\n" +

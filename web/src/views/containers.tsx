@@ -8,10 +8,10 @@ import { usePoll, useSettled } from "../hooks";
 import { CreateDialog } from "./create";
 
 export function stateOf(c: Container): string {
-  if (c.node_state && c.node_state !== "online") return "unknown";
+  if (c.status === "unknown") return c.status;
   if (c.migration) return c.frozen ? "frozen" : "migrating";
   if (c.task?.open) return c.task.kind;
-  return c.suspended && c.state === "stopped" ? "suspended" : c.state;
+  return c.suspended && c.status === "stopped" ? "suspended" : c.status;
 }
 
 export const ContainersView = () => (
@@ -49,7 +49,11 @@ export function ContainerList({ node, actions }: { node?: string; actions?: Comp
           columns={{
             Name: (c) => <ContainerLink of={c} />,
             CTID: (c) => c.ctid,
-            State: (c) => <Badge state={stateOf(c)} />,
+            State: (c) => (
+              <>
+                <Badge state={stateOf(c)} /> {c.status === "failed" && <small>{c.reason}</small>}
+              </>
+            ),
             ...(node ? {} : { Node: (c) => <NodeLink name={c.node} />, Template: (c) => c.spec.template }),
             Addresses: (c) => c.spec.net.addresses?.join(", "),
             CPUs: (c) => `${c.load ? `${cpus(c.load.cpu_milli)} of ` : ""}${cpus(c.spec.resources.cpu_milli)}`,
@@ -58,7 +62,7 @@ export function ContainerList({ node, actions }: { node?: string; actions?: Comp
                 label=""
                 value={c.usage?.memory_bytes ?? 0}
                 of={c.spec.resources.memory_bytes}
-                text={bytes(c.usage?.memory_bytes ?? 0)}
+                text={c.usage ? bytes(c.usage.memory_bytes) : "–"}
               />
             ),
           }}

@@ -12,6 +12,7 @@ export function NodeView({ name }: { name: string }) {
   if (!node) return <Pending error={error} />;
   const { capacity, features } = node.info;
   const load = node.live?.load;
+  const memory = load?.memory_bytes ?? node.live?.used?.memory_bytes;
   const labels = Object.entries(node.labels ?? {}).map(([key, value]) => `${key}=${value}`);
   return (
     <>
@@ -45,7 +46,7 @@ export function NodeView({ name }: { name: string }) {
         <div>
           <Card title="Host">
             <Meter label="CPU" value={load?.cpu_milli ?? 0} of={capacity.cpu_milli} text={load ? undefined : "–"} />
-            <Meter label="Memory" value={load?.memory_bytes ?? node.live?.used?.memory_bytes ?? 0} of={capacity.memory_bytes} />
+            <Meter label="Memory" value={memory ?? 0} of={capacity.memory_bytes} text={memory === undefined ? "–" : undefined} />
             <Facts
               of={{
                 Cordoned: node.cordon_reason,

@@ -120,7 +120,7 @@ function NodeTile({ node }: { node: Schema["NodeSummary"] }) {
       <NodeMeters node={node} />
       <div class="chips">
         {shown.map((c) => {
-          const state = c.moving ? "moving" : node.state === "online" ? c.state : "unknown";
+          const state = c.moving ? "moving" : c.status;
           return (
             <a key={c.ctid} class={`chip ${toneOf(state)}`} href={`#/containers/${c.ctid}`} title={`${c.ctid}: ${state}`}>
               {c.name || c.ctid}

@@ -37,10 +37,10 @@ var fields = slices.Concat(
 		words("nameserver", "NAMESERVER", func(c container) []string { return c.Spec.Net.Nameserver }),
 		words("searchdomain", "SEARCHDOMAIN", func(c container) []string { return c.Spec.Net.Search }),
 		text("status", "STATUS", -9, func(c container) string {
-			if c.IsSuspended() && !c.running() {
+			if c.IsSuspended() && c.status() == cluster.ContainerStopped {
 				return "suspended"
 			}
-			return string(c.State)
+			return string(c.status())
 		}),
 	},
 	beancounterFields("numproc", "NPROC", 1, func(c container) (cluster.Counter, uint64) {

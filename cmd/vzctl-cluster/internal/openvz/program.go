@@ -62,10 +62,14 @@ func (p *Program) query(into any, args ...string) error {
 // container is what list and show print.
 type container struct {
 	cluster.Container
-	Usage *cluster.Usage `json:"usage"`
+	NodeState cluster.NodeState `json:"node_state"`
+	Usage     *cluster.Usage    `json:"usage"`
 }
 
+// running also holds for one that ran when its node fell silent.
 func (c container) running() bool { return c.State == cluster.ContainerRunning }
+
+func (c container) status() cluster.ContainerState { return c.Status(c.NodeState) }
 
 // find returns a container; found is false if there is none.
 func (p *Program) find(name string) (c container, found bool, err error) {
@@ -76,10 +80,12 @@ func (p *Program) find(name string) (c container, found bool, err error) {
 }
 
 // StatusLine is what vzctl status prints. c is nil for a container that does not exist.
-func StatusLine(name string, c *cluster.Container) string {
+func StatusLine(name string, c *cluster.Container, node cluster.NodeState) string {
 	switch {
 	case c == nil:
 		return "CTID " + name + " deleted unmounted down"
+	case c.Status(node) == cluster.ContainerUnknown:
+		return "CTID " + c.CTID + " exist unknown unknown"
 	case c.State == cluster.ContainerRunning:
 		return "CTID " + c.CTID + " exist mounted running"
 	case c.IsSuspended():

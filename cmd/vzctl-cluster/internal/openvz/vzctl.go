@@ -190,7 +190,7 @@ func (x *call) status() error {
 	if c.CTID == "" {
 		c = nil
 	}
-	_, err := fmt.Fprintln(x.Stdout, cli.Line(StatusLine(x.name, c)))
+	_, err := fmt.Fprintln(x.Stdout, cli.Line(StatusLine(x.name, c, x.c.NodeState)))
 	return err
 }
 
@@ -280,7 +280,7 @@ done
 exit 1`
 
 func (x *call) start() error {
-	if x.verb == "start" && x.c.running() {
+	if x.verb == "start" && x.c.status() == cluster.ContainerRunning {
 		return failf(exitRunning, "Container is already running")
 	}
 	cutFlag(&x.args, "--force") // to vzctl-cluster's restart it would mean --fast
@@ -303,7 +303,7 @@ func (x *call) stop() error {
 }
 
 func (x *call) destroy() error {
-	if x.c.running() && !x.has("--force") {
+	if x.c.status() == cluster.ContainerRunning && !x.has("--force") {
 		return failf(exitRunning, "Container is currently running. Stop it first.")
 	}
 	return x.do("destroy --yes", "Container private area was destroyed")
@@ -338,7 +338,7 @@ func (x *call) suspend() error {
 }
 
 func (x *call) resume() error {
-	if x.c.running() {
+	if x.c.status() == cluster.ContainerRunning {
 		return failf(exitRunning, "Container is already running")
 	}
 	return x.do("resume", "Restoring completed successfully")

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -60,6 +59,14 @@ func reachable(tx *store.Tx, c cluster.Container) error {
 	return nil
 }
 
+// known refuses to answer from the record while the container's node is silent.
+func known(tx *store.Tx, c cluster.Container) error {
+	if n, _ := tx.Nodes().Get(c.Node); c.Status(n.State) == cluster.ContainerUnknown {
+		return rpcerr.RefuseForNow("container %s: its node %s is silent, so it is not known whether it runs; retry when the node is online", record.Label(c), c.Node)
+	}
+	return nil
+}
+
 // StartContainer implements the Cluster service. Starting what runs changes nothing.
 func (s *Server) StartContainer(ctx context.Context, r *vzpb.ContainerOpRequest) (*vzpb.ContainerResponse, error) {
 	return s.change(ctx, "StartContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
@@ -67,7 +74,7 @@ func (s *Server) StartContainer(ctx context.Context, r *vzpb.ContainerOpRequest)
 			return err
 		}
 		if c.Want == cluster.WantRunning && c.Failed != c.RunGen {
-			return nil // it runs, or the order is under way
+			return cmp.Or(reachable(tx, *c), known(tx, *c)) // it runs, or the order is under way
 		}
 		if err := reachable(tx, *c); err != nil {
 			return err
@@ -98,9 +105,15 @@ func (s *Server) StopContainer(ctx context.Context, r *vzpb.ContainerOpRequest) 
 			c.Suspended = cluster.Snapshot{}
 		}
 		if c.Want == cluster.WantStopped && (c.State != cluster.ContainerRunning || (c.Failed != c.RunGen && (c.Force || !r.Force))) {
-			return nil // it is stopped, or the order is under way
+			if c.State == cluster.ContainerRunning {
+				return reachable(tx, *c) // the order is under way
+			}
+			return nil
 		}
 		if err := reachable(tx, *c); err != nil {
+			return err
+		}
+		if err := known(tx, *c); err != nil && c.State == cluster.ContainerStopped { // the record would pass for the result
 			return err
 		}
 		record.OrderStop(c, r.Force, timeout)
@@ -115,6 +128,9 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 			return nil
 		}
 		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {
+			if n, _ := tx.Nodes().Get(c.Node); c.Status(n.State) == cluster.ContainerUnknown {
+				return rpcerr.Refuse("container %s: it may be running, its node %s does not report; destroy it with --force", record.Label(*c), c.Node)
+			}
 			return rpcerr.Refuse("container %s: it is running; stop it first, or destroy it with --force", record.Label(*c))
 		}
 		if n, _ := tx.Nodes().Get(c.Node); c.Spec.Storage != "" && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&
@@ -141,22 +157,11 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 	if err != nil {
 		return nil, err
 	}
-	out := &vzpb.ListContainersResponse{}
+	out, now := &vzpb.ListContainersResponse{}, s.present(st, seen)
 	add := func(c cluster.Container) error {
-		one, err := containerResponse(c, seen)
+		one, err := now.container(c)
 		if err != nil {
 			return err
-		}
-		one.Frozen = migration.Frozen(st, c, seen)
-		if n, ok := st.Nodes().Get(c.Node); ok {
-			one.NodeState = string(n.State)
-		}
-		if t := s.term.Load(); t != nil {
-			if l, ok := t.Meter.Container(c.CTID); ok {
-				if one.LoadJson, err = record.Encode(l); err != nil {
-					return err
-				}
-			}
 		}
 		out.Containers = append(out.Containers, one)
 		return nil
@@ -177,7 +182,7 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 	}
 	page := newPager(r.Page)
 	for c := range st.Containers().Where(func(c *cluster.Container) bool {
-		return (r.Node == "" || c.Node == r.Node) && words.container(c) && page.take(c.CTID)
+		return (r.Node == "" || c.Node == r.Node) && words.container(c, now.status(c)) && page.take(c.CTID)
 	}) {
 		if err := add(c); err != nil {
 			return nil, err
@@ -192,7 +197,7 @@ func containerResponse(c cluster.Container, seen session.Snapshot) (*vzpb.Contai
 	if err != nil {
 		return nil, err
 	}
-	out := &vzpb.ContainerResponse{Json: b}
+	out := &vzpb.ContainerResponse{Json: b, Status: string(c.Status(""))}
 	if u := seen.UsageOf(c); u != nil {
 		if out.UsageJson, err = record.Encode(u); err != nil {
 			return nil, err

@@ -102,7 +102,7 @@ func (s *Server) containerNow(st *store.State, ctid string) (*vzpb.ContainerResp
 	if t := s.term.Load(); t != nil {
 		seen = t.Registry.Of(c.Node)
 	}
-	return containerResponse(c, seen)
+	return s.present(st, seen).container(c)
 }
 
 func (s *Server) create(ctx context.Context, c *provision.Call) error {

@@ -49,5 +49,5 @@ func (s *Server) LabelNode(ctx context.Context, r *vzpb.LabelNodeRequest) (*vzpb
 	if t := s.term.Load(); t != nil {
 		seen = t.Registry.Of(n.Name)
 	}
-	return s.nodeResponse(n, seen)
+	return s.nodeResponse(n, s.present(st, seen))
 }

@@ -176,12 +176,12 @@ func (s *Server) WatchContainer(r *vzpb.WatchContainerRequest, stream grpc.Serve
 		if !ok {
 			return true, rpcerr.UnknownContainer(r.Name)
 		}
-		out, err := containerResponse(c, seen)
+		out, err := s.present(st, seen).container(c)
 		if err != nil {
 			return true, err
 		}
-		if string(out.Json) != *sent {
-			*sent = string(out.Json)
+		if now := string(out.Json) + out.NodeState; now != *sent {
+			*sent = now
 			err = within(stream.Context(), func() error { return stream.Send(out) })
 		}
 		return false, err

@@ -22,7 +22,7 @@ func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb
 	out := &vzpb.ListNodesResponse{}
 	page := newPager(r.Page)
 	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return (r.Name == "" || n.Name == r.Name) && page.take(n.Name) }) {
-		one, err := s.nodeResponse(n, seen)
+		one, err := s.nodeResponse(n, s.present(st, seen))
 		if err != nil {
 			return nil, err
 		}
@@ -35,18 +35,13 @@ func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb
 	return out, nil
 }
 
-func (s *Server) nodeResponse(n cluster.Node, seen session.Snapshot) (*vzpb.NodeResponse, error) {
+func (s *Server) nodeResponse(n cluster.Node, p present) (*vzpb.NodeResponse, error) {
 	b, err := record.Encode(n)
 	if err != nil {
 		return nil, err
 	}
 	out := &vzpb.NodeResponse{Json: b}
-	if l := seen.LiveOf(n.Name, time.Now(), s.cfg.Leases.Lease); l != nil {
-		if t := s.term.Load(); t != nil {
-			if known, ok := t.Meter.Host(n.Name); ok {
-				l.Load = &known
-			}
-		}
+	if l := p.live(n.Name, time.Now()); l != nil {
 		if out.LiveJson, err = record.Encode(l); err != nil {
 			return nil, err
 		}
@@ -92,5 +87,5 @@ func (s *Server) CordonNode(ctx context.Context, r *vzpb.CordonNodeRequest) (*vz
 	if t := s.term.Load(); t != nil {
 		seen = t.Registry.Of(n.Name)
 	}
-	return s.nodeResponse(n, seen)
+	return s.nodeResponse(n, s.present(st, seen))
 }

@@ -26,16 +26,12 @@ func (s *Server) Overview(ctx context.Context, r *vzpb.OverviewRequest) (*vzpb.O
 	if err != nil {
 		return nil, err
 	}
-	t, err := s.leader()
-	if err != nil {
-		return nil, err
-	}
 	st, seen, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
 	out := cluster.Overview{Status: s.status(st), Nodes: []cluster.NodeSummary{}, Moves: openMoves(st, seen)}
-	all := summarizeNodes(st)
+	all, now := summarizeNodes(st), s.present(st, seen)
 	for n := range st.Nodes().Values() {
 		sum := all[n.Name]
 		if n.State == cluster.NodeOnline {
@@ -49,9 +45,7 @@ func (s *Server) Overview(ctx context.Context, r *vzpb.OverviewRequest) (*vzpb.O
 	out.Matching = len(out.Nodes)
 	out.Nodes = out.Nodes[:min(out.Matching, int(min(cmp.Or(r.Limit, overviewNodes), maxPage)))]
 	for i := range out.Nodes {
-		if l, ok := t.Meter.Host(out.Nodes[i].Name); ok {
-			out.Nodes[i].Load = &l
-		}
+		out.Nodes[i].Load = now.hostLoad(out.Nodes[i].Name)
 	}
 	b, err := record.Encode(out)
 	return &vzpb.OverviewResponse{Json: b}, err
@@ -69,11 +63,12 @@ func summarizeNodes(st *store.State) map[string]*cluster.NodeSummary {
 			continue
 		}
 		n.Reserved = n.Reserved.Add(c.Spec.Resources)
-		if c.State == cluster.ContainerRunning {
+		status := c.Status(n.State)
+		if status == cluster.ContainerRunning {
 			n.Running++
 		}
 		if n.Total++; n.Total <= overviewContainers {
-			n.Containers = append(n.Containers, cluster.ContainerSummary{CTID: c.CTID, Name: c.Name, State: c.State, Moving: c.Migration != ""})
+			n.Containers = append(n.Containers, cluster.ContainerSummary{CTID: c.CTID, Name: c.Name, State: c.State, Status: status, Moving: c.Migration != ""})
 		}
 	}
 	return all

@@ -27,8 +27,8 @@ func (s search) in(texts []string) bool {
 	return true
 }
 
-func (s search) container(c *cluster.Container) bool {
-	return len(s) == 0 || s.in(append([]string{c.CTID, c.Name, c.Spec.Hostname, c.Node, string(c.State), c.Spec.Template}, c.Spec.Net.Addresses...))
+func (s search) container(c *cluster.Container, status cluster.ContainerState) bool {
+	return len(s) == 0 || s.in(append([]string{c.CTID, c.Name, c.Spec.Hostname, c.Node, string(status), c.Spec.Template}, c.Spec.Net.Addresses...))
 }
 
 func (s search) node(n *cluster.Node) bool {

@@ -63,8 +63,9 @@ func (s *Server) status(st *store.State) cluster.Status {
 			out.Nodes["cordoned"]++
 		}
 	}
+	now := s.present(st, session.Snapshot{})
 	for c := range st.Containers().All() {
-		out.Containers[string(c.State)]++
+		out.Containers[string(now.status(&c))]++
 	}
 	for m := range st.Migrations().All() {
 		if !m.Closed {

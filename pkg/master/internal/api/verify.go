@@ -37,8 +37,9 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 	out := verify.Snapshot{Now: now, Since: seen.Since, Masters: peers.WithEnrolled(s.peers.List(ctx, st), st), Gone: map[string]cluster.Gone{}}
 	meta, _ := st.Meta()
 	out.Cluster = meta.ClusterID
+	p := s.present(st, seen)
 	for n := range st.Nodes().All() {
-		one := verify.Node{Node: n, Live: seen.LiveOf(n.Name, now, s.cfg.Leases.Lease)}
+		one := verify.Node{Node: n, Live: p.live(n.Name, now)}
 		if g, ok := s.peers.GossipOf(identity.Node, n.Name); ok {
 			one.Gossip = &g
 		}
@@ -46,7 +47,7 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 	}
 	out.Counters = map[string]*cluster.Counters{}
 	for c := range st.Containers().All() {
-		out.Counters[c.CTID] = seen.Nodes[c.Node].CountersOf(c.CTID)
+		out.Counters[c.CTID] = p.counters(c)
 		out.Containers = append(out.Containers, c)
 	}
 	for mig := range st.Migrations().All() {

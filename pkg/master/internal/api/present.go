@@ -1,0 +1,88 @@
+package api
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// present answers how containers and nodes are now. What a silent node reported last is left out. It serves one request.
+type present struct {
+	s     *Server
+	st    *store.State
+	seen  session.Snapshot
+	nodes map[string]cluster.NodeState // those that were looked up
+}
+
+func (s *Server) present(st *store.State, seen session.Snapshot) present {
+	return present{s, st, seen, map[string]cluster.NodeState{}}
+}
+
+func (p present) nodeState(name string) cluster.NodeState {
+	state, ok := p.nodes[name]
+	if !ok {
+		n, _ := p.st.Nodes().Get(name)
+		state = cmp.Or(n.State, cluster.NodeOffline)
+		p.nodes[name] = state
+	}
+	return state
+}
+
+func (p present) status(c *cluster.Container) cluster.ContainerState {
+	return c.Status(p.nodeState(c.Node))
+}
+
+func (p present) container(c cluster.Container) (*vzpb.ContainerResponse, error) {
+	node, seen := p.nodeState(c.Node), p.seen
+	if !node.Reporting() {
+		seen = session.Snapshot{}
+	}
+	out, err := containerResponse(c, seen)
+	if err != nil || c.Node == "" {
+		return out, err
+	}
+	out.NodeState, out.Status, out.Frozen = string(node), string(c.Status(node)), migration.Frozen(p.st, c, p.seen)
+	if t := p.s.term.Load(); t != nil && node.Reporting() {
+		if l, ok := t.Meter.Container(c.CTID); ok {
+			out.LoadJson, err = record.Encode(l)
+		}
+	}
+	return out, err
+}
+
+// counters are nil if the container's node reports none.
+func (p present) counters(c cluster.Container) *cluster.Counters {
+	if !p.nodeState(c.Node).Reporting() {
+		return nil
+	}
+	return p.seen.Nodes[c.Node].CountersOf(c.CTID)
+}
+
+// hostLoad is nil if it is not known.
+func (p present) hostLoad(node string) *cluster.Load {
+	if t := p.s.term.Load(); t != nil && p.nodeState(node).Reporting() {
+		if l, ok := t.Meter.Host(node); ok {
+			return &l
+		}
+	}
+	return nil
+}
+
+// live is nil if the node has not reported to this leader.
+func (p present) live(node string, now time.Time) *cluster.NodeLive {
+	l := p.seen.LiveOf(node, now, p.s.cfg.Leases.Lease)
+	switch {
+	case l == nil:
+	case p.nodeState(node).Reporting():
+		l.Load = p.hostLoad(node)
+	default:
+		*l = l.Silenced()
+	}
+	return l
+}
