@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -18,7 +19,7 @@ func (a *app) createCommand() *cobra.Command {
 	var o order
 	s := specFlags{spec: cluster.Spec{OnBoot: true}} // a node's reboot must not lose a service silently
 	var on string
-	var start bool
+	var start, noAddress bool
 	var count uint64
 	cmd := &cobra.Command{
 		Use:   "create CTID|NAME --ostemplate TEMPLATE [parameters]",
@@ -26,7 +27,8 @@ func (a *app) createCommand() *cobra.Command {
 		Long: fmt.Sprintf(`make a container, stopped unless --start. A number is taken as its CTID (from %d); with a name the cluster picks a free CTID.
 Without --on the cluster places it where that keeps the nodes most evenly loaded. What is not given is --cpus 1 --ram 512M --diskspace 2G
 --onboot yes. With --dry-run it tells which nodes could take it and why others can't. --count N makes NAME-1 to NAME-N, and is refused unless all
-of them fit. The cluster finishes the batch even if this command ends: see 'job list'.`, cluster.MinCTID),
+of them fit. The cluster finishes the batch even if this command ends: see 'job list'.
+Without --network and --bridge it joins the network that 'network default' shows, and without --ipadd it takes an address there.`, cluster.MinCTID),
 		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
 		Args:    operands("CTID|NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -40,6 +42,9 @@ of them fit. The cluster finishes the batch even if this command ends: see 'job 
 				return err
 			}
 			a.warnZeros(&s)
+			if err := a.declineDefaults(cmd.Context(), &s, noAddress); err != nil {
+				return err
+			}
 			if cmd.Flags().Changed("count") {
 				return a.createMany(cmd.Context(), &o, &s, args[0], on, start, int(count))
 			}
@@ -51,6 +56,8 @@ of them fit. The cluster finishes the batch even if this command ends: see 'job 
 	s.registerCreate(f)
 	f.StringVar(&on, "on", "", "the `NODE` to make it on")
 	f.BoolVar(&start, "start", false, "start it, too")
+	f.BoolVar(&noAddress, "no-address", false, "take no address from the pool of the network that 'network default' shows")
+	cmd.MarkFlagsMutuallyExclusive("no-address", "ipadd")
 	f.Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, at most 10,000, called NAME-1, NAME-2 and so on")
 	o.registerWait(f, orderWait)
 	for _, single := range []string{"name", "userpasswd", "ssh-key"} {
@@ -124,6 +131,9 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 			return partly(err, made+" but not started", o.op)
 		}
 		begun, result = "start", "was made and runs on "+d.Node
+	}
+	if len(s.add) == 0 && len(d.Spec.Net.Addresses) > 0 {
+		result += " with " + strings.Join(d.Spec.Net.Addresses, " ")
 	}
 	if err := a.setLogins(ctx, d, &s.logins); err != nil {
 		return partly(err, made+", but its logins were not set", o.key())

@@ -25,6 +25,7 @@ const networkStandard = "name,driver,subnets,nodes,containers"
 func (a *app) networkCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "network", Short: "bridged, routed and overlay networks for containers", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.networkCreateCommand(), a.networkListCommand(), a.networkShowCommand(), a.networkSetCommand(), a.networkRemoveCommand())
+	cmd.AddCommand(a.networkDefaultCommand())
 	return cmd
 }
 

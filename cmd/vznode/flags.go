@@ -41,7 +41,7 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	fs.StringSliceVar(&f.gossip.Allow, "gossip-allow", nil, "networks that members of the gossip may be in, as 10.0.0.0/8,... (default: any)")
 	fs.StringVar(&f.node.DataDir, "data-dir", "/vz", "where containers, templates and logs are kept")
 	fs.StringVar(&f.node.RunDir, "run-dir", "/run/vzcluster", "state that must not survive a boot; a tmpfs is mounted there if it is empty, since memory images pass through it")
-	fs.StringVar(&f.container.Bridge, "bridge", "vzbr0", "bridge that containers are attached to")
+	fs.StringVar(&f.container.Bridge, "bridge", "vzbr0", "bridge of containers outside created networks; none: there is no such bridge")
 	fs.StringVar(&f.container.Gateway, "gateway", "", "default route of containers that name none")
 	fs.BoolVar(&f.container.NoAddressProbe, "no-address-probe", false, "do not ask by ARP and NDP whether a container's new address is in use: for a LAN whose router answers for all")
 	fs.StringSliceVar(&f.container.Nameservers, "nameserver", nil, "name servers of containers that name none")

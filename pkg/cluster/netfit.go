@@ -25,6 +25,9 @@ type HostNet struct {
 // NoBridge stands for the default bridge of a node whose containers are all in created networks.
 const NoBridge = "none"
 
+// SettingNewContainers is the name of the setting that has the Network of containers which are created without one. Since [Format5].
+const SettingNewContainers = "new-containers"
+
 // MaxBridges bounds [HostNet.Bridges]. A list of that length may be incomplete.
 const MaxBridges = 256
 

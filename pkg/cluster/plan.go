@@ -83,6 +83,8 @@ type Setting struct {
 	Changed   time.Time       `json:"changed"`
 
 	AntiSpoofing bool `json:"anti_spoofing,omitempty"` // see [SettingDefaultNetwork]
+
+	Network string `json:"network,omitempty"` // see [SettingNewContainers]
 }
 
 // SettingRebalance is the name of the setting that has [Rebalance].

@@ -715,6 +715,138 @@ func (x *DefaultLayout) GetLayout() string {
 	return ""
 }
 
+type GetDefaultNetworkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetDefaultNetworkRequest) Reset() {
+	*x = GetDefaultNetworkRequest{}
+	mi := &file_cluster_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetDefaultNetworkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetDefaultNetworkRequest) ProtoMessage() {}
+
+func (x *GetDefaultNetworkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetDefaultNetworkRequest.ProtoReflect.Descriptor instead.
+func (*GetDefaultNetworkRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{13}
+}
+
+type SetDefaultNetworkRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetDefaultNetworkRequest) Reset() {
+	*x = SetDefaultNetworkRequest{}
+	mi := &file_cluster_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetDefaultNetworkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetDefaultNetworkRequest) ProtoMessage() {}
+
+func (x *SetDefaultNetworkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetDefaultNetworkRequest.ProtoReflect.Descriptor instead.
+func (*SetDefaultNetworkRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *SetDefaultNetworkRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *SetDefaultNetworkRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+type DefaultNetwork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DefaultNetwork) Reset() {
+	*x = DefaultNetwork{}
+	mi := &file_cluster_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DefaultNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DefaultNetwork) ProtoMessage() {}
+
+func (x *DefaultNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DefaultNetwork.ProtoReflect.Descriptor instead.
+func (*DefaultNetwork) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *DefaultNetwork) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
 type WatchEventsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	After         uint64                 `protobuf:"varint,1,opt,name=after,proto3" json:"after,omitempty"`
@@ -724,7 +856,7 @@ type WatchEventsRequest struct {
 
 func (x *WatchEventsRequest) Reset() {
 	*x = WatchEventsRequest{}
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -736,7 +868,7 @@ func (x *WatchEventsRequest) String() string {
 func (*WatchEventsRequest) ProtoMessage() {}
 
 func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[13]
+	mi := &file_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -749,7 +881,7 @@ func (x *WatchEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsRequest.ProtoReflect.Descriptor instead.
 func (*WatchEventsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{13}
+	return file_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *WatchEventsRequest) GetAfter() uint64 {
@@ -770,7 +902,7 @@ type WatchEventsResponse struct {
 
 func (x *WatchEventsResponse) Reset() {
 	*x = WatchEventsResponse{}
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +914,7 @@ func (x *WatchEventsResponse) String() string {
 func (*WatchEventsResponse) ProtoMessage() {}
 
 func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[14]
+	mi := &file_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +927,7 @@ func (x *WatchEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchEventsResponse.ProtoReflect.Descriptor instead.
 func (*WatchEventsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{14}
+	return file_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchEventsResponse) GetJson() []byte {
@@ -827,7 +959,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +971,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[15]
+	mi := &file_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +984,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{15}
+	return file_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type StatusResponse struct {
@@ -864,7 +996,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -876,7 +1008,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[16]
+	mi := &file_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -889,7 +1021,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{16}
+	return file_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *StatusResponse) GetJson() []byte {
@@ -909,7 +1041,7 @@ type ListNodesRequest struct {
 
 func (x *ListNodesRequest) Reset() {
 	*x = ListNodesRequest{}
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +1053,7 @@ func (x *ListNodesRequest) String() string {
 func (*ListNodesRequest) ProtoMessage() {}
 
 func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[17]
+	mi := &file_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1066,7 @@ func (x *ListNodesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesRequest.ProtoReflect.Descriptor instead.
 func (*ListNodesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{17}
+	return file_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ListNodesRequest) GetName() string {
@@ -961,7 +1093,7 @@ type ListNodesResponse struct {
 
 func (x *ListNodesResponse) Reset() {
 	*x = ListNodesResponse{}
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -973,7 +1105,7 @@ func (x *ListNodesResponse) String() string {
 func (*ListNodesResponse) ProtoMessage() {}
 
 func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[18]
+	mi := &file_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -986,7 +1118,7 @@ func (x *ListNodesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNodesResponse.ProtoReflect.Descriptor instead.
 func (*ListNodesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{18}
+	return file_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ListNodesResponse) GetNodes() []*NodeResponse {
@@ -1014,7 +1146,7 @@ type NodeResponse struct {
 
 func (x *NodeResponse) Reset() {
 	*x = NodeResponse{}
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1026,7 +1158,7 @@ func (x *NodeResponse) String() string {
 func (*NodeResponse) ProtoMessage() {}
 
 func (x *NodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[19]
+	mi := &file_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1039,7 +1171,7 @@ func (x *NodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeResponse.ProtoReflect.Descriptor instead.
 func (*NodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{19}
+	return file_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NodeResponse) GetJson() []byte {
@@ -1075,7 +1207,7 @@ type CordonNodeRequest struct {
 
 func (x *CordonNodeRequest) Reset() {
 	*x = CordonNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[20]
+	mi := &file_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1219,7 @@ func (x *CordonNodeRequest) String() string {
 func (*CordonNodeRequest) ProtoMessage() {}
 
 func (x *CordonNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[20]
+	mi := &file_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1232,7 @@ func (x *CordonNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CordonNodeRequest.ProtoReflect.Descriptor instead.
 func (*CordonNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{20}
+	return file_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CordonNodeRequest) GetOpKey() string {
@@ -1139,7 +1271,7 @@ type ListTemplatesRequest struct {
 
 func (x *ListTemplatesRequest) Reset() {
 	*x = ListTemplatesRequest{}
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1151,7 +1283,7 @@ func (x *ListTemplatesRequest) String() string {
 func (*ListTemplatesRequest) ProtoMessage() {}
 
 func (x *ListTemplatesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[21]
+	mi := &file_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1164,7 +1296,7 @@ func (x *ListTemplatesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTemplatesRequest.ProtoReflect.Descriptor instead.
 func (*ListTemplatesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{21}
+	return file_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type ListTemplatesResponse struct {
@@ -1176,7 +1308,7 @@ type ListTemplatesResponse struct {
 
 func (x *ListTemplatesResponse) Reset() {
 	*x = ListTemplatesResponse{}
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1320,7 @@ func (x *ListTemplatesResponse) String() string {
 func (*ListTemplatesResponse) ProtoMessage() {}
 
 func (x *ListTemplatesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[22]
+	mi := &file_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1333,7 @@ func (x *ListTemplatesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTemplatesResponse.ProtoReflect.Descriptor instead.
 func (*ListTemplatesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{22}
+	return file_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ListTemplatesResponse) GetTemplates() []*TemplateResponse {
@@ -1220,7 +1352,7 @@ type TemplateResponse struct {
 
 func (x *TemplateResponse) Reset() {
 	*x = TemplateResponse{}
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1232,7 +1364,7 @@ func (x *TemplateResponse) String() string {
 func (*TemplateResponse) ProtoMessage() {}
 
 func (x *TemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[23]
+	mi := &file_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1245,7 +1377,7 @@ func (x *TemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateResponse.ProtoReflect.Descriptor instead.
 func (*TemplateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{23}
+	return file_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TemplateResponse) GetJson() []byte {
@@ -1265,7 +1397,7 @@ type RemoveTemplateRequest struct {
 
 func (x *RemoveTemplateRequest) Reset() {
 	*x = RemoveTemplateRequest{}
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1277,7 +1409,7 @@ func (x *RemoveTemplateRequest) String() string {
 func (*RemoveTemplateRequest) ProtoMessage() {}
 
 func (x *RemoveTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[24]
+	mi := &file_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1290,7 +1422,7 @@ func (x *RemoveTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTemplateRequest.ProtoReflect.Descriptor instead.
 func (*RemoveTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{24}
+	return file_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveTemplateRequest) GetOpKey() string {
@@ -1315,7 +1447,7 @@ type RemoveTemplateResponse struct {
 
 func (x *RemoveTemplateResponse) Reset() {
 	*x = RemoveTemplateResponse{}
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1459,7 @@ func (x *RemoveTemplateResponse) String() string {
 func (*RemoveTemplateResponse) ProtoMessage() {}
 
 func (x *RemoveTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[25]
+	mi := &file_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1472,7 @@ func (x *RemoveTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveTemplateResponse.ProtoReflect.Descriptor instead.
 func (*RemoveTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{25}
+	return file_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 type ImportTemplateRequest struct {
@@ -1356,7 +1488,7 @@ type ImportTemplateRequest struct {
 
 func (x *ImportTemplateRequest) Reset() {
 	*x = ImportTemplateRequest{}
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1500,7 @@ func (x *ImportTemplateRequest) String() string {
 func (*ImportTemplateRequest) ProtoMessage() {}
 
 func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[26]
+	mi := &file_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1513,7 @@ func (x *ImportTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{26}
+	return file_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ImportTemplateRequest) GetPart() isImportTemplateRequest_Part {
@@ -1440,7 +1572,7 @@ type CreateContainerRequest struct {
 
 func (x *CreateContainerRequest) Reset() {
 	*x = CreateContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1452,7 +1584,7 @@ func (x *CreateContainerRequest) String() string {
 func (*CreateContainerRequest) ProtoMessage() {}
 
 func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[27]
+	mi := &file_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1465,7 +1597,7 @@ func (x *CreateContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateContainerRequest.ProtoReflect.Descriptor instead.
 func (*CreateContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{27}
+	return file_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *CreateContainerRequest) GetOpKey() string {
@@ -1532,7 +1664,7 @@ type ContainerResponse struct {
 
 func (x *ContainerResponse) Reset() {
 	*x = ContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1544,7 +1676,7 @@ func (x *ContainerResponse) String() string {
 func (*ContainerResponse) ProtoMessage() {}
 
 func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[28]
+	mi := &file_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1557,7 +1689,7 @@ func (x *ContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerResponse.ProtoReflect.Descriptor instead.
 func (*ContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{28}
+	return file_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ContainerResponse) GetJson() []byte {
@@ -1621,7 +1753,7 @@ type ListContainersRequest struct {
 
 func (x *ListContainersRequest) Reset() {
 	*x = ListContainersRequest{}
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1633,7 +1765,7 @@ func (x *ListContainersRequest) String() string {
 func (*ListContainersRequest) ProtoMessage() {}
 
 func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[29]
+	mi := &file_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1646,7 +1778,7 @@ func (x *ListContainersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersRequest.ProtoReflect.Descriptor instead.
 func (*ListContainersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{29}
+	return file_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *ListContainersRequest) GetName() string {
@@ -1687,7 +1819,7 @@ type ListContainersResponse struct {
 
 func (x *ListContainersResponse) Reset() {
 	*x = ListContainersResponse{}
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1699,7 +1831,7 @@ func (x *ListContainersResponse) String() string {
 func (*ListContainersResponse) ProtoMessage() {}
 
 func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[30]
+	mi := &file_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1712,7 +1844,7 @@ func (x *ListContainersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListContainersResponse.ProtoReflect.Descriptor instead.
 func (*ListContainersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{30}
+	return file_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ListContainersResponse) GetContainers() []*ContainerResponse {
@@ -1738,7 +1870,7 @@ type WatchContainerRequest struct {
 
 func (x *WatchContainerRequest) Reset() {
 	*x = WatchContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1750,7 +1882,7 @@ func (x *WatchContainerRequest) String() string {
 func (*WatchContainerRequest) ProtoMessage() {}
 
 func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[31]
+	mi := &file_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1763,7 +1895,7 @@ func (x *WatchContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchContainerRequest.ProtoReflect.Descriptor instead.
 func (*WatchContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{31}
+	return file_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchContainerRequest) GetName() string {
@@ -1787,7 +1919,7 @@ type SetContainerRequest struct {
 
 func (x *SetContainerRequest) Reset() {
 	*x = SetContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1931,7 @@ func (x *SetContainerRequest) String() string {
 func (*SetContainerRequest) ProtoMessage() {}
 
 func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[32]
+	mi := &file_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1944,7 @@ func (x *SetContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetContainerRequest.ProtoReflect.Descriptor instead.
 func (*SetContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{32}
+	return file_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SetContainerRequest) GetOpKey() string {
@@ -1869,7 +2001,7 @@ type ListEdit struct {
 
 func (x *ListEdit) Reset() {
 	*x = ListEdit{}
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1881,7 +2013,7 @@ func (x *ListEdit) String() string {
 func (*ListEdit) ProtoMessage() {}
 
 func (x *ListEdit) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[33]
+	mi := &file_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1894,7 +2026,7 @@ func (x *ListEdit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEdit.ProtoReflect.Descriptor instead.
 func (*ListEdit) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{33}
+	return file_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ListEdit) GetField() string {
@@ -1938,7 +2070,7 @@ type ContainerOpRequest struct {
 
 func (x *ContainerOpRequest) Reset() {
 	*x = ContainerOpRequest{}
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2082,7 @@ func (x *ContainerOpRequest) String() string {
 func (*ContainerOpRequest) ProtoMessage() {}
 
 func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[34]
+	mi := &file_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2095,7 @@ func (x *ContainerOpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContainerOpRequest.ProtoReflect.Descriptor instead.
 func (*ContainerOpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{34}
+	return file_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ContainerOpRequest) GetOpKey() string {
@@ -2017,7 +2149,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2029,7 +2161,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[35]
+	mi := &file_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2042,7 +2174,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35}
+	return file_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExecRequest) GetPart() isExecRequest_Part {
@@ -2145,7 +2277,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2157,7 +2289,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[36]
+	mi := &file_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2170,7 +2302,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{36}
+	return file_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExecResponse) GetPart() isExecResponse_Part {
@@ -2239,7 +2371,7 @@ type ConsoleLogRequest struct {
 
 func (x *ConsoleLogRequest) Reset() {
 	*x = ConsoleLogRequest{}
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2383,7 @@ func (x *ConsoleLogRequest) String() string {
 func (*ConsoleLogRequest) ProtoMessage() {}
 
 func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[37]
+	mi := &file_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2396,7 @@ func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogRequest.ProtoReflect.Descriptor instead.
 func (*ConsoleLogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{37}
+	return file_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ConsoleLogRequest) GetName() string {
@@ -2290,7 +2422,7 @@ type ConsoleLogResponse struct {
 
 func (x *ConsoleLogResponse) Reset() {
 	*x = ConsoleLogResponse{}
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2302,7 +2434,7 @@ func (x *ConsoleLogResponse) String() string {
 func (*ConsoleLogResponse) ProtoMessage() {}
 
 func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2315,7 +2447,7 @@ func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogResponse.ProtoReflect.Descriptor instead.
 func (*ConsoleLogResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ConsoleLogResponse) GetData() []byte {
@@ -2335,7 +2467,7 @@ type CheckContainerRequest struct {
 
 func (x *CheckContainerRequest) Reset() {
 	*x = CheckContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2347,7 +2479,7 @@ func (x *CheckContainerRequest) String() string {
 func (*CheckContainerRequest) ProtoMessage() {}
 
 func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2360,7 +2492,7 @@ func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerRequest.ProtoReflect.Descriptor instead.
 func (*CheckContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CheckContainerRequest) GetName() string {
@@ -2386,7 +2518,7 @@ type CheckContainerResponse struct {
 
 func (x *CheckContainerResponse) Reset() {
 	*x = CheckContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2398,7 +2530,7 @@ func (x *CheckContainerResponse) String() string {
 func (*CheckContainerResponse) ProtoMessage() {}
 
 func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2411,7 +2543,7 @@ func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerResponse.ProtoReflect.Descriptor instead.
 func (*CheckContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *CheckContainerResponse) GetJson() []byte {
@@ -2438,7 +2570,7 @@ type MigrateRequest struct {
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2450,7 +2582,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2463,7 +2595,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *MigrateRequest) GetOpKey() string {
@@ -2539,7 +2671,7 @@ type MigrationResponse struct {
 
 func (x *MigrationResponse) Reset() {
 	*x = MigrationResponse{}
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2683,7 @@ func (x *MigrationResponse) String() string {
 func (*MigrationResponse) ProtoMessage() {}
 
 func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2696,7 @@ func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationResponse.ProtoReflect.Descriptor instead.
 func (*MigrationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *MigrationResponse) GetJson() []byte {
@@ -2593,7 +2725,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2737,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2618,7 +2750,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListMigrationsRequest) GetName() string {
@@ -2659,7 +2791,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2803,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2816,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
@@ -2710,7 +2842,7 @@ type WatchMigrationRequest struct {
 
 func (x *WatchMigrationRequest) Reset() {
 	*x = WatchMigrationRequest{}
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2722,7 +2854,7 @@ func (x *WatchMigrationRequest) String() string {
 func (*WatchMigrationRequest) ProtoMessage() {}
 
 func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2735,7 +2867,7 @@ func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMigrationRequest.ProtoReflect.Descriptor instead.
 func (*WatchMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *WatchMigrationRequest) GetId() string {
@@ -2754,7 +2886,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2766,7 +2898,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2779,7 +2911,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *GetOperationRequest) GetOpKey() string {
@@ -2798,7 +2930,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2810,7 +2942,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2823,7 +2955,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *GetOperationResponse) GetJson() []byte {
@@ -2845,7 +2977,7 @@ type AddMasterRequest struct {
 
 func (x *AddMasterRequest) Reset() {
 	*x = AddMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +2989,7 @@ func (x *AddMasterRequest) String() string {
 func (*AddMasterRequest) ProtoMessage() {}
 
 func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +3002,7 @@ func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterRequest.ProtoReflect.Descriptor instead.
 func (*AddMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AddMasterRequest) GetId() string {
@@ -2909,7 +3041,7 @@ type AddMasterResponse struct {
 
 func (x *AddMasterResponse) Reset() {
 	*x = AddMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2921,7 +3053,7 @@ func (x *AddMasterResponse) String() string {
 func (*AddMasterResponse) ProtoMessage() {}
 
 func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2934,7 +3066,7 @@ func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterResponse.ProtoReflect.Descriptor instead.
 func (*AddMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 type ListMastersRequest struct {
@@ -2945,7 +3077,7 @@ type ListMastersRequest struct {
 
 func (x *ListMastersRequest) Reset() {
 	*x = ListMastersRequest{}
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2957,7 +3089,7 @@ func (x *ListMastersRequest) String() string {
 func (*ListMastersRequest) ProtoMessage() {}
 
 func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2970,7 +3102,7 @@ func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersRequest.ProtoReflect.Descriptor instead.
 func (*ListMastersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 type ListMastersResponse struct {
@@ -2982,7 +3114,7 @@ type ListMastersResponse struct {
 
 func (x *ListMastersResponse) Reset() {
 	*x = ListMastersResponse{}
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2994,7 +3126,7 @@ func (x *ListMastersResponse) String() string {
 func (*ListMastersResponse) ProtoMessage() {}
 
 func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3007,7 +3139,7 @@ func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersResponse.ProtoReflect.Descriptor instead.
 func (*ListMastersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ListMastersResponse) GetJson() []byte {
@@ -3029,7 +3161,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3173,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3186,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *RemoveMasterRequest) GetOpKey() string {
@@ -3095,7 +3227,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3107,7 +3239,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3120,7 +3252,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *StepDownRequest) GetOpKey() string {
@@ -3146,7 +3278,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3290,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3303,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *StepDownResponse) GetWas() string {
@@ -3189,7 +3321,7 @@ type MasterStateRequest struct {
 
 func (x *MasterStateRequest) Reset() {
 	*x = MasterStateRequest{}
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3333,7 @@ func (x *MasterStateRequest) String() string {
 func (*MasterStateRequest) ProtoMessage() {}
 
 func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3346,7 @@ func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateRequest.ProtoReflect.Descriptor instead.
 func (*MasterStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type MasterStateResponse struct {
@@ -3226,7 +3358,7 @@ type MasterStateResponse struct {
 
 func (x *MasterStateResponse) Reset() {
 	*x = MasterStateResponse{}
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3238,7 +3370,7 @@ func (x *MasterStateResponse) String() string {
 func (*MasterStateResponse) ProtoMessage() {}
 
 func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3251,7 +3383,7 @@ func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateResponse.ProtoReflect.Descriptor instead.
 func (*MasterStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MasterStateResponse) GetJson() []byte {
@@ -3270,7 +3402,7 @@ type AdmitMasterRequest struct {
 
 func (x *AdmitMasterRequest) Reset() {
 	*x = AdmitMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3282,7 +3414,7 @@ func (x *AdmitMasterRequest) String() string {
 func (*AdmitMasterRequest) ProtoMessage() {}
 
 func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3295,7 +3427,7 @@ func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *AdmitMasterRequest) GetPresenceJson() []byte {
@@ -3315,7 +3447,7 @@ type AdmitMasterResponse struct {
 
 func (x *AdmitMasterResponse) Reset() {
 	*x = AdmitMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3327,7 +3459,7 @@ func (x *AdmitMasterResponse) String() string {
 func (*AdmitMasterResponse) ProtoMessage() {}
 
 func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3340,7 +3472,7 @@ func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *AdmitMasterResponse) GetRefusal() string {
@@ -3365,7 +3497,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3377,7 +3509,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3390,7 +3522,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 type SaveSnapshotResponse struct {
@@ -3402,7 +3534,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3414,7 +3546,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3427,7 +3559,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -3451,7 +3583,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3463,7 +3595,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3476,7 +3608,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *CreateTokenRequest) GetOpKey() string {
@@ -3531,7 +3663,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3543,7 +3675,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3556,7 +3688,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *CreateTokenResponse) GetJson() []byte {
@@ -3581,7 +3713,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3593,7 +3725,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3606,7 +3738,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 type ListTokensResponse struct {
@@ -3618,7 +3750,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3630,7 +3762,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3643,7 +3775,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ListTokensResponse) GetJson() []byte {
@@ -3663,7 +3795,7 @@ type DeleteTokenRequest struct {
 
 func (x *DeleteTokenRequest) Reset() {
 	*x = DeleteTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3675,7 +3807,7 @@ func (x *DeleteTokenRequest) String() string {
 func (*DeleteTokenRequest) ProtoMessage() {}
 
 func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3688,7 +3820,7 @@ func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeleteTokenRequest) GetOpKey() string {
@@ -3713,7 +3845,7 @@ type DeleteTokenResponse struct {
 
 func (x *DeleteTokenResponse) Reset() {
 	*x = DeleteTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3725,7 +3857,7 @@ func (x *DeleteTokenResponse) String() string {
 func (*DeleteTokenResponse) ProtoMessage() {}
 
 func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3738,7 +3870,7 @@ func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 type RemoveNodeRequest struct {
@@ -3752,7 +3884,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3764,7 +3896,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3777,7 +3909,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *RemoveNodeRequest) GetOpKey() string {
@@ -3810,7 +3942,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3822,7 +3954,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3835,7 +3967,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *RemoveNodeResponse) GetForgotten() []string {
@@ -3853,7 +3985,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3865,7 +3997,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3878,7 +4010,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 type ListAuthoritiesResponse struct {
@@ -3890,7 +4022,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +4034,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +4047,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ListAuthoritiesResponse) GetJson() []byte {
@@ -3934,7 +4066,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3946,7 +4078,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3959,7 +4091,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *RotateAuthorityRequest) GetOpKey() string {
@@ -3980,7 +4112,7 @@ type DropAuthorityRequest struct {
 
 func (x *DropAuthorityRequest) Reset() {
 	*x = DropAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3992,7 +4124,7 @@ func (x *DropAuthorityRequest) String() string {
 func (*DropAuthorityRequest) ProtoMessage() {}
 
 func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4005,7 +4137,7 @@ func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*DropAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *DropAuthorityRequest) GetOpKey() string {
@@ -4037,7 +4169,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4181,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4194,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 type GossipKeysResponse struct {
@@ -4074,7 +4206,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4086,7 +4218,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4099,7 +4231,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *GossipKeysResponse) GetJson() []byte {
@@ -4120,7 +4252,7 @@ type ChangeGossipKeyRequest struct {
 
 func (x *ChangeGossipKeyRequest) Reset() {
 	*x = ChangeGossipKeyRequest{}
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4132,7 +4264,7 @@ func (x *ChangeGossipKeyRequest) String() string {
 func (*ChangeGossipKeyRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4145,7 +4277,7 @@ func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *ChangeGossipKeyRequest) GetOpKey() string {
@@ -4178,7 +4310,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4190,7 +4322,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4203,7 +4335,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *VerifyRequest) GetLimit() uint32 {
@@ -4223,7 +4355,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4235,7 +4367,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4248,7 +4380,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *VerifyResponse) GetJson() []byte {
@@ -4276,7 +4408,7 @@ type SetHARequest struct {
 
 func (x *SetHARequest) Reset() {
 	*x = SetHARequest{}
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4288,7 +4420,7 @@ func (x *SetHARequest) String() string {
 func (*SetHARequest) ProtoMessage() {}
 
 func (x *SetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4301,7 +4433,7 @@ func (x *SetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHARequest.ProtoReflect.Descriptor instead.
 func (*SetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *SetHARequest) GetOpKey() string {
@@ -4333,7 +4465,7 @@ type GetHARequest struct {
 
 func (x *GetHARequest) Reset() {
 	*x = GetHARequest{}
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4345,7 +4477,7 @@ func (x *GetHARequest) String() string {
 func (*GetHARequest) ProtoMessage() {}
 
 func (x *GetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4358,7 +4490,7 @@ func (x *GetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHARequest.ProtoReflect.Descriptor instead.
 func (*GetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 type HAStatusResponse struct {
@@ -4370,7 +4502,7 @@ type HAStatusResponse struct {
 
 func (x *HAStatusResponse) Reset() {
 	*x = HAStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4382,7 +4514,7 @@ func (x *HAStatusResponse) String() string {
 func (*HAStatusResponse) ProtoMessage() {}
 
 func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4395,7 +4527,7 @@ func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAStatusResponse.ProtoReflect.Descriptor instead.
 func (*HAStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *HAStatusResponse) GetJson() []byte {
@@ -4417,7 +4549,7 @@ type LabelNodeRequest struct {
 
 func (x *LabelNodeRequest) Reset() {
 	*x = LabelNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4429,7 +4561,7 @@ func (x *LabelNodeRequest) String() string {
 func (*LabelNodeRequest) ProtoMessage() {}
 
 func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4442,7 +4574,7 @@ func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelNodeRequest.ProtoReflect.Descriptor instead.
 func (*LabelNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *LabelNodeRequest) GetOpKey() string {
@@ -4482,7 +4614,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4494,7 +4626,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4507,7 +4639,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *ExplainPlacementRequest) GetName() string {
@@ -4526,7 +4658,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4538,7 +4670,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4551,7 +4683,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *ExplainPlacementResponse) GetJson() []byte {
@@ -4573,7 +4705,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4585,7 +4717,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4598,7 +4730,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *RebalanceRequest) GetOpKey() string {
@@ -4638,7 +4770,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4650,7 +4782,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4663,7 +4795,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *PlanResponse) GetJson() []byte {
@@ -4684,7 +4816,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4696,7 +4828,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4709,7 +4841,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -4742,7 +4874,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4754,7 +4886,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4767,7 +4899,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{87}
+	return file_cluster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -4786,7 +4918,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4930,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +4943,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{88}
+	return file_cluster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -4832,7 +4964,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[89]
+	mi := &file_cluster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4844,7 +4976,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[89]
+	mi := &file_cluster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +4989,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{89}
+	return file_cluster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -4889,7 +5021,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4901,7 +5033,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4914,7 +5046,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{90}
+	return file_cluster_proto_rawDescGZIP(), []int{93}
 }
 
 type DumpResponse struct {
@@ -4926,7 +5058,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[91]
+	mi := &file_cluster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4938,7 +5070,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[91]
+	mi := &file_cluster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4951,7 +5083,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{91}
+	return file_cluster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -4972,7 +5104,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[93]
+	mi := &file_cluster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4984,7 +5116,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[93]
+	mi := &file_cluster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4997,7 +5129,7 @@ func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportTemplateRequest_Header.ProtoReflect.Descriptor instead.
 func (*ImportTemplateRequest_Header) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{26, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{29, 0}
 }
 
 func (x *ImportTemplateRequest_Header) GetOpKey() string {
@@ -5035,7 +5167,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[94]
+	mi := &file_cluster_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5047,7 +5179,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[94]
+	mi := &file_cluster_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5060,7 +5192,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{38, 0}
 }
 
 func (x *ExecRequest_Start) GetName() string {
@@ -5115,7 +5247,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[95]
+	mi := &file_cluster_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5127,7 +5259,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[95]
+	mi := &file_cluster_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5140,7 +5272,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{35, 1}
+	return file_cluster_proto_rawDescGZIP(), []int{38, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() uint32 {
@@ -5206,7 +5338,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x16\n" +
 	"\x06layout\x18\x02 \x01(\tR\x06layout\"'\n" +
 	"\rDefaultLayout\x12\x16\n" +
-	"\x06layout\x18\x01 \x01(\tR\x06layout\"*\n" +
+	"\x06layout\x18\x01 \x01(\tR\x06layout\"\x1a\n" +
+	"\x18GetDefaultNetworkRequest\"K\n" +
+	"\x18SetDefaultNetworkRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\"*\n" +
+	"\x0eDefaultNetwork\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\"*\n" +
 	"\x12WatchEventsRequest\x12\x14\n" +
 	"\x05after\x18\x01 \x01(\x04R\x05after\"U\n" +
 	"\x13WatchEventsResponse\x12\x12\n" +
@@ -5474,7 +5612,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xdb@\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\x92B\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5538,7 +5676,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\x12GetMigrationLimits\x12 .vz.v1.GetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\b\xea\xe0\x18\x04\b\x010\x01\x12k\n" +
 	"\x12SetMigrationLimits\x12 .vz.v1.SetMigrationLimitsRequest\x1a\x16.vz.v1.MigrationLimits\"\x1b\xea\xe0\x18\x17\b\x030\x02B\ainboundB\boutbound\x12R\n" +
 	"\x10GetDefaultLayout\x12\x1e.vz.v1.GetDefaultLayoutRequest\x1a\x14.vz.v1.DefaultLayout\"\b\xea\xe0\x18\x04\b\x010\x01\x12Z\n" +
-	"\x10SetDefaultLayout\x12\x1e.vz.v1.SetDefaultLayoutRequest\x1a\x14.vz.v1.DefaultLayout\"\x10\xea\xe0\x18\f\b\x030\x02B\x06layout\x12P\n" +
+	"\x10SetDefaultLayout\x12\x1e.vz.v1.SetDefaultLayoutRequest\x1a\x14.vz.v1.DefaultLayout\"\x10\xea\xe0\x18\f\b\x030\x02B\x06layout\x12U\n" +
+	"\x11GetDefaultNetwork\x12\x1f.vz.v1.GetDefaultNetworkRequest\x1a\x15.vz.v1.DefaultNetwork\"\b\xea\xe0\x18\x04\b\x010\x01\x12^\n" +
+	"\x11SetDefaultNetwork\x12\x1f.vz.v1.SetDefaultNetworkRequest\x1a\x15.vz.v1.DefaultNetwork\"\x11\xea\xe0\x18\r\b\x030\x02B\anetwork\x12P\n" +
 	"\vWatchEvents\x12\x19.vz.v1.WatchEventsRequest\x1a\x1a.vz.v1.WatchEventsResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12Q\n" +
 	"\fGetOperation\x12\x1a.vz.v1.GetOperationRequest\x1a\x1b.vz.v1.GetOperationResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12g\n" +
 	"\tAddMaster\x12\x17.vz.v1.AddMasterRequest\x1a\x18.vz.v1.AddMasterResponse\"'\xea\xe0\x18#\b\x03\x10\x01*\x02id0\x02:\x02idB\bapi_addrB\traft_addr\x12P\n" +
@@ -5606,7 +5746,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 97)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_cluster_proto_goTypes = []any{
 	(*Page)(nil),                         // 0: vz.v1.Page
 	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
@@ -5621,197 +5761,200 @@ var file_cluster_proto_goTypes = []any{
 	(*GetDefaultLayoutRequest)(nil),      // 10: vz.v1.GetDefaultLayoutRequest
 	(*SetDefaultLayoutRequest)(nil),      // 11: vz.v1.SetDefaultLayoutRequest
 	(*DefaultLayout)(nil),                // 12: vz.v1.DefaultLayout
-	(*WatchEventsRequest)(nil),           // 13: vz.v1.WatchEventsRequest
-	(*WatchEventsResponse)(nil),          // 14: vz.v1.WatchEventsResponse
-	(*StatusRequest)(nil),                // 15: vz.v1.StatusRequest
-	(*StatusResponse)(nil),               // 16: vz.v1.StatusResponse
-	(*ListNodesRequest)(nil),             // 17: vz.v1.ListNodesRequest
-	(*ListNodesResponse)(nil),            // 18: vz.v1.ListNodesResponse
-	(*NodeResponse)(nil),                 // 19: vz.v1.NodeResponse
-	(*CordonNodeRequest)(nil),            // 20: vz.v1.CordonNodeRequest
-	(*ListTemplatesRequest)(nil),         // 21: vz.v1.ListTemplatesRequest
-	(*ListTemplatesResponse)(nil),        // 22: vz.v1.ListTemplatesResponse
-	(*TemplateResponse)(nil),             // 23: vz.v1.TemplateResponse
-	(*RemoveTemplateRequest)(nil),        // 24: vz.v1.RemoveTemplateRequest
-	(*RemoveTemplateResponse)(nil),       // 25: vz.v1.RemoveTemplateResponse
-	(*ImportTemplateRequest)(nil),        // 26: vz.v1.ImportTemplateRequest
-	(*CreateContainerRequest)(nil),       // 27: vz.v1.CreateContainerRequest
-	(*ContainerResponse)(nil),            // 28: vz.v1.ContainerResponse
-	(*ListContainersRequest)(nil),        // 29: vz.v1.ListContainersRequest
-	(*ListContainersResponse)(nil),       // 30: vz.v1.ListContainersResponse
-	(*WatchContainerRequest)(nil),        // 31: vz.v1.WatchContainerRequest
-	(*SetContainerRequest)(nil),          // 32: vz.v1.SetContainerRequest
-	(*ListEdit)(nil),                     // 33: vz.v1.ListEdit
-	(*ContainerOpRequest)(nil),           // 34: vz.v1.ContainerOpRequest
-	(*ExecRequest)(nil),                  // 35: vz.v1.ExecRequest
-	(*ExecResponse)(nil),                 // 36: vz.v1.ExecResponse
-	(*ConsoleLogRequest)(nil),            // 37: vz.v1.ConsoleLogRequest
-	(*ConsoleLogResponse)(nil),           // 38: vz.v1.ConsoleLogResponse
-	(*CheckContainerRequest)(nil),        // 39: vz.v1.CheckContainerRequest
-	(*CheckContainerResponse)(nil),       // 40: vz.v1.CheckContainerResponse
-	(*MigrateRequest)(nil),               // 41: vz.v1.MigrateRequest
-	(*MigrationResponse)(nil),            // 42: vz.v1.MigrationResponse
-	(*ListMigrationsRequest)(nil),        // 43: vz.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),       // 44: vz.v1.ListMigrationsResponse
-	(*WatchMigrationRequest)(nil),        // 45: vz.v1.WatchMigrationRequest
-	(*GetOperationRequest)(nil),          // 46: vz.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),         // 47: vz.v1.GetOperationResponse
-	(*AddMasterRequest)(nil),             // 48: vz.v1.AddMasterRequest
-	(*AddMasterResponse)(nil),            // 49: vz.v1.AddMasterResponse
-	(*ListMastersRequest)(nil),           // 50: vz.v1.ListMastersRequest
-	(*ListMastersResponse)(nil),          // 51: vz.v1.ListMastersResponse
-	(*RemoveMasterRequest)(nil),          // 52: vz.v1.RemoveMasterRequest
-	(*StepDownRequest)(nil),              // 53: vz.v1.StepDownRequest
-	(*StepDownResponse)(nil),             // 54: vz.v1.StepDownResponse
-	(*MasterStateRequest)(nil),           // 55: vz.v1.MasterStateRequest
-	(*MasterStateResponse)(nil),          // 56: vz.v1.MasterStateResponse
-	(*AdmitMasterRequest)(nil),           // 57: vz.v1.AdmitMasterRequest
-	(*AdmitMasterResponse)(nil),          // 58: vz.v1.AdmitMasterResponse
-	(*SaveSnapshotRequest)(nil),          // 59: vz.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 60: vz.v1.SaveSnapshotResponse
-	(*CreateTokenRequest)(nil),           // 61: vz.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),          // 62: vz.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),            // 63: vz.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),           // 64: vz.v1.ListTokensResponse
-	(*DeleteTokenRequest)(nil),           // 65: vz.v1.DeleteTokenRequest
-	(*DeleteTokenResponse)(nil),          // 66: vz.v1.DeleteTokenResponse
-	(*RemoveNodeRequest)(nil),            // 67: vz.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 68: vz.v1.RemoveNodeResponse
-	(*ListAuthoritiesRequest)(nil),       // 69: vz.v1.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),      // 70: vz.v1.ListAuthoritiesResponse
-	(*RotateAuthorityRequest)(nil),       // 71: vz.v1.RotateAuthorityRequest
-	(*DropAuthorityRequest)(nil),         // 72: vz.v1.DropAuthorityRequest
-	(*GossipKeysRequest)(nil),            // 73: vz.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),           // 74: vz.v1.GossipKeysResponse
-	(*ChangeGossipKeyRequest)(nil),       // 75: vz.v1.ChangeGossipKeyRequest
-	(*VerifyRequest)(nil),                // 76: vz.v1.VerifyRequest
-	(*VerifyResponse)(nil),               // 77: vz.v1.VerifyResponse
-	(*SetHARequest)(nil),                 // 78: vz.v1.SetHARequest
-	(*GetHARequest)(nil),                 // 79: vz.v1.GetHARequest
-	(*HAStatusResponse)(nil),             // 80: vz.v1.HAStatusResponse
-	(*LabelNodeRequest)(nil),             // 81: vz.v1.LabelNodeRequest
-	(*ExplainPlacementRequest)(nil),      // 82: vz.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),     // 83: vz.v1.ExplainPlacementResponse
-	(*RebalanceRequest)(nil),             // 84: vz.v1.RebalanceRequest
-	(*PlanResponse)(nil),                 // 85: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 86: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 87: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 88: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 89: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 90: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 91: vz.v1.DumpResponse
-	nil,                                  // 92: vz.v1.CreateBatchResponse.NodesEntry
-	(*ImportTemplateRequest_Header)(nil), // 93: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 94: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 95: vz.v1.ExecRequest.Resize
-	nil,                                  // 96: vz.v1.LabelNodeRequest.SetEntry
-	(*Progress)(nil),                     // 97: vz.v1.Progress
-	(*CreateNetworkRequest)(nil),         // 98: vz.v1.CreateNetworkRequest
-	(*ListNetworksRequest)(nil),          // 99: vz.v1.ListNetworksRequest
-	(*SetNetworkRequest)(nil),            // 100: vz.v1.SetNetworkRequest
-	(*RemoveNetworkRequest)(nil),         // 101: vz.v1.RemoveNetworkRequest
-	(*EvacuateRequest)(nil),              // 102: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 103: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 104: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 105: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 106: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 107: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 108: vz.v1.ControlRollingRequest
-	(*TaskRequest)(nil),                  // 109: vz.v1.TaskRequest
-	(*ContainerSnapshotRequest)(nil),     // 110: vz.v1.ContainerSnapshotRequest
-	(*RepositoryRequest)(nil),            // 111: vz.v1.RepositoryRequest
-	(*WatchTaskRequest)(nil),             // 112: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 113: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 114: vz.v1.CloneRequest
-	(*AddUserRequest)(nil),               // 115: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 116: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 117: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 118: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 119: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 120: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 121: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 122: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 123: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 124: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 125: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 126: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 127: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 128: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 129: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 130: vz.v1.RemoveNetworkResponse
-	(*MaintenanceResponse)(nil),          // 131: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 132: vz.v1.RollingResponse
-	(*TaskStatus)(nil),                   // 133: vz.v1.TaskStatus
-	(*UserResponse)(nil),                 // 134: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 135: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 136: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 137: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 138: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 139: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 140: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 141: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 142: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 143: vz.v1.GetUsageHistoryResponse
+	(*GetDefaultNetworkRequest)(nil),     // 13: vz.v1.GetDefaultNetworkRequest
+	(*SetDefaultNetworkRequest)(nil),     // 14: vz.v1.SetDefaultNetworkRequest
+	(*DefaultNetwork)(nil),               // 15: vz.v1.DefaultNetwork
+	(*WatchEventsRequest)(nil),           // 16: vz.v1.WatchEventsRequest
+	(*WatchEventsResponse)(nil),          // 17: vz.v1.WatchEventsResponse
+	(*StatusRequest)(nil),                // 18: vz.v1.StatusRequest
+	(*StatusResponse)(nil),               // 19: vz.v1.StatusResponse
+	(*ListNodesRequest)(nil),             // 20: vz.v1.ListNodesRequest
+	(*ListNodesResponse)(nil),            // 21: vz.v1.ListNodesResponse
+	(*NodeResponse)(nil),                 // 22: vz.v1.NodeResponse
+	(*CordonNodeRequest)(nil),            // 23: vz.v1.CordonNodeRequest
+	(*ListTemplatesRequest)(nil),         // 24: vz.v1.ListTemplatesRequest
+	(*ListTemplatesResponse)(nil),        // 25: vz.v1.ListTemplatesResponse
+	(*TemplateResponse)(nil),             // 26: vz.v1.TemplateResponse
+	(*RemoveTemplateRequest)(nil),        // 27: vz.v1.RemoveTemplateRequest
+	(*RemoveTemplateResponse)(nil),       // 28: vz.v1.RemoveTemplateResponse
+	(*ImportTemplateRequest)(nil),        // 29: vz.v1.ImportTemplateRequest
+	(*CreateContainerRequest)(nil),       // 30: vz.v1.CreateContainerRequest
+	(*ContainerResponse)(nil),            // 31: vz.v1.ContainerResponse
+	(*ListContainersRequest)(nil),        // 32: vz.v1.ListContainersRequest
+	(*ListContainersResponse)(nil),       // 33: vz.v1.ListContainersResponse
+	(*WatchContainerRequest)(nil),        // 34: vz.v1.WatchContainerRequest
+	(*SetContainerRequest)(nil),          // 35: vz.v1.SetContainerRequest
+	(*ListEdit)(nil),                     // 36: vz.v1.ListEdit
+	(*ContainerOpRequest)(nil),           // 37: vz.v1.ContainerOpRequest
+	(*ExecRequest)(nil),                  // 38: vz.v1.ExecRequest
+	(*ExecResponse)(nil),                 // 39: vz.v1.ExecResponse
+	(*ConsoleLogRequest)(nil),            // 40: vz.v1.ConsoleLogRequest
+	(*ConsoleLogResponse)(nil),           // 41: vz.v1.ConsoleLogResponse
+	(*CheckContainerRequest)(nil),        // 42: vz.v1.CheckContainerRequest
+	(*CheckContainerResponse)(nil),       // 43: vz.v1.CheckContainerResponse
+	(*MigrateRequest)(nil),               // 44: vz.v1.MigrateRequest
+	(*MigrationResponse)(nil),            // 45: vz.v1.MigrationResponse
+	(*ListMigrationsRequest)(nil),        // 46: vz.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),       // 47: vz.v1.ListMigrationsResponse
+	(*WatchMigrationRequest)(nil),        // 48: vz.v1.WatchMigrationRequest
+	(*GetOperationRequest)(nil),          // 49: vz.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),         // 50: vz.v1.GetOperationResponse
+	(*AddMasterRequest)(nil),             // 51: vz.v1.AddMasterRequest
+	(*AddMasterResponse)(nil),            // 52: vz.v1.AddMasterResponse
+	(*ListMastersRequest)(nil),           // 53: vz.v1.ListMastersRequest
+	(*ListMastersResponse)(nil),          // 54: vz.v1.ListMastersResponse
+	(*RemoveMasterRequest)(nil),          // 55: vz.v1.RemoveMasterRequest
+	(*StepDownRequest)(nil),              // 56: vz.v1.StepDownRequest
+	(*StepDownResponse)(nil),             // 57: vz.v1.StepDownResponse
+	(*MasterStateRequest)(nil),           // 58: vz.v1.MasterStateRequest
+	(*MasterStateResponse)(nil),          // 59: vz.v1.MasterStateResponse
+	(*AdmitMasterRequest)(nil),           // 60: vz.v1.AdmitMasterRequest
+	(*AdmitMasterResponse)(nil),          // 61: vz.v1.AdmitMasterResponse
+	(*SaveSnapshotRequest)(nil),          // 62: vz.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 63: vz.v1.SaveSnapshotResponse
+	(*CreateTokenRequest)(nil),           // 64: vz.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),          // 65: vz.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),            // 66: vz.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),           // 67: vz.v1.ListTokensResponse
+	(*DeleteTokenRequest)(nil),           // 68: vz.v1.DeleteTokenRequest
+	(*DeleteTokenResponse)(nil),          // 69: vz.v1.DeleteTokenResponse
+	(*RemoveNodeRequest)(nil),            // 70: vz.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 71: vz.v1.RemoveNodeResponse
+	(*ListAuthoritiesRequest)(nil),       // 72: vz.v1.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),      // 73: vz.v1.ListAuthoritiesResponse
+	(*RotateAuthorityRequest)(nil),       // 74: vz.v1.RotateAuthorityRequest
+	(*DropAuthorityRequest)(nil),         // 75: vz.v1.DropAuthorityRequest
+	(*GossipKeysRequest)(nil),            // 76: vz.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),           // 77: vz.v1.GossipKeysResponse
+	(*ChangeGossipKeyRequest)(nil),       // 78: vz.v1.ChangeGossipKeyRequest
+	(*VerifyRequest)(nil),                // 79: vz.v1.VerifyRequest
+	(*VerifyResponse)(nil),               // 80: vz.v1.VerifyResponse
+	(*SetHARequest)(nil),                 // 81: vz.v1.SetHARequest
+	(*GetHARequest)(nil),                 // 82: vz.v1.GetHARequest
+	(*HAStatusResponse)(nil),             // 83: vz.v1.HAStatusResponse
+	(*LabelNodeRequest)(nil),             // 84: vz.v1.LabelNodeRequest
+	(*ExplainPlacementRequest)(nil),      // 85: vz.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),     // 86: vz.v1.ExplainPlacementResponse
+	(*RebalanceRequest)(nil),             // 87: vz.v1.RebalanceRequest
+	(*PlanResponse)(nil),                 // 88: vz.v1.PlanResponse
+	(*SetRebalanceRequest)(nil),          // 89: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 90: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 91: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 92: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 93: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 94: vz.v1.DumpResponse
+	nil,                                  // 95: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 96: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 97: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 98: vz.v1.ExecRequest.Resize
+	nil,                                  // 99: vz.v1.LabelNodeRequest.SetEntry
+	(*Progress)(nil),                     // 100: vz.v1.Progress
+	(*CreateNetworkRequest)(nil),         // 101: vz.v1.CreateNetworkRequest
+	(*ListNetworksRequest)(nil),          // 102: vz.v1.ListNetworksRequest
+	(*SetNetworkRequest)(nil),            // 103: vz.v1.SetNetworkRequest
+	(*RemoveNetworkRequest)(nil),         // 104: vz.v1.RemoveNetworkRequest
+	(*EvacuateRequest)(nil),              // 105: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 106: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 107: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 108: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 109: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 110: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 111: vz.v1.ControlRollingRequest
+	(*TaskRequest)(nil),                  // 112: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),     // 113: vz.v1.ContainerSnapshotRequest
+	(*RepositoryRequest)(nil),            // 114: vz.v1.RepositoryRequest
+	(*WatchTaskRequest)(nil),             // 115: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 116: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 117: vz.v1.CloneRequest
+	(*AddUserRequest)(nil),               // 118: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 119: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 120: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 121: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 122: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 123: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 124: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 125: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 126: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 127: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 128: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 129: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 130: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 131: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 132: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 133: vz.v1.RemoveNetworkResponse
+	(*MaintenanceResponse)(nil),          // 134: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 135: vz.v1.RollingResponse
+	(*TaskStatus)(nil),                   // 136: vz.v1.TaskStatus
+	(*UserResponse)(nil),                 // 137: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 138: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 139: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 140: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 141: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 142: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 143: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 144: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 145: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 146: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
 	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
-	92,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	95,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
 	0,   // 3: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
-	19,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
-	23,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	93,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	22,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
+	26,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
+	96,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
 	0,   // 7: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
-	28,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
-	33,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
-	94,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	95,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	97,  // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	31,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
+	36,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
+	97,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	98,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	100, // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
 	0,   // 13: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
-	42,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	96,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	95,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
-	15,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
-	17,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
-	20,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	98,  // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
-	99,  // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
-	100, // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
-	101, // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
-	102, // 24: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	103, // 25: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	104, // 26: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	105, // 27: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	106, // 28: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	107, // 29: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	108, // 30: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
-	21,  // 31: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	26,  // 32: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	24,  // 33: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
-	27,  // 34: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	29,  // 35: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	31,  // 36: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	32,  // 37: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	34,  // 38: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	34,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	34,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	35,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	109, // 42: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
-	110, // 43: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	110, // 44: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	110, // 45: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	111, // 46: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	111, // 47: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	109, // 48: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	112, // 49: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	109, // 50: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	113, // 51: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	114, // 52: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	37,  // 53: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	39,  // 54: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	41,  // 55: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	43,  // 56: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	45,  // 57: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	45,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
+	99,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	98,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	18,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
+	20,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
+	23,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
+	101, // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
+	102, // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
+	103, // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
+	104, // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
+	105, // 24: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	106, // 25: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	107, // 26: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	108, // 27: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	109, // 28: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	110, // 29: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	111, // 30: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	24,  // 31: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	29,  // 32: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	27,  // 33: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	30,  // 34: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	32,  // 35: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	34,  // 36: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	35,  // 37: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	37,  // 38: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	37,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	37,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	38,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	112, // 42: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
+	113, // 43: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	113, // 44: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	113, // 45: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	114, // 46: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	114, // 47: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	112, // 48: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	115, // 49: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	112, // 50: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	116, // 51: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	117, // 52: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	40,  // 53: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	42,  // 54: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	44,  // 55: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	46,  // 56: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	48,  // 57: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
 	1,   // 58: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
 	4,   // 59: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
 	5,   // 60: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
@@ -5819,144 +5962,148 @@ var file_cluster_proto_depIdxs = []int32{
 	8,   // 62: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
 	10,  // 63: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
 	11,  // 64: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	13,  // 65: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	46,  // 66: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	48,  // 67: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	50,  // 68: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	52,  // 69: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	53,  // 70: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	55,  // 71: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	57,  // 72: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	78,  // 73: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	79,  // 74: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	59,  // 75: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	115, // 76: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	116, // 77: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	117, // 78: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	118, // 79: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	119, // 80: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	120, // 81: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	121, // 82: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	122, // 83: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	123, // 84: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	124, // 85: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	125, // 86: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	125, // 87: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	61,  // 88: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	63,  // 89: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	65,  // 90: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	67,  // 91: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	69,  // 92: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	71,  // 93: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	72,  // 94: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	73,  // 95: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	75,  // 96: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	126, // 97: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	127, // 98: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	76,  // 99: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	81,  // 100: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	27,  // 101: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	82,  // 102: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	84,  // 103: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	84,  // 104: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	86,  // 105: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	87,  // 106: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	89,  // 107: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	90,  // 108: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	16,  // 109: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	18,  // 110: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	19,  // 111: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	128, // 112: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	129, // 113: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	128, // 114: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	130, // 115: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	131, // 116: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	131, // 117: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	131, // 118: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	131, // 119: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	132, // 120: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	132, // 121: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	132, // 122: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	22,  // 123: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	23,  // 124: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	25,  // 125: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	28,  // 126: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	30,  // 127: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	28,  // 128: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 129: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 130: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 131: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 132: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	36,  // 133: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	28,  // 134: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	28,  // 135: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	28,  // 136: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	28,  // 137: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	28,  // 138: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	28,  // 139: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	28,  // 140: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	133, // 141: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	133, // 142: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	28,  // 143: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	133, // 144: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	38,  // 145: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	40,  // 146: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	42,  // 147: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	44,  // 148: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	42,  // 149: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 150: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 151: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 152: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 153: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 154: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 155: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 156: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	14,  // 157: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	47,  // 158: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	49,  // 159: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	51,  // 160: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	51,  // 161: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	54,  // 162: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	56,  // 163: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	58,  // 164: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	80,  // 165: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	80,  // 166: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	60,  // 167: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	134, // 168: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	134, // 169: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	134, // 170: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	135, // 171: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	136, // 172: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	137, // 173: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	138, // 174: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	139, // 175: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	137, // 176: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	140, // 177: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	141, // 178: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	141, // 179: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	62,  // 180: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	64,  // 181: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	66,  // 182: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	68,  // 183: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	70,  // 184: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	70,  // 185: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	70,  // 186: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	74,  // 187: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	74,  // 188: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	142, // 189: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	143, // 190: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	77,  // 191: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	19,  // 192: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	30,  // 193: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	83,  // 194: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	85,  // 195: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	85,  // 196: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	88,  // 197: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	88,  // 198: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	85,  // 199: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	91,  // 200: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	109, // [109:201] is the sub-list for method output_type
-	17,  // [17:109] is the sub-list for method input_type
+	13,  // 65: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	14,  // 66: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	16,  // 67: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	49,  // 68: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	51,  // 69: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	53,  // 70: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	55,  // 71: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	56,  // 72: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	58,  // 73: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	60,  // 74: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	81,  // 75: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	82,  // 76: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	62,  // 77: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	118, // 78: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	119, // 79: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	120, // 80: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	121, // 81: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	122, // 82: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	123, // 83: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	124, // 84: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	125, // 85: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	126, // 86: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	127, // 87: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	128, // 88: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	128, // 89: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	64,  // 90: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	66,  // 91: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	68,  // 92: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	70,  // 93: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	72,  // 94: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	74,  // 95: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	75,  // 96: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	76,  // 97: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	78,  // 98: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	129, // 99: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	130, // 100: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	79,  // 101: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	84,  // 102: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 103: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	85,  // 104: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	87,  // 105: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	87,  // 106: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 107: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	90,  // 108: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	92,  // 109: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	93,  // 110: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 111: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 112: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 113: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	131, // 114: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	132, // 115: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	131, // 116: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	133, // 117: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	134, // 118: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	134, // 119: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	134, // 120: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	134, // 121: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	135, // 122: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	135, // 123: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	135, // 124: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 125: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 126: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 127: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 128: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 129: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 130: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 131: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 132: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 133: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 134: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	39,  // 135: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 136: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 137: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 138: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 139: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 140: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 141: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	31,  // 142: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	136, // 143: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	136, // 144: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 145: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	136, // 146: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	41,  // 147: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	43,  // 148: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	45,  // 149: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 150: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	45,  // 151: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 152: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 153: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 154: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 155: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 156: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 157: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 158: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 159: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 160: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 161: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	50,  // 162: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	52,  // 163: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	54,  // 164: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	54,  // 165: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	57,  // 166: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	59,  // 167: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	61,  // 168: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	83,  // 169: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	83,  // 170: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	63,  // 171: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	137, // 172: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	137, // 173: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	137, // 174: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	138, // 175: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	139, // 176: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	140, // 177: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	141, // 178: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	142, // 179: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	140, // 180: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	143, // 181: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	144, // 182: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	144, // 183: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	65,  // 184: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	67,  // 185: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	69,  // 186: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	71,  // 187: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	73,  // 188: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	73,  // 189: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	73,  // 190: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	77,  // 191: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	77,  // 192: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	145, // 193: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	146, // 194: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	80,  // 195: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 196: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 197: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	86,  // 198: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	88,  // 199: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	88,  // 200: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	91,  // 201: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	91,  // 202: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	88,  // 203: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	94,  // 204: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	111, // [111:205] is the sub-list for method output_type
+	17,  // [17:111] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -5974,18 +6121,18 @@ func file_cluster_proto_init() {
 	file_network_proto_init()
 	file_user_proto_init()
 	file_web_proto_init()
-	file_cluster_proto_msgTypes[26].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[29].OneofWrappers = []any{
 		(*ImportTemplateRequest_Header_)(nil),
 		(*ImportTemplateRequest_Data)(nil),
 	}
-	file_cluster_proto_msgTypes[35].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[38].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_cluster_proto_msgTypes[36].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[39].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
@@ -5996,7 +6143,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   97,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -76,6 +76,8 @@ const (
 	Cluster_SetMigrationLimits_FullMethodName       = "/vz.v1.Cluster/SetMigrationLimits"
 	Cluster_GetDefaultLayout_FullMethodName         = "/vz.v1.Cluster/GetDefaultLayout"
 	Cluster_SetDefaultLayout_FullMethodName         = "/vz.v1.Cluster/SetDefaultLayout"
+	Cluster_GetDefaultNetwork_FullMethodName        = "/vz.v1.Cluster/GetDefaultNetwork"
+	Cluster_SetDefaultNetwork_FullMethodName        = "/vz.v1.Cluster/SetDefaultNetwork"
 	Cluster_WatchEvents_FullMethodName              = "/vz.v1.Cluster/WatchEvents"
 	Cluster_GetOperation_FullMethodName             = "/vz.v1.Cluster/GetOperation"
 	Cluster_AddMaster_FullMethodName                = "/vz.v1.Cluster/AddMaster"
@@ -203,6 +205,10 @@ type ClusterClient interface {
 	GetDefaultLayout(ctx context.Context, in *GetDefaultLayoutRequest, opts ...grpc.CallOption) (*DefaultLayout, error)
 	// SetDefaultLayout changes it. Existing containers keep theirs.
 	SetDefaultLayout(ctx context.Context, in *SetDefaultLayoutRequest, opts ...grpc.CallOption) (*DefaultLayout, error)
+	// GetDefaultNetwork tells the network of containers that are created without one.
+	GetDefaultNetwork(ctx context.Context, in *GetDefaultNetworkRequest, opts ...grpc.CallOption) (*DefaultNetwork, error)
+	// SetDefaultNetwork changes it. Existing containers keep theirs.
+	SetDefaultNetwork(ctx context.Context, in *SetDefaultNetworkRequest, opts ...grpc.CallOption) (*DefaultNetwork, error)
 	// WatchEvents sends the buffered events, then new ones until the client ends it.
 	WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error)
 	// GetOperation finds out how an operation ended, by its key.
@@ -833,6 +839,26 @@ func (c *clusterClient) SetDefaultLayout(ctx context.Context, in *SetDefaultLayo
 	return out, nil
 }
 
+func (c *clusterClient) GetDefaultNetwork(ctx context.Context, in *GetDefaultNetworkRequest, opts ...grpc.CallOption) (*DefaultNetwork, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DefaultNetwork)
+	err := c.cc.Invoke(ctx, Cluster_GetDefaultNetwork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetDefaultNetwork(ctx context.Context, in *SetDefaultNetworkRequest, opts ...grpc.CallOption) (*DefaultNetwork, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DefaultNetwork)
+	err := c.cc.Invoke(ctx, Cluster_SetDefaultNetwork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) WatchEvents(ctx context.Context, in *WatchEventsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[WatchEventsResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Cluster_ServiceDesc.Streams[8], Cluster_WatchEvents_FullMethodName, cOpts...)
@@ -1381,6 +1407,10 @@ type ClusterServer interface {
 	GetDefaultLayout(context.Context, *GetDefaultLayoutRequest) (*DefaultLayout, error)
 	// SetDefaultLayout changes it. Existing containers keep theirs.
 	SetDefaultLayout(context.Context, *SetDefaultLayoutRequest) (*DefaultLayout, error)
+	// GetDefaultNetwork tells the network of containers that are created without one.
+	GetDefaultNetwork(context.Context, *GetDefaultNetworkRequest) (*DefaultNetwork, error)
+	// SetDefaultNetwork changes it. Existing containers keep theirs.
+	SetDefaultNetwork(context.Context, *SetDefaultNetworkRequest) (*DefaultNetwork, error)
 	// WatchEvents sends the buffered events, then new ones until the client ends it.
 	WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error
 	// GetOperation finds out how an operation ended, by its key.
@@ -1620,6 +1650,12 @@ func (UnimplementedClusterServer) GetDefaultLayout(context.Context, *GetDefaultL
 }
 func (UnimplementedClusterServer) SetDefaultLayout(context.Context, *SetDefaultLayoutRequest) (*DefaultLayout, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetDefaultLayout not implemented")
+}
+func (UnimplementedClusterServer) GetDefaultNetwork(context.Context, *GetDefaultNetworkRequest) (*DefaultNetwork, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetDefaultNetwork not implemented")
+}
+func (UnimplementedClusterServer) SetDefaultNetwork(context.Context, *SetDefaultNetworkRequest) (*DefaultNetwork, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetDefaultNetwork not implemented")
 }
 func (UnimplementedClusterServer) WatchEvents(*WatchEventsRequest, grpc.ServerStreamingServer[WatchEventsResponse]) error {
 	return status.Error(codes.Unimplemented, "method WatchEvents not implemented")
@@ -2570,6 +2606,42 @@ func _Cluster_SetDefaultLayout_Handler(srv interface{}, ctx context.Context, dec
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_GetDefaultNetwork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetDefaultNetworkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetDefaultNetwork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetDefaultNetwork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetDefaultNetwork(ctx, req.(*GetDefaultNetworkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetDefaultNetwork_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetDefaultNetworkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetDefaultNetwork(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetDefaultNetwork_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetDefaultNetwork(ctx, req.(*SetDefaultNetworkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_WatchEvents_Handler(srv interface{}, stream grpc.ServerStream) error {
 	m := new(WatchEventsRequest)
 	if err := stream.RecvMsg(m); err != nil {
@@ -3507,6 +3579,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetDefaultLayout",
 			Handler:    _Cluster_SetDefaultLayout_Handler,
+		},
+		{
+			MethodName: "GetDefaultNetwork",
+			Handler:    _Cluster_GetDefaultNetwork_Handler,
+		},
+		{
+			MethodName: "SetDefaultNetwork",
+			Handler:    _Cluster_SetDefaultNetwork_Handler,
 		},
 		{
 			MethodName: "GetOperation",

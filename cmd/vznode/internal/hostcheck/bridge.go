@@ -5,6 +5,8 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func bridge(root fs.FS, name string) Result {
@@ -14,6 +16,8 @@ func bridge(root fs.FS, name string) Result {
 	ports, _ := fs.ReadDir(root, dir+"/brif")
 	const iffUp, addrSet = 1, "3" // IFF_UP, NET_ADDR_SET
 	switch {
+	case name == cluster.NoBridge:
+		return ok("none; containers are in created networks")
 	case !exists(root, dir):
 		return fail(name+" does not exist", "create it in the host's network configuration, or name another with --bridge")
 	case !exists(root, dir+"/bridge"):

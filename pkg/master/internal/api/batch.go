@@ -21,7 +21,7 @@ const maxCount = 100
 
 // CreateContainers implements the Cluster service.
 func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRequest) (*vzpb.ListContainersResponse, error) {
-	w, err := batchRequest(ctx, r, maxCount)
+	w, err := s.batchRequest(ctx, r, maxCount)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +57,7 @@ func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRe
 
 // CreateBatch implements the Cluster service.
 func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*vzpb.CreateBatchResponse, error) {
-	req, err := batchRequest(ctx, &vzpb.CreateContainerRequest{Name: r.Name, On: r.On, SpecJson: r.SpecJson, Count: r.Count}, cluster.MaxBatch)
+	req, err := s.batchRequest(ctx, &vzpb.CreateContainerRequest{Name: r.Name, On: r.On, SpecJson: r.SpecJson, Count: r.Count}, cluster.MaxBatch)
 	if err != nil {
 		return nil, err
 	}
@@ -89,14 +89,14 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 }
 
 // batchRequest validates a request for up to limit containers.
-func batchRequest(ctx context.Context, r *vzpb.CreateContainerRequest, limit uint32) (req provision.Request, err error) {
+func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerRequest, limit uint32) (req provision.Request, err error) {
 	if r.Count < 1 || r.Count > limit {
 		return req, rpcerr.Invalid("count", fmt.Sprint(r.Count), fmt.Sprintf("out of range: 1 to %d in one call", limit), "make more with another call")
 	}
 	if cluster.AllDigits(r.Name) {
 		return req, rpcerr.Invalid("name", r.Name, "a number can't be given to several containers", "give a name: they are called NAME-1, NAME-2 and so on")
 	}
-	if req, err = createRequest(r); err != nil {
+	if req, err = createRequest(r, s.networkOfNew); err != nil {
 		return req, err
 	}
 	for _, f := range req.Spec.Net.All() {

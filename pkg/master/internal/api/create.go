@@ -39,12 +39,13 @@ func decodeSpec(b []byte) (cluster.Spec, error) {
 	return spec, nil
 }
 
-// createRequest checks what can be checked without knowing the cluster.
-func createRequest(r *vzpb.CreateContainerRequest) (provision.Request, error) {
+// createRequest fills in the defaults, and checks what can be checked without a transaction.
+func createRequest(r *vzpb.CreateContainerRequest, network networkDefault) (provision.Request, error) {
 	spec, err := decodeSpec(r.SpecJson)
 	if err != nil {
 		return provision.Request{}, err
 	}
+	spec.Net = network(spec.Net)
 	w := provision.Request{Name: r.Name, On: r.On, Spec: spec.WithDefaults()}
 	check := cluster.ValidateName
 	if cluster.AllDigits(r.Name) {
@@ -66,7 +67,7 @@ func createRequest(r *vzpb.CreateContainerRequest) (provision.Request, error) {
 
 // CreateContainer implements the Cluster service.
 func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerRequest) (*vzpb.ContainerResponse, error) {
-	w, err := createRequest(r)
+	w, err := createRequest(r, s.networkOfNew)
 	if err != nil {
 		return nil, err
 	}

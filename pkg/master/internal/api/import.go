@@ -115,7 +115,7 @@ func (s *Server) Clone(r *vzpb.CloneRequest, stream grpc.ServerStreamingServer[v
 func (s *Server) importCall(ctx context.Context, method, key string, req proto.Message, names []string, on string, spec []byte) (call *provision.Call, err error) {
 	call = &provision.Call{Method: method, Key: key, Hash: requestHash(req), Caller: callerOf(ctx)}
 	for _, name := range names {
-		w, err := createRequest(&vzpb.CreateContainerRequest{Name: name, On: on, SpecJson: spec})
+		w, err := createRequest(&vzpb.CreateContainerRequest{Name: name, On: on, SpecJson: spec}, s.networkOfCopy)
 		if err != nil {
 			return nil, err
 		}

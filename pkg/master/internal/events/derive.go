@@ -78,7 +78,7 @@ var requestKinds = map[string]string{
 	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
 	"Evacuate": "maintenance", "RestoreNode": "maintenance", "ControlMaintenance": "maintenance", "StartRolling": "rolling", "ControlRolling": "rolling",
-	"SetHA": "setting", "SetDefaultLayout": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
+	"SetHA": "setting", "SetDefaultLayout": "setting", "SetDefaultNetwork": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
 	"ImportTemplate": "template", "RemoveTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
 	"CancelJob": "", // its object has the kind in it
 }

@@ -70,6 +70,8 @@ func routes() []*route {
 		to("POST /v1/containers/{container}/cancel", "CancelTask", "Cancel the open task"),
 		to("GET /v1/default-layout", "GetDefaultLayout", "Get the default layout"),
 		to("PUT /v1/default-layout", "SetDefaultLayout", "Set the default layout"),
+		to("GET /v1/default-network", "GetDefaultNetwork", "Get the network of new containers"),
+		to("PUT /v1/default-network", "SetDefaultNetwork", "Set the network of new containers"),
 
 		to("GET /v1/networks", "ListNetworks", "List networks", without("name")),
 		to("POST /v1/networks", "CreateNetwork", "Create a network"),
