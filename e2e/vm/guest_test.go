@@ -120,13 +120,19 @@ type client struct {
 
 func (g *guest) connect(t *testing.T) *client {
 	t.Helper()
-	c := &client{replied: make(chan struct{}), failed: make(chan error, 1)}
+	var conn net.Conn
 	eventually(t, g.ctid+" accepts connections", func() bool {
 		var err error
-		c.Conn, err = net.DialTimeout("tcp", g.ip+":6379", 5*time.Second)
+		conn, err = net.DialTimeout("tcp", g.ip+":6379", 5*time.Second)
 		return err == nil
 	})
-	g.lab.t.Cleanup(func() { c.Close() })
+	return g.lab.countOver(t, conn)
+}
+
+func (l *lab) countOver(t *testing.T, conn net.Conn) *client {
+	t.Helper()
+	c := &client{conn, make(chan struct{}), make(chan error, 1)}
+	l.t.Cleanup(func() { c.Close() })
 	go func() { c.failed <- c.count() }()
 	c.alive(t)
 	return c

@@ -24,6 +24,7 @@ var (
 	stateDir = flag.String("dir", "/var/tmp/vzvm", "directory for disks and logs")
 	hold     = flag.Bool("hold", false, "keep each lab up after its checks, until its file 'hold' is removed")
 	oldAgent = flag.String("old-agent", "", "vznode of an earlier release, whose containers the agent must adopt")
+	oldDist  = flag.String("old-packages", "", "directory with packages whose setup makes the multicast network, for TestConversion to upgrade")
 
 	repo, _  = filepath.Abs("../..")
 	binDir   = cmp.Or(os.Getenv("VZ_BIN"), repo+"/bin")
@@ -46,7 +47,7 @@ func TestMain(m *testing.M) {
 	lanes := [][]string{nil}
 	if !testing.Short() && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == "" {
 		// A lab mostly keeps one core busy, so two run at a time.
-		const half = "TestSystemdGuest|TestKernelUpgrade|TestPackages"
+		const half = "TestKernelUpgrade|TestPackages|TestConversion"
 		lanes = [][]string{{"-test.run", half}, {"-test.skip", half}}
 	}
 	var g errgroup.Group

@@ -3,6 +3,6 @@
 set -e
 [ "$1" = configure ] && [ -d /run/systemd/system ] || exit 0
 systemctl daemon-reload
-for unit in vzmaster vznode; do
+for unit in vzcluster-network vzmaster vznode; do
 	deb-systemd-invoke restart "$unit.service" 2>/dev/null || echo "$unit did not start; see 'journalctl -u $unit'" >&2
 done
