@@ -45,6 +45,12 @@ else
 	say packages 'all there'
 fi
 
+# For the lab's host with Docker's firewall. Loading the module makes the machine's own bridges filter too, so that is undone.
+if [[ ! -e /proc/sys/net/bridge ]] && modprobe br_netfilter; then
+	sysctl -q net.bridge.bridge-nf-call-{ip,ip6,arp}tables=0
+	say br_netfilter loaded
+fi
+
 "$here/criu.sh"
 "$here/criu-preload.sh"
 "$here/restic.sh"

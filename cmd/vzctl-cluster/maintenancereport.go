@@ -98,6 +98,10 @@ func resultFooter(d maintenanceDoc) (out []string) {
 	for _, node := range d.Nodes {
 		switch state := d.NodeStates[node]; state {
 		case cluster.NodeDrained:
+			if d.WarnsOfFixedGateway(node) {
+				out = append(out, "node "+node+" is drained, but it is still the containers' gateway: while it is off, they reach only each other")
+				continue
+			}
 			out = append(out, "node "+node+" is drained: safe to power off")
 		case cluster.NodeIncomplete:
 			out = append(out, "node "+node+" is NOT drained and stays cordoned: evacuate it again, or restore it")

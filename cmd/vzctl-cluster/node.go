@@ -211,6 +211,7 @@ func (a *app) nodeShow(ctx context.Context, name string) error {
 	if why := d.Info.Features.NotLive; why != "" {
 		rows = append(rows, [2]string{"live migration", "no: " + why})
 	}
+	rows = append(rows, hostNetRows(d.Info.Net)...)
 	for _, s := range d.Info.Storage {
 		rows = append(rows, [2]string{"shared storage", s.Name + ", id " + s.ID})
 	}

@@ -25,7 +25,7 @@ func checkCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [agent flags]",
 		Short: "Test whether this host can run and migrate containers, and name each remedy",
-		Long: "Tests the kernel, cgroups, CRIU, directories, bridge and sysctls without changing any setting. The agent's flags are read from\n" +
+		Long: "Tests the kernel, cgroups, CRIU, directories, bridge, firewall and sysctls without changing any setting. The agent's flags are read from\n" +
 			agentConfig + "; those on the command line win. Exits with 1 if a check fails, but not for warnings.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -44,6 +44,7 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.container.Bridge, "bridge", "vzbr0", "bridge of containers outside created networks; none: there is no such bridge")
 	fs.StringVar(&f.container.Gateway, "gateway", "", "default route of containers that name none")
 	fs.BoolVar(&f.container.NoAddressProbe, "no-address-probe", false, "do not ask by ARP and NDP whether a container's new address is in use: for a LAN whose router answers for all")
+	fs.StringVar((*string)(&f.container.Firewall), "firewall", "open", "beside a firewall that drops by default: open (add iptables rules for containers, and test), check (only test) or off")
 	fs.StringSliceVar(&f.container.Nameservers, "nameserver", nil, "name servers of containers that name none")
 	fs.StringVar(&f.container.CgroupParent, "cgroup-parent", "vzcluster", "parent of the containers' cgroups")
 	fs.StringToStringVar(&f.container.Storage, "shared-storage", nil, "directories that other hosts reach too, such as NFS mounts: NAME=PATH,...")

@@ -155,7 +155,10 @@ func (n *hostNet) basics(s *state, h *Host) error {
 		if err := enter(n.pidfd, unix.CLONE_NEWNET); err != nil {
 			return err
 		}
-		return netSysctls()
+		if err := netSysctls(); err != nil || !h.Docker {
+			return err
+		}
+		return dockerFirewall()
 	}); err != nil {
 		return err
 	}

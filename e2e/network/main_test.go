@@ -39,7 +39,7 @@ func run(m *testing.M) (int, error) {
 	if err != nil {
 		return 1, err
 	}
-	l, err = Up(ctx, lab.Config{Name: "e2enet", Masters: 3, SharedStorage: true, BinDir: filepath.Join(bin, "failpoints"),
+	l, err = Up(ctx, lab.Config{Name: "e2enet", Masters: 3, Unlike: true, SharedStorage: true, BinDir: filepath.Join(bin, "failpoints"),
 		KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}, Env: []string{failpoint.Env + "=/run/failpoints"}})
 	if err != nil {
 		return 1, err

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // HostNet is what an agent says of the bridges and the firewall that its host's administrator keeps. The zero value means unknown.
@@ -14,10 +15,14 @@ type HostNet struct {
 	DefaultBridge string `json:"default_bridge,omitempty"`
 	// Bridges are those that exist, sorted, without those of created networks. The default one is never left out.
 	Bridges []string `json:"bridges,omitempty"`
-	// Unusable says, by bridge, why a container on it would be cut off.
+	// Unusable says, by the [FamilyKey] of a bridge, why a container on it would be cut off.
 	Unusable map[string]string `json:"unusable,omitempty"`
-	// Blocked says, by created network, what the host's firewall drops and which rule would let it pass.
+	// Blocked says, by the [FamilyKey] of a created network, what the host's firewall drops and which rule would let it pass.
 	Blocked map[string]string `json:"blocked,omitempty"`
+	// NoRouting says the same, by network, of what the node would have to route as its gateway.
+	NoRouting map[string]string `json:"no_routing,omitempty"`
+	// Untested says why the firewall could not be tested in full.
+	Untested string `json:"untested,omitempty"`
 	// Gateway is the containers' gateway address if the default bridge has it. The cluster cannot move that gateway.
 	Gateway netip.Addr `json:"gateway,omitzero"`
 }
@@ -34,12 +39,12 @@ const MaxBridges = 256
 // Equal compares two reports.
 func (h HostNet) Equal(o HostNet) bool {
 	return h.DefaultBridge == o.DefaultBridge && slices.Equal(h.Bridges, o.Bridges) && maps.Equal(h.Unusable, o.Unusable) &&
-		maps.Equal(h.Blocked, o.Blocked) && h.Gateway == o.Gateway
+		maps.Equal(h.Blocked, o.Blocked) && maps.Equal(h.NoRouting, o.NoRouting) && h.Untested == o.Untested && h.Gateway == o.Gateway
 }
 
 // Clone returns a deep copy.
 func (h HostNet) Clone() HostNet {
-	h.Bridges, h.Unusable, h.Blocked = slices.Clone(h.Bridges), maps.Clone(h.Unusable), maps.Clone(h.Blocked)
+	h.Bridges, h.Unusable, h.Blocked, h.NoRouting = slices.Clone(h.Bridges), maps.Clone(h.Unusable), maps.Clone(h.Blocked), maps.Clone(h.NoRouting)
 	return h
 }
 
@@ -55,18 +60,18 @@ func (n NodeInfo) CannotConnect(net Network) string {
 			return "no network " + name
 		}
 	}
-	why := n.Net.Host.cannotAttach(net.Name, net.Bridge)
+	why := n.Net.Host.cannotAttach(net.Name, net.Bridge, net.Addresses)
 	for _, f := range net.Interfaces {
-		why = cmp.Or(why, n.Net.Host.cannotAttach(f.Network, ""))
+		why = cmp.Or(why, n.Net.Host.cannotAttach(f.Network, "", f.Addresses))
 	}
 	return why
 }
 
 // cannotAttach judges one interface: in a created network, or else on a bridge, or else on the default one.
-func (h HostNet) cannotAttach(network, bridge string) string {
+func (h HostNet) cannotAttach(network, bridge string, addresses []string) string {
 	switch {
 	case network != "":
-		return h.Blocked[network]
+		return reasonFor(h.Blocked, network, addresses)
 	case h.DefaultBridge == "":
 		return ""
 	case bridge == "" && h.DefaultBridge == NoBridge:
@@ -76,5 +81,60 @@ func (h HostNet) cannotAttach(network, bridge string) string {
 	if !slices.Contains(h.Bridges, bridge) && (len(h.Bridges) < MaxBridges || bridge == h.DefaultBridge) {
 		return "no bridge " + bridge
 	}
-	return h.Unusable[bridge]
+	return reasonFor(h.Unusable, bridge, addresses)
+}
+
+// ipv6Key ends the key of a reason that holds only for containers with an IPv6 address.
+const ipv6Key = "/ipv6"
+
+// FamilyKey is where a report says what happens to packets of the IP version of ip. The plain name counts for all containers.
+func FamilyKey(name string, ip netip.Addr) string {
+	if ip.Is6() {
+		return name + ipv6Key
+	}
+	return name
+}
+
+func reasonFor(reasons map[string]string, name string, addresses []string) string {
+	if len(reasons) > 0 && slices.ContainsFunc(addresses, func(a string) bool { return a == AddressAuto6 || AddrOf(a).Is6() }) {
+		return cmp.Or(reasons[name], reasons[name+ipv6Key])
+	}
+	return reasons[name]
+}
+
+// Problems lists, without repetitions, why containers on the default bridge or in a created network would be cut off, or the node
+// could not be a gateway. Other bridges matter only to containers that name them.
+func (h HostNet) Problems() []string {
+	all := slices.AppendSeq(slices.Collect(maps.Values(h.Blocked)), maps.Values(h.NoRouting))
+	if h.DefaultBridge != NoBridge {
+		all = append(all, h.cannotAttach("", "", nil))
+	}
+	slices.Sort(all)
+	return slices.DeleteFunc(slices.Compact(all), func(why string) bool { return why == "" })
+}
+
+// FixedGateway says what depends on a host that has the containers' gateway address itself; empty if it has not.
+func (h HostNet) FixedGateway() string {
+	if !h.Gateway.IsValid() {
+		return ""
+	}
+	return fixedGatewayLead + h.DefaultBridge + " has the containers' gateway " + h.Gateway.String() + ", which the cluster cannot move: while the host is down, " +
+		"containers that use it reach only each other, and connections through it break"
+}
+
+const fixedGatewayLead = "its bridge "
+
+// FixedGatewayWarnings returns what a plan that empties the nodes says of those with a [HostNet.FixedGateway].
+func FixedGatewayWarnings(nodes []Node) (warnings []string) {
+	for _, n := range nodes {
+		if text := n.Info.Net.Host.FixedGateway(); text != "" {
+			warnings = append(warnings, "node "+n.Name+": "+text)
+		}
+	}
+	return warnings
+}
+
+// WarnsOfFixedGateway tells whether the job has one of the [FixedGatewayWarnings] for the node.
+func (m Maintenance) WarnsOfFixedGateway(node string) bool {
+	return slices.ContainsFunc(m.Warnings, func(w string) bool { return strings.HasPrefix(w, "node "+node+": "+fixedGatewayLead) })
 }

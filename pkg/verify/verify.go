@@ -69,7 +69,7 @@ var checks = []check{
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	backups, unknownRepositories, prunes,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
-	networks, addressConflicts, foreignPorts,
+	networks, addressConflicts, foreignPorts, hostNetworks,
 	certificates, authorities, highAvailability,
 }
 

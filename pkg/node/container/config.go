@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // Config tells a [Runtime] where to work. The zero value of a field with a default stands for the default.
@@ -28,6 +29,8 @@ type Config struct {
 	Gateway        string   // default route of containers that name none; empty: none
 	Nameservers    []string // of containers that name none
 	NoAddressProbe bool     // do not ask the network whether a new address is in use
+
+	Firewall network.FirewallMode // what the agent does about the host's own firewall
 
 	Node     string            // this node's name, by which it owns disks on shared storage
 	Storage  map[string]string // shared storage: paths by name
@@ -103,7 +106,7 @@ func (c Config) withDefaults() (Config, error) {
 	if c.CgroupParent == "" || c.CgroupParent != filepath.Clean(c.CgroupParent) || strings.HasPrefix(c.CgroupParent, "..") {
 		return c, errors.New("the cgroup parent must be a path below the root of the hierarchies")
 	}
-	return c, nil
+	return c, c.Firewall.Validate()
 }
 
 // ConsoleSocket is where the console keeper listens.

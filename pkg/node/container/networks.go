@@ -24,7 +24,7 @@ func (r *Runtime) DefineNetworks(networks []cluster.NodeNetwork) { r.networks.De
 
 // SyncNetworks implements [node.Networker]. The definitions are kept on disk, so that a host has its networks before it hears from a master.
 func (r *Runtime) SyncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {
-	file := filepath.Join(r.cfg.DataDir, "lib", "networks.json")
+	file := r.cfg.networksFile()
 	stored, _ := os.ReadFile(file) // without it, the leader's next directive has them
 	networks, known := r.networks.Defined()
 	var errs []error

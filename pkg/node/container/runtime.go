@@ -61,7 +61,7 @@ func New(cfg Config) (*Runtime, error) {
 		return nil, errors.New("this binary has no seccomp support: build it with -tags 'runc_nocriu seccomp'")
 	}
 	r := &Runtime{cfg: cfg, log: cfg.Log, sessions: map[string]int{}, watch: newWatcher()}
-	r.networks.Bridge, r.networks.Gateway = cfg.Bridge, cfg.Gateway
+	r.networks.Bridge, r.networks.Gateway, r.networks.Firewall = cfg.Bridge, cfg.Gateway, cfg.Firewall
 	if err := r.makeDirs(); err != nil {
 		return nil, fmt.Errorf("make the runtime's directories: %w", err)
 	}

@@ -30,21 +30,26 @@ func CheckBridge(name string) error {
 	return nil
 }
 
-// runsSTP asks netlink, because /sys may belong to another network namespace.
 func runsSTP(index int) (bool, error) {
+	value, err := bridgeOption(index, unix.IFLA_BR_STP_STATE)
+	return len(value) == 4 && binary.NativeEndian.Uint32(value) != 0, err
+}
+
+// bridgeOption asks netlink, because /sys may belong to another network namespace.
+func bridgeOption(index int, option uint16) ([]byte, error) {
 	req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK)
 	msg := nl.NewIfInfomsg(unix.AF_UNSPEC)
 	msg.Index = int32(index)
 	req.AddData(msg)
 	replies, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
 	if err != nil || len(replies) == 0 {
-		return false, err
+		return nil, err
 	}
 	value := replies[0][unix.SizeofIfInfomsg:]
-	for _, nested := range []uint16{unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA, unix.IFLA_BR_STP_STATE} {
+	for _, nested := range []uint16{unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA, option} {
 		attrs, err := nl.ParseRouteAttr(value)
 		if err != nil {
-			return false, err
+			return nil, err
 		}
 		value = nil
 		for _, a := range attrs {
@@ -53,7 +58,7 @@ func runsSTP(index int) (bool, error) {
 			}
 		}
 	}
-	return len(value) == 4 && binary.NativeEndian.Uint32(value) != 0, nil
+	return value, nil
 }
 
 // portMAC returns a random address that sorts after those of real devices. A bridge without a fixed address takes the lowest of its ports, and the host's

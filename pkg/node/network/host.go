@@ -16,12 +16,15 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/hostaddr"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostfw"
 )
 
 // Host keeps the cluster's networks set up on this host.
 type Host struct {
 	Bridge  string // the default bridge
 	Gateway string // of containers on it that name none
+
+	Firewall FirewallMode
 
 	defs atomic.Pointer[[]cluster.NodeNetwork]
 
@@ -30,7 +33,9 @@ type Host struct {
 	own   cluster.AddressSet
 	tidy  *[]cluster.NodeNetwork // the defs beside which no other network is left
 
-	surveyed cluster.HostNet
+	surveying sync.Mutex
+	surveyed  cluster.HostNet
+	firewall  hostfw.Keeper
 }
 
 // Define says which networks the host is to have. It does not block; see [Host.Sync].
@@ -47,6 +52,13 @@ func (h *Host) Defined() (networks []cluster.NodeNetwork, ok bool) {
 // Sync sets up or repairs every network, removes the devices of those that are gone, and reserves the host's own addresses. A network
 // that cannot be set up is no error, but one of the Problems. underlay is the node's address.
 func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
+	status, err := h.syncDevices(underlay)
+	host, failure := h.survey(underlay) // without mu, which a migration needs
+	status.Host = host
+	return status, errors.Join(err, failure)
+}
+
+func (h *Host) syncDevices(underlay netip.Addr) (cluster.NodeNet, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	status, err := h.syncNetworks(underlay)
@@ -56,9 +68,7 @@ func (h *Host) Sync(underlay netip.Addr) (cluster.NodeNet, error) {
 		h.own, failure = own, reserveOwn(cluster.Reserved{Addresses: own, VNIs: vnis})
 	}
 	status.Addresses = h.own
-	var unsurveyed error
-	status.Host, unsurveyed = h.survey(status)
-	return status, errors.Join(err, failure, unsurveyed)
+	return status, errors.Join(err, failure)
 }
 
 func (h *Host) syncNetworks(underlay netip.Addr) (cluster.NodeNet, error) {

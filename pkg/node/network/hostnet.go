@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/vishvananda/netlink"
@@ -16,11 +17,22 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// survey reports the host's own bridges. After an error it repeats the last report. mu is held.
-func (h *Host) survey(status cluster.NodeNet) (cluster.HostNet, error) {
+// survey reports the host's own bridges and what its firewall drops. If it cannot list them, it repeats the last report.
+func (h *Host) survey(underlay netip.Addr) (cluster.HostNet, error) {
+	h.surveying.Lock()
+	defer h.surveying.Unlock()
+	report, err := h.bridges()
+	if err == nil {
+		err = h.keepFirewall(&report, underlay)
+		h.surveyed = report
+	}
+	return h.surveyed, err
+}
+
+func (h *Host) bridges() (cluster.HostNet, error) {
 	bridges, err := redump(hostBridges)
 	if err != nil {
-		return h.surveyed, fmt.Errorf("list the bridges: %w", err)
+		return cluster.HostNet{}, fmt.Errorf("list the bridges: %w", err)
 	}
 	if i := slices.IndexFunc(bridges, func(l netlink.Link) bool { return l.Attrs().Name == h.Bridge }); i > 0 {
 		bridges[0], bridges[i] = bridges[i], bridges[0]
@@ -34,10 +46,9 @@ func (h *Host) survey(status cluster.NodeNet) (cluster.HostNet, error) {
 		}
 	}
 	slices.Sort(report.Bridges)
-	if gateway, err := netip.ParseAddr(h.Gateway); err == nil && slices.ContainsFunc(status.Bridge, func(p netip.Prefix) bool { return p.Addr() == gateway }) {
+	if gateway, err := netip.ParseAddr(h.Gateway); err == nil && slices.ContainsFunc(prefixesOf(h.Bridge), func(p netip.Prefix) bool { return p.Addr() == gateway }) {
 		report.Gateway = gateway
 	}
-	h.surveyed = report
 	return report, nil
 }
 
@@ -80,11 +91,30 @@ func hostBridges() (all []netlink.Link, err error) {
 
 // Watch calls changed when [Host.Sync] may have something new to say or to repair, until the context ends.
 func (h *Host) Watch(ctx context.Context, changed func()) {
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	wg.Go(func() { h.watchFirewall(ctx, changed) })
 	for ctx.Err() == nil {
 		watchBridges(ctx, changed)
 		select { // the kernel has dropped messages
 		case <-ctx.Done():
 		case <-time.After(time.Second):
+		}
+	}
+}
+
+// watchFirewall polls, because iptables-legacy announces no changes.
+func (h *Host) watchFirewall(ctx context.Context, changed func()) {
+	tick := time.NewTicker(2 * time.Second)
+	defer tick.Stop()
+	for h.Firewall != FirewallOff {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		}
+		if h.firewall.Stale() {
+			changed()
 		}
 	}
 }

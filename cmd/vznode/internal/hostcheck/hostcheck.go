@@ -66,6 +66,7 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("run directory", runDir(cfg.RunDir))
 	add("swap", swap(root))
 	add("bridge", bridge(root, cfg.Bridge))
+	add("firewall", firewall(cfg))
 	add("frame filter", frameFilter())
 	add("tun", device("/dev/net/tun", "modprobe tun"))
 	add("userfaultfd", userfaultfd(root))

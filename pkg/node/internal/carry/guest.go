@@ -23,6 +23,8 @@ type Guest struct {
 	Isolate func() error
 	// Patient: the freeze has only just begun, so a [Waiter] may also report what it could carry but would rather see pass.
 	Patient bool
+	// Here: it is no container but the calling thread, whose id is Init.
+	Here bool
 
 	unsupported []string // units that the target lacks
 	required    cluster.Blockers
@@ -101,6 +103,9 @@ func (g *Guest) Proc(name string) string { return fmt.Sprintf("/proc/%d/%s", g.I
 
 // Inside runs f on a thread in the container's network and IPC namespaces. f must not call Inside.
 func (g *Guest) Inside(f func() error) error {
+	if g.Here {
+		return f()
+	}
 	type key struct{}
 	run, err := Keep(g, key{}, g.enter)
 	if err != nil {

@@ -64,6 +64,7 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 	if risk := ctl.quorumRisk(st, s.Masters, nodes...); risk != "" {
 		job.Warnings = append(job.Warnings, risk+": while the host is down, the cluster takes no commands")
 	}
+	job.Warnings = append(job.Warnings, cluster.FixedGatewayWarnings(nodes)...)
 	return job, nil
 }
 

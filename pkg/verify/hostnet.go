@@ -1,0 +1,45 @@
+package verify
+
+import (
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// hostNetworks finds missing bridges and firewalls that drop containers' packets. Networks that are not set up have a finding of their own.
+func hostNetworks(s *Snapshot, f found) {
+	const mend = "correct that on the host, where 'vznode check' tests it"
+	nodes := map[string]*Node{}
+	for i, n := range s.Nodes {
+		if n.State != cluster.NodeOnline {
+			continue
+		}
+		nodes[n.Name] = &s.Nodes[i]
+		host, object := n.Info.Net.Host, "node "+n.Name
+		for _, why := range host.Problems() {
+			do := mend + "; if the firewall filters containers on purpose, start the agent with --firewall off"
+			if !slices.Contains(host.Bridges, host.DefaultBridge) && why == n.Info.CannotConnect(cluster.Network{}) {
+				do = mend + "; if all containers are in created networks, start the agent with --bridge none"
+			}
+			f(cluster.Finding{Code: "network-unfit", Object: object, Text: why, Passing: true, Do: do})
+		}
+		if host.Untested != "" {
+			f(cluster.Finding{Code: "firewall-untested", Severity: cluster.Note, Object: object, Passing: true,
+				Text: "its agent cannot tell whether the firewall lets containers' packets pass: " + host.Untested, Do: "try a container there before you rely on the node"})
+		}
+		if host.Gateway.IsValid() {
+			f(cluster.Finding{Code: "fixed-gateway", Severity: cluster.Note, Object: object, Text: host.FixedGateway(),
+				Do: "use a vxlan network, whose gateway moves; 'vzcluster-setup convert' does that for an installation of its own"})
+		}
+	}
+	for _, c := range s.Containers {
+		n := nodes[c.Node]
+		if n == nil || slices.ContainsFunc(c.Spec.Net.Needs(), func(name string) bool { return !n.Info.Net.Has(name) }) {
+			continue
+		}
+		if why := n.Info.CannotConnect(c.Spec.Net); why != "" {
+			f(cluster.Finding{Code: "cut-off", Object: title(c), Text: "its node " + c.Node + " gives it no working network: " + why, Passing: true,
+				Do: "correct that on the host, or migrate the container"})
+		}
+	}
+}
