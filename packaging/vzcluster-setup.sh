@@ -278,7 +278,7 @@ on_bridge() { ctl list -a -H -o ctid,network,bridge,ip | awk '$2 == "-" && ($3 =
 
 # move_containers: the new network takes the subnet and the gateway's address over, and then the containers.
 move_containers() {
-	local ctid rest list failed=
+	local ctid rest list known failed=
 	validate_nat_address
 	ctl network default >/dev/null
 	[[ $(ctl node list -H -o status) != *offline* ]] || die "a node is offline; bring it back or remove it first"
@@ -291,8 +291,9 @@ move_containers() {
 		systemctl stop vzcluster-network
 		trap 'systemctl start vzcluster-network' EXIT
 		ip addr del "${opt[gateway]}/16" dev vzbr0
-		until [[ $(ctl -j node show "${opt[name]}") != *"\"${opt[gateway]}/16\""* ]]; do
-			((SECONDS < 600)) || die "the agent does not report; see 'journalctl -u vznode'"
+		systemctl try-restart vzmaster # on a busy host it looks at the addresses only now and then
+		while known=$(ctl -j node show "${opt[name]}" && ctl -j master list); [[ $known =~ [\"\ ]"${opt[gateway]}"[\"\ /] ]]; do
+			((SECONDS < 600)) || die "the cluster still has ${opt[gateway]} as an address of this host; see 'journalctl -u vznode -u vzmaster'"
 			sleep 1
 		done
 		create_network --anti-spoofing no
