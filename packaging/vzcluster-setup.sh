@@ -181,10 +181,12 @@ configure_master() {
 # own_masters: where root's context looks for the masters. The host's agent knows those that join later.
 own_masters() { echo "${opt[address]}:7700,${opt[address]}:7710"; }
 
+has_network() { ctl network show "${opt[network]}" >/dev/null 2>&1; }
+
 # create_network: the upper half is the pool, so that addresses which are chosen by hand in the lower one stay free.
 create_network() {
 	local prefix=${opt[gateway]%.*.*}
-	ctl network show "${opt[network]}" >/dev/null 2>&1 ||
+	has_network ||
 		ctl network create "${opt[network]}" --driver vxlan --subnet "$(subnet)" --gateway "${opt[gateway]}" --range "$prefix.128.1-$prefix.255.254" \
 			--nat ${opt[nat-address]:+--nat-address "${opt[nat-address]}"} "$@"
 	ctl network default "${opt[network]}"
@@ -287,22 +289,19 @@ move_containers() {
 		[[ ${rest:--} == - || " $rest" =~ ^([ ,]+${opt[gateway]%.*.*}\.[0-9./]+)+$ ]] ||
 			die "container $ctid has an address outside $(subnet) ($rest); give it another, or put it into another network"
 	done <<<"$list"
-	if ! ctl network show "${opt[network]}" >/dev/null 2>&1; then
-		systemctl stop vzcluster-network
-		trap 'systemctl start vzcluster-network' EXIT
-		ip addr del "${opt[gateway]}/16" dev vzbr0
+	! has_network || [[ $(ctl network show "${opt[network]}") == *"$(subnet)"* ]] || die "there is a network ${opt[network]} already; choose another name with --network"
+	trap 'has_network || systemctl start vzcluster-network' EXIT
+	systemctl stop vzcluster-network
+	[[ ! -e /sys/class/net/vzbr0 ]] || ip addr flush dev vzbr0 to "${opt[gateway]}"
+	if ! has_network; then
 		systemctl try-restart vzmaster # on a busy host it looks at the addresses only now and then
 		while known=$(ctl -j node show "${opt[name]}" && ctl -j master list); [[ $known =~ [\"\ ]"${opt[gateway]}"[\"\ /] ]]; do
 			((SECONDS < 600)) || die "the cluster still has ${opt[gateway]} as an address of this host; see 'journalctl -u vznode -u vzmaster'"
 			sleep 1
 		done
-		create_network --anti-spoofing no
-		trap - EXIT
-	elif [[ $(ctl network show "${opt[network]}") != *"$(subnet)"* ]]; then
-		die "there is a network ${opt[network]} already; choose another name with --network"
-	else
-		create_network # an interrupted run continues
 	fi
+	create_network --anti-spoofing no
+	trap - EXIT
 	while read -r ctid rest; do
 		[[ -z $ctid ]] || ctl set "$ctid" --network "${opt[network]}" </dev/null || failed+=" $ctid"
 	done <<<"$list"

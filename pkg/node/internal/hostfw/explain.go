@@ -82,7 +82,7 @@ func firewalldRemedy(p Path) string {
 		return fmt.Sprintf("firewall-cmd --add-interface=%s; firewall-cmd --add-forward", p.Device.Name)
 	case Inward:
 		return fmt.Sprintf("firewall-cmd --zone=trusted --change-interface=%s; firewall-cmd --runtime-to-permanent; firewall-cmd --permanent --new-policy=vzcluster; "+
-			"firewall-cmd --permanent --policy=vzcluster --add-ingress-zone=ANY --add-egress-zone=trusted --set-target=ACCEPT; firewall-cmd --reload", p.Device.Name)
+			"for o in --add-ingress-zone=ANY --add-egress-zone=trusted --set-target=ACCEPT; do firewall-cmd --permanent --policy=vzcluster $o; done; firewall-cmd --reload", p.Device.Name)
 	}
 	return "firewall-cmd --zone=trusted --change-interface=" + p.Device.Name
 }
