@@ -169,6 +169,9 @@ func (o *options) complete() error {
 	if err := o.store.check(); err != nil {
 		return err
 	}
+	if t, least := o.store.election, raftlog.DefaultElectionTimeout; t != 0 && (t < least || t > max(least, o.leases.Lease/5)) {
+		return fmt.Errorf("--election-timeout %v: use %v to a fifth of --lease, which must outlast an election", t, least)
+	}
 	if o.id == "" {
 		host, err := os.Hostname()
 		if err != nil {

@@ -26,10 +26,13 @@ type backend struct {
 	kind string
 	etcd etcdlog.Access
 	ttl  time.Duration
+
+	election time.Duration
 }
 
 func (b *backend) flags(f *pflag.FlagSet) {
 	f.StringVar(&b.kind, "store", storeRaft, "where the cluster's state is: raft (the masters keep it themselves) or etcd")
+	f.DurationVar(&b.election, "election-timeout", raftlog.DefaultElectionTimeout, "with --store raft: how long a leader may be silent before the others vote; raise it for slow hosts or links")
 	f.StringSliceVar(&b.etcd.Endpoints, "etcd-endpoints", nil, "with --store etcd: https://HOST:PORT,... of its members")
 	f.StringVar(&b.etcd.CertFile, "etcd-cert", "", "certificate by which etcd knows this master, PEM")
 	f.StringVar(&b.etcd.KeyFile, "etcd-key", "", "its key, PEM")
@@ -62,7 +65,7 @@ func (b *backend) check() error {
 func (o *options) openLog(id *identity.Identity, admit func(context.Context, cluster.Presence, []string) (bool, error)) (master.Log, master.Members, error) {
 	if o.store.rafts() {
 		log, err := raftlog.New(raftlog.Config{ID: o.id, Identity: id, DataDir: o.dataDir, RaftAddr: o.raftAdvertise, BindAddr: o.raftListen,
-			APIAddr: o.advertise, DiskLimit: o.diskLimit, Abandon: abandon, Bootstrap: o.bootstrap, Admit: admit})
+			APIAddr: o.advertise, DiskLimit: o.diskLimit, ElectionTimeout: o.store.election, Abandon: abandon, Bootstrap: o.bootstrap, Admit: admit})
 		return log, log, err
 	}
 	log, err := etcdlog.New(etcdlog.Config{Access: o.store.etcd, ID: o.id, APIAddr: o.advertise, Bootstrap: o.bootstrap, TTL: o.store.ttl})

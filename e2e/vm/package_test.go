@@ -19,7 +19,7 @@ func (l *lab) addPackagedHost(release, packages string) *host {
 	h := l.addHost(release)
 	h.install(cacheDir+"/templates/busybox.tar", "/root/busybox.tar")
 	h.put("/etc/systemd/system/vzmaster.service.d/lab.conf",
-		"[Service]\nExecStart=\nExecStart=vzmaster $VZMASTER_OPTS --report-period=4s --lease=3m --disk-limit=5m --prepare-timeout=4m --switch-timeout=4m\n")
+		"[Service]\nExecStart=\nExecStart=vzmaster $VZMASTER_OPTS --report-period=4s --lease=3m --election-timeout=15s --disk-limit=5m --prepare-timeout=4m --switch-timeout=4m\n")
 	run(l.t, "cp", "-rL", repo+"/dist", h.root+"/root")
 	run(l.t, "cp", "-rL", packages, h.root+"/root/first")
 	run(l.t, "chroot", h.root, "sh", "-c", "dpkg -i /root/first/*.deb")

@@ -41,12 +41,18 @@ type Config struct {
 	// well. nil: Run returns ErrDiskHung.
 	Abandon func(error)
 
+	// ElectionTimeout is how long a leader may be silent before the others vote. 0: DefaultElectionTimeout.
+	ElectionTimeout time.Duration
+
 	Logger *slog.Logger // nil: slog.Default()
 
 	// SnapshotThreshold and TrailingLogs are how many entries make a snapshot, and how many are kept behind it for followers that
 	// lag. 0: the library's defaults (8192 and 10240).
 	SnapshotThreshold, TrailingLogs uint64
 }
+
+// DefaultElectionTimeout is the library's.
+const DefaultElectionTimeout = time.Second
 
 func (c *Config) check() error {
 	switch {
@@ -79,6 +85,9 @@ func (c *Config) library(logger *slog.Logger) *raft.Config {
 	conf.NoLegacyTelemetry = true
 	// A master that was removed keeps running and tells so, rather than being dead without a word.
 	conf.ShutdownOnRemove = false
+	if t := c.ElectionTimeout; t > 0 { // in the proportions of the defaults
+		conf.HeartbeatTimeout, conf.ElectionTimeout, conf.LeaderLeaseTimeout, conf.CommitTimeout = t, t, t/2, t/20
+	}
 	if c.SnapshotThreshold > 0 {
 		conf.SnapshotThreshold = c.SnapshotThreshold
 	}
