@@ -17,6 +17,9 @@ type bridgedDriver struct{ switched }
 
 func (bridgedDriver) setUp(n cluster.NodeNetwork, h hostFacts) (segment, error) {
 	base := cmp.Or(n.Bridge, h.bridge)
+	if n.Bridge == "" && n.Uplink == "" && h.bridge == cluster.NoBridge {
+		return segment{}, errors.New("the node has no default bridge; create the network with --bridge, or with --vlan and --uplink")
+	}
 	if n.VLAN == 0 {
 		return segment{bridge: base}, CheckBridge(base)
 	}
