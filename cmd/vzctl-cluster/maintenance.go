@@ -222,7 +222,8 @@ func maintenanceOutcome(d maintenanceDoc) error {
 	}
 	e := cli.Errorf(cli.Conflict, "%s: %s", d.Summary(), d.Reason)
 	uncordoned := d.Kind == cluster.Restoration && d.State != cluster.JobPlanned
-	if uncordoned || slices.ContainsFunc(d.Moves, func(mv cluster.PlannedMove) bool { return mv.Committed || mv.StopGen != 0 }) {
+	handedOver := slices.ContainsFunc(d.Gateways, func(mv cluster.GatewayMove) bool { return !mv.Started.IsZero() })
+	if uncordoned || handedOver || slices.ContainsFunc(d.Moves, func(mv cluster.PlannedMove) bool { return mv.Committed || mv.StopGen != 0 }) {
 		e.Code = cli.Partial
 	}
 	e.Op, e.Details = d.Op, d

@@ -25,7 +25,7 @@ func (a *app) printMaintenance(d maintenanceDoc) error {
 	if planned {
 		footer = planFooter(d)
 	}
-	_, err := fmt.Fprintln(a.out, strings.Join(footer, "\n"))
+	_, err := fmt.Fprintln(a.out, strings.Join(append(gatewayLines(d.Maintenance), footer...), "\n"))
 	return err
 }
 

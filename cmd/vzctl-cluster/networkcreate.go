@@ -18,7 +18,7 @@ import (
 func (a *app) networkCreateCommand() *cobra.Command {
 	var o order
 	var def cluster.NetworkDef
-	var subnets, gateways, ranges []string
+	var subnets, gateways, ranges, nats []string
 	cmd := &cobra.Command{
 		Use:   "create NETWORK --driver bridged|routed|vxlan [options]",
 		Short: "create a network on all nodes",
@@ -33,6 +33,13 @@ vxlan: an overlay for nodes without a common layer 2. It uses UDP port 4789 betw
 		RunE: runE(func(cmd *cobra.Command, args []string) (err error) {
 			if def.Name = args[0]; def.Driver == "" {
 				return hinted(cmd, "--driver missing")
+			}
+			for _, text := range nats {
+				ip, err := netip.ParseAddr(strings.TrimSpace(text))
+				if err != nil {
+					return usage(&cluster.InvalidError{What: "nat-address", Got: text, Why: "not an IP address", Do: "give one without a prefix length"})
+				}
+				def.NATAddresses, def.NAT = append(def.NATAddresses, ip), def.NAT || def.Driver == cluster.DriverVXLAN
 			}
 			if def.Subnets, err = parseSubnets(subnets, gateways, ranges); err == nil {
 				err = def.Validate()
@@ -64,7 +71,8 @@ vxlan: an overlay for nodes without a common layer 2. It uses UDP port 4789 betw
 	f.IntVar(&def.VNI, "vni", 0, "vxlan: the network identifier `N` (default: a free one)")
 	f.IntVar(&def.MTU, "mtu", 0, "the containers' MTU in `BYTES` (default: the uplink's; vxlan: what fits every node)")
 	f.BoolVar(&def.NAT, "nat", false, "vxlan: masquerade traffic that leaves the network, on its gateway node")
-	f.StringVar(&def.GatewayNode, "gateway-node", "", "vxlan: the `NODE` that has the gateway's addresses and routes for the network (default with --nat: the first)")
+	f.StringSliceVar(&nats, "nat-address", nil, "vxlan: NAT to this spare `IP` address of the nodes' LAN, which follows the gateway; one of each IP version")
+	f.StringVar(&def.GatewayNode, "gateway-node", "", "vxlan: the `NODE` that is its gateway at first (default with --nat: the cluster chooses)")
 	f.Var(&param{typ: "yes|no", set: func(v string) error {
 		on, err := cli.ParseYesNo(v)
 		def.AllowSpoofing = !on

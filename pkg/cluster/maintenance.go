@@ -128,6 +128,7 @@ type Maintenance struct {
 	Warnings []string         `json:"warnings,omitempty"`
 	Moves    []PlannedMove    `json:"moves"`
 	Starts   []PlannedStart   `json:"starts,omitempty"`
+	Gateways []GatewayMove    `json:"gateways,omitempty"` // since [Format5]
 
 	Created time.Time `json:"created"`
 	Started time.Time `json:"started,omitzero"`
@@ -156,6 +157,7 @@ func (m Maintenance) Count(states ...MoveState) (n int) {
 // Clone returns a deep copy.
 func (m Maintenance) Clone() Maintenance {
 	m.Nodes, m.Warnings, m.Moves, m.Starts = slices.Clone(m.Nodes), slices.Clone(m.Warnings), slices.Clone(m.Moves), slices.Clone(m.Starts)
+	m.Gateways = slices.Clone(m.Gateways)
 	m.Options.Overrides = maps.Clone(m.Options.Overrides)
 	for i := range m.Moves {
 		m.Moves[i].Tried = slices.Clone(m.Moves[i].Tried)

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
 	"maps"
 	"net/netip"
@@ -51,11 +53,17 @@ type NetworkDef struct {
 	NAT           bool      `json:"nat,omitempty"`
 	AllowSpoofing bool      `json:"allow_spoofing,omitempty"`
 	Created       time.Time `json:"created"`
+
+	// NATAddresses are spare addresses of the nodes' LAN that follow the gateway, at most one of each IP version. Since [Format5], as are the rest.
+	NATAddresses []netip.Addr `json:"nat_addresses,omitempty"`
+	Forwards     []Forward    `json:"forwards,omitempty"`
+	Role         GatewayRole  `json:"gateway_role,omitzero"`
 }
 
 // Clone returns a deep copy.
 func (d NetworkDef) Clone() NetworkDef {
 	d.Subnets, d.Nodes = slices.Clone(d.Subnets), slices.Clone(d.Nodes)
+	d.NATAddresses, d.Forwards, d.Role = slices.Clone(d.NATAddresses), slices.Clone(d.Forwards), d.Role.Clone()
 	return d
 }
 
@@ -81,7 +89,7 @@ func (d NetworkDef) Validate() error {
 	if !slices.Contains([]NetworkDriver{DriverBridged, DriverRouted, DriverVXLAN}, d.Driver) {
 		return &InvalidError{"driver", string(d.Driver), "unknown", "use bridged, routed or vxlan"}
 	}
-	return cmp.Or(d.validateOptions(), d.validateValues(), d.validateSubnets())
+	return cmp.Or(d.validateOptions(), d.validateValues(), d.validateSubnets(), d.validateNATAddresses())
 }
 
 // validateOptions refuses options that the driver would ignore.
@@ -181,6 +189,8 @@ type NodeNet struct {
 	AntiSpoofing bool `json:"anti_spoofing,omitempty"`
 	// Host has the host's own bridges, and what its firewall drops. Since [Format5].
 	Host HostNet `json:"host,omitzero"`
+	// Gateways is its fitness as the gateway of overlays. Since [Format5].
+	Gateways NodeGateways `json:"gateways,omitzero"`
 }
 
 // Has tells whether a network is set up.
@@ -189,21 +199,30 @@ func (n NodeNet) Has(network string) bool { return slices.Contains(n.Networks, n
 // Equal compares two reports.
 func (n NodeNet) Equal(o NodeNet) bool {
 	return slices.Equal(n.Networks, o.Networks) && maps.Equal(n.Problems, o.Problems) && n.Underlay == o.Underlay && n.MTU == o.MTU && slices.Equal(n.Bridge, o.Bridge) &&
-		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing && n.Host.Equal(o.Host)
+		n.Addresses == o.Addresses && n.AntiSpoofing == o.AntiSpoofing && n.Host.Equal(o.Host) && n.Gateways.Equal(o.Gateways)
 }
 
 // Clone returns a deep copy.
 func (n NodeNet) Clone() NodeNet {
 	n.Networks, n.Problems, n.Bridge = slices.Clone(n.Networks), maps.Clone(n.Problems), slices.Clone(n.Bridge)
-	n.Host = n.Host.Clone()
+	n.Host, n.Gateways.Unfit = n.Host.Clone(), maps.Clone(n.Gateways.Unfit)
 	return n
 }
 
 // NodeNetwork is a network as the leader orders it of one node.
 type NodeNetwork struct {
 	NetworkDef
-	Gateway bool         `json:"is_gateway,omitempty"` // the node is its GatewayNode
+	Gateway bool         `json:"is_gateway,omitempty"` // see [NetworkDef.MayAnswer]
 	Peers   []netip.Addr `json:"peers,omitempty"`      // vxlan: the underlay addresses of the other nodes
+	// Only the GatewayNode is told these.
+	Routes   []ForwardRoute    `json:"routes,omitempty"`   // in place of Forwards
+	Contacts map[string]string `json:"contacts,omitempty"` // by name: the addresses of the agents that Role names
+}
+
+// Rules is equal for two orders under which the gateway translates addresses alike.
+func (n NodeNetwork) Rules() string {
+	sum := sha256.Sum256(fmt.Append(nil, n.NATAddresses, n.Routes))
+	return hex.EncodeToString(sum[:8])
 }
 
 // NetworkStatus is a network with what uses it.
@@ -213,6 +232,8 @@ type NetworkStatus struct {
 	Problems   map[string]string `json:"problems,omitempty"` // by node: why it has not
 	Containers int               `json:"containers"`
 	Leases     []AddressLease    `json:"leases,omitempty"` // only if the network was asked for by name
+	// GatewayProblem says why its gateway does not work as the record says; empty if it does.
+	GatewayProblem string `json:"gateway_problem,omitempty"`
 }
 
 // AddressLease is one container's interface in a network.

@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
@@ -85,7 +86,8 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
 		Blockers: m.peers.Conns.Blockers,
 		Meter:    &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, CPUOvercommit: cfg.CPUOvercommit}
-	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers}
+	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers,
+		SurveyGateway: m.peers.Conns.SurveyGateway}
 	return t, runner
 }
 
@@ -102,6 +104,7 @@ func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 		"fail-over":   failover.Failovers,
 		"retry":       failover.Retries,
 		"maintenance": t.Maintenance.Jobs,
+		"gateways":    (&networks.Gateways{Leases: cfg.Leases}).Reconcile,
 		"backups":     schedule.Backups,
 	}
 	if cfg.Gossip != nil {

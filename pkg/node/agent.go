@@ -80,6 +80,8 @@ type Agent struct {
 	reserved    []byte        // cluster.Reserved as the runtime has it
 	networkNews chan struct{} // the networks have changed
 
+	gateways *gateways // nil: the runtime cannot be one
+
 	guide  *identity.Guide // to the masters
 	gossip *member.List    // nil: it takes no part
 	drift  atomic.Int64    // of the wall clock, from the leader's: a time.Duration
@@ -223,6 +225,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}
 	a.findRepositories()
 	a.syncNetworks(ctx)
+	a.gateways = a.openGateways()
 	if a.cfg.Gossip != nil {
 		if a.gossip, err = a.newGossip(*a.cfg.Gossip); err != nil {
 			lis.Close()
@@ -247,7 +250,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.log.Info("agent runs", "address", a.info.Address, "boot", a.boot, "start", a.state.AgentStarts)
 	parts := []func(context.Context) error{
 		func(ctx context.Context) error { return rpc.Serve(ctx, srv, lis) },
-		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.watchNetworks, a.keepRepositories,
+		a.session, a.look, a.keepIdentity, a.reprobe, a.keepNetworks, a.watchNetworks, a.gateways.run, a.keepRepositories,
 	}
 	if a.gossip != nil {
 		parts = append(parts, a.gossip.Run)
@@ -325,6 +328,10 @@ func (a *Agent) wake() {
 func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 	own := a.nodeInfo()
 	own.Certificate = a.cfg.Identity.Info()
+	gateways, err := a.gateways.report(&own.Net.Gateways)
+	if err != nil {
+		return nil, err
+	}
 	info, err := json.Marshal(own)
 	if err != nil {
 		return nil, err
@@ -335,7 +342,7 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 	}
 	r := &vzpb.Report{
 		Seq: seq, Node: a.cfg.Name, BootId: a.boot, AgentStarts: a.state.AgentStarts, InfoJson: info, MaxTerm: a.state.maxTerm(), HostJson: host,
-		Parked: a.fence.asks(), Released: a.fence.parked(),
+		Parked: a.fence.asks(), Released: a.fence.parked(), GatewaysJson: gateways,
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()

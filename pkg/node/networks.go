@@ -46,6 +46,7 @@ func (a *Agent) defineNetworks(raw []byte) error {
 	if !reflect.DeepEqual(networks, a.networks) {
 		a.networks = networks
 		rt.DefineNetworks(networks)
+		a.gateways.order(networks)
 		select {
 		case a.networkNews <- struct{}{}:
 		default:

@@ -255,6 +255,7 @@ func (l *link) directive(d *vzpb.Directive) error {
 	}
 	if l.until > 0 { // what the directive says of parking counts without a new lease too
 		l.a.renewFence(d, l.until, granted)
+		l.a.gateways.renew(l.until)
 		l.a.lease.renew(l.until) // after the guard's: what is begun under it must not be stopped at once
 	}
 	return nil

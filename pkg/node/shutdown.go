@@ -23,15 +23,17 @@ type shutdowner interface {
 func (a *Agent) prepareExit(ctx context.Context) {
 	rt, ok := a.cfg.Runtime.(shutdowner)
 	if !ok || a.cfg.HostShutdown == nil || !a.cfg.HostShutdown() {
+		a.gateways.leave(cluster.LeavingAgent)
 		a.takeLeave()
 		return
 	}
-	if d := a.cfg.EvacuateDeadline; d > 0 && a.hasCopies() {
+	if d := a.cfg.EvacuateDeadline; d > 0 && (a.hasCopies() || a.gateways.held()) {
 		a.log.Info("host shutdown: evacuating", "deadline", d)
 		if err := a.evacuate(ctx, d); err != nil {
 			a.log.Error("host shutdown: the node was not emptied", "err", err)
 		}
 	}
+	a.gateways.leave(cluster.LeavingHost)
 	a.takeLeave() // an orderly shutdown causes no failover
 	a.stopContainers(ctx, rt)
 }

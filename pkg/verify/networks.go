@@ -19,9 +19,39 @@ func networks(s *Snapshot, f found) {
 			f(cluster.Finding{Code: "network-missing", Object: object, Text: fmt.Sprintf("node %s does not have it: %s", node, def.Problems[node]),
 				Do: fmt.Sprintf("correct that on the node, or leave it out: 'vzctl-cluster network set %s --nodes NODE,...'", def.Name)})
 		}
-		if n, ok := s.node(def.GatewayNode); def.GatewayNode != "" && (!ok || n.State == cluster.NodeOffline) {
-			f(cluster.Finding{Code: "gateway-down", Object: object, Text: fmt.Sprintf("its gateway node %s is offline or was removed", def.GatewayNode),
-				Do: fmt.Sprintf("bring it back, or choose another: 'vzctl-cluster network set %s --gateway-node NODE'", def.Name)})
+		if def.GatewayNode != "" {
+			gateway(s, def, f)
+		}
+	}
+}
+
+func gateway(s *Snapshot, def cluster.NetworkStatus, f found) {
+	object := "network " + def.Name
+	n, known := s.node(def.GatewayNode)
+	replace := fmt.Sprintf("'vzctl-cluster network set %s --gateway-node NODE'", def.Name)
+	switch {
+	case !known || n.State == cluster.NodeOffline:
+		text := fmt.Sprintf("its gateway node %s is offline or was removed", def.GatewayNode)
+		if def.Role.Pinned != "" {
+			text += ", and is not replaced automatically: " + def.Role.Pinned
+		}
+		f(cluster.Finding{Code: "gateway-down", Object: object, Text: text, Do: "bring it back, or choose another: " + replace})
+	case def.GatewayProblem != "":
+		f(cluster.Finding{Code: "gateway-down", Object: object, Text: def.GatewayProblem, Passing: true, Do: "if that lasts, correct it on the node, or choose another: " + replace})
+	case len(s.Nodes) < 2:
+	case def.Role.Epoch == 0:
+		f(cluster.Finding{Code: "gateway-pinned", Severity: cluster.Note, Object: object, Do: "upgrade all masters",
+			Text: fmt.Sprintf("its gateway %s is not replaced if it fails: a master is of an older release", n.Name)})
+	case def.Role.Pinned != "":
+		f(cluster.Finding{Code: "gateway-pinned", Severity: cluster.Note, Object: object, Do: "correct that; until then replace a dead one with " + replace,
+			Text: fmt.Sprintf("its gateway %s is not replaced if it fails: %s", n.Name, def.Role.Pinned)})
+	}
+	for _, forward := range def.Forwards {
+		i := slices.IndexFunc(s.Containers, func(c cluster.Container) bool { return c.CTID == forward.CTID })
+		if i >= 0 && len(def.RoutesOf(forward, s.Containers[i])) == 0 {
+			f(cluster.Finding{Code: "forward-unused", Object: object,
+				Text: fmt.Sprintf("port %s leads nowhere: %s has no fitting address in the network", forward.Label(), title(s.Containers[i])),
+				Do:   fmt.Sprintf("give it one, or 'vzctl-cluster network forward remove %s %d --protocol %s'", def.Name, forward.Port, forward.Protocol)})
 		}
 	}
 }

@@ -5612,7 +5612,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
 	"\vDumpRequest\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\x92B\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xe6D\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5621,11 +5621,15 @@ const file_cluster_proto_rawDesc = "" +
 	"CordonNode\x12\x18.vz.v1.CordonNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02:\x04nameB\x06cordonB\x06reason\x12T\n" +
 	"\rCreateNetwork\x12\x1b.vz.v1.CreateNetworkRequest\x1a\x16.vz.v1.NetworkResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x030\x02:\x04name\x12Q\n" +
-	"\fListNetworks\x12\x1a.vz.v1.ListNetworksRequest\x1a\x1b.vz.v1.ListNetworksResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12}\n" +
+	"\fListNetworks\x12\x1a.vz.v1.ListNetworksRequest\x1a\x1b.vz.v1.ListNetworksResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12\x93\x01\n" +
 	"\n" +
-	"SetNetwork\x12\x18.vz.v1.SetNetworkRequest\x1a\x16.vz.v1.NetworkResponse\"=\xea\xe0\x189\b\x030\x02:\x04nameB\fgateway_nodeB\x05nodesB\tall_nodesB\ranti_spoofing\x12Z\n" +
+	"SetNetwork\x12\x18.vz.v1.SetNetworkRequest\x1a\x16.vz.v1.NetworkResponse\"S\xea\xe0\x18O\b\x030\x02:\x04nameB\fgateway_nodeB\x05nodesB\tall_nodesB\ranti_spoofingB\rnat_addressesB\x05force\x12Z\n" +
 	"\rRemoveNetwork\x12\x1b.vz.v1.RemoveNetworkRequest\x1a\x1c.vz.v1.RemoveNetworkResponse\"\x0e\xea\xe0\x18\n" +
-	"\b\x030\x02:\x04name\x12\x87\x01\n" +
+	"\b\x030\x02:\x04name\x12y\n" +
+	"\n" +
+	"AddForward\x12\x18.vz.v1.AddForwardRequest\x1a\x16.vz.v1.ForwardResponse\"9\xea\xe0\x185\b\x030\x02:\anetworkB\bprotocolB\x04portB\tcontainerB\vtarget_port\x12Q\n" +
+	"\fListForwards\x12\x1a.vz.v1.ListForwardsRequest\x1a\x1b.vz.v1.ListForwardsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12m\n" +
+	"\rRemoveForward\x12\x1b.vz.v1.RemoveForwardRequest\x1a\x1c.vz.v1.RemoveForwardResponse\"!\xea\xe0\x18\x1d\b\x030\x02:\anetworkB\bprotocolB\x04port\x12\x87\x01\n" +
 	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"G\xea\xe0\x18C\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\x0eoptions.reason\x12u\n" +
 	"\vRestoreNode\x12\x19.vz.v1.RestoreNodeRequest\x1a\x1a.vz.v1.MaintenanceResponse\"/\xea\xe0\x18+\b\x020\x02:\x04nodeB\x04modeB\adry_runB\x10options.fallback\x12T\n" +
 	"\x0eGetMaintenance\x12\x1c.vz.v1.GetMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
@@ -5853,48 +5857,54 @@ var file_cluster_proto_goTypes = []any{
 	(*ListNetworksRequest)(nil),          // 102: vz.v1.ListNetworksRequest
 	(*SetNetworkRequest)(nil),            // 103: vz.v1.SetNetworkRequest
 	(*RemoveNetworkRequest)(nil),         // 104: vz.v1.RemoveNetworkRequest
-	(*EvacuateRequest)(nil),              // 105: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 106: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 107: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 108: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 109: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 110: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 111: vz.v1.ControlRollingRequest
-	(*TaskRequest)(nil),                  // 112: vz.v1.TaskRequest
-	(*ContainerSnapshotRequest)(nil),     // 113: vz.v1.ContainerSnapshotRequest
-	(*RepositoryRequest)(nil),            // 114: vz.v1.RepositoryRequest
-	(*WatchTaskRequest)(nil),             // 115: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 116: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 117: vz.v1.CloneRequest
-	(*AddUserRequest)(nil),               // 118: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 119: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 120: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 121: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 122: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 123: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 124: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 125: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 126: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 127: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 128: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 129: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 130: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 131: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 132: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 133: vz.v1.RemoveNetworkResponse
-	(*MaintenanceResponse)(nil),          // 134: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 135: vz.v1.RollingResponse
-	(*TaskStatus)(nil),                   // 136: vz.v1.TaskStatus
-	(*UserResponse)(nil),                 // 137: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 138: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 139: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 140: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 141: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 142: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 143: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 144: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 145: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 146: vz.v1.GetUsageHistoryResponse
+	(*AddForwardRequest)(nil),            // 105: vz.v1.AddForwardRequest
+	(*ListForwardsRequest)(nil),          // 106: vz.v1.ListForwardsRequest
+	(*RemoveForwardRequest)(nil),         // 107: vz.v1.RemoveForwardRequest
+	(*EvacuateRequest)(nil),              // 108: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 109: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 110: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 111: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 112: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 113: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 114: vz.v1.ControlRollingRequest
+	(*TaskRequest)(nil),                  // 115: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),     // 116: vz.v1.ContainerSnapshotRequest
+	(*RepositoryRequest)(nil),            // 117: vz.v1.RepositoryRequest
+	(*WatchTaskRequest)(nil),             // 118: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 119: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 120: vz.v1.CloneRequest
+	(*AddUserRequest)(nil),               // 121: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 122: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 123: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 124: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 125: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 126: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 127: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 128: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 129: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 130: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 131: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 132: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 133: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 134: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 135: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 136: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 137: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 138: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 139: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 140: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 141: vz.v1.RollingResponse
+	(*TaskStatus)(nil),                   // 142: vz.v1.TaskStatus
+	(*UserResponse)(nil),                 // 143: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 144: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 145: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 146: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 147: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 148: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 149: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 150: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 151: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 152: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -5921,189 +5931,195 @@ var file_cluster_proto_depIdxs = []int32{
 	102, // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
 	103, // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
 	104, // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
-	105, // 24: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	106, // 25: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	107, // 26: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	108, // 27: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	109, // 28: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	110, // 29: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	111, // 30: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
-	24,  // 31: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	29,  // 32: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	27,  // 33: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
-	30,  // 34: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	32,  // 35: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	34,  // 36: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	35,  // 37: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	37,  // 38: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	37,  // 39: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	37,  // 40: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	38,  // 41: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	112, // 42: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
-	113, // 43: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	113, // 44: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	113, // 45: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	114, // 46: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	114, // 47: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	112, // 48: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	115, // 49: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	112, // 50: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	116, // 51: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	117, // 52: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	40,  // 53: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	42,  // 54: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	44,  // 55: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	46,  // 56: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	48,  // 57: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 58: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 59: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 60: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 61: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 62: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 63: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	11,  // 64: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	13,  // 65: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
-	14,  // 66: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
-	16,  // 67: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	49,  // 68: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	51,  // 69: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	53,  // 70: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	55,  // 71: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	56,  // 72: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	58,  // 73: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	60,  // 74: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	81,  // 75: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	82,  // 76: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	62,  // 77: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	118, // 78: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	119, // 79: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	120, // 80: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	121, // 81: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	122, // 82: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	123, // 83: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	124, // 84: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	125, // 85: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	126, // 86: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	127, // 87: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	128, // 88: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	128, // 89: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	64,  // 90: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	66,  // 91: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	68,  // 92: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	70,  // 93: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	72,  // 94: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	74,  // 95: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	75,  // 96: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	76,  // 97: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	78,  // 98: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	129, // 99: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	130, // 100: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	79,  // 101: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	84,  // 102: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	30,  // 103: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	85,  // 104: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	87,  // 105: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	87,  // 106: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	89,  // 107: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	90,  // 108: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	92,  // 109: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	93,  // 110: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	19,  // 111: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	21,  // 112: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	22,  // 113: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	131, // 114: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	132, // 115: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	131, // 116: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	133, // 117: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	134, // 118: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	134, // 119: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	134, // 120: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	134, // 121: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	135, // 122: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	135, // 123: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	135, // 124: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	25,  // 125: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	26,  // 126: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	28,  // 127: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	31,  // 128: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 129: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	31,  // 130: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 131: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 132: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 133: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 134: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	39,  // 135: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	31,  // 136: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 137: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 138: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 139: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 140: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	31,  // 141: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	31,  // 142: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	136, // 143: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	136, // 144: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	31,  // 145: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	136, // 146: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	41,  // 147: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	43,  // 148: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	45,  // 149: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	47,  // 150: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	45,  // 151: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 152: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 153: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 154: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 155: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 156: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 157: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 158: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 159: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	15,  // 160: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	17,  // 161: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	50,  // 162: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	52,  // 163: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	54,  // 164: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	54,  // 165: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	57,  // 166: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	59,  // 167: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	61,  // 168: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	83,  // 169: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	83,  // 170: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	63,  // 171: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	137, // 172: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	137, // 173: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	137, // 174: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	138, // 175: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	139, // 176: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	140, // 177: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	141, // 178: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	142, // 179: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	140, // 180: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	143, // 181: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	144, // 182: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	144, // 183: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	65,  // 184: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	67,  // 185: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	69,  // 186: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	71,  // 187: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	73,  // 188: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	73,  // 189: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	73,  // 190: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	77,  // 191: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	77,  // 192: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	145, // 193: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	146, // 194: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	80,  // 195: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	22,  // 196: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	33,  // 197: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	86,  // 198: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	88,  // 199: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	88,  // 200: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	91,  // 201: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	91,  // 202: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	88,  // 203: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	94,  // 204: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	111, // [111:205] is the sub-list for method output_type
-	17,  // [17:111] is the sub-list for method input_type
+	105, // 24: vz.v1.Cluster.AddForward:input_type -> vz.v1.AddForwardRequest
+	106, // 25: vz.v1.Cluster.ListForwards:input_type -> vz.v1.ListForwardsRequest
+	107, // 26: vz.v1.Cluster.RemoveForward:input_type -> vz.v1.RemoveForwardRequest
+	108, // 27: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	109, // 28: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	110, // 29: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	111, // 30: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	112, // 31: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	113, // 32: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	114, // 33: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	24,  // 34: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	29,  // 35: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	27,  // 36: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	30,  // 37: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	32,  // 38: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	34,  // 39: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	35,  // 40: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	37,  // 41: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	37,  // 42: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	37,  // 43: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	38,  // 44: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	115, // 45: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
+	116, // 46: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	116, // 47: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	116, // 48: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	117, // 49: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	117, // 50: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	115, // 51: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	118, // 52: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	115, // 53: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	119, // 54: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	120, // 55: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	40,  // 56: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	42,  // 57: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	44,  // 58: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	46,  // 59: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	48,  // 60: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 61: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 62: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 63: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 64: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 65: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 66: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	11,  // 67: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	13,  // 68: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	14,  // 69: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	16,  // 70: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	49,  // 71: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	51,  // 72: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	53,  // 73: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	55,  // 74: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	56,  // 75: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	58,  // 76: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	60,  // 77: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	81,  // 78: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	82,  // 79: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	62,  // 80: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	121, // 81: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	122, // 82: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	123, // 83: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	124, // 84: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	125, // 85: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	126, // 86: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	127, // 87: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	128, // 88: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	129, // 89: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	130, // 90: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	131, // 91: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	131, // 92: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	64,  // 93: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	66,  // 94: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	68,  // 95: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	70,  // 96: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	72,  // 97: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	74,  // 98: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	75,  // 99: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	76,  // 100: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	78,  // 101: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	132, // 102: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	133, // 103: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	79,  // 104: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	84,  // 105: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 106: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	85,  // 107: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	87,  // 108: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	87,  // 109: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 110: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	90,  // 111: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	92,  // 112: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	93,  // 113: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 114: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 115: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 116: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	134, // 117: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	135, // 118: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	134, // 119: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	136, // 120: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	137, // 121: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	138, // 122: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	139, // 123: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	140, // 124: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	140, // 125: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	140, // 126: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	140, // 127: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	141, // 128: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	141, // 129: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	141, // 130: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 131: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 132: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 133: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 134: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 135: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 136: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 137: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 138: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 139: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 140: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	39,  // 141: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 142: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 143: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 144: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 145: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 146: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 147: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	31,  // 148: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	142, // 149: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	142, // 150: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 151: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	142, // 152: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	41,  // 153: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	43,  // 154: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	45,  // 155: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 156: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	45,  // 157: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 158: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 159: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 160: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 161: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 162: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 163: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 164: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 165: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 166: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 167: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	50,  // 168: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	52,  // 169: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	54,  // 170: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	54,  // 171: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	57,  // 172: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	59,  // 173: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	61,  // 174: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	83,  // 175: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	83,  // 176: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	63,  // 177: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	143, // 178: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	143, // 179: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	143, // 180: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	144, // 181: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	145, // 182: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	146, // 183: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	147, // 184: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	148, // 185: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	146, // 186: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	149, // 187: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	150, // 188: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	150, // 189: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	65,  // 190: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	67,  // 191: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	69,  // 192: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	71,  // 193: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	73,  // 194: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	73,  // 195: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	73,  // 196: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	77,  // 197: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	77,  // 198: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	151, // 199: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	152, // 200: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	80,  // 201: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 202: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 203: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	86,  // 204: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	88,  // 205: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	88,  // 206: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	91,  // 207: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	91,  // 208: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	88,  // 209: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	94,  // 210: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	114, // [114:211] is the sub-list for method output_type
+	17,  // [17:114] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name

@@ -35,6 +35,9 @@ const (
 	Cluster_ListNetworks_FullMethodName             = "/vz.v1.Cluster/ListNetworks"
 	Cluster_SetNetwork_FullMethodName               = "/vz.v1.Cluster/SetNetwork"
 	Cluster_RemoveNetwork_FullMethodName            = "/vz.v1.Cluster/RemoveNetwork"
+	Cluster_AddForward_FullMethodName               = "/vz.v1.Cluster/AddForward"
+	Cluster_ListForwards_FullMethodName             = "/vz.v1.Cluster/ListForwards"
+	Cluster_RemoveForward_FullMethodName            = "/vz.v1.Cluster/RemoveForward"
 	Cluster_Evacuate_FullMethodName                 = "/vz.v1.Cluster/Evacuate"
 	Cluster_RestoreNode_FullMethodName              = "/vz.v1.Cluster/RestoreNode"
 	Cluster_GetMaintenance_FullMethodName           = "/vz.v1.Cluster/GetMaintenance"
@@ -139,6 +142,10 @@ type ClusterClient interface {
 	ListNetworks(ctx context.Context, in *ListNetworksRequest, opts ...grpc.CallOption) (*ListNetworksResponse, error)
 	SetNetwork(ctx context.Context, in *SetNetworkRequest, opts ...grpc.CallOption) (*NetworkResponse, error)
 	RemoveNetwork(ctx context.Context, in *RemoveNetworkRequest, opts ...grpc.CallOption) (*RemoveNetworkResponse, error)
+	// AddForward publishes a container's port on a network's NAT addresses. It answers when the gateway has the rule.
+	AddForward(ctx context.Context, in *AddForwardRequest, opts ...grpc.CallOption) (*ForwardResponse, error)
+	ListForwards(ctx context.Context, in *ListForwardsRequest, opts ...grpc.CallOption) (*ListForwardsResponse, error)
+	RemoveForward(ctx context.Context, in *RemoveForwardRequest, opts ...grpc.CallOption) (*RemoveForwardResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
 	// RestoreNode starts the job that returns an evacuated node to service.
@@ -369,6 +376,36 @@ func (c *clusterClient) RemoveNetwork(ctx context.Context, in *RemoveNetworkRequ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(RemoveNetworkResponse)
 	err := c.cc.Invoke(ctx, Cluster_RemoveNetwork_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) AddForward(ctx context.Context, in *AddForwardRequest, opts ...grpc.CallOption) (*ForwardResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ForwardResponse)
+	err := c.cc.Invoke(ctx, Cluster_AddForward_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListForwards(ctx context.Context, in *ListForwardsRequest, opts ...grpc.CallOption) (*ListForwardsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListForwardsResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListForwards_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RemoveForward(ctx context.Context, in *RemoveForwardRequest, opts ...grpc.CallOption) (*RemoveForwardResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RemoveForwardResponse)
+	err := c.cc.Invoke(ctx, Cluster_RemoveForward_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1341,6 +1378,10 @@ type ClusterServer interface {
 	ListNetworks(context.Context, *ListNetworksRequest) (*ListNetworksResponse, error)
 	SetNetwork(context.Context, *SetNetworkRequest) (*NetworkResponse, error)
 	RemoveNetwork(context.Context, *RemoveNetworkRequest) (*RemoveNetworkResponse, error)
+	// AddForward publishes a container's port on a network's NAT addresses. It answers when the gateway has the rule.
+	AddForward(context.Context, *AddForwardRequest) (*ForwardResponse, error)
+	ListForwards(context.Context, *ListForwardsRequest) (*ListForwardsResponse, error)
+	RemoveForward(context.Context, *RemoveForwardRequest) (*RemoveForwardResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error)
 	// RestoreNode starts the job that returns an evacuated node to service.
@@ -1527,6 +1568,15 @@ func (UnimplementedClusterServer) SetNetwork(context.Context, *SetNetworkRequest
 }
 func (UnimplementedClusterServer) RemoveNetwork(context.Context, *RemoveNetworkRequest) (*RemoveNetworkResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveNetwork not implemented")
+}
+func (UnimplementedClusterServer) AddForward(context.Context, *AddForwardRequest) (*ForwardResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AddForward not implemented")
+}
+func (UnimplementedClusterServer) ListForwards(context.Context, *ListForwardsRequest) (*ListForwardsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListForwards not implemented")
+}
+func (UnimplementedClusterServer) RemoveForward(context.Context, *RemoveForwardRequest) (*RemoveForwardResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveForward not implemented")
 }
 func (UnimplementedClusterServer) Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Evacuate not implemented")
@@ -1932,6 +1982,60 @@ func _Cluster_RemoveNetwork_Handler(srv interface{}, ctx context.Context, dec fu
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).RemoveNetwork(ctx, req.(*RemoveNetworkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_AddForward_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AddForwardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).AddForward(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_AddForward_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).AddForward(ctx, req.(*AddForwardRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListForwards_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListForwardsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListForwards(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListForwards_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListForwards(ctx, req.(*ListForwardsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RemoveForward_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveForwardRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RemoveForward(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RemoveForward_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RemoveForward(ctx, req.(*RemoveForwardRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3447,6 +3551,18 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveNetwork",
 			Handler:    _Cluster_RemoveNetwork_Handler,
+		},
+		{
+			MethodName: "AddForward",
+			Handler:    _Cluster_AddForward_Handler,
+		},
+		{
+			MethodName: "ListForwards",
+			Handler:    _Cluster_ListForwards_Handler,
+		},
+		{
+			MethodName: "RemoveForward",
+			Handler:    _Cluster_RemoveForward_Handler,
 		},
 		{
 			MethodName: "Evacuate",

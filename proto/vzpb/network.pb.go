@@ -27,7 +27,7 @@ type CreateNetworkRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
-	Json          []byte                 `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"` // cluster.NetworkDef; its name, id and time are ignored
+	Json          []byte                 `protobuf:"bytes,3,opt,name=json,proto3" json:"json,omitempty"` // cluster.NetworkDef; its name, id, time, forwards and gateway_role are ignored
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +91,8 @@ type SetNetworkRequest struct {
 	Nodes         []string               `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`                                // empty: unchanged
 	AllNodes      bool                   `protobuf:"varint,5,opt,name=all_nodes,json=allNodes,proto3" json:"all_nodes,omitempty"`
 	AntiSpoofing  string                 `protobuf:"bytes,6,opt,name=anti_spoofing,json=antiSpoofing,proto3" json:"anti_spoofing,omitempty"` // of the network "default": yes or no; empty: unchanged
+	NatAddresses  []string               `protobuf:"bytes,7,rep,name=nat_addresses,json=natAddresses,proto3" json:"nat_addresses,omitempty"` // all that it is to have, or "none"; empty: unchanged
+	Force         bool                   `protobuf:"varint,8,opt,name=force,proto3" json:"force,omitempty"`                                  // with gateway_node: the present one is down, although it cannot be fenced
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -165,6 +167,20 @@ func (x *SetNetworkRequest) GetAntiSpoofing() string {
 		return x.AntiSpoofing
 	}
 	return ""
+}
+
+func (x *SetNetworkRequest) GetNatAddresses() []string {
+	if x != nil {
+		return x.NatAddresses
+	}
+	return nil
+}
+
+func (x *SetNetworkRequest) GetForce() bool {
+	if x != nil {
+		return x.Force
+	}
+	return false
 }
 
 type RemoveNetworkRequest struct {
@@ -475,6 +491,570 @@ func (x *ProbeAddressesResponse) GetAnswered() map[string]string {
 	return nil
 }
 
+type AddForwardRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Protocol      string                 `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"`                        // tcp or udp; empty: tcp
+	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`                               // on the network's NAT addresses
+	Container     string                 `protobuf:"bytes,5,opt,name=container,proto3" json:"container,omitempty"`                      // CTID or name
+	TargetPort    uint32                 `protobuf:"varint,6,opt,name=target_port,json=targetPort,proto3" json:"target_port,omitempty"` // 0: the same as port
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AddForwardRequest) Reset() {
+	*x = AddForwardRequest{}
+	mi := &file_network_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AddForwardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AddForwardRequest) ProtoMessage() {}
+
+func (x *AddForwardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AddForwardRequest.ProtoReflect.Descriptor instead.
+func (*AddForwardRequest) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *AddForwardRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *AddForwardRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *AddForwardRequest) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *AddForwardRequest) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+func (x *AddForwardRequest) GetContainer() string {
+	if x != nil {
+		return x.Container
+	}
+	return ""
+}
+
+func (x *AddForwardRequest) GetTargetPort() uint32 {
+	if x != nil {
+		return x.TargetPort
+	}
+	return 0
+}
+
+type RemoveForwardRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Network       string                 `protobuf:"bytes,2,opt,name=network,proto3" json:"network,omitempty"`
+	Protocol      string                 `protobuf:"bytes,3,opt,name=protocol,proto3" json:"protocol,omitempty"` // empty: tcp
+	Port          uint32                 `protobuf:"varint,4,opt,name=port,proto3" json:"port,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveForwardRequest) Reset() {
+	*x = RemoveForwardRequest{}
+	mi := &file_network_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveForwardRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveForwardRequest) ProtoMessage() {}
+
+func (x *RemoveForwardRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveForwardRequest.ProtoReflect.Descriptor instead.
+func (*RemoveForwardRequest) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *RemoveForwardRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *RemoveForwardRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+func (x *RemoveForwardRequest) GetProtocol() string {
+	if x != nil {
+		return x.Protocol
+	}
+	return ""
+}
+
+func (x *RemoveForwardRequest) GetPort() uint32 {
+	if x != nil {
+		return x.Port
+	}
+	return 0
+}
+
+type RemoveForwardResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Warning       string                 `protobuf:"bytes,1,opt,name=warning,proto3" json:"warning,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RemoveForwardResponse) Reset() {
+	*x = RemoveForwardResponse{}
+	mi := &file_network_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RemoveForwardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RemoveForwardResponse) ProtoMessage() {}
+
+func (x *RemoveForwardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RemoveForwardResponse.ProtoReflect.Descriptor instead.
+func (*RemoveForwardResponse) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RemoveForwardResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+type ListForwardsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Network       string                 `protobuf:"bytes,1,opt,name=network,proto3" json:"network,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListForwardsRequest) Reset() {
+	*x = ListForwardsRequest{}
+	mi := &file_network_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListForwardsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListForwardsRequest) ProtoMessage() {}
+
+func (x *ListForwardsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListForwardsRequest.ProtoReflect.Descriptor instead.
+func (*ListForwardsRequest) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *ListForwardsRequest) GetNetwork() string {
+	if x != nil {
+		return x.Network
+	}
+	return ""
+}
+
+type ListForwardsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Forwards      []*ForwardResponse     `protobuf:"bytes,1,rep,name=forwards,proto3" json:"forwards,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListForwardsResponse) Reset() {
+	*x = ListForwardsResponse{}
+	mi := &file_network_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListForwardsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListForwardsResponse) ProtoMessage() {}
+
+func (x *ListForwardsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListForwardsResponse.ProtoReflect.Descriptor instead.
+func (*ListForwardsResponse) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *ListForwardsResponse) GetForwards() []*ForwardResponse {
+	if x != nil {
+		return x.Forwards
+	}
+	return nil
+}
+
+type ForwardResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`       // cluster.ForwardStatus
+	Warning       string                 `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"` // why the gateway has not confirmed it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ForwardResponse) Reset() {
+	*x = ForwardResponse{}
+	mi := &file_network_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ForwardResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ForwardResponse) ProtoMessage() {}
+
+func (x *ForwardResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ForwardResponse.ProtoReflect.Descriptor instead.
+func (*ForwardResponse) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *ForwardResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *ForwardResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+type SurveyGatewayRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`    // cluster.NetworkDef
+	Count         bool                   `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"` // the connections, in place of a probe of the NAT addresses
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyGatewayRequest) Reset() {
+	*x = SurveyGatewayRequest{}
+	mi := &file_network_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyGatewayRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyGatewayRequest) ProtoMessage() {}
+
+func (x *SurveyGatewayRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyGatewayRequest.ProtoReflect.Descriptor instead.
+func (*SurveyGatewayRequest) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *SurveyGatewayRequest) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+func (x *SurveyGatewayRequest) GetCount() bool {
+	if x != nil {
+		return x.Count
+	}
+	return false
+}
+
+type SurveyGatewayResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyGatewayResponse) Reset() {
+	*x = SurveyGatewayResponse{}
+	mi := &file_network_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyGatewayResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyGatewayResponse) ProtoMessage() {}
+
+func (x *SurveyGatewayResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyGatewayResponse.ProtoReflect.Descriptor instead.
+func (*SurveyGatewayResponse) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *SurveyGatewayResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type GatewayRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NetworkId     uint64                 `protobuf:"varint,1,opt,name=network_id,json=networkId,proto3" json:"network_id,omitempty"`
+	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"` // the caller's
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GatewayRequest) Reset() {
+	*x = GatewayRequest{}
+	mi := &file_network_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GatewayRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GatewayRequest) ProtoMessage() {}
+
+func (x *GatewayRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GatewayRequest.ProtoReflect.Descriptor instead.
+func (*GatewayRequest) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *GatewayRequest) GetNetworkId() uint64 {
+	if x != nil {
+		return x.NetworkId
+	}
+	return 0
+}
+
+func (x *GatewayRequest) GetEpoch() uint64 {
+	if x != nil {
+		return x.Epoch
+	}
+	return 0
+}
+
+type VouchResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *VouchResponse) Reset() {
+	*x = VouchResponse{}
+	mi := &file_network_proto_msgTypes[18]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *VouchResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*VouchResponse) ProtoMessage() {}
+
+func (x *VouchResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[18]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
+func (*VouchResponse) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{18}
+}
+
+type TrackedConnections struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Entries       [][]byte               `protobuf:"bytes,1,rep,name=entries,proto3" json:"entries,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrackedConnections) Reset() {
+	*x = TrackedConnections{}
+	mi := &file_network_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrackedConnections) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrackedConnections) ProtoMessage() {}
+
+func (x *TrackedConnections) ProtoReflect() protoreflect.Message {
+	mi := &file_network_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrackedConnections.ProtoReflect.Descriptor instead.
+func (*TrackedConnections) Descriptor() ([]byte, []int) {
+	return file_network_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *TrackedConnections) GetEntries() [][]byte {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
 var File_network_proto protoreflect.FileDescriptor
 
 const file_network_proto_rawDesc = "" +
@@ -483,14 +1063,16 @@ const file_network_proto_rawDesc = "" +
 	"\x14CreateNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
-	"\x04json\x18\x03 \x01(\fR\x04json\"\xb9\x01\n" +
+	"\x04json\x18\x03 \x01(\fR\x04json\"\xf4\x01\n" +
 	"\x11SetNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +
 	"\fgateway_node\x18\x03 \x01(\tR\vgatewayNode\x12\x14\n" +
 	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12\x1b\n" +
 	"\tall_nodes\x18\x05 \x01(\bR\ballNodes\x12#\n" +
-	"\ranti_spoofing\x18\x06 \x01(\tR\fantiSpoofing\"A\n" +
+	"\ranti_spoofing\x18\x06 \x01(\tR\fantiSpoofing\x12#\n" +
+	"\rnat_addresses\x18\a \x03(\tR\fnatAddresses\x12\x14\n" +
+	"\x05force\x18\b \x01(\bR\x05force\"A\n" +
 	"\x14RemoveNetworkRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\"\x17\n" +
@@ -507,7 +1089,41 @@ const file_network_proto_rawDesc = "" +
 	"\banswered\x18\x01 \x03(\v2+.vz.v1.ProbeAddressesResponse.AnsweredEntryR\banswered\x1a;\n" +
 	"\rAnsweredEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb3\x01\n" +
+	"\x11AddForwardRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x1a\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
+	"\x04port\x18\x04 \x01(\rR\x04port\x12\x1c\n" +
+	"\tcontainer\x18\x05 \x01(\tR\tcontainer\x12\x1f\n" +
+	"\vtarget_port\x18\x06 \x01(\rR\n" +
+	"targetPort\"w\n" +
+	"\x14RemoveForwardRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x18\n" +
+	"\anetwork\x18\x02 \x01(\tR\anetwork\x12\x1a\n" +
+	"\bprotocol\x18\x03 \x01(\tR\bprotocol\x12\x12\n" +
+	"\x04port\x18\x04 \x01(\rR\x04port\"1\n" +
+	"\x15RemoveForwardResponse\x12\x18\n" +
+	"\awarning\x18\x01 \x01(\tR\awarning\"/\n" +
+	"\x13ListForwardsRequest\x12\x18\n" +
+	"\anetwork\x18\x01 \x01(\tR\anetwork\"J\n" +
+	"\x14ListForwardsResponse\x122\n" +
+	"\bforwards\x18\x01 \x03(\v2\x16.vz.v1.ForwardResponseR\bforwards\"?\n" +
+	"\x0fForwardResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x18\n" +
+	"\awarning\x18\x02 \x01(\tR\awarning\"@\n" +
+	"\x14SurveyGatewayRequest\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\bR\x05count\"+\n" +
+	"\x15SurveyGatewayResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"E\n" +
+	"\x0eGatewayRequest\x12\x1d\n" +
+	"\n" +
+	"network_id\x18\x01 \x01(\x04R\tnetworkId\x12\x14\n" +
+	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
+	"\rVouchResponse\".\n" +
+	"\x12TrackedConnections\x12\x18\n" +
+	"\aentries\x18\x01 \x03(\fR\aentriesB+Z)github.com/vzcluster/vzcluster/proto/vzpbb\x06proto3"
 
 var (
 	file_network_proto_rawDescOnce sync.Once
@@ -521,7 +1137,7 @@ func file_network_proto_rawDescGZIP() []byte {
 	return file_network_proto_rawDescData
 }
 
-var file_network_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_network_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_network_proto_goTypes = []any{
 	(*CreateNetworkRequest)(nil),   // 0: vz.v1.CreateNetworkRequest
 	(*SetNetworkRequest)(nil),      // 1: vz.v1.SetNetworkRequest
@@ -532,16 +1148,28 @@ var file_network_proto_goTypes = []any{
 	(*NetworkResponse)(nil),        // 6: vz.v1.NetworkResponse
 	(*ProbeAddressesRequest)(nil),  // 7: vz.v1.ProbeAddressesRequest
 	(*ProbeAddressesResponse)(nil), // 8: vz.v1.ProbeAddressesResponse
-	nil,                            // 9: vz.v1.ProbeAddressesResponse.AnsweredEntry
+	(*AddForwardRequest)(nil),      // 9: vz.v1.AddForwardRequest
+	(*RemoveForwardRequest)(nil),   // 10: vz.v1.RemoveForwardRequest
+	(*RemoveForwardResponse)(nil),  // 11: vz.v1.RemoveForwardResponse
+	(*ListForwardsRequest)(nil),    // 12: vz.v1.ListForwardsRequest
+	(*ListForwardsResponse)(nil),   // 13: vz.v1.ListForwardsResponse
+	(*ForwardResponse)(nil),        // 14: vz.v1.ForwardResponse
+	(*SurveyGatewayRequest)(nil),   // 15: vz.v1.SurveyGatewayRequest
+	(*SurveyGatewayResponse)(nil),  // 16: vz.v1.SurveyGatewayResponse
+	(*GatewayRequest)(nil),         // 17: vz.v1.GatewayRequest
+	(*VouchResponse)(nil),          // 18: vz.v1.VouchResponse
+	(*TrackedConnections)(nil),     // 19: vz.v1.TrackedConnections
+	nil,                            // 20: vz.v1.ProbeAddressesResponse.AnsweredEntry
 }
 var file_network_proto_depIdxs = []int32{
-	6, // 0: vz.v1.ListNetworksResponse.networks:type_name -> vz.v1.NetworkResponse
-	9, // 1: vz.v1.ProbeAddressesResponse.answered:type_name -> vz.v1.ProbeAddressesResponse.AnsweredEntry
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6,  // 0: vz.v1.ListNetworksResponse.networks:type_name -> vz.v1.NetworkResponse
+	20, // 1: vz.v1.ProbeAddressesResponse.answered:type_name -> vz.v1.ProbeAddressesResponse.AnsweredEntry
+	14, // 2: vz.v1.ListForwardsResponse.forwards:type_name -> vz.v1.ForwardResponse
+	3,  // [3:3] is the sub-list for method output_type
+	3,  // [3:3] is the sub-list for method input_type
+	3,  // [3:3] is the sub-list for extension type_name
+	3,  // [3:3] is the sub-list for extension extendee
+	0,  // [0:3] is the sub-list for field type_name
 }
 
 func init() { file_network_proto_init() }
@@ -555,7 +1183,7 @@ func file_network_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_network_proto_rawDesc), len(file_network_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

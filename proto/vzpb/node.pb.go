@@ -267,13 +267,16 @@ const file_node_proto_rawDesc = "" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xc3\x06\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xb3\b\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
 	"\n" +
 	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
 	"\x05Check\x12\x17.vz.v1.NodeCheckRequest\x1a\x18.vz.v1.NodeCheckResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12W\n" +
-	"\x0eProbeAddresses\x12\x1c.vz.v1.ProbeAddressesRequest\x1a\x1d.vz.v1.ProbeAddressesResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12S\n" +
+	"\x0eProbeAddresses\x12\x1c.vz.v1.ProbeAddressesRequest\x1a\x1d.vz.v1.ProbeAddressesResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12T\n" +
+	"\rSurveyGateway\x12\x1b.vz.v1.SurveyGatewayRequest\x1a\x1c.vz.v1.SurveyGatewayResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12H\n" +
+	"\x0fVouchForGateway\x12\x15.vz.v1.GatewayRequest\x1a\x14.vz.v1.VouchResponse\"\b\xea\xe0\x18\x04\x18\x010\x01\x12N\n" +
+	"\x0eGetConnections\x12\x15.vz.v1.GatewayRequest\x1a\x19.vz.v1.TrackedConnections\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12S\n" +
 	"\vPutTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x1a.vz.v1.PutTemplateResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12J\n" +
 	"\vGetTemplate\x12\x19.vz.v1.GetTemplateRequest\x1a\x14.vz.v1.TemplateChunk\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12<\n" +
 	"\n" +
@@ -305,45 +308,56 @@ var file_node_proto_goTypes = []any{
 	(*ExecRequest)(nil),            // 5: vz.v1.ExecRequest
 	(*ConsoleLogRequest)(nil),      // 6: vz.v1.ConsoleLogRequest
 	(*ProbeAddressesRequest)(nil),  // 7: vz.v1.ProbeAddressesRequest
-	(*ImportTemplateRequest)(nil),  // 8: vz.v1.ImportTemplateRequest
-	(*NodeTask)(nil),               // 9: vz.v1.NodeTask
-	(*WriteBackupRequest)(nil),     // 10: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),     // 11: vz.v1.PutSnapshotRequest
-	(*TransferFrame)(nil),          // 12: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),          // 13: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),           // 14: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),     // 15: vz.v1.ConsoleLogResponse
-	(*ProbeAddressesResponse)(nil), // 16: vz.v1.ProbeAddressesResponse
-	(*TaskStatus)(nil),             // 17: vz.v1.TaskStatus
-	(*Written)(nil),                // 18: vz.v1.Written
-	(*TransferReply)(nil),          // 19: vz.v1.TransferReply
-	(*MemoryBatch)(nil),            // 20: vz.v1.MemoryBatch
+	(*SurveyGatewayRequest)(nil),   // 8: vz.v1.SurveyGatewayRequest
+	(*GatewayRequest)(nil),         // 9: vz.v1.GatewayRequest
+	(*ImportTemplateRequest)(nil),  // 10: vz.v1.ImportTemplateRequest
+	(*NodeTask)(nil),               // 11: vz.v1.NodeTask
+	(*WriteBackupRequest)(nil),     // 12: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),     // 13: vz.v1.PutSnapshotRequest
+	(*TransferFrame)(nil),          // 14: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),          // 15: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),           // 16: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),     // 17: vz.v1.ConsoleLogResponse
+	(*ProbeAddressesResponse)(nil), // 18: vz.v1.ProbeAddressesResponse
+	(*SurveyGatewayResponse)(nil),  // 19: vz.v1.SurveyGatewayResponse
+	(*VouchResponse)(nil),          // 20: vz.v1.VouchResponse
+	(*TrackedConnections)(nil),     // 21: vz.v1.TrackedConnections
+	(*TaskStatus)(nil),             // 22: vz.v1.TaskStatus
+	(*Written)(nil),                // 23: vz.v1.Written
+	(*TransferReply)(nil),          // 24: vz.v1.TransferReply
+	(*MemoryBatch)(nil),            // 25: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
 	5,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
 	6,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
 	0,  // 2: vz.v1.Node.Check:input_type -> vz.v1.NodeCheckRequest
 	7,  // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
-	8,  // 4: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
-	3,  // 5: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
-	9,  // 6: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
-	10, // 7: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
-	11, // 8: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
-	12, // 9: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	13, // 10: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	14, // 11: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	15, // 12: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	1,  // 13: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
-	16, // 14: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
-	2,  // 15: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	4,  // 16: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	17, // 17: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
-	18, // 18: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
-	18, // 19: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
-	19, // 20: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	20, // 21: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	11, // [11:22] is the sub-list for method output_type
-	0,  // [0:11] is the sub-list for method input_type
+	8,  // 4: vz.v1.Node.SurveyGateway:input_type -> vz.v1.SurveyGatewayRequest
+	9,  // 5: vz.v1.Node.VouchForGateway:input_type -> vz.v1.GatewayRequest
+	9,  // 6: vz.v1.Node.GetConnections:input_type -> vz.v1.GatewayRequest
+	10, // 7: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
+	3,  // 8: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
+	11, // 9: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
+	12, // 10: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
+	13, // 11: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
+	14, // 12: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	15, // 13: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	16, // 14: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	17, // 15: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 16: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	18, // 17: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
+	19, // 18: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
+	20, // 19: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
+	21, // 20: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
+	2,  // 21: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	4,  // 22: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	22, // 23: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
+	23, // 24: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
+	23, // 25: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
+	24, // 26: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	25, // 27: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	14, // [14:28] is the sub-list for method output_type
+	0,  // [0:14] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name

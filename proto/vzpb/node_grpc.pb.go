@@ -21,17 +21,20 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Node_Exec_FullMethodName           = "/vz.v1.Node/Exec"
-	Node_ConsoleLog_FullMethodName     = "/vz.v1.Node/ConsoleLog"
-	Node_Check_FullMethodName          = "/vz.v1.Node/Check"
-	Node_ProbeAddresses_FullMethodName = "/vz.v1.Node/ProbeAddresses"
-	Node_PutTemplate_FullMethodName    = "/vz.v1.Node/PutTemplate"
-	Node_GetTemplate_FullMethodName    = "/vz.v1.Node/GetTemplate"
-	Node_ReadBackup_FullMethodName     = "/vz.v1.Node/ReadBackup"
-	Node_WriteBackup_FullMethodName    = "/vz.v1.Node/WriteBackup"
-	Node_PutSnapshot_FullMethodName    = "/vz.v1.Node/PutSnapshot"
-	Node_Transfer_FullMethodName       = "/vz.v1.Node/Transfer"
-	Node_FetchMemory_FullMethodName    = "/vz.v1.Node/FetchMemory"
+	Node_Exec_FullMethodName            = "/vz.v1.Node/Exec"
+	Node_ConsoleLog_FullMethodName      = "/vz.v1.Node/ConsoleLog"
+	Node_Check_FullMethodName           = "/vz.v1.Node/Check"
+	Node_ProbeAddresses_FullMethodName  = "/vz.v1.Node/ProbeAddresses"
+	Node_SurveyGateway_FullMethodName   = "/vz.v1.Node/SurveyGateway"
+	Node_VouchForGateway_FullMethodName = "/vz.v1.Node/VouchForGateway"
+	Node_GetConnections_FullMethodName  = "/vz.v1.Node/GetConnections"
+	Node_PutTemplate_FullMethodName     = "/vz.v1.Node/PutTemplate"
+	Node_GetTemplate_FullMethodName     = "/vz.v1.Node/GetTemplate"
+	Node_ReadBackup_FullMethodName      = "/vz.v1.Node/ReadBackup"
+	Node_WriteBackup_FullMethodName     = "/vz.v1.Node/WriteBackup"
+	Node_PutSnapshot_FullMethodName     = "/vz.v1.Node/PutSnapshot"
+	Node_Transfer_FullMethodName        = "/vz.v1.Node/Transfer"
+	Node_FetchMemory_FullMethodName     = "/vz.v1.Node/FetchMemory"
 )
 
 // NodeClient is the client API for Node service.
@@ -45,6 +48,12 @@ type NodeClient interface {
 	Check(ctx context.Context, in *NodeCheckRequest, opts ...grpc.CallOption) (*NodeCheckResponse, error)
 	// ProbeAddresses asks one of the node's networks, by ARP and NDP, which of some addresses are in use.
 	ProbeAddresses(ctx context.Context, in *ProbeAddressesRequest, opts ...grpc.CallOption) (*ProbeAddressesResponse, error)
+	// SurveyGateway tells whether the node can be a network's gateway, and who has its NAT addresses or which connections pass.
+	SurveyGateway(ctx context.Context, in *SurveyGatewayRequest, opts ...grpc.CallOption) (*SurveyGatewayResponse, error)
+	// VouchForGateway promises a gateway that this witness agrees to no replacement for cluster.GatewayPromise. FAILED_PRECONDITION: it does not.
+	VouchForGateway(ctx context.Context, in *GatewayRequest, opts ...grpc.CallOption) (*VouchResponse, error)
+	// GetConnections gives the next gateway what this node was tracking when it resigned.
+	GetConnections(ctx context.Context, in *GatewayRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TrackedConnections], error)
 	// PutTemplate stores template content; the answer has its digest. Refused if it is not a tar that can be unpacked.
 	PutTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, PutTemplateResponse], error)
 	// GetTemplate sends a template's content to another agent.
@@ -113,9 +122,48 @@ func (c *nodeClient) ProbeAddresses(ctx context.Context, in *ProbeAddressesReque
 	return out, nil
 }
 
+func (c *nodeClient) SurveyGateway(ctx context.Context, in *SurveyGatewayRequest, opts ...grpc.CallOption) (*SurveyGatewayResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SurveyGatewayResponse)
+	err := c.cc.Invoke(ctx, Node_SurveyGateway_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeClient) VouchForGateway(ctx context.Context, in *GatewayRequest, opts ...grpc.CallOption) (*VouchResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(VouchResponse)
+	err := c.cc.Invoke(ctx, Node_VouchForGateway_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *nodeClient) GetConnections(ctx context.Context, in *GatewayRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TrackedConnections], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[1], Node_GetConnections_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[GatewayRequest, TrackedConnections]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_GetConnectionsClient = grpc.ServerStreamingClient[TrackedConnections]
+
 func (c *nodeClient) PutTemplate(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[ImportTemplateRequest, PutTemplateResponse], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[1], Node_PutTemplate_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[2], Node_PutTemplate_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +176,7 @@ type Node_PutTemplateClient = grpc.ClientStreamingClient[ImportTemplateRequest, 
 
 func (c *nodeClient) GetTemplate(ctx context.Context, in *GetTemplateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TemplateChunk], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[2], Node_GetTemplate_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[3], Node_GetTemplate_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -147,7 +195,7 @@ type Node_GetTemplateClient = grpc.ServerStreamingClient[TemplateChunk]
 
 func (c *nodeClient) ReadBackup(ctx context.Context, in *NodeTask, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[3], Node_ReadBackup_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[4], Node_ReadBackup_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +214,7 @@ type Node_ReadBackupClient = grpc.ServerStreamingClient[TaskStatus]
 
 func (c *nodeClient) WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[4], Node_WriteBackup_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[5], Node_WriteBackup_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -179,7 +227,7 @@ type Node_WriteBackupClient = grpc.ClientStreamingClient[WriteBackupRequest, Wri
 
 func (c *nodeClient) PutSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutSnapshotRequest, Written], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[5], Node_PutSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_PutSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -192,7 +240,7 @@ type Node_PutSnapshotClient = grpc.ClientStreamingClient[PutSnapshotRequest, Wri
 
 func (c *nodeClient) Transfer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TransferFrame, TransferReply], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_Transfer_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[7], Node_Transfer_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -205,7 +253,7 @@ type Node_TransferClient = grpc.BidiStreamingClient[TransferFrame, TransferReply
 
 func (c *nodeClient) FetchMemory(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[MemoryRequest, MemoryBatch], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[7], Node_FetchMemory_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[8], Node_FetchMemory_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -227,6 +275,12 @@ type NodeServer interface {
 	Check(context.Context, *NodeCheckRequest) (*NodeCheckResponse, error)
 	// ProbeAddresses asks one of the node's networks, by ARP and NDP, which of some addresses are in use.
 	ProbeAddresses(context.Context, *ProbeAddressesRequest) (*ProbeAddressesResponse, error)
+	// SurveyGateway tells whether the node can be a network's gateway, and who has its NAT addresses or which connections pass.
+	SurveyGateway(context.Context, *SurveyGatewayRequest) (*SurveyGatewayResponse, error)
+	// VouchForGateway promises a gateway that this witness agrees to no replacement for cluster.GatewayPromise. FAILED_PRECONDITION: it does not.
+	VouchForGateway(context.Context, *GatewayRequest) (*VouchResponse, error)
+	// GetConnections gives the next gateway what this node was tracking when it resigned.
+	GetConnections(*GatewayRequest, grpc.ServerStreamingServer[TrackedConnections]) error
 	// PutTemplate stores template content; the answer has its digest. Refused if it is not a tar that can be unpacked.
 	PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error
 	// GetTemplate sends a template's content to another agent.
@@ -263,6 +317,15 @@ func (UnimplementedNodeServer) Check(context.Context, *NodeCheckRequest) (*NodeC
 }
 func (UnimplementedNodeServer) ProbeAddresses(context.Context, *ProbeAddressesRequest) (*ProbeAddressesResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ProbeAddresses not implemented")
+}
+func (UnimplementedNodeServer) SurveyGateway(context.Context, *SurveyGatewayRequest) (*SurveyGatewayResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SurveyGateway not implemented")
+}
+func (UnimplementedNodeServer) VouchForGateway(context.Context, *GatewayRequest) (*VouchResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method VouchForGateway not implemented")
+}
+func (UnimplementedNodeServer) GetConnections(*GatewayRequest, grpc.ServerStreamingServer[TrackedConnections]) error {
+	return status.Error(codes.Unimplemented, "method GetConnections not implemented")
 }
 func (UnimplementedNodeServer) PutTemplate(grpc.ClientStreamingServer[ImportTemplateRequest, PutTemplateResponse]) error {
 	return status.Error(codes.Unimplemented, "method PutTemplate not implemented")
@@ -367,6 +430,53 @@ func _Node_ProbeAddresses_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Node_SurveyGateway_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SurveyGatewayRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).SurveyGateway(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_SurveyGateway_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).SurveyGateway(ctx, req.(*SurveyGatewayRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Node_VouchForGateway_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GatewayRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).VouchForGateway(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_VouchForGateway_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).VouchForGateway(ctx, req.(*GatewayRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Node_GetConnections_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(GatewayRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodeServer).GetConnections(m, &grpc.GenericServerStream[GatewayRequest, TrackedConnections]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_GetConnectionsServer = grpc.ServerStreamingServer[TrackedConnections]
+
 func _Node_PutTemplate_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).PutTemplate(&grpc.GenericServerStream[ImportTemplateRequest, PutTemplateResponse]{ServerStream: stream})
 }
@@ -443,6 +553,14 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "ProbeAddresses",
 			Handler:    _Node_ProbeAddresses_Handler,
 		},
+		{
+			MethodName: "SurveyGateway",
+			Handler:    _Node_SurveyGateway_Handler,
+		},
+		{
+			MethodName: "VouchForGateway",
+			Handler:    _Node_VouchForGateway_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -450,6 +568,11 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 			Handler:       _Node_Exec_Handler,
 			ServerStreams: true,
 			ClientStreams: true,
+		},
+		{
+			StreamName:    "GetConnections",
+			Handler:       _Node_GetConnections_Handler,
+			ServerStreams: true,
 		},
 		{
 			StreamName:    "PutTemplate",

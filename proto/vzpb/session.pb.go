@@ -39,12 +39,13 @@ type Report struct {
 	Migrations    []*MigrationReport     `protobuf:"bytes,7,rep,name=migrations,proto3" json:"migrations,omitempty"`
 	Tasks         []*TaskReport          `protobuf:"bytes,90,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Prunes        []*PruneReport         `protobuf:"bytes,91,rep,name=prunes,proto3" json:"prunes,omitempty"`
-	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                // digests of templates held
-	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`    // the highest leader term that the agent obeyed
-	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"` // cluster.HostNow: what changes all the time, and is news to nobody
-	Parked        bool                   `protobuf:"varint,40,opt,name=parked,proto3" json:"parked,omitempty"`                    // its containers run on without a lease, or it wishes so: none may be started elsewhere
-	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                // its containers run on without a lease
-	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                         // absent: other nodes run on the same machine, and its figures would say nothing of this one
+	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                            // digests of templates held
+	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`                // the highest leader term that the agent obeyed
+	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"`             // cluster.HostNow: what changes all the time, and is news to nobody
+	GatewaysJson  []byte                 `protobuf:"bytes,35,opt,name=gateways_json,json=gatewaysJson,proto3" json:"gateways_json,omitempty"` // []cluster.GatewayReport
+	Parked        bool                   `protobuf:"varint,40,opt,name=parked,proto3" json:"parked,omitempty"`                                // its containers run on without a lease, or it wishes so: none may be started elsewhere
+	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                            // its containers run on without a lease
+	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                                     // absent: other nodes run on the same machine, and its figures would say nothing of this one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -159,6 +160,13 @@ func (x *Report) GetMaxTerm() uint64 {
 func (x *Report) GetHostJson() []byte {
 	if x != nil {
 		return x.HostJson
+	}
+	return nil
+}
+
+func (x *Report) GetGatewaysJson() []byte {
+	if x != nil {
+		return x.GatewaysJson
 	}
 	return nil
 }
@@ -1065,7 +1073,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xef\x03\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\x94\x04\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1080,7 +1088,8 @@ const file_session_proto_rawDesc = "" +
 	"\x06prunes\x18[ \x03(\v2\x12.vz.v1.PruneReportR\x06prunes\x12\x1c\n" +
 	"\ttemplates\x18\b \x03(\tR\ttemplates\x12\x19\n" +
 	"\bmax_term\x18\t \x01(\x04R\amaxTerm\x12\x1b\n" +
-	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12\x16\n" +
+	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12#\n" +
+	"\rgateways_json\x18# \x01(\fR\fgatewaysJson\x12\x16\n" +
 	"\x06parked\x18( \x01(\bR\x06parked\x12\x1a\n" +
 	"\breleased\x18) \x01(\bR\breleased\x12$\n" +
 	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xee\x02\n" +

@@ -44,6 +44,7 @@ type Runtime struct {
 	disk     diskMeter
 	steady   steadyCache
 	networks network.Host
+	gateways network.Gateways
 	reserved reservation
 	keeperMu sync.Mutex // one keeper is started at a time
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -36,6 +37,9 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		if err := moving(st.Migrations().Values(), r.Name); err != nil {
 			return nil, err
 		}
+		if err := s.checkGatewayRemoval(ctx, st, r.Name); err != nil {
+			return nil, err
+		}
 		// Not in the one transaction that takes the node out: there may be more of them than it holds.
 		if out.Forgotten, err = s.forgetContainers(ctx, st, r.Name); err != nil {
 			return nil, err
@@ -57,6 +61,10 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		if len(owned) > 0 {
 			return "", rpcerr.Refuse("node %s has %d containers (%s): migrate or destroy them first. If the host is lost for ever, --force forgets them: what is on its disk only, is lost",
 				r.Name, len(owned), some(owned))
+		}
+		tx.Networks().Watch()
+		if err := networks.CheckRemoval(tx.State(), r.Name, r.Force); err != nil {
+			return "", err
 		}
 		tx.Nodes().Delete(r.Name)
 		pki.Revoke(tx, identity.Node, r.Name, now)

@@ -1,7 +1,9 @@
 package record
 
 import (
+	"net"
 	"net/netip"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -27,6 +29,9 @@ func HostAddresses(st *store.State) map[netip.Addr]string {
 	for def := range st.Networks().Where(func(d *cluster.NetworkDef) bool { return d.GatewayNode != "" }) {
 		for _, s := range def.Subnets {
 			hosts[s.Gateway] = "the gateway of network " + def.Name
+		}
+		for _, ip := range def.NATAddresses {
+			hosts[ip] = "the NAT of network " + def.Name
 		}
 	}
 	for m := range st.Masters().All() {
@@ -81,4 +86,17 @@ func Reserved(st *store.State) (r cluster.Reserved) {
 	setting, _ := st.Settings().Get(cluster.SettingDefaultNetwork)
 	r.Addresses, r.AntiSpoofing = cluster.NewAddressSet(all...), setting.AntiSpoofing
 	return r
+}
+
+// HostedOn reports whether a master shares its name or its address with one of the nodes.
+func HostedOn(m cluster.Master, nodes []cluster.Node) bool {
+	return slices.ContainsFunc(nodes, func(n cluster.Node) bool {
+		at := hostOf(n.Info.Address)
+		return m.ID == n.Name || at != "" && (at == hostOf(m.APIAddr) || at == hostOf(m.RaftAddr))
+	})
+}
+
+func hostOf(addr string) string {
+	h, _, _ := net.SplitHostPort(addr) // empty if malformed
+	return h
 }

@@ -78,6 +78,10 @@ func routes() []*route {
 		to("GET /v1/networks/{network}", "ListNetworks", "Get a network", single),
 		to("PATCH /v1/networks/{network}", "SetNetwork", "Change a network"),
 		to("DELETE /v1/networks/{network}", "RemoveNetwork", "Remove a network"),
+		to("GET /v1/forwards", "ListForwards", "List forwarded ports", without("network")),
+		to("GET /v1/networks/{network}/forwards", "ListForwards", "List a network's forwarded ports"),
+		to("POST /v1/networks/{network}/forwards", "AddForward", "Forward a port to a container"),
+		to("DELETE /v1/networks/{network}/forwards/{port}", "RemoveForward", "Stop forwarding a port"),
 
 		to("GET /v1/migrations", "ListMigrations", "List migrations"),
 		to("GET /v1/migrations/{id}", "WatchMigration", "Get a migration", single),
@@ -132,6 +136,7 @@ var embedded = map[string]reflect.Type{
 	"CreateContainerRequest.spec_json":  reflect.TypeFor[cluster.Spec](),
 	"CreateNetworkRequest.json":         reflect.TypeFor[cluster.NetworkDef](),
 	"ExplainPlacementResponse.json":     reflect.TypeFor[cluster.Placement](),
+	"ForwardResponse.json":              reflect.TypeFor[cluster.ForwardStatus](),
 	"GetOperationResponse.json":         reflect.TypeFor[cluster.Operation](),
 	"GetUsageHistoryResponse.json":      reflect.TypeFor[[]cluster.LoadSample](),
 	"HAStatusResponse.json":             reflect.TypeFor[cluster.HAStatus](),

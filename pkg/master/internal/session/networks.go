@@ -10,8 +10,13 @@ import (
 // networksOf encodes the networks that a node is to have; nil if there are none.
 func networksOf(st *store.State, node string) ([]byte, error) {
 	var all []cluster.NodeNetwork
-	for def := range st.Networks().Where(func(d *cluster.NetworkDef) bool { return d.On(node) }) {
-		one := cluster.NodeNetwork{NetworkDef: def, Gateway: def.GatewayNode == node}
+	// A node that has left a network keeps it for as long as a handover needs its word.
+	for def := range st.Networks().Where(func(d *cluster.NetworkDef) bool { return d.On(node) || d.HoldsGateway(node) || d.HasWitness(node) }) {
+		one := cluster.NodeNetwork{NetworkDef: def, Gateway: def.MayAnswer(node)}
+		if def.GatewayNode == node {
+			addGateway(st, &one)
+		}
+		one.Forwards = nil
 		if def.Driver == cluster.DriverVXLAN {
 			// Offline nodes too: their containers may well run.
 			for n := range st.Nodes().Where(func(n *cluster.Node) bool { return n.Name != node && def.On(n.Name) && n.Info.Net.Underlay.IsValid() }) {

@@ -60,10 +60,11 @@ type Report struct {
 	Starts     uint64
 	Info       cluster.NodeInfo
 	Copies     []CopyReport
-	Migrations map[string]SideReport  // by migration id
-	Tasks      map[string]TaskReport  // by CTID
-	Prunes     map[string]PruneReport // by repository
-	Templates  map[string]bool        // digests
+	Migrations map[string]SideReport            // by migration id
+	Tasks      map[string]TaskReport            // by CTID
+	Prunes     map[string]PruneReport           // by repository
+	Gateways   map[uint64]cluster.GatewayReport // by network ID
+	Templates  map[string]bool                  // digests
 	MaxTerm    uint64
 	Host       cluster.HostNow
 	Parked     bool               // it is parked, or asks to be
@@ -125,6 +126,9 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		return nil, err
 	}
 	if out.Prunes, err = decodePrunes(r.Prunes); err != nil {
+		return nil, err
+	}
+	if out.Gateways, err = decodeGateways(r.GatewaysJson); err != nil {
 		return nil, err
 	}
 	for _, d := range r.Templates {

@@ -36,6 +36,8 @@ type Controller struct {
 	Usage   func(cluster.Container) *cluster.Usage // nil if unknown
 	// Blockers asks a node's agent what prevents a live migration.
 	Blockers func(ctx context.Context, n cluster.Node, ctid string) (cluster.Blockers, error)
+	// SurveyGateway asks a gateway about its connections.
+	SurveyGateway func(ctx context.Context, n cluster.Node, def cluster.NetworkDef, count bool) (cluster.GatewaySurvey, error)
 
 	nextHandover time.Time // used by Jobs only
 }

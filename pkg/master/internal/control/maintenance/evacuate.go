@@ -65,7 +65,8 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 		job.Warnings = append(job.Warnings, risk+": while the host is down, the cluster takes no commands")
 	}
 	job.Warnings = append(job.Warnings, cluster.FixedGatewayWarnings(nodes)...)
-	return job, nil
+	err = planGateways(st, &job, req, s)
+	return job, err
 }
 
 // nothingMoves explains a plan that would achieve nothing.

@@ -4,12 +4,11 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
-	"net"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -26,18 +25,7 @@ const (
 	maxLag = 64
 )
 
-// hostedOn reports whether a master shares its name or its address with one of the nodes.
-func hostedOn(m cluster.Master, nodes []cluster.Node) bool {
-	return slices.ContainsFunc(nodes, func(n cluster.Node) bool {
-		at := host(n.Info.Address)
-		return m.ID == n.Name || at != "" && (at == host(m.APIAddr) || at == host(m.RaftAddr))
-	})
-}
-
-func host(addr string) string {
-	h, _, _ := net.SplitHostPort(addr) // empty if malformed
-	return h
-}
+func hostedOn(m cluster.Master, nodes []cluster.Node) bool { return record.HostedOn(m, nodes) }
 
 func available(m cluster.MasterInfo) bool {
 	return m.State != nil && m.State.Leader != "" && m.Lag <= maxLag

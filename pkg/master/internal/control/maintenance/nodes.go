@@ -80,7 +80,7 @@ func drainState(st *store.State, n cluster.Node) cluster.DrainState {
 }
 
 // drainStateAfter calls a node drained if it holds nothing but what job has stopped in place. A migration stays open for as long
-// as post-copy or packet forwarding needs its source, so none may be open.
+// as post-copy or packet forwarding needs its source, so none may be open. No gateway may depend on it either.
 func drainStateAfter(st *store.State, node string, job cluster.Maintenance) cluster.DrainState {
 	for c := range st.ContainersOn(node) {
 		if !stopped(c) || !slices.ContainsFunc(job.Moves, func(mv cluster.PlannedMove) bool {
@@ -89,7 +89,7 @@ func drainStateAfter(st *store.State, node string, job cluster.Maintenance) clus
 			return cluster.NodeIncomplete
 		}
 	}
-	if len(openMigrations(st, node)) > 0 {
+	if len(openMigrations(st, node)) > 0 || gatewayNeeds(st, node) != "" {
 		return cluster.NodeIncomplete
 	}
 	return cluster.NodeDrained

@@ -50,17 +50,17 @@ func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id stri
 	if d := job.Options.Deadline; d > 0 && now.Sub(job.Started) >= d {
 		abort(&job, cluster.JobFailed, fmt.Sprintf("the deadline of %v has passed", d), now)
 	}
-	switch {
+	switch settled := r.handOverGateways(); {
 	case job.Abort.State != "":
 		err = r.unwind()
-	case !job.Paused:
+	case !job.Paused && settled:
 		r.addArrivals()
 		err = r.dispatch()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if job.Count(cluster.MovePending, cluster.MoveRunning) == 0 && (job.Abort.State != "" || r.startStopped() && !r.awaitsOthers()) {
+	if job.Count(cluster.MovePending, cluster.MoveRunning) == 0 && !r.awaitsGateways() && (job.Abort.State != "" || r.startStopped() && !r.awaitsOthers()) {
 		r.end()
 	}
 	if !reflect.DeepEqual(was, job) {
@@ -154,7 +154,7 @@ func (r *run) end() {
 		switch {
 		case job.Kind == cluster.Evacuation:
 			if m.State = drainStateAfter(r.st, name, *job); m.State != cluster.NodeDrained {
-				why = cmp.Or(why, "a migration still depends on "+name)
+				why = cmp.Or(why, gatewayNeeds(r.st, name), "a migration still depends on "+name)
 			}
 			if len(job.Moves) == 0 {
 				m.Evacuations = slices.DeleteFunc(m.Evacuations, func(id string) bool { return id == job.ID })
@@ -180,7 +180,7 @@ func (r *run) end() {
 
 // unfinished lists what the job has not achieved; empty if nothing.
 func unfinished(job cluster.Maintenance) string {
-	var items []string
+	items := unfinishedGateways(job)
 	for _, mv := range job.Moves {
 		switch {
 		case mv.State == cluster.MoveFailed || mv.State == cluster.MoveLeft:

@@ -17,8 +17,9 @@ import (
 
 // Survey is what agents and masters have said. It is collected before a plan's transaction, which must not wait for the network.
 type Survey struct {
-	Blockers map[string]cluster.Blockers // by CTID
-	Masters  []cluster.MasterInfo
+	Blockers    map[string]cluster.Blockers // by CTID
+	Masters     []cluster.MasterInfo
+	Connections map[string]*cluster.GatewaySurvey // by network; nil: its gateway has not told
 }
 
 // checksAtOnce bounds the load that a survey puts on the agents.
@@ -31,6 +32,7 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 			len(containers), cluster.MaxMaintenanceMoves)
 	}
 	s := Survey{Blockers: map[string]cluster.Blockers{}, Masters: ctl.Masters.List(ctx, st)}
+	s.Connections = ctl.countConnections(ctx, st)
 	found := make([]cluster.Blockers, len(containers))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(checksAtOnce)

@@ -1,4 +1,4 @@
-// Package networks creates, changes and removes the records of networks. The agents set them up, and report which they have.
+// Package networks owns the records of networks, and places their gateways. The agents set them up, and report which they have.
 package networks
 
 import (
@@ -20,9 +20,10 @@ import (
 // firstVNI is where automatic VXLAN network identifiers begin: above those that are commonly mapped to VLANs.
 const firstVNI = 100_000
 
-// Create completes a network and stores it.
+// Create completes a network and stores it. The caller holds the allocator's lock.
 func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
 	def = def.Clone()
+	def.Forwards, def.Role = nil, cluster.GatewayRole{}
 	if err := cmp.Or(def.Validate(), record.RequireFormat(tx.State(), cluster.Format4, "networks"), checkNodes(tx, def)); err != nil {
 		return err
 	}
@@ -49,8 +50,14 @@ func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
 			return err
 		}
 	}
-	if err := def.Validate(); err != nil {
+	if err := cmp.Or(def.Validate(), CheckNATAddresses(tx.State(), def, nil)); err != nil {
 		return err
+	}
+	if to := def.GatewayNode; to != "" {
+		def.GatewayNode = ""
+		if err := moveGateway(tx, &def, to, false); err != nil {
+			return err
+		}
 	}
 	tx.Networks().Put(def)
 	return nil
@@ -75,9 +82,9 @@ func completeOverlay(st *store.State, def *cluster.NetworkDef, others []cluster.
 	var fits []int
 	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return def.On(n.Name) && n.Info.Net.MTU > 0 }) {
 		fits = append(fits, n.Info.Net.MTU-cluster.VXLANOverhead(n.Info.Net.Underlay))
-		if def.NAT && def.GatewayNode == "" && n.State == cluster.NodeOnline {
-			def.GatewayNode = n.Name
-		}
+	}
+	if nodes := Candidates(st, *def); def.NAT && def.GatewayNode == "" && len(nodes) > 0 {
+		def.GatewayNode = nodes[0].Name
 	}
 	if def.MTU == 0 && len(fits) == 0 {
 		return rpcerr.Refuse("network %s: no node has reported its MTU; add or upgrade one, or give --mtu", def.Name)
@@ -86,7 +93,7 @@ func completeOverlay(st *store.State, def *cluster.NetworkDef, others []cluster.
 		def.MTU = slices.Min(fits)
 	}
 	if def.NAT && def.GatewayNode == "" {
-		return rpcerr.Refuse("network %s: no node is online to be its gateway; name one with --gateway-node", def.Name)
+		return rpcerr.Refuse("network %s: no node is online and in service to be its gateway; add or restore one", def.Name)
 	}
 	hosts := record.HostAddresses(st)
 	for i := range def.Subnets {
@@ -128,6 +135,24 @@ type Change struct {
 	GatewayNode string
 	Nodes       []string
 	AllNodes    bool
+	// NATAddresses are all that it is to have, if not nil.
+	NATAddresses []netip.Addr
+	// Force: the present gateway is down, although it cannot be fenced.
+	Force bool
+}
+
+// Apply returns def with the new values, unchecked.
+func (c Change) Apply(def cluster.NetworkDef) cluster.NetworkDef {
+	def.GatewayNode = cmp.Or(c.GatewayNode, def.GatewayNode)
+	if c.AllNodes {
+		def.Nodes = nil
+	} else if len(c.Nodes) > 0 {
+		def.Nodes = c.Nodes
+	}
+	if c.NATAddresses != nil {
+		def.NATAddresses = c.NATAddresses
+	}
+	return def
 }
 
 // SetAntiSpoofing turns the anti-spoofing filter on or off for all containers outside created networks.
@@ -156,14 +181,23 @@ func Set(tx *store.Tx, name string, c Change) error {
 	if c.GatewayNode != "" && def.GatewayNode == "" {
 		return rpcerr.Refuse("network %s has no gateway node to replace; only a vxlan network created with --nat or --gateway-node has one", name)
 	}
-	def.GatewayNode = cmp.Or(c.GatewayNode, def.GatewayNode)
-	if c.AllNodes {
-		def.Nodes = nil
-	} else if len(c.Nodes) > 0 {
-		def.Nodes = c.Nodes
-	}
-	if err := cmp.Or(def.Validate(), checkNodes(tx, cluster.NetworkDef{Nodes: c.Nodes, GatewayNode: c.GatewayNode})); err != nil {
+	was := def
+	def = c.Apply(def)
+	if err := cmp.Or(def.Validate(), checkNodes(tx, cluster.NetworkDef{Nodes: c.Nodes, GatewayNode: c.GatewayNode}),
+		CheckNATAddresses(tx.State(), def, was.NATAddresses)); err != nil {
 		return err
+	}
+	routed := record.Forwards(tx.State(), was)
+	for i, f := range record.Forwards(tx.State(), def) {
+		if len(f.Routes) == 0 && (len(routed[i].Routes) > 0 || len(def.NATAddresses) == 0) {
+			return rpcerr.Refuse("network %s: port %s is forwarded on its NAT address; remove that first with 'network forward remove'", name, f.Label())
+		}
+	}
+	if c.GatewayNode != "" {
+		def.GatewayNode = was.GatewayNode
+		if err := moveGateway(tx, &def, c.GatewayNode, c.Force); err != nil {
+			return err
+		}
 	}
 	for ct := range tx.State().Containers().Where(uses(name)) {
 		m, _ := tx.State().Migrations().Get(ct.Migration)

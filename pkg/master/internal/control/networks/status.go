@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -15,7 +16,8 @@ func Status(st *store.State, named string) []cluster.NetworkStatus {
 	at := map[string]int{"": 0}
 	for def := range st.Networks().All() {
 		at[def.Name] = len(all)
-		all = append(all, cluster.NetworkStatus{NetworkDef: def})
+		def.Forwards = record.LiveForwards(st, def)
+		all = append(all, cluster.NetworkStatus{NetworkDef: def, GatewayProblem: GatewayProblem(st, def)})
 	}
 	for i := range all {
 		all[i].Ready, all[i].Problems = []string{}, map[string]string{}

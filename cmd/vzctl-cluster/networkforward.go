@@ -1,0 +1,173 @@
+package main
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// forwardDoc is a forwarded port in JSON.
+type forwardDoc struct {
+	cluster.ForwardStatus
+	Op string `json:"op,omitempty"`
+}
+
+const forwardStandard = "network,protocol,listen,ctid,name,target"
+
+func (a *app) networkForwardCommand() *cobra.Command {
+	cmd := &cobra.Command{Use: "forward", Short: "publish containers' ports on a network's NAT address", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd.AddCommand(a.forwardAddCommand(), a.forwardListCommand(), a.forwardRemoveCommand())
+	return cmd
+}
+
+// parseForward checks a protocol and two ports.
+func parseForward(protocol, port, target string) (cluster.Forward, error) {
+	f := cluster.Forward{Protocol: protocol}
+	for text, to := range map[*string]*int{&port: &f.Port, &target: &f.TargetPort} {
+		var err error
+		if *to, err = strconv.Atoi(*text); err != nil || !cluster.AllDigits(*text) {
+			return f, usage(&cluster.InvalidError{What: "port", Got: *text, Why: "not a port number", Do: "give one port, 1 to 65535"})
+		}
+	}
+	if err := f.Validate(); err != nil {
+		return f, usage(err)
+	}
+	return f, nil
+}
+
+func (a *app) warnUnconfirmed(network, warning string) {
+	if warning != "" {
+		fmt.Fprintln(a.err, cli.Line(fmt.Sprintf("warning: network %s: %s", network, warning)))
+	}
+}
+
+func (a *app) forwardAddCommand() *cobra.Command {
+	var o order
+	var protocol string
+	cmd := &cobra.Command{
+		Use:   "add NETWORK PORT CONTAINER[:PORT] [--protocol tcp|udp]",
+		Short: "forward a port of the NAT address to a container",
+		Long: `forward a port of the network's NAT address to a container in it, by default to the same port. The forward follows the container
+through migrations and changes of its address, and goes away with it.`,
+		Example: "  vzctl-cluster network forward add back 443 web\n  vzctl-cluster network forward add back 5353 dns:53 --protocol udp",
+		Args:    operands("NETWORK", "PORT", "CONTAINER"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			container, target, given := strings.Cut(args[2], ":")
+			if !given {
+				target = args[1]
+			}
+			f, err := parseForward(protocol, args[1], target)
+			if err != nil {
+				return err
+			}
+			resp, err := submit(cmd.Context(), a, vzpb.ClusterClient.AddForward, &vzpb.AddForwardRequest{OpKey: o.key(), Network: args[0],
+				Protocol: f.Protocol, Port: uint32(f.Port), Container: container, TargetPort: uint32(f.TargetPort)})
+			if err != nil {
+				return err
+			}
+			d := forwardDoc{Op: o.key()}
+			if err := decode(resp.GetJson(), &d.ForwardStatus); err != nil {
+				return err
+			}
+			a.warnUnconfirmed(args[0], resp.GetWarning())
+			return a.result(d, "%s %s is forwarded to port %d of %s", d.Protocol, strings.Join(d.listen(), " and "), d.TargetPort,
+				cli.Title(&cluster.Container{CTID: d.CTID, Name: d.Name}))
+		}),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	cmd.Flags().StringVar(&protocol, "protocol", "tcp", "the `PROTOCOL`: tcp or udp")
+	o.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) forwardRemoveCommand() *cobra.Command {
+	var o order
+	var protocol string
+	cmd := &cobra.Command{
+		Use:   "remove NETWORK PORT [--protocol tcp|udp]",
+		Short: "stop forwarding a port; its connections end",
+		Args:  operands("NETWORK", "PORT"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			f, err := parseForward(protocol, args[1], args[1])
+			if err != nil {
+				return err
+			}
+			resp, err := submit(cmd.Context(), a, vzpb.ClusterClient.RemoveForward,
+				&vzpb.RemoveForwardRequest{OpKey: o.key(), Network: args[0], Protocol: f.Protocol, Port: uint32(f.Port)})
+			if err != nil {
+				return err
+			}
+			a.warnUnconfirmed(args[0], resp.GetWarning())
+			return a.result(map[string]any{"network": args[0], "protocol": f.Protocol, "port": f.Port, "op": o.key()},
+				"network %s no longer forwards port %s", args[0], f.Label())
+		}),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	cmd.Flags().StringVar(&protocol, "protocol", "tcp", "the `PROTOCOL`: tcp or udp")
+	o.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) forwardListCommand() *cobra.Command {
+	var l listFlags
+	cmd := &cobra.Command{
+		Use:   "list [NETWORK]",
+		Short: "list the forwarded ports",
+		Args:  optional("NETWORK"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if done, err := checkList(a, &l, forwardColumns(), forwardStandard); done || err != nil {
+				return err
+			}
+			resp, err := query(cmd.Context(), a, vzpb.ClusterClient.ListForwards, &vzpb.ListForwardsRequest{Network: strings.Join(args, "")})
+			if err != nil {
+				return err
+			}
+			docs := make([]forwardDoc, len(resp.GetForwards()))
+			for i, r := range resp.GetForwards() {
+				if err := decode(r.GetJson(), &docs[i].ForwardStatus); err != nil {
+					return err
+				}
+			}
+			return table(a, &l, forwardColumns(), forwardStandard, docs)
+		}),
+		ValidArgsFunction: cobra.NoFileCompletions,
+	}
+	l.register(cmd.Flags())
+	return cmd
+}
+
+// listen lists the addresses with the port; only the port while the forward leads nowhere.
+func (d forwardDoc) listen() (all []string) {
+	for _, r := range d.Routes {
+		all = append(all, r.Listen.String())
+	}
+	if len(all) == 0 {
+		return []string{":" + strconv.Itoa(d.Port)}
+	}
+	return all
+}
+
+func forwardColumns() []cli.Column[forwardDoc] {
+	type d = forwardDoc
+	return []cli.Column[d]{
+		{Name: "network", Title: "NETWORK", Help: "the network", Value: func(r d) any { return r.Network }},
+		{Name: "protocol", Title: "PROTO", Help: "tcp or udp", Value: func(r d) any { return r.Protocol }},
+		{Name: "port", Title: "PORT", Help: "the published port", Right: true, Value: func(r d) any { return r.Port }},
+		{Name: "listen", Title: "LISTEN", Help: "the NAT addresses with that port", Value: func(r d) any { return joined(r.listen()) }},
+		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(r d) any { return r.CTID }},
+		{Name: "name", Title: "NAME", Help: "its name", Value: func(r d) any { return r.Name }},
+		{Name: "target", Title: "TARGET", Help: "its addresses with its port; none while it has no address in the network", Value: func(r d) any {
+			var all []string
+			for _, route := range r.Routes {
+				all = append(all, route.Target.String())
+			}
+			return joined(all)
+		}},
+	}
+}

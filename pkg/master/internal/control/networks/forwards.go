@@ -1,0 +1,91 @@
+package networks
+
+import (
+	"cmp"
+	"net/netip"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// CheckNATAddresses refuses those of def that are somebody else's. had are its own so far.
+func CheckNATAddresses(st *store.State, def cluster.NetworkDef, had []netip.Addr) error {
+	for _, ip := range def.NATAddresses {
+		if slices.Contains(had, ip) {
+			continue
+		}
+		if err := record.RequireFormat(st, cluster.Format5, "--nat-address"); err != nil {
+			return err
+		}
+		who := record.HostAddresses(st)[ip]
+		for c := range st.Containers().Where(func(c *cluster.Container) bool {
+			return slices.ContainsFunc(c.Spec.Net.AllAddresses(), func(a string) bool { return cluster.AddrOf(a) == ip })
+		}) {
+			who = "container " + record.Label(c)
+		}
+		for o := range st.Networks().All() {
+			if s, inside := o.SubnetOf(ip); s.Gateway == ip {
+				who = "the gateway of network " + o.Name
+			} else if inside && o.Driver == cluster.DriverVXLAN {
+				return rpcerr.Refuse("nat-address %s: it is in the overlay %s; give a spare address of the nodes' LAN", ip, o.Name)
+			}
+		}
+		if who != "" {
+			return rpcerr.Refuse("nat-address %s: %s has this address; choose another", ip, who)
+		}
+	}
+	return nil
+}
+
+// AddForward publishes a port of the container that ref names.
+func AddForward(tx *store.Tx, network, ref string, f cluster.Forward) error {
+	def, err := get(tx, network)
+	if err := cmp.Or(f.Validate(), err); err != nil {
+		return err
+	}
+	c, ok := tx.FindContainer(ref)
+	if !ok {
+		return rpcerr.UnknownContainer(ref)
+	}
+	f.CTID, f.Created = c.CTID, c.Created
+	def.Forwards = record.LiveForwards(tx.State(), def)
+	i, taken := findForward(def, f)
+	switch {
+	case len(def.NATAddresses) == 0:
+		return rpcerr.Refuse("network %s has no NAT address to publish a port on; a vxlan network with --nat gets one with 'network set %[1]s --nat-address IP'", network)
+	case c.State == cluster.ContainerDestroying:
+		return rpcerr.Refuse("container %s is being destroyed", record.Label(c))
+	case len(def.RoutesOf(f, c)) == 0:
+		return rpcerr.Refuse("container %s has no address in network %s of the NAT address's IP version; give it one with 'set --network %[2]s --ipadd auto'", record.Label(c), network)
+	case taken:
+		return rpcerr.Refuse("network %s: port %s is forwarded to container %s already; remove that first, or choose another port", network, f.Label(), def.Forwards[i].CTID)
+	case len(def.Forwards) >= cluster.MaxForwards:
+		return rpcerr.Refuse("network %s forwards %d ports, which is the most; remove one", network, len(def.Forwards))
+	}
+	def.Forwards = slices.Insert(def.Forwards, i, f)
+	tx.Networks().Put(def)
+	return nil
+}
+
+// RemoveForward withdraws the forward with the protocol and port of f.
+func RemoveForward(tx *store.Tx, network string, f cluster.Forward) error {
+	def, err := get(tx, network)
+	if err := cmp.Or(f.Validate(), err); err != nil {
+		return err
+	}
+	def.Forwards = record.LiveForwards(tx.State(), def)
+	i, ok := findForward(def, f)
+	if !ok {
+		return rpcerr.NotFound("network %s does not forward port %s; see 'network forward list %[1]s'", network, f.Label())
+	}
+	def.Forwards = slices.Delete(def.Forwards, i, i+1)
+	tx.Networks().Put(def)
+	return nil
+}
+
+func findForward(def cluster.NetworkDef, f cluster.Forward) (int, bool) {
+	return slices.BinarySearchFunc(def.Forwards, f, func(a, b cluster.Forward) int { return cmp.Or(a.Port-b.Port, cmp.Compare(a.Protocol, b.Protocol)) })
+}

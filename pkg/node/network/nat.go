@@ -1,0 +1,161 @@
+package network
+
+import (
+	"context"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/conntrack"
+)
+
+func natTable(id uint64) string { return fmt.Sprint("vzcluster-net", id) }
+
+// ruleset is the content of a network's nftables table.
+type ruleset struct {
+	id     uint64
+	script string // replaces the table atomically; tracked connections stay
+	rules  int
+}
+
+func removeTable(id uint64) string {
+	return fmt.Sprintf("add table inet %s\ndelete table inet %[1]s\n", natTable(id))
+}
+
+func familyOf(ip netip.Addr) string {
+	if ip.Is6() {
+		return "ip6"
+	}
+	return "ip"
+}
+
+// natRules returns the rules of a network with NAT. lans names the device of each NAT address.
+func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
+	r, table, bridge := ruleset{id: n.ID}, natTable(n.ID), deviceName(bridgePrefix, n.ID)
+	var script strings.Builder
+	fmt.Fprintf(&script, "%sadd table inet %s\n", removeTable(n.ID), table)
+	chain := func(name, hook string) { fmt.Fprintf(&script, "add chain inet %s %s %s\n", table, name, hook) }
+	rule := func(chain, format string, args ...any) {
+		fmt.Fprintf(&script, "add rule inet %s %s %s\n", table, chain, fmt.Sprintf(format, args...))
+		r.rules++
+	}
+	// Before the host's own NAT rules, of which the first that matches would decide.
+	chain("postrouting", "{ type nat hook postrouting priority 99; }")
+	for _, s := range n.Subnets {
+		family := familyOf(s.Prefix.Addr())
+		if nat := n.NATAddress(s.Prefix.Addr()); nat.IsValid() {
+			rule("postrouting", "%s saddr %s oifname %q snat %[1]s to %[4]s", family, s.Prefix, lans[nat], nat)
+			// The answer to a neighbour must come back through the gateway.
+			rule("postrouting", "%s saddr %s ct original %[1]s daddr %[3]s snat %[1]s to %[3]s", family, s.Prefix, nat)
+		}
+		rule("postrouting", "%s saddr %s oifname != %q masquerade", family, s.Prefix, bridge)
+	}
+	if len(n.NATAddresses) > 0 {
+		chain("ports", "")
+		chain("prerouting", "{ type nat hook prerouting priority -101; }")
+		chain("output", "{ type nat hook output priority -101; }")
+		chain("forward", "{ type filter hook forward priority 0; }")
+		// It would leave untranslated.
+		rule("forward", "iifname %q oifname != %[1]q ct state invalid drop", bridge)
+	}
+	for _, nat := range n.NATAddresses {
+		rule("prerouting", "%s daddr %s jump ports", familyOf(nat), nat)
+		rule("output", "%s daddr %s jump ports", familyOf(nat), nat)
+		rule("forward", "%s daddr %s drop", familyOf(nat), nat)
+	}
+	for _, f := range n.Routes {
+		rule("ports", "%s daddr %s meta l4proto %d th dport %d dnat %[1]s to %[5]s", familyOf(f.Listen.Addr()), f.Listen.Addr(), protocolOf(f), f.Listen.Port(), f.Target)
+	}
+	r.script = script.String()
+	return r
+}
+
+func protocolOf(f cluster.ForwardRoute) uint8 {
+	if f.Protocol == "udp" {
+		return unix.IPPROTO_UDP
+	}
+	return unix.IPPROTO_TCP
+}
+
+// countRules returns how many rules a network's table has; 0 without the table.
+func countRules(id uint64) (int, error) {
+	c, err := nlmsg.Open(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return 0, err
+	}
+	defer c.Close()
+	all, err := c.Dump(nlmsg.Message{Type: unix.NFNL_SUBSYS_NFTABLES<<8 | unix.NFT_MSG_GETRULE, Header: []byte{unix.NFPROTO_INET, 0, 0, 0},
+		Attrs: nlmsg.Attrs(nil).AddText(unix.NFTA_RULE_TABLE, natTable(id))}, 4)
+	return len(all), err
+}
+
+// repair loads the rules again if some are missing.
+func (r ruleset) repair() error {
+	if n, err := countRules(r.id); err == nil && n == r.rules {
+		return nil
+	}
+	return nft(r.script)
+}
+
+func nft(script string) error {
+	ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "nft", "-f", "-")
+	cmd.Stdin = strings.NewReader(script)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("NAT with nft: %w %s", err, strings.Join(strings.Fields(string(out)), " "))
+	}
+	return nil
+}
+
+// watchRuleset calls changed after changes of the host's nftables rules, until ctx ends.
+func watchRuleset(ctx context.Context, changed func()) error {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_NETFILTER)
+	if err != nil {
+		return os.NewSyscallError("netlink socket", err)
+	}
+	socket := os.NewFile(uintptr(fd), "nftables events")
+	defer socket.Close()
+	if err := unix.Bind(fd, &unix.SockaddrNetlink{Family: unix.AF_NETLINK, Groups: 1 << (unix.NFNLGRP_NFTABLES - 1)}); err != nil {
+		return os.NewSyscallError("subscribe to nftables", err)
+	}
+	defer context.AfterFunc(ctx, func() { socket.Close() })()
+	for event := make([]byte, 1); ctx.Err() == nil; changed() {
+		_, _ = socket.Read(event) // the content does not matter, and an overrun is news too
+	}
+	return nil
+}
+
+// passes tells whether a connection goes through the gateway of a network, or ends at one of its NAT addresses.
+func passes(n cluster.NetworkDef, f conntrack.Flow) bool {
+	_, from := n.SubnetOf(f.Original.Source.Addr())
+	_, to := n.SubnetOf(f.Original.Destination.Addr())
+	return from && !to || slices.Contains(n.NATAddresses, f.Original.Destination.Addr())
+}
+
+// portable tells whether a connection that passes can go on through another gateway: it depends on no address of this host.
+func portable(n cluster.NetworkDef, f conntrack.Flow) bool {
+	if f.SourceNAT {
+		return slices.Contains(n.NATAddresses, f.Reply.Destination.Addr())
+	}
+	return f.DestinationNAT && slices.Contains(n.NATAddresses, f.Original.Destination.Addr())
+}
+
+// outdated tells whether a connection is translated as n no longer says. former are the NAT addresses until now.
+func outdated(n cluster.NodeNetwork, former []netip.Addr, f conntrack.Flow) bool {
+	if to := f.Original.Destination; slices.Contains(former, to.Addr()) {
+		return !slices.ContainsFunc(n.Routes, func(r cluster.ForwardRoute) bool {
+			return r.Listen == to && r.Target == f.Reply.Source && protocolOf(r) == f.Protocol
+		})
+	}
+	as := f.Reply.Destination.Addr()
+	return f.SourceNAT && slices.Contains(former, as) && !slices.Contains(n.NATAddresses, as)
+}
