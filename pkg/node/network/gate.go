@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
 	"net/netip"
@@ -37,47 +38,58 @@ func (g gate) openUntil(until time.Duration) error {
 	return g.deadline.Put(uint32(0), uint64(max(until, 0)))
 }
 
-// program passes everything before the deadline. After it, closed decides: it jumps to "drop", or falls through to pass the frame.
-func (g gate) program(closed func(*assembler)) (*ebpf.Program, error) {
+// attach puts a program on a device that runs open before the deadline, and closed after it. They jump to "drop", return, or fall
+// through to pass the frame.
+func (g gate) attach(l netlink.Link, parent, handle uint32, open, closed func(*assembler)) error {
 	a := &assembler{table: g.deadline}
-	a.emit(asm.Mov.Reg(regFrame, asm.R1), asm.Mov.Imm(regHeader, 0), asm.FnKtimeGetBootNs.Call(), asm.Mov.Reg(regFlags, asm.R0),
-		asm.StoreImm(asm.RFP, stackKey, 0, asm.Word))
+	a.emit(asm.Mov.Reg(regFrame, asm.R1), asm.FnKtimeGetBootNs.Call(), asm.Mov.Reg(regFlags, asm.R0), asm.StoreImm(asm.RFP, stackKey, 0, asm.Word))
 	a.lookUp()
-	a.emit(asm.JEq.Imm(asm.R0, 0, "drop"), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), asm.JLT.Reg(regFlags, asm.R0, "pass"))
+	a.emit(asm.JEq.Imm(asm.R0, 0, "drop"), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), asm.JLT.Reg(regFlags, asm.R0, "open"))
 	closed(a)
-	a.label("pass")
+	a.emit(asm.Mov.Imm(asm.R0, int32(netlink.TC_ACT_UNSPEC)), asm.Return())
+	a.label("open")
+	open(a)
 	a.emit(asm.Mov.Imm(asm.R0, int32(netlink.TC_ACT_UNSPEC)), asm.Return())
 	a.label("drop")
 	a.emit(asm.Mov.Imm(asm.R0, int32(netlink.TC_ACT_SHOT)), asm.Return())
 	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vzcluster_gate", Type: ebpf.SchedCLS, Instructions: a.code})
 	if err != nil {
-		return nil, fmt.Errorf("load the gateway's fence: %w", err)
-	}
-	return p, nil
-}
-
-func (g gate) attach(l netlink.Link, handle uint32, closed func(*assembler), parents ...uint32) error {
-	p, err := g.program(closed)
-	if err != nil {
-		return err
+		return fmt.Errorf("load the gateway's fence: %w", err)
 	}
 	defer p.Close()
-	for _, parent := range parents {
-		if err := setProgram(l, parent, handle, nl.NewRtAttr(nl.TCA_BPF_FD, nl.Uint32Attr(uint32(p.FD())))); err != nil {
-			return err
-		}
-	}
-	return nil
+	return setProgram(l, parent, handle, nl.NewRtAttr(nl.TCA_BPF_FD, nl.Uint32Attr(uint32(p.FD()))))
 }
 
+func passAll(*assembler) {}
+
+// markRouted is on a packet from a network to its NAT address between its second arrival at the bridge and the first rule of [natRules].
+const markRouted = 0x767a0001
+
 // onBridge cuts the host off from a network at the deadline. Frames between the bridge's ports do not pass there.
-func (g gate) onBridge(br netlink.Link) error {
-	return g.attach(br, handleGate, func(a *assembler) { a.emit(asm.Ja.Label("drop")) }, netlink.HANDLE_MIN_INGRESS, netlink.HANDLE_MIN_EGRESS)
+//
+// Until then it has packets to the NAT addresses arrive a second time, and only then are they translated. With br_netfilter that would
+// happen inside the bridge, which sends nothing back through the port that it came from.
+func (g gate) onBridge(br netlink.Link, addresses []netip.Addr) error {
+	const skbMark = 8
+	closed := func(a *assembler) { a.emit(asm.JEq.Reg(regFlags, regFlags, "drop")) } // the verifier refuses code behind a plain jump
+	again := func(a *assembler) {
+		for _, ip := range addresses {
+			fields := []field{{atEtherType, []byte{8, 0}}, {atIPSource + 4, ip.AsSlice()}}
+			if ip.Is6() {
+				fields = []field{{atEtherType, []byte{0x86, 0xdd}}, {atIP6Source + 16, ip.AsSlice()}}
+			}
+			a.when(fields, asm.LoadMem(asm.R1, regFrame, skbMark, asm.Word), asm.Mov.Imm(asm.R0, int32(netlink.TC_ACT_UNSPEC)),
+				asm.JNE.Imm(asm.R1, markRouted, "again"+ip.String()), asm.Return(),
+				asm.Mov.Imm(asm.R1, markRouted).WithSymbol("again"+ip.String()), asm.StoreMem(regFrame, skbMark, asm.R1, asm.Word),
+				asm.Mov.Imm(asm.R1, int32(br.Attrs().Index)), asm.Mov.Imm(asm.R2, unix.BPF_F_INGRESS), asm.FnRedirect.Call(), asm.Return())
+		}
+	}
+	return cmp.Or(g.attach(br, netlink.HANDLE_MIN_INGRESS, handleGate, again, closed), g.attach(br, netlink.HANDLE_MIN_EGRESS, handleGate, passAll, closed))
 }
 
 // onLAN keeps a device from claiming addresses, or sending from them, after the deadline.
 func (g gate) onLAN(lan netlink.Link, id uint64, addresses []netip.Addr) error {
-	return g.attach(lan, lanGateHandle(id), func(a *assembler) {
+	return g.attach(lan, netlink.HANDLE_MIN_EGRESS, lanGateHandle(id), passAll, func(a *assembler) {
 		for _, ip := range addresses {
 			if ip.Is4() {
 				a.dropMatch(field{atEtherType, []byte{8, 6}}, field{atARPSource, ip.AsSlice()})
@@ -88,7 +100,7 @@ func (g gate) onLAN(lan netlink.Link, id uint64, addresses []netip.Addr) error {
 			a.dropMatch(ipv6, field{atIP6Source, ip.AsSlice()})
 			a.dropMatch(ipv6, field{atNextHeader, []byte{unix.IPPROTO_ICMPV6}}, field{atIP6Payload, []byte{neighbourAdvert}}, field{atNDTarget, ip.AsSlice()})
 		}
-	}, netlink.HANDLE_MIN_EGRESS)
+	})
 }
 
 // field is bytes at an offset of a frame.
@@ -97,8 +109,10 @@ type field struct {
 	value []byte
 }
 
-// dropMatch drops a frame that has all the fields, and goes on with any other, a short one too.
-func (a *assembler) dropMatch(fields ...field) {
+func (a *assembler) dropMatch(fields ...field) { a.when(fields, asm.Ja.Label("drop")) }
+
+// when runs then for a frame that has all the fields, and goes on with any other, a short one too.
+func (a *assembler) when(fields []field, then ...asm.Instruction) {
 	next := fmt.Sprint("unlike", len(a.code))
 	for _, f := range fields {
 		at := f.at
@@ -110,6 +124,6 @@ func (a *assembler) dropMatch(fields ...field) {
 			at += 4
 		}
 	}
-	a.emit(asm.Ja.Label("drop"))
+	a.emit(then...)
 	a.label(next)
 }

@@ -126,7 +126,7 @@ func (g *Gateways) fence(n cluster.NodeNetwork, br netlink.Link, lans map[netip.
 		}
 		g.gates.Store(n.ID, one)
 	}
-	if err := cmp.Or(one.openUntil(until), one.onBridge(br)); err != nil {
+	if err := cmp.Or(one.openUntil(until), one.onBridge(br, n.NATAddresses)); err != nil {
 		return err
 	}
 	devices := map[int]bool{}
@@ -190,14 +190,14 @@ func (g *Gateways) KeepRules(ctx context.Context) error {
 
 // takeConnections replaces what the host tracks of a network: that is from an earlier turn as its gateway, or from bridged frames.
 func takeConnections(n cluster.NetworkDef, connections [][]byte) error {
-	_, err := dropConnections(func(f conntrack.Flow) bool { return passes(n, f) })
+	_, err := dropConnections(func(f conntrack.Flow) bool { return transits(n, f) })
 	if len(connections) == 0 {
 		return nil
 	}
 	return errors.Join(err, conntrack.With(func(t conntrack.Table) (err error) {
 		failed := 0
 		for _, e := range connections {
-			if f := conntrack.Entry(e).Flow(); !passes(n, f) || !portable(n, f) {
+			if f := conntrack.Entry(e).Flow(); !transits(n, f) || !portable(n, f) {
 				continue
 			}
 			if failure := t.Replace(e); failure != nil {
@@ -274,7 +274,7 @@ func (g *Gateways) Resign(h *Host, n cluster.NetworkDef) (connections [][]byte, 
 		return nil, err
 	}
 	if len(had) > 0 && n.NAT {
-		if dropped, err := dropConnections(func(f conntrack.Flow) bool { return passes(n, f) }); err == nil {
+		if dropped, err := dropConnections(func(f conntrack.Flow) bool { return transits(n, f) }); err == nil {
 			connections = [][]byte{}
 			for _, e := range dropped {
 				if portable(n, e.Flow()) {
@@ -332,7 +332,7 @@ func CountConnections(n cluster.NetworkDef) (kept, broken int, err error) {
 	err = conntrack.With(func(t conntrack.Table) error {
 		_, err := t.List(func(f conntrack.Flow) bool {
 			switch {
-			case !f.Open || !passes(n, f):
+			case !f.Open || !transits(n, f):
 			case portable(n, f):
 				kept++
 			case f.SourceNAT:

@@ -60,6 +60,8 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 	}
 	if len(n.NATAddresses) > 0 {
 		chain("ports", "")
+		chain("raw", "{ type filter hook prerouting priority -301; }") // see [gate.onBridge]
+		rule("raw", "iifname %q meta mark %d meta mark set 0 accept", bridge, markRouted)
 		chain("prerouting", "{ type nat hook prerouting priority -101; }")
 		chain("output", "{ type nat hook output priority -101; }")
 		chain("forward", "{ type filter hook forward priority 0; }")
@@ -67,6 +69,7 @@ func natRules(n cluster.NodeNetwork, lans map[netip.Addr]string) ruleset {
 		rule("forward", "iifname %q oifname != %[1]q ct state invalid drop", bridge)
 	}
 	for _, nat := range n.NATAddresses {
+		rule("raw", "iifname %q %s daddr %s notrack", bridge, familyOf(nat), nat)
 		rule("prerouting", "%s daddr %s jump ports", familyOf(nat), nat)
 		rule("output", "%s daddr %s jump ports", familyOf(nat), nat)
 		rule("forward", "%s daddr %s drop", familyOf(nat), nat)
@@ -134,8 +137,8 @@ func watchRuleset(ctx context.Context, changed func()) error {
 	return nil
 }
 
-// passes tells whether a connection goes through the gateway of a network, or ends at one of its NAT addresses.
-func passes(n cluster.NetworkDef, f conntrack.Flow) bool {
+// transits tells whether a connection goes through the gateway of a network, or ends at one of its NAT addresses.
+func transits(n cluster.NetworkDef, f conntrack.Flow) bool {
 	_, from := n.SubnetOf(f.Original.Source.Addr())
 	_, to := n.SubnetOf(f.Original.Destination.Addr())
 	return from && !to || slices.Contains(n.NATAddresses, f.Original.Destination.Addr())

@@ -31,7 +31,7 @@ func Unfit(def cluster.NetworkDef, n cluster.Node) string {
 // broken is what a node has reported against its being the gateway.
 func broken(def cluster.NetworkDef, n cluster.Node) string {
 	net := n.Info.Net
-	return cmp.Or(net.Problems[def.Name], net.Gateways.Unfit[def.Name], net.Host.Blocked[def.Name])
+	return cmp.Or(net.Problems[def.Name], net.Gateways.Unfit[def.Name], net.Host.Blocked[def.Name], net.Host.NoRouting[def.Name])
 }
 
 func fenced(n cluster.Node) bool { return n.Info.Net.Gateways.Fenced }
