@@ -31,7 +31,7 @@ type pipe struct {
 // works sends each way, b first: a gateway that has lost the connection would learn it again from a.
 func (p pipe) works() error {
 	for _, way := range [][2]net.Conn{{p.b, p.a}, {p.a, p.b}} {
-		_ = way[1].SetReadDeadline(time.Now().Add(patience / 3))
+		_ = way[1].SetReadDeadline(time.Now().Add(patience / 6))
 		_, err := way[0].Write([]byte("ping"))
 		if err == nil {
 			_, err = io.ReadFull(way[1], make([]byte, 4))
@@ -60,7 +60,7 @@ func open(t *testing.T, from, to Namespace, ip netip.Addr, port, listenOn uint16
 	}
 	p := pipe{name: netip.AddrPortFrom(ip, port).String()}
 	check(t, from.Do(func() (err error) {
-		p.a, err = (&net.Dialer{KeepAlive: -1, Timeout: patience / 3}).DialContext(t.Context(), "tcp", p.name)
+		p.a, err = (&net.Dialer{KeepAlive: -1, Timeout: patience / 6}).DialContext(t.Context(), "tcp", p.name)
 		return err
 	}))
 	var err error
@@ -112,7 +112,7 @@ func datagrams(t *testing.T, from, to Namespace, ip netip.Addr, port, listenOn i
 		return err
 	}))
 	_, err := p.a.Write([]byte("hello"))
-	check(t, errors.Join(err, server.SetReadDeadline(time.Now().Add(patience/3))))
+	check(t, errors.Join(err, server.SetReadDeadline(time.Now().Add(patience/6))))
 	_, peer, err := server.ReadFromUDP(make([]byte, 8))
 	check(t, errors.Join(err, server.Close()))
 	check(t, to.Do(func() (err error) { p.b, err = net.DialUDP("udp", &net.UDPAddr{Port: listenOn}, peer); return err }))
@@ -203,6 +203,9 @@ func TestGateway(t *testing.T) {
 		eventually(t, "the rules are back", func() bool { return len(sh(t, "n1", "nft list ruleset")) == len(before) })
 		allWork(t)
 	})
+	if t.Failed() { // the gateway may be anywhere
+		return
+	}
 	t.Run("a restart of its agent is not noticed", func(t *testing.T) {
 		check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGTERM))
 		eventually(t, "the gateway is pinned", func() bool { return edge(t).Role.Pinned == "its agent was stopped" })

@@ -114,6 +114,13 @@ func (t Table) delete(e Entry, tuple uint16) error {
 // Replace creates an entry of another host, in place of those that have one of its tuples. Its mark and helper were that host's.
 func (t Table) Replace(e Entry) (err error) {
 	create := CreateRequest(e.message(e.attrs().Without(nl.CTA_MARK, nl.CTA_ZONE, ctaHelp)))
+	if f := e.Flow(); f.Protocol == unix.IPPROTO_TCP || f.Protocol == unix.IPPROTO_UDP {
+		// An end without a range would get another port if its tuple is taken, and no error would tell.
+		reply := e.attrs().Get(nl.CTA_TUPLE_REPLY)
+		create.Attrs = create.Attrs.Without(ctaNATSource, ctaNATDestination).
+			Nest(ctaNATSource, natRange(reply, nl.CTA_IP_V4_DST, nl.CTA_IP_V6_DST, nl.CTA_PROTO_DST_PORT)).
+			Nest(ctaNATDestination, natRange(reply, nl.CTA_IP_V4_SRC, nl.CTA_IP_V6_SRC, nl.CTA_PROTO_SRC_PORT))
+	}
 	for range 4 { // with br_netfilter, a packet that passes may be faster
 		if err = t.c.Do(create); !errors.Is(err, unix.EEXIST) {
 			break
