@@ -56,7 +56,7 @@ func (w *World) rest() error {
 			return err
 		}
 	}
-	return nil
+	return w.overlay.inOrder()
 }
 
 // inOrder checks that a container is what its record says, in one place.

@@ -5,6 +5,7 @@
 //	machine.go    a host that outlives its agent: disk, tasks, power             masterlog.go: a master's end of the log
 //	engine.go     the container runtime of such a host; moves.go: migrations; late.go: memory after a post-copy     guard.go, storage.go: high availability
 //	truth.go      what runs where, from the fake kernels: two copies, or a workload that goes back, are noticed at that very instant
+//	gateway.go    an overlay's gateway in those kernels: two that answer are noticed likewise
 //	checks.go     what has to hold when everything is over
 //	script.go     the language of the scenarios; scenario.go runs one
 //
@@ -25,7 +26,9 @@
 // A file in testdata has a sentence on what it shows, a script, and the log of what came of it, which `go test ./e2e/sim -update` writes. Hosts are
 // m1, m2, ... with a master and n1, n2, ... with an agent; "leader" is the one whose master leads.
 //
-//	cluster masters=3 nodes=4 shared     what there is; shared: a storage that all nodes reach
+//	cluster masters=3 nodes=4 shared     what there is; shared: a storage that all nodes reach; overlay: a network with its gateway on n1
+//	gateway n2 [force] | connect         an operator moves that gateway; a connection is made through it
+//	terminate n1 | shut-down n1          its agent ends in order; its host does
 //	run web on n1 [ha]                   before the log begins: the container runs
 //	create|start|stop|destroy web ...    as an operator does; migrate web to n2 [restart]
 //	crash n1 5s                          its process is killed, and started again after 5 s; outage: the host loses its power

@@ -29,6 +29,7 @@ var took = map[string]time.Duration{
 	"source.dump": 60 * time.Millisecond, "source.thaw": time.Millisecond, "source.forward": time.Millisecond, "source.destroy": 200 * time.Millisecond,
 	"target.reserve": 5 * time.Millisecond, "target.arm": 40 * time.Millisecond, "target.restore": 30 * time.Millisecond,
 	"target.release": 15 * time.Millisecond, "target.discard": 50 * time.Millisecond,
+	"gateway.serve": 60 * time.Millisecond, "gateway.renew": 100 * time.Microsecond, "gateway.resign": 60 * time.Millisecond,
 }
 
 // pass takes half of the time of a call.

@@ -33,6 +33,8 @@ type machine struct {
 	held   map[string]*tasks  // by attempt: restored, before their first instruction; they die with the agent
 	dumps  map[string]bool    // by CTID: CRIU has its hands in it
 	guard  *guard
+
+	shutsDown bool // why its agent was last told to end
 }
 
 // record is what a host knows durably of a copy.

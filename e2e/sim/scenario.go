@@ -3,6 +3,7 @@ package sim
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -33,6 +34,9 @@ func play(t testing.TB, dir, text string) (*World, error) {
 	w := New(t, dir, top)
 	s := &script{w}
 	err := w.settle()
+	if err == nil && top.Overlay {
+		err = cmp.Or(w.overlay.create(), w.settle())
+	}
 	preparing := true
 	for _, line := range all {
 		if preparing && !strings.HasPrefix(line, "run ") && strings.TrimSpace(line) != "" {
@@ -60,6 +64,8 @@ func (top *Topology) parse(text string) error {
 		switch {
 		case word == "shared":
 			top.Shared = true
+		case word == "overlay":
+			top.Overlay = true
 		case err != nil:
 			return fmt.Errorf("cluster: %q: %w", word, err)
 		case key == "masters":

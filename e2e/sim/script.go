@@ -111,6 +111,17 @@ var commands = map[string]command{
 		return w.answer(w.client.create(a[0], a[2], slices.Contains(a, "ha")))
 	}},
 
+	"gateway": {1, true, func(w *World, a []string) error { // gateway NODE [force]
+		return w.answer(w.client.setGateway(a[0], slices.Contains(a, "force")))
+	}},
+	"connect": {0, false, func(w *World, _ []string) error { return w.overlay.connect() }},
+	"terminate": {1, true, func(w *World, a []string) error {
+		return w.each(a, func(m *machine) { w.terminate(m, false) }, w.killMaster)
+	}},
+	"shut-down": {1, true, func(w *World, a []string) error {
+		return w.each(a, func(m *machine) { w.terminate(m, true) }, w.killMaster)
+	}},
+
 	"kill": {1, true, func(w *World, a []string) error { return w.each(a, w.kill, w.killMaster) }},
 	"boot": {1, true, func(w *World, a []string) error { return w.each(a, w.boot, w.bootMaster) }},
 	"crash": {2, true, func(w *World, a []string) error { // and back after a while

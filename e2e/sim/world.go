@@ -31,6 +31,7 @@ import (
 type Topology struct {
 	Masters, Nodes int
 	Shared         bool // all nodes reach a shared storage
+	Overlay        bool // there is a network with a gateway
 	Seed           uint64
 }
 
@@ -44,6 +45,7 @@ type World struct {
 	log      *memlog.Cluster
 	records  *store.Store // what the masters have agreed on
 	storage  *storage     // nil: there is none
+	overlay  *overlay     // nil: there is none
 	truth    *truth
 	events   *events
 	illusion time.Duration // for how long a deposed leader takes itself for one
@@ -86,6 +88,9 @@ func New(t testing.TB, dir string, top Topology) *World {
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if top.Shared {
 		w.storage = &storage{dir: filepath.Join(dir, storageName), owners: map[string]owner{}}
+	}
+	if top.Overlay {
+		w.overlay = &overlay{w: w, gates: map[*machine]*gate{}}
 	}
 	w.plant()
 	w.records = store.New(w.log.Observer())
@@ -222,6 +227,9 @@ func (w *World) boot(m *machine) {
 	if w.storage != nil {
 		cfg.Guard = guardClient{e}
 	}
+	if w.overlay != nil {
+		cfg.Runtime, cfg.HostShutdown = &overlayEngine{engine: e}, m.shuttingDown
+	}
 	a, err := node.New(cfg)
 	w.must(err)
 	m.proc = p
@@ -264,6 +272,7 @@ func (w *World) end(m *machine, silent bool) {
 func (w *World) powerOff(m *machine) {
 	w.end(m, true)
 	m.powerOff()
+	w.overlay.powerOff(m)
 }
 
 // killMaster ends a host's master.
