@@ -44,6 +44,10 @@ func TestNetworkOfNewContainers(t *testing.T) {
 			Json: []byte(`{"driver":"vxlan","mtu":1400,"subnets":[{"prefix":"10.213.0.0/16"}]}`)}))
 		report("vzbr0")
 		w.running(admin, "web", "n1")
+		for bridge, want := range map[string]codes.Code{"br9": codes.FailedPrecondition, "br1": codes.OK} {
+			wantCode(w.t, "set --bridge "+bridge, errOf(admin.SetContainer(w.ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: "web",
+				SpecJson: spec(func(s *cluster.Spec) { s.Net.Bridge = bridge }), Fields: []string{cluster.FieldBridge}})), want)
+		}
 		wantCode(w.t, "an unknown network", choose("side"), codes.NotFound)
 		wantCode(w.t, "no network", choose(""), codes.InvalidArgument)
 		wantCode(w.t, "a created one", choose("main"), codes.OK)

@@ -165,6 +165,8 @@ func (n *needs) overlay(report *cluster.HostNet, def cluster.NodeNetwork, underl
 		kinds := []hostfw.Kind{hostfw.Outward}
 		if !def.NAT {
 			kinds = append(kinds, hostfw.Inward)
+		} else if def.NATAddress(s.Prefix.Addr()).IsValid() {
+			kinds = append(kinds, hostfw.Forwarded)
 		}
 		n.routed(&report.NoRouting, def.Name, deviceName(bridgePrefix, def.ID), uplink, s, kinds...)
 	}

@@ -29,7 +29,8 @@ func firewalled(t *testing.T) func(FirewallMode) cluster.HostNet {
 	}
 	networks := []cluster.NodeNetwork{
 		{NetworkDef: cluster.NetworkDef{Name: "public", ID: 1, Driver: cluster.DriverRouted, Subnets: subnets(40)}},
-		{NetworkDef: cluster.NetworkDef{Name: "back", ID: 2, Driver: cluster.DriverVXLAN, VNI: 2, MTU: 1400, Subnets: subnets(50), NAT: true, GatewayNode: "n2"},
+		{NetworkDef: cluster.NetworkDef{Name: "back", ID: 2, Driver: cluster.DriverVXLAN, VNI: 2, MTU: 1400, Subnets: subnets(50), NAT: true, GatewayNode: "n2",
+			NATAddresses: []netip.Addr{netip.MustParseAddr("10.79.0.50")}},
 			Peers: []netip.Addr{netip.MustParseAddr("10.79.0.2"), netip.MustParseAddr("10.79.0.3")}},
 	}
 	return func(mode FirewallMode) cluster.HostNet {
@@ -120,6 +121,8 @@ func TestOtherFirewallsAreReported(t *testing.T) {
 		"input":                  {fmt.Sprintf(drop, "input", "ip saddr 10.79.0.2 accept;"), 0, 1, 0},
 		"output":                 {fmt.Sprintf(drop, "output", "ct state established accept;"), 0, 1, 0},
 		"devices by their index": {fmt.Sprintf(drop, "forward", "iif { br0, vzn1, vzn2 } accept;"), 0, 0, 0},
+		"outward only":           {fmt.Sprintf(drop, "forward", "ct state established accept; iifname != br0 accept; oifname != vzn2 accept;"), 0, 0, 1},
+		"and forwarded ports":    {fmt.Sprintf(drop, "forward", "ct state established accept; iifname != br0 accept; oifname != vzn2 accept; ct status dnat accept;"), 0, 0, 0},
 		"only NAT":               {"nft 'table ip nat { chain out { type nat hook postrouting priority 100; masquerade; }; }'", 0, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -312,5 +312,8 @@ func (tx *Txn) CheckNetworks(c cluster.Container, n cluster.Network) error {
 			return rpcerr.Refuse("container %s: its node %s does not have the network %s; see 'network show %[3]s'", record.Label(c), c.Node, name)
 		}
 	}
+	if why := node.Info.CannotConnect(n); why != "" && why != node.Info.CannotConnect(c.Spec.Net) && !slices.ContainsFunc(n.Needs(), func(name string) bool { return !node.Info.Net.Has(name) }) {
+		return rpcerr.Refuse("container %s: its node %s could not connect it: %s", record.Label(c), c.Node, why)
+	}
 	return nil
 }
