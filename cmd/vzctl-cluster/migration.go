@@ -77,6 +77,8 @@ func outcome(d migrationDoc) error {
 	e := cli.Errorf(cli.Conflict, "migration %s of %s to %s was aborted; %s: %s", d.ID, d.CTID, d.Target, afterAbort(d.Migration), why(d.Reason))
 	e.Retryable = true
 	switch {
+	case d.Lost() && d.Stats.NotStarted:
+		e = cli.Errorf(cli.Partial, "container %s does not run: %s; correct that and 'start %[1]s', or move it back: 'migrate %[1]s --to %[3]s'", d.CTID, d.Stats.Lost, d.Source)
 	case d.Lost():
 		e = cli.Errorf(cli.Partial, "migration %s of %s to %s is done, but not live: %s", d.ID, d.CTID, d.Target, d.Stats.Lost)
 	case d.Phase == cluster.PhaseDone:

@@ -98,6 +98,8 @@ type MigrationStats struct {
 	// Lost says why the container had to be started anew from its disk after the commit, though its processes were to come along; empty: it was not.
 	Lost       string `json:"lost,omitempty"`
 	MemoryLost uint64 `json:"memory_lost,omitempty"` // bytes that were left behind for ever, if that was why
+	// NotStarted: the container is at its target, and could not be started there; Lost says why. Stored from [Format5] on.
+	NotStarted bool `json:"not_started,omitempty"`
 	// PreCopy is stored from [Format4] on. It is replaced, never changed.
 	PreCopy *PreCopy `json:"precopy,omitempty"`
 }
@@ -123,7 +125,7 @@ func (s MigrationStats) Moved() uint64 {
 // Late tells whether memory comes when the container runs already: until the target has all of it, the source is needed.
 func (m Migration) Late() bool { return m.Stats.Way == ModePostCopy }
 
-// Lost tells whether the container is where it was to go, or farther, but had to be started anew from its disk.
+// Lost tells whether the container is where it was to go, or farther, but had to be started anew from its disk, or could not be started.
 func (m Migration) Lost() bool { return m.Phase == PhaseDone && m.Stats.Lost != "" }
 
 // Migration is the record of one attempt to move a container. Its ID is the attempt's name everywhere.

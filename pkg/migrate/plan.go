@@ -298,6 +298,12 @@ func Apply(m *cluster.Migration, c *cluster.Container, ch Change, now time.Time)
 			}
 		}
 	}
+	if ch.To == cluster.PhaseDone && m.Stats.NotStarted && c != nil && c.Migration == m.ID && c.Node == m.Target && c.Want == cluster.WantRunning {
+		if c.State == cluster.ContainerRunning {
+			_ = c.Move(cluster.ContainerStopped, "") // an edge of the table
+		}
+		c.Failed, c.Reason, c.Changed = c.RunGen, m.Stats.Lost, now
+	}
 	if ch.Close {
 		m.Closed = true
 		if c != nil && c.Migration == m.ID {

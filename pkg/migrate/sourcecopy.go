@@ -208,6 +208,10 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 		}
 	}
 	if !s.live() {
+		// The target tries the start. Nothing is stopped before it has succeeded, however long that takes.
+		if err := s.awaitArmed(ctx, nil); err != nil {
+			return err
+		}
 		if err := s.round(ctx); err != nil {
 			return err
 		}
@@ -224,7 +228,7 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 	if err := g.Wait(); err != nil {
 		return err
 	}
-	if err := s.awaitArmed(ctx); err != nil {
+	if err := s.awaitArmed(ctx, time.After(armedLimit)); err != nil {
 		return err
 	}
 	// What was written meanwhile is little, and so is what will be written during this round. If not, another one would leave as much.
@@ -249,13 +253,11 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 const armedLimit = 10 * time.Second
 
 // awaitArmed waits until the target is ready to restore: what it has to start first takes time, and the processor that dump and restore need.
-func (s *Source) awaitArmed(ctx context.Context) error {
-	t := time.NewTimer(armedLimit)
-	defer t.Stop()
+func (s *Source) awaitArmed(ctx context.Context, limit <-chan time.Time) error {
 	select {
 	case <-s.armed:
 	case <-s.out.Ended(): // the next round tells why
-	case <-t.C:
+	case <-limit:
 		s.log.Warn("the target is not ready to restore yet")
 	case <-ctx.Done():
 		return ctx.Err()

@@ -52,6 +52,8 @@ type Target struct {
 	had map[string]journal.Record
 	log *slog.Logger
 
+	prover StartProver // nil: the engine is none
+
 	vote        voteRecord // of what is staged
 	memory      comingMemory
 	restoreMode restoreMode
@@ -91,6 +93,7 @@ func NewTarget(cfg TargetConfig, a Attempt) (*Target, error) {
 		return err
 	}
 	t.serve.replies = make(chan *vzpb.TransferReply, 4)
+	t.prover, _ = cfg.Engine.(StartProver)
 	if failpoint.Enabled {
 		t.cfg.Engine = targetSteps{cfg.Engine}
 	}
@@ -118,10 +121,11 @@ func NewTarget(cfg TargetConfig, a Attempt) (*Target, error) {
 		t.status.Step = string(cluster.TargetPrepared)
 		t.serve.closed = true
 	}
-	if r, ok := t.had[stepLost]; ok {
-		t.status.Stats = &cluster.MigrationStats{}
-		if err := unmarshal(r.Data, t.status.Stats); err != nil {
-			return nil, &journal.CorruptError{Path: path, Why: err.Error()}
+	for _, step := range []string{stepLost, stepRunning} {
+		if r := t.had[step]; len(r.Data) > 0 {
+			if err := unmarshal(r.Data, &t.status.Stats); err != nil {
+				return nil, &journal.CorruptError{Path: path, Why: err.Error()}
+			}
 		}
 	}
 	for step, end := range map[string]cluster.TargetStep{stepRunning: cluster.TargetRunning, stepDiscarded: cluster.TargetDiscarded} {
@@ -210,6 +214,14 @@ func (t *Target) prepare(ctx context.Context, a Assignment) error {
 	if err != nil {
 		return err
 	}
+	if t.live() { // the restore is its proof
+		err = t.checkNetworks()
+	} else {
+		err = t.tryStart(ctx, false)
+	}
+	if err != nil {
+		return err
+	}
 	t.taker = rootcopy.NewTaker(root, t.rootLimits(), t.basis)
 	t.taker.Memory = t.memory.take
 	close(t.ready)
@@ -233,7 +245,7 @@ func (t *Target) basis(ctx context.Context) *basis.Library {
 }
 
 // arm starts what a restore will need while the container still runs at the source: once the first round is here, since what is mounted
-// has to be there, or at the latest at the switch.
+// has to be there, or at the latest at the switch. Without a restore it tries the start, right before the source stops the container.
 func (t *Target) arm(ctx context.Context, _ Assignment) error {
 	if !t.has(stepStaged) {
 		if err := t.awaitSwitch(ctx, t.round); err != nil {
@@ -251,6 +263,18 @@ func (t *Target) arm(ctx context.Context, _ Assignment) error {
 		}
 		end()
 		if err := t.fill(ctx); err != nil {
+			return err
+		}
+		if err := t.checkNetworks(); err != nil { // the copy may have taken long
+			return err
+		}
+	} else {
+		if err := t.awaitSwitch(ctx, nil); err != nil {
+			return err
+		}
+		end := t.watch.begin(StageArm)
+		defer end()
+		if err := t.tryStart(ctx, true); err != nil {
 			return err
 		}
 	}
@@ -388,6 +412,10 @@ func (t *Target) restore(ctx context.Context, tree *rootsync.Receiver, memory *p
 			return t.append(gctx, stepStaged, t.vote)
 		})
 	}
+	g.Go(func() error {
+		<-started
+		return t.checkNetworks()
+	})
 	g.Go(func() error {
 		<-started
 		file := filepath.Join(t.consoleDir(), consoleLog)

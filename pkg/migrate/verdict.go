@@ -120,7 +120,7 @@ func (t *Target) release(ctx context.Context) error {
 				t.lose(fmt.Sprintf("its processes were lost at %s after the commit", t.cfg.Node), 0)
 			}
 			anew = true
-			return t.cfg.ColdStart(ctx, t.attempt, t.newEpoch())
+			return t.startAnew(ctx)
 		}
 		return err
 	})
@@ -166,7 +166,11 @@ func (t *Target) finish(ctx context.Context, step string, end cluster.TargetStep
 	if err := t.memory.remove(t.memoryFile()); err != nil {
 		t.log.Warn("memory stays behind", "err", err)
 	}
-	if err := t.append(ctx, step, nil); err != nil {
+	var data any
+	if s := t.Status().Stats; s != nil && s.NotStarted {
+		data = s
+	}
+	if err := t.append(ctx, step, data); err != nil {
 		return err
 	}
 	t.cfg.Settled(ctx)

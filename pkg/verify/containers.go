@@ -90,11 +90,14 @@ func notRunning(s *Snapshot, f found) {
 			continue // that is said of the node
 		}
 		text := "it should run, and does not"
+		do := fmt.Sprintf("'vzctl-cluster start %s' tries again; 'vzctl-cluster console %s' shows what its init said", c.CTID, c.CTID)
+		if c.StartFailed() {
+			text, do = "it should run, and its start on "+c.Node+" failed", do+fmt.Sprintf("; 'vzctl-cluster migrate %s' starts it on another node", c.CTID)
+		}
 		if c.Reason != "" {
 			text += ": " + c.Reason
 		}
-		f(cluster.Finding{Code: "not-running", Object: title(c), Text: text, Passing: true,
-			Do: fmt.Sprintf("'vzctl-cluster start %s' tries again; 'vzctl-cluster console %s' shows what its init said", c.CTID, c.CTID)})
+		f(cluster.Finding{Code: "not-running", Object: title(c), Text: text, Passing: !c.StartFailed(), Do: do})
 	}
 }
 

@@ -288,6 +288,9 @@ func (r *Runtime) Release(ctx context.Context, a migrate.Attempt, epoch cluster.
 	return nil
 }
 
+// plugTries is how many releases may fail for the network, in some 20 s, before the held tasks are given up: the container is locked meanwhile.
+const plugTries = 10
+
 // release lets held tasks run.
 func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove, epoch cluster.Epoch, announced func()) error {
 	ctid := a.Container.CTID
@@ -304,9 +307,17 @@ func (r *Runtime) release(ctx context.Context, a migrate.Attempt, t *targetMove,
 	}
 	err := r.makeLive(ctx, a, epoch)
 	if a.Container.Spec.Storage != "" && err == nil {
-		err = plug()
+		g.Go(plug)
 	}
-	if err := errors.Join(err, g.Wait()); err != nil {
+	unplugged := g.Wait()
+	if err == nil && unplugged != nil {
+		if t.unplugged++; t.unplugged == plugTries {
+			t.end()
+			r.moves.setTarget(a, nil)
+			return errors.Join(migrate.ErrLost, unplugged, r.clean(ctid))
+		}
+	}
+	if err := errors.Join(err, unplugged); err != nil {
 		return fmt.Errorf("its tasks are still held: %w", err)
 	}
 	if err := setCPUQuota(t.manager, t.cfg.Cgroups.Resources.CpuQuota); err != nil {

@@ -127,47 +127,11 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 	if err := r.updateNames(r.mountPoint(c.CTID), c, c); err != nil { // a full disk must not keep it from starting
 		r.log.Warn("the guest's host name and DNS files are out of date", "ctid", c.CTID, "err", err)
 	}
-	if err := r.makeDevices(c.CTID, c.IDBase); err != nil {
-		return err
-	}
-	if err := r.openEntrance(c); err != nil {
-		return err
-	}
-	if err := r.fitDevices(c); err != nil {
-		return err
-	}
-	dev := r.deviceDir(c.CTID)
-	if err := markIncomplete.set(dev); err != nil {
-		return err
-	}
-	systemd := guest.FindSystemd(r.mountPoint(c.CTID), initArgs(c)[0])
-	if systemd != nil {
-		systemd.FullSandbox = c.Spec.FullSandbox
-	}
-	output, err := createInit(r.launchRequest(c, systemd), r.statusFile(c.CTID), r.ownTable)
+	lc, s, err := r.setUpInit(ctx, c)
 	if err != nil {
 		return err
 	}
-	defer output.Close()
-	lc, err := libcontainer.Load(r.stateRoot(), c.CTID)
-	if err != nil {
-		return err
-	}
-	s, err := lc.State()
-	if err != nil {
-		return err
-	}
-	if err := r.setHostLimits(s.CgroupPaths, c, cluster.Spec{}); err != nil {
-		return err
-	}
-	r.mountProcFiles(ctx, c.CTID, s.InitProcessPid)
-	if err := r.setUpGuest(ctx, c, systemd, s.InitProcessPid, s.CgroupPaths[""]); err != nil {
-		return err
-	}
-	if err := connectOutput(output); err != nil {
-		return err
-	}
-	if err := os.Remove(markIncomplete.path(dev)); err != nil {
+	if err := os.Remove(markIncomplete.path(r.deviceDir(c.CTID))); err != nil {
 		return err
 	}
 	logged := fileSize(r.consoleLog(c.CTID))
@@ -178,6 +142,48 @@ func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
 		return r.startFailure(c.CTID, initArgs(c)[0], logged)
 	}
 	return nil
+}
+
+// setUpInit makes a container on its mounted root, without its network. Init waits to be executed, which [markIncomplete] forbids.
+func (r *Runtime) setUpInit(ctx context.Context, c cluster.Container) (*libcontainer.Container, *libcontainer.State, error) {
+	if err := r.makeDevices(c.CTID, c.IDBase); err != nil {
+		return nil, nil, err
+	}
+	if err := r.openEntrance(c); err != nil {
+		return nil, nil, err
+	}
+	if err := r.fitDevices(c); err != nil {
+		return nil, nil, err
+	}
+	dev := r.deviceDir(c.CTID)
+	if err := markIncomplete.set(dev); err != nil {
+		return nil, nil, err
+	}
+	systemd := guest.FindSystemd(r.mountPoint(c.CTID), initArgs(c)[0])
+	if systemd != nil {
+		systemd.FullSandbox = c.Spec.FullSandbox
+	}
+	output, err := createInit(r.launchRequest(c, systemd), r.statusFile(c.CTID), r.ownTable)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer output.Close()
+	lc, err := libcontainer.Load(r.stateRoot(), c.CTID)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := lc.State()
+	if err != nil {
+		return nil, nil, err
+	}
+	if err := r.setHostLimits(s.CgroupPaths, c, cluster.Spec{}); err != nil {
+		return nil, nil, err
+	}
+	r.mountProcFiles(ctx, c.CTID, s.InitProcessPid)
+	if err := r.setUpGuest(ctx, c, systemd, s.InitProcessPid, s.CgroupPaths[""]); err != nil {
+		return nil, nil, err
+	}
+	return lc, s, connectOutput(output)
 }
 
 // ownTable is for the thread that a container's first process comes from.

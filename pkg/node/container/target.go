@@ -50,12 +50,13 @@ type targetMove struct {
 	cfg        *configs.Config
 	manager    cgroups.Manager
 
-	pid     int                // of the restored init, on this host; set before held is closed
-	holds   bool               // CRIU waits for LetGo, not for the verdict
-	held    chan struct{}      // closed when every task is parked
-	verdict chan error         // nil lets them run
-	kill    context.CancelFunc // ends the restore and kills what it made
-	result  chan error         // of CRIU, once
+	pid       int                // of the restored init, on this host; set before held is closed
+	holds     bool               // CRIU waits for LetGo, not for the verdict
+	held      chan struct{}      // closed when every task is parked
+	unplugged int                // releases that failed for its network alone
+	verdict   chan error         // nil lets them run
+	kill      context.CancelFunc // ends the restore and kills what it made
+	result    chan error         // of CRIU, once
 }
 
 // Reserve implements [migrate.TargetEngine].

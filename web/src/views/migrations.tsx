@@ -4,7 +4,7 @@ import { Alert, Badge, Card, ContainerLink, Heading, Pager, Path, Pending, Table
 import { bytes, duration, time } from "../format";
 import { usePoll } from "../hooks";
 
-export const outcome = (m: Migration) => (m.phase === "done" && m.stats.lost ? "lost" : m.phase);
+export const outcome = (m: Migration) => (m.phase === "done" && m.stats.lost ? (m.stats.not_started ? "failed" : "lost") : m.phase);
 export const moved = ({ stats: s }: Migration) => s.rootfs_bytes + s.image_bytes + (s.memory_bytes ?? 0) + (s.memory_late ?? 0);
 
 export const MigrationsView = () => (

@@ -22,7 +22,7 @@ func migrationJobs(st *store.State) (jobs []cluster.Job) {
 		case !m.Closed:
 			job.State = cluster.JobRunning
 			job.Summary += ": " + string(m.Phase)
-		case m.Phase == cluster.PhaseDone:
+		case m.Phase == cluster.PhaseDone && !m.Stats.NotStarted:
 			job.State, job.Done = cluster.JobDone, 1
 		case migration.Cancelled(m):
 			job.State = cluster.JobCancelled

@@ -77,6 +77,12 @@ func observeCommitted(c *cluster.Container, owner cluster.Node, m *cluster.Migra
 		return
 	}
 	cp, there := r.Find(c.CTID)
+	if why := m.CleanupError(); why != "" && !cluster.Live(m.Mode) && cp.State != cluster.CopyRunning { // the target keeps trying
+		if c.State == cluster.ContainerRunning {
+			_ = c.Move(cluster.ContainerStopped, why)
+		}
+		return
+	}
 	if there && !cp.Torn && c.Want == cluster.WantRunning && m.To.Step != cluster.TargetRunning && // a torn one's migration is about to end: see fenced
 		cp.State == cluster.CopyStopped && cp.Epoch == c.Epoch && cp.RunGen == c.RunGen {
 		c.RunGen++
@@ -133,13 +139,18 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 	switch {
 	case cp.State == cluster.CopyRunning && c.State == cluster.ContainerStopped:
 		reason := ""
+		if c.StartFailed() && cp.Error == "" { // a later try has succeeded
+			c.Failed = 0
+		}
 		if c.Failed == c.RunGen {
 			reason = c.Reason
 		}
 		_ = c.Move(cluster.ContainerRunning, reason)
 	case cp.State == cluster.CopyStopped && c.State == cluster.ContainerRunning:
 		reason := ""
-		if ordered {
+		if c.Want == cluster.WantRunning && c.Failed == c.RunGen { // a migration has stopped it, and the start after its abort failed
+			reason = c.Reason
+		} else if ordered {
 			reason, c.Want, c.BootID = "it ended by itself", cluster.WantStopped, ""
 		}
 		_ = c.Move(cluster.ContainerStopped, reason)

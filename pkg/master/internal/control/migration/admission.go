@@ -132,7 +132,9 @@ func obsolete(st *store.State, m *cluster.Migration, target cluster.Node, source
 		return fmt.Sprintf("target %s was cordoned while the migration was queued", m.Target)
 	}
 	if cp, ok := source.Find(m.CTID); ok && cp.State == cluster.CopyStopped && m.Mode != cluster.ModeCold {
-		return "the container stopped while the migration was queued"
+		if c, _ := st.Containers().Get(m.CTID); !c.StartFailed() {
+			return "the container stopped while the migration was queued"
+		}
 	}
 	if p, ok := st.Plans().Get(m.Plan); ok && p.State == cluster.PlanStopped {
 		return cancelled + ": plan " + p.ID + " was stopped"

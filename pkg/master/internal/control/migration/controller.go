@@ -191,6 +191,9 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 	if tx.State().FormatInForce() < cluster.Format4 {
 		m.Stats.PreCopy = nil
 	}
+	if tx.State().FormatInForce() < cluster.Format5 {
+		m.Stats.NotStarted = false
+	}
 	tx.Migrations().Put(m)
 	if c != nil {
 		tx.Containers().Put(*c)

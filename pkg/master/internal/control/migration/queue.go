@@ -113,6 +113,9 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 	if stopped && mode == cluster.ModeAuto {
 		mode = cluster.ModeCold
 	}
+	if c.StartFailed() && (mode == cluster.ModeAuto || !cluster.Live(mode)) { // it should run, so its target is to start it
+		mode, running = cluster.ModeRestart, true
+	}
 	if mode == cluster.ModePostCopy || !cluster.Live(mode) {
 		// An older leader would release the source too early, or not order the start.
 		if err := record.RequireFormat(tx.State(), cluster.Format3, "mode "+mode); err != nil {

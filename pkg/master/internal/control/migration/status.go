@@ -71,7 +71,7 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 		to.Expected = s.Expected
 	}
 	if s.Lost != "" {
-		to.Lost, to.MemoryLost = s.Lost, s.MemoryLost
+		to.Lost, to.MemoryLost, to.NotStarted = s.Lost, s.MemoryLost, s.NotStarted
 	}
 	if s.Frozen > 0 {
 		to.Frozen = s.Frozen // measured with one clock
