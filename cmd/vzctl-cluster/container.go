@@ -19,6 +19,7 @@ type containerDoc struct {
 	Frozen    bool                   `json:"frozen,omitempty"`     // by a migration
 	Usage     *cluster.Usage         `json:"usage,omitempty"`
 	Load      *cluster.Load          `json:"load,omitempty"` // 95th percentile over some minutes
+	Warnings  []string               `json:"warnings,omitempty"`
 	Op        string                 `json:"op,omitempty"`
 	DryRun    bool                   `json:"dry_run,omitempty"`
 	Detached  bool                   `json:"detached,omitempty"` // the order was accepted and not waited for
@@ -43,7 +44,7 @@ func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
 		return d, err
 	}
 	d.NodeState, d.Frozen = cluster.NodeState(r.GetNodeState()), r.GetFrozen()
-	d.Status = d.Container.Status(d.NodeState)
+	d.Status, d.Warnings = d.Container.Status(d.NodeState), r.GetWarnings()
 	if u := r.GetUsageJson(); len(u) > 0 {
 		d.Usage = &cluster.Usage{}
 		if err := decode(u, d.Usage); err != nil {

@@ -23,6 +23,7 @@ type migrateFlags struct {
 	bwlimit uint64 // bytes per second
 	frozen  time.Duration
 	slower  bool
+	with    []string // all that the command names
 
 	closeSessions bool
 	cancel        bool
@@ -37,9 +38,11 @@ func (a *app) migrateCommand() *cobra.Command {
 		Long: `move containers to another node, running ones live: processes, memory and open connections go along.
 Until the container is committed to the new node any trouble ends with it running on where it was (exit code 4).
 If its memory is lost after that, since a node dies, it is started anew from its disk, and the text says so (exit code 8).
+If it cannot be started there, it is left failed and can be moved back (exit code 8).
 One that can't move live, since it is served from a device or runs containers itself, say, can be moved with --mode restart.
 On a terminal a bar shows how far it is; else one line on stderr for each phase. At the end: what took how long, and how long
-the container was frozen. Ctrl-C detaches, the migration goes on. Several containers are moved one after the other.
+the container was frozen. Ctrl-C detaches, the migration goes on. Several containers are moved one after the other;
+an affinity group leaves its node only if all of it is named.
 A migration waits in phase pending, with the container running, until both nodes have a free slot: see 'job limits'.`,
 		Example: "  vzctl-cluster migrate web1 --to n2\n  vzctl-cluster migrate 101,102 --to n2 --bwlimit 50M\n  vzctl-cluster migrate db1 --to n3 --max-downtime 200ms",
 		Args:    operands("CTID"),
@@ -55,6 +58,7 @@ A migration waits in phase pending, with the container running, until both nodes
 				return hinted(cmd, "--to is empty")
 			}
 			if len(names) > 1 {
+				m.with = names
 				return a.migrateAll(cmd.Context(), &o, m, names)
 			}
 			d, err := a.migrate(cmd.Context(), &o, m, names[0])
@@ -93,7 +97,7 @@ func (m *migrateFlags) setMode(v string) error {
 // migrate orders one migration and follows it as o says.
 func (a *app) migrate(ctx context.Context, o *order, m migrateFlags, name string) (migrationDoc, error) {
 	req := &vzpb.MigrateRequest{OpKey: o.key(), Name: name, To: m.to, Mode: m.mode, DryRun: o.dryRun, Bwlimit: m.bwlimit, MaxDowntimeNs: int64(m.frozen), Throttle: m.slower,
-		CloseSessions: m.closeSessions}
+		CloseSessions: m.closeSessions, With: m.with}
 	var resp *vzpb.MigrationResponse
 	err := a.mutate(ctx, o.key(), func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
 		resp, err = stub.Migrate(ctx, req, opts...)

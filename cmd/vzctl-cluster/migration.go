@@ -192,7 +192,13 @@ func memoryLine(s cluster.MigrationStats) string {
 	return "not copied"
 }
 
-// millis writes a duration in milliseconds with one decimal: stages are compared with each other.
+// millis writes a duration in milliseconds with one decimal: stages are compared with each other. A long one is written as 12.3s or 6m27s.
 func millis(d time.Duration) string {
+	switch {
+	case d >= time.Minute:
+		return d.Round(time.Second).String()
+	case d >= 10*time.Second:
+		return d.Round(100 * time.Millisecond).String()
+	}
 	return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
 }

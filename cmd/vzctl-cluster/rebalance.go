@@ -286,10 +286,21 @@ func (a *app) rebalanceStatusCommand(history bool) *cobra.Command {
 
 func (a *app) printSettings(st cluster.RebalanceStatus) error {
 	s := st.Settings
-	return a.pairs([][2]string{
+	rows := [][2]string{
 		{"mode", string(s.Mode)}, {"threshold", fmt.Sprintf("%d%%", s.Threshold)}, {"cooldown", s.Cooldown.String()},
-		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"verdict", st.Verdict}, {"looked", stamp(st.Looked)},
-	})
+		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"verdict", st.Verdict},
+	}
+	if !st.Until.IsZero() {
+		rows = append(rows, [2]string{"until", stamp(st.Until)})
+	}
+	for _, w := range st.Waiting {
+		text := cli.Title(&cluster.Container{CTID: w.CTID, Name: w.Name}) + " " + w.Why
+		if !w.Until.IsZero() {
+			text += "; until " + stamp(w.Until)
+		}
+		rows = append(rows, [2]string{"waiting", text})
+	}
+	return a.pairs(append(rows, [2]string{"looked", stamp(st.Looked)}))
 }
 
 // planRow is one step of one plan in the history.
@@ -332,7 +343,7 @@ func (a *app) rebalanceSetCommand() *cobra.Command {
 		Long: `set how the cluster balances itself:
 mode=off|advise|auto: do nothing, write recommendations down for 'rebalance approve' (the default), or act;
 threshold=N: a node is hot when its lasting CPU load is above N % (default 80);
-cooldown=DURATION: a container that was moved stays for so long (default 1h);
+cooldown=DURATION: a container that was moved, other than by maintenance, stays for so long (default 1h);
 budget=N: at most N containers are moved within an hour (default 20).
 Turning mode=auto off stops what the cluster has begun by itself; migrations that are under way end as usual.`,
 		Example: "  vzctl-cluster rebalance set mode=auto threshold=70",

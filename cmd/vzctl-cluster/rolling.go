@@ -52,6 +52,9 @@ that did not report success.`,
 			if cancel {
 				return a.result(job, "job rolling/%s is cancelled; nodes that it has evacuated stay cordoned until 'restore'", job.ID)
 			}
+			if req.Rebalance && !job.Rebalance {
+				a.warn("the masters are too old for --rebalance; run 'rebalance -X' after the job")
+			}
 			return a.runRolling(cmd.Context(), job, o.key(), command)
 		}),
 	}
@@ -67,6 +70,7 @@ that did not report success.`,
 	f.BoolVar(&req.WaitReboot, "wait-reboot", false, "a node is healthy only once it has rebooted")
 	f.Var(nanoseconds(&req.MinHealthyNs), "min-healthy", "how long a node must stay healthy (default 15s)")
 	f.Var(nanoseconds(&req.HealthTimeoutNs), "health-timeout", "stop if a node is not healthy this long after the command (default 15m)")
+	f.BoolVar(&req.Rebalance, "rebalance", false, "after the last node, even out the cluster as 'rebalance -X' does")
 	f.BoolVar(&resume, "resume", false, "continue the latest job; --exec must be given again")
 	f.BoolVar(&cancel, "cancel", false, "end the latest job")
 	req.Options = maintenanceFlags(f, cluster.FallbackRefuse)

@@ -37,6 +37,9 @@ func (a *app) runRolling(ctx context.Context, job cluster.Rolling, key, command 
 	job = r.job
 	summary := fmt.Sprintf("job rolling/%s: %d of %d nodes done", job.ID, len(job.At(cluster.RollingDone)), len(job.Nodes))
 	if job.State == cluster.JobDone {
+		if job.Rebalance && job.Reason != "" {
+			a.warn("%s", job.Reason)
+		}
 		return a.result(job, "%s", summary)
 	}
 	e := &cli.Error{Code: cli.Conflict, Message: summary + "; " + job.Reason, Op: key, Details: job}

@@ -99,6 +99,9 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err != nil {
 		return err
 	}
+	for _, w := range d.Warnings {
+		a.warn("%s", w)
+	}
 	if err := s.checkNamed(d); err != nil {
 		return err
 	}

@@ -21,6 +21,9 @@ type History struct {
 	Moved int                 // made by the cluster itself within the last hour
 	Fixed map[string]string   // CTID -> why it is not to be moved now
 	Avoid map[string][]string // CTID -> nodes that it has left not long ago
+	// until says when the entries of Fixed end, and returns when those of Avoid do, by CTID.
+	until, returns map[string]time.Time
+	counted        []time.Time // when each of Moved counts no longer, the soonest first
 	// Factors are observed / predicted frozen times: by CTID, and "" of all.
 	Factors map[string]float64
 	recent  map[string][]float64 // the last ones, one by one
@@ -49,31 +52,41 @@ func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) Histo
 	h := History{Fixed: map[string]string{}, Avoid: map[string][]string{}, Factors: map[string]float64{}, suspect: map[string]bool{}, recent: map[string][]float64{}, Dirty: map[string]float64{}, Rates: map[string]float64{}}
 	all = slices.Clone(all)
 	slices.SortFunc(all, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
-	perDay := map[string]int{}
+	h.until, h.returns = map[string]time.Time{}, map[string]time.Time{}
+	hold := func(ctid, why string, until time.Time) {
+		if until.After(now) && until.After(h.until[ctid]) {
+			h.Fixed[ctid], h.until[ctid] = why, until
+		}
+	}
+	today := map[string][]time.Time{}
 	for _, m := range all {
 		age := now.Sub(m.Created)
 		moved := m.Phase == cluster.PhaseDone || m.Phase == cluster.PhaseCommitted
-		if m.Plan != "" && age < time.Hour {
-			h.Moved++
-		}
 		if moved {
 			h.observe(m)
 		}
+		if m.ForMaintenance() {
+			continue // it was not to improve the balance, so undoing it is no oscillation
+		}
+		if m.Plan != "" && age < time.Hour {
+			h.Moved, h.counted = h.Moved+1, append(h.counted, m.Created.Add(time.Hour))
+		}
 		switch {
-		case moved && age < s.Cooldown:
-			h.Fixed[m.CTID] = fmt.Sprintf("was moved %s ago", age.Round(time.Second))
-		case !moved && m.Closed && age < time.Hour:
-			h.Fixed[m.CTID] = fmt.Sprintf("could not be moved %s ago", age.Round(time.Second))
+		case moved:
+			hold(m.CTID, fmt.Sprintf("was moved %s ago", age.Round(time.Second)), m.Created.Add(s.Cooldown))
+		case m.Closed:
+			hold(m.CTID, fmt.Sprintf("could not be moved %s ago", age.Round(time.Second)), m.Created.Add(time.Hour))
 		}
 		if m.Plan == "" || !moved {
 			continue
 		}
 		if age < NoReturn {
-			h.Avoid[m.CTID] = append(h.Avoid[m.CTID], m.Source)
+			h.Avoid[m.CTID], h.returns[m.CTID] = append(h.Avoid[m.CTID], m.Source), m.Created.Add(NoReturn)
 		}
 		if age < day {
-			if perDay[m.CTID]++; perDay[m.CTID] >= PerDay && h.Fixed[m.CTID] == "" {
-				h.Fixed[m.CTID] = fmt.Sprintf("was moved %d times within a day", perDay[m.CTID])
+			times := append(today[m.CTID], m.Created)
+			if today[m.CTID] = times; len(times) >= PerDay {
+				hold(m.CTID, fmt.Sprintf("was moved %d times within a day", len(times)), times[len(times)-PerDay].Add(day))
 			}
 		}
 	}
@@ -85,7 +98,7 @@ func (h *History) observe(m cluster.Migration) {
 	s := m.Stats
 	if s.MemoryRate > 0 {
 		h.Dirty[m.CTID] = float64(s.MemoryDirty)
-		if m.BWLimit == 0 {
+		if m.BWLimit == 0 && s.MemoryBytes >= bulk {
 			learn(h.Rates, float64(s.MemoryRate), Way(m.Source, m.Target), "")
 		}
 	}
@@ -94,7 +107,7 @@ func (h *History) observe(m cluster.Migration) {
 	}
 	if s.Way == cluster.ModeStopCopy && s.ImageBytes >= bulk && s.Frozen > 0 {
 		// Its downtime is mostly the transfer, which must not be counted again in the factor.
-		if m.BWLimit == 0 {
+		if m.BWLimit == 0 && s.Frozen >= 2*m.Predicted.Base {
 			learn(h.Rates, float64(s.ImageBytes)/s.Frozen.Seconds(), Way(m.Source, m.Target), "")
 		}
 		return

@@ -94,7 +94,7 @@ func TestRates(t *testing.T) {
 	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
 	move := func(ctid, from, to string, rate, dirty, limit uint64) cluster.Migration {
 		return cluster.Migration{CTID: ctid, Source: from, Target: to, Phase: cluster.PhaseDone, Closed: true, Created: now.Add(-2 * time.Hour), BWLimit: limit,
-			Stats: cluster.MigrationStats{MemoryRate: rate, MemoryDirty: dirty}}
+			Stats: cluster.MigrationStats{MemoryRate: rate, MemoryDirty: dirty, MemoryBytes: 1 << 30}}
 	}
 	h := Remember([]cluster.Migration{
 		move("101", "n1", "n2", 500e6, 20e6, 0),

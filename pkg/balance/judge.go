@@ -32,6 +32,8 @@ type View struct {
 	History  History
 	Seed     uint64
 	Stop     func() bool // ends a long search; nil: none
+	// Maintenance names a job that is moving containers by its own plan, so that evenness has to wait; empty: none.
+	Maintenance string
 }
 
 // Decision is what came of a look.
@@ -39,6 +41,9 @@ type Decision struct {
 	Verdict string          // in words, for people
 	Cause   string          // what a plan is against; empty: there is no plan
 	Plan    *scheduler.Plan // nil: nothing is to be moved
+	// Until and Waiting: see [cluster.RebalanceStatus].
+	Until   time.Time
+	Waiting []cluster.RebalanceWait
 }
 
 // Judge looks at the cluster again and again. The zero value has seen nothing.
@@ -52,7 +57,11 @@ func (j *Judge) Look(v View) Decision {
 	hot, busiest := j.heat(v)
 	budget := v.Settings.Budget - v.History.Moved
 	if budget <= 0 {
-		return Decision{Verdict: fmt.Sprintf("%d containers were moved within an hour: the budget is used up", v.History.Moved)}
+		d := Decision{Verdict: fmt.Sprintf("%d containers were moved within an hour: the budget is used up", v.History.Moved)}
+		if -budget < len(v.History.counted) {
+			d.Until = v.History.counted[-budget]
+		}
+		return d
 	}
 	s := v.movable()
 	// A descent without a search after it: most looks find nothing, and the few moves against heat are its first steps.
@@ -64,16 +73,31 @@ func (j *Judge) Look(v View) Decision {
 		if len(p.Moves) > 0 {
 			return Decision{Verdict: cause, Cause: cause, Plan: p}
 		}
-		return Decision{Verdict: cause + "; no move that is allowed now would help"}
+		d, _ := v.waiting(cause+"; no move that is allowed now would help", func(s scheduler.Snapshot) *scheduler.Plan {
+			return urgent(scheduler.Balance(scheduler.NewModelFor(s, Profile(v.Settings)), o))
+		})
+		return d
 	}
 	if p := evenness(s, v, o); p != nil {
+		if v.Maintenance != "" {
+			return Decision{Verdict: "what is promised is uneven; waiting for the end of job " + v.Maintenance}
+		}
 		if j.uneven++; j.uneven >= patience {
 			cause := fmt.Sprintf("what is promised is uneven: %.3f, could be %.3f", p.Before.Spread, p.After.Spread)
 			return Decision{Verdict: cause, Cause: cause, Plan: p}
 		}
-		return Decision{Verdict: "what is promised is uneven; it is being watched whether that lasts"}
+		return Decision{Verdict: fmt.Sprintf("what is promised is uneven; it is being watched whether that lasts (look %d of %d)", j.uneven, patience)}
 	}
 	j.uneven = 0
+	if d, waits := v.waiting("what is promised is uneven", func(s scheduler.Snapshot) *scheduler.Plan { return evenness(s, v, o) }); waits {
+		return d
+	}
+	if len(j.hot) > 0 {
+		return Decision{Verdict: busiest + "; it is being watched whether that lasts"}
+	}
+	if v.Stop != nil && v.Stop() {
+		return Decision{Verdict: "the search found no move in the time that it has; " + busiest}
+	}
 	return Decision{Verdict: "in balance; " + busiest}
 }
 

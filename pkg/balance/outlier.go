@@ -10,7 +10,7 @@ import (
 const (
 	// outlierRatio is how many times the known factor an observation must be to need confirmation.
 	outlierRatio = 4
-	// bulk is the image size from which a stop-and-copy move measures the link, in bytes.
+	// bulk is how many bytes of memory a move must send to measure the link: a smaller one is mostly fixed cost.
 	bulk = 8 << 20
 )
 

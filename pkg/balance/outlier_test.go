@@ -12,7 +12,7 @@ import (
 // 30 MB over 10 MB/s take about 3 s, whatever happened to one earlier move.
 func TestOneMoveDoesNotSpoilEstimates(t *testing.T) {
 	usual := cluster.Migration{CTID: "101", Phase: cluster.PhaseDone, Predicted: cluster.Prediction{Frozen: 100 * time.Millisecond, Factor: 1},
-		Stats: cluster.MigrationStats{Frozen: 100 * time.Millisecond, MemoryRate: 10e6}}
+		Stats: cluster.MigrationStats{Frozen: 100 * time.Millisecond, MemoryRate: 10e6, MemoryBytes: 30e6}}
 	slow := usual
 	slow.Stats.Frozen = 17 * time.Second
 	noQuorum, restart, stopCopy := slow, slow, usual

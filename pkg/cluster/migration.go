@@ -1,6 +1,9 @@
 package cluster
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Phase is where a migration stands. Only the leader writes it, through [Migration.Move].
 type Phase string
@@ -166,6 +169,11 @@ type Migration struct {
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
+}
+
+// ForMaintenance tells whether an evacuation, a restore or a rolling job has ordered it.
+func (m Migration) ForMaintenance() bool {
+	return strings.HasPrefix(m.Job, "maintenance/") || strings.HasPrefix(m.Job, "rolling/")
 }
 
 // The modes of a migration.

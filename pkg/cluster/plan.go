@@ -139,6 +139,8 @@ type Plan struct {
 	Changed   time.Time  `json:"changed"`
 	// Nodes are those that the steps touch. Stored from [Format4] on.
 	Nodes []PlanNode `json:"nodes,omitempty"`
+	// Rolling is the ID of the rolling job that ends with it. Stored from [Format5] on.
+	Rolling string `json:"rolling,omitempty"`
 }
 
 // PlanNode is how full a node is before a plan and is expected to be after it.
@@ -192,6 +194,18 @@ type RebalanceStatus struct {
 	Looked  time.Time `json:"looked"` // when it has looked last; zero: not since it leads
 	Moved   int       `json:"moved"`  // moves that count against the budget now
 	Plans   []Plan    `json:"plans"`  // open ones, and with history the finished ones, newest first
+	// Until is when the wait that Verdict names ends; zero: it names none, or no time is known.
+	Until time.Time `json:"until,omitzero"`
+	// Waiting are the first of the containers that would be moved if they could, the soonest first.
+	Waiting []RebalanceWait `json:"waiting,omitempty"`
+}
+
+// RebalanceWait says why a container that rebalancing would move stays.
+type RebalanceWait struct {
+	CTID  string    `json:"ctid"`
+	Name  string    `json:"name,omitempty"`
+	Why   string    `json:"why"`
+	Until time.Time `json:"until,omitzero"` // zero: until the cause is removed
 }
 
 // Placement explains where a container may be.

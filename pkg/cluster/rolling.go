@@ -22,6 +22,9 @@ type Rolling struct {
 	MinHealthy     time.Duration      `json:"min_healthy"`
 	HealthTimeout  time.Duration      `json:"health_timeout"`
 	Runner         string             `json:"runner"` // operation key of the start or the last resume
+	// Rebalance: it ends by evening out the cluster. Plans are those that it has made for that. Since [Format5].
+	Rebalance bool     `json:"rebalance,omitempty"`
+	Plans     []string `json:"plans,omitempty"`
 
 	State   JobState  `json:"state"`            // a failed one can be resumed
 	Reason  string    `json:"reason,omitempty"` // why it waits or has stopped
@@ -32,6 +35,7 @@ type Rolling struct {
 // Clone returns a deep copy.
 func (r Rolling) Clone() Rolling {
 	r.Nodes, r.Options.Overrides = slices.Clone(r.Nodes), maps.Clone(r.Options.Overrides)
+	r.Plans = slices.Clone(r.Plans)
 	return r
 }
 

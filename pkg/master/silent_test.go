@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/codes"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -40,6 +41,9 @@ func TestSilentNodeIsNotQuoted(t *testing.T) {
 			live := decodeJSON[cluster.NodeLive](t, nodes.GetNodes()[0].LiveJson)
 			if live.Running != 0 || live.Usage.MemoryBytes != 0 || live.Load != nil || live.Copies[0].State == cluster.CopyRunning || live.LastReport.IsZero() {
 				t.Errorf("%s: node: %+v", state, live)
+			}
+			if net := networks.Status(w.state(), "")[0]; len(net.Ready) > 0 {
+				t.Errorf("%s: the default network is ready on %v", state, net.Ready)
 			}
 			_, err = c.StartContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: ctid})
 			wantCode(t, "start on a node that is "+string(state), err, codes.FailedPrecondition)

@@ -88,6 +88,7 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 		Meter:    &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, CPUOvercommit: cfg.CPUOvercommit}
 	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers,
 		SurveyGateway: m.peers.Conns.SurveyGateway}
+	t.Maintenance.Balance = t.Rebalance
 	return t, runner
 }
 

@@ -12,6 +12,9 @@ func networks(s *Snapshot, f found) {
 	for _, def := range s.Networks {
 		object := "network " + def.Name
 		for _, node := range slices.Sorted(maps.Keys(def.Problems)) {
+			if n, ok := s.node(node); ok && !n.State.Reporting() {
+				continue // that is said of the node
+			}
 			if def.Name == cluster.DefaultNetwork {
 				f(cluster.Finding{Code: "unfiltered", Object: "node " + node, Text: def.Problems[node], Passing: true, Do: "upgrade its agent, or see its log"})
 				continue

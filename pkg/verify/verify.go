@@ -68,6 +68,7 @@ var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	backups, unknownRepositories, prunes,
+	rules,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks,
 	certificates, authorities, highAvailability,

@@ -1656,6 +1656,7 @@ type ContainerResponse struct {
 	NodeState     string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"` // cluster.NodeState of its node: unless online, the record says what was last known
 	Frozen        bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                       // a migration has frozen it; presumed during a switchover if its node cannot be asked
 	Status        string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                        // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
+	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                    // only of SetContainer: placement rules of the container that do not hold now
 	LoadJson      []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`   // cluster.Load over the last minutes; empty if it is not known yet
 	WhyJson       []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`      // cluster.Placement: only of a dry run of CreateContainer
 	unknownFields protoimpl.UnknownFields
@@ -1725,6 +1726,13 @@ func (x *ContainerResponse) GetStatus() string {
 		return x.Status
 	}
 	return ""
+}
+
+func (x *ContainerResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 func (x *ContainerResponse) GetLoadJson() []byte {
@@ -2564,6 +2572,7 @@ type MigrateRequest struct {
 	MaxDowntimeNs int64                  `protobuf:"varint,7,opt,name=max_downtime_ns,json=maxDowntimeNs,proto3" json:"max_downtime_ns,omitempty"` // the container stays where it is if it is expected to stand still for longer; 0: no limit
 	Throttle      bool                   `protobuf:"varint,8,opt,name=throttle,proto3" json:"throttle,omitempty"`                                  // it may be given less CPU time while its memory is copied, if it would stand still for too long
 	CloseSessions bool                   `protobuf:"varint,9,opt,name=close_sessions,json=closeSessions,proto3" json:"close_sessions,omitempty"`   // warn and close open exec sessions, which otherwise block the migration
+	With          []string               `protobuf:"bytes,10,rep,name=with,proto3" json:"with,omitempty"`                                          // containers that the caller moves too, each by its own request: so an affinity group can leave its node
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2659,6 +2668,13 @@ func (x *MigrateRequest) GetCloseSessions() bool {
 		return x.CloseSessions
 	}
 	return false
+}
+
+func (x *MigrateRequest) GetWith() []string {
+	if x != nil {
+		return x.With
+	}
+	return nil
 }
 
 type MigrationResponse struct {
@@ -5394,7 +5410,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x14\n" +
 	"\x05count\x18< \x01(\rR\x05count\x12\x14\n" +
-	"\x05alias\x18= \x01(\tR\x05alias\"\xcd\x01\n" +
+	"\x05alias\x18= \x01(\tR\x05alias\"\xe9\x01\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
@@ -5402,7 +5418,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"node_state\x18\x03 \x01(\tR\tnodeState\x12\x16\n" +
 	"\x06frozen\x18\x04 \x01(\bR\x06frozen\x12\x16\n" +
-	"\x06status\x18\x05 \x01(\tR\x06status\x12\x1b\n" +
+	"\x06status\x18\x05 \x01(\tR\x06status\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1b\n" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
 	"\bwhy_json\x18= \x01(\fR\awhyJson\"x\n" +
 	"\x15ListContainersRequest\x12\x12\n" +
@@ -5467,7 +5484,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\",\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xfd\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\x91\x02\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5477,7 +5494,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\abwlimit\x18\x06 \x01(\x04R\abwlimit\x12&\n" +
 	"\x0fmax_downtime_ns\x18\a \x01(\x03R\rmaxDowntimeNs\x12\x1a\n" +
 	"\bthrottle\x18\b \x01(\bR\bthrottle\x12%\n" +
-	"\x0eclose_sessions\x18\t \x01(\bR\rcloseSessions\"T\n" +
+	"\x0eclose_sessions\x18\t \x01(\bR\rcloseSessions\x12\x12\n" +
+	"\x04with\x18\n" +
+	" \x03(\tR\x04with\"T\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
 	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"\x81\x01\n" +

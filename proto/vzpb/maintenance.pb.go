@@ -528,6 +528,7 @@ type StartRollingRequest struct {
 	WaitReboot       bool                   `protobuf:"varint,7,opt,name=wait_reboot,json=waitReboot,proto3" json:"wait_reboot,omitempty"`                     // a node is healthy only in a new boot
 	MinHealthyNs     int64                  `protobuf:"varint,8,opt,name=min_healthy_ns,json=minHealthyNs,proto3" json:"min_healthy_ns,omitempty"`             // default 15 s
 	HealthTimeoutNs  int64                  `protobuf:"varint,9,opt,name=health_timeout_ns,json=healthTimeoutNs,proto3" json:"health_timeout_ns,omitempty"`    // default 15 min
+	Rebalance        bool                   `protobuf:"varint,10,opt,name=rebalance,proto3" json:"rebalance,omitempty"`                                        // end by evening out the cluster
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -623,6 +624,13 @@ func (x *StartRollingRequest) GetHealthTimeoutNs() int64 {
 		return x.HealthTimeoutNs
 	}
 	return 0
+}
+
+func (x *StartRollingRequest) GetRebalance() bool {
+	if x != nil {
+		return x.Rebalance
+	}
+	return false
 }
 
 type GetRollingRequest struct {
@@ -844,7 +852,7 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x03 \x01(\tR\x04node\x12\x16\n" +
 	"\x06action\x18\x04 \x01(\tR\x06action\")\n" +
 	"\x13MaintenanceResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xd9\x02\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xf7\x02\n" +
 	"\x13StartRollingRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x14\n" +
 	"\x05nodes\x18\x02 \x03(\tR\x05nodes\x123\n" +
@@ -855,7 +863,9 @@ const file_maintenance_proto_rawDesc = "" +
 	"\vwait_reboot\x18\a \x01(\bR\n" +
 	"waitReboot\x12$\n" +
 	"\x0emin_healthy_ns\x18\b \x01(\x03R\fminHealthyNs\x12*\n" +
-	"\x11health_timeout_ns\x18\t \x01(\x03R\x0fhealthTimeoutNs\"#\n" +
+	"\x11health_timeout_ns\x18\t \x01(\x03R\x0fhealthTimeoutNs\x12\x1c\n" +
+	"\trebalance\x18\n" +
+	" \x01(\bR\trebalance\"#\n" +
 	"\x11GetRollingRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"\x98\x01\n" +
 	"\x15ControlRollingRequest\x12\x15\n" +

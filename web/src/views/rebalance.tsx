@@ -58,6 +58,8 @@ export function RebalanceView() {
               of={{
                 Mode: settings.mode,
                 Verdict: data.verdict,
+                Until: data.until && time(data.until),
+                Waiting: data.waiting?.map((w) => `${w.name || w.ctid} ${w.why}${w.until ? `, until ${time(w.until)}` : ""}`).join("; "),
                 "Hot above": `${settings.threshold}%`,
                 Cooldown: duration(settings.cooldown),
                 Budget: `${data.moved} of ${settings.budget} moves an hour`,

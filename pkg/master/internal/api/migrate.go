@@ -38,13 +38,16 @@ func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.Mig
 	if r.MaxDowntimeNs < 0 {
 		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "less than nothing", "give a time such as 200ms, or none")
 	}
+	if len(r.With) > migration.MaxQueued {
+		return nil, rpcerr.Invalid("with", strconv.Itoa(len(r.With)), fmt.Sprintf("more than %d containers", migration.MaxQueued), "name fewer")
+	}
 	var planned cluster.Migration
 	st, id, _, err := s.reserve(ctx, "Migrate", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
 		}
-		m, err := t.Queue.Enqueue(tx, c, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: r.Throttle,
+		m, err := t.Queue.EnqueueWith(tx, c, r.With, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: r.Throttle,
 			CloseSessions: r.CloseSessions}, now)
 		if err != nil {
 			return "", err

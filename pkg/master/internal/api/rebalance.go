@@ -1,19 +1,17 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"slices"
 	"strconv"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
-	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -45,42 +43,14 @@ func (s *Server) plan(ctx context.Context, method string, r *vzpb.RebalanceReque
 	if err := record.RequireFormat(st, cluster.Format2, "plans"); err != nil && !r.DryRun {
 		return nil, err
 	}
-	now := time.Now().UTC()
-	v := t.Rebalance.View(st, rebalance.Settings(st), placement.P95, now)
-	prof := balance.Profile(v.Settings)
-	if r.MinGain > 0 {
-		prof.MinGain = r.MinGain
-	}
-	var screening rebalance.Screening
-	whyNot := ""
-	plan := rebalance.Record(t.Rebalance.Screened(ctx, st, &screening, v, func(v balance.View) *scheduler.Plan {
-		o := scheduler.Options{Seed: v.Seed, MaxMoves: int(r.MaxMoves), Stop: v.Stop, Cost: balance.Cost(v.History)}
-		p := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof), o)
-		if len(p.Moves) == 0 {
-			whyNot = balance.WhyNoMoves(v.Snapshot, prof, o)
-		}
-		return p
-	}), now)
-	plan.Reason = whyNot
-	plan.Warnings = append(plan.Warnings, screening.Warnings()...)
+	plan := t.Rebalance.Propose(ctx, st, int(r.MaxMoves), r.MinGain)
 	plan.Cause, plan.State = "asked for by an operator", state
-	plan.Nodes = rebalance.Effect(st, v.Snapshot, plan.Steps)
 	if r.DryRun {
 		return planResponse(plan)
 	}
 	st, id, _, err := s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
-		for p := range tx.Plans().All() {
-			if p.State == cluster.PlanRunning {
-				return "", rpcerr.Refuse("plan %s is being carried out; wait for its end or stop it ('rebalance stop')", p.ID)
-			}
-		}
-		if len(plan.Steps) == 0 {
-			return "0", nil
-		}
-		rebalance.Supersede(tx, "an operator made another plan", now)
-		plan.ID = strconv.FormatUint(tx.Next(rebalance.PlanCounter), 10)
-		tx.Plans().Put(plan)
-		return plan.ID, nil
+		id, err := t.Rebalance.Store(tx, plan, now)
+		return cmp.Or(id, "0"), err
 	})
 	if err != nil {
 		return nil, err
@@ -142,11 +112,12 @@ func (s *Server) RebalanceStatus(ctx context.Context, r *vzpb.RebalanceStatusReq
 	}
 	out := cluster.RebalanceStatus{Settings: rebalance.Settings(st), Plans: []cluster.Plan{}}
 	if t := s.term.Load(); t != nil {
-		out.Verdict, out.Looked = t.Rebalance.Assessment()
+		d, looked := t.Rebalance.Assessment()
+		out.Verdict, out.Until, out.Waiting, out.Looked = d.Verdict, d.Until.UTC(), d.Waiting, looked
 	}
 	now := time.Now()
 	for m := range st.Migrations().All() {
-		if m.Plan != "" && now.Sub(m.Created) < time.Hour {
+		if m.Plan != "" && !m.ForMaintenance() && now.Sub(m.Created) < time.Hour {
 			out.Moved++
 		}
 	}

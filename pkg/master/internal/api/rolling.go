@@ -19,7 +19,7 @@ func (s *Server) StartRolling(ctx context.Context, r *vzpb.StartRollingRequest) 
 	if err != nil {
 		return nil, err
 	}
-	job := cluster.Rolling{Runner: r.OpKey, MaxUnavailable: int(r.MaxUnavailable), WaitReboot: r.WaitReboot,
+	job := cluster.Rolling{Runner: r.OpKey, MaxUnavailable: int(r.MaxUnavailable), WaitReboot: r.WaitReboot, Rebalance: r.Rebalance,
 		MinHealthy: time.Duration(r.MinHealthyNs), HealthTimeout: time.Duration(r.HealthTimeoutNs)}
 	if job.Options, err = maintenanceOptions(st, r.Options); err != nil {
 		return nil, err

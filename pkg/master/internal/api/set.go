@@ -6,12 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/verify"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -77,7 +80,22 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err := s.awaitNetworkChange(ctx, before, st); err != nil {
 		return nil, err
 	}
-	return s.containerNow(st, ctid)
+	out, err := s.containerNow(st, ctid)
+	if err == nil && slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
+		out.Warnings = brokenRules(st, ctid)
+	}
+	return out, err
+}
+
+// brokenRules describes the placement rules of a container that do not hold.
+func brokenRules(st *store.State, ctid string) (out []string) {
+	bound := st.Containers().Where(func(c *cluster.Container) bool { return c.CTID == ctid || !c.Spec.Rules.IsZero() })
+	for _, b := range verify.BrokenRules(slices.Collect(st.Nodes().Values()), slices.Collect(bound)) {
+		if slices.Contains(b.CTIDs, ctid) {
+			out = append(out, b.Object+": "+b.Text+"; "+b.Do)
+		}
+	}
+	return out
 }
 
 // checkChange reports why c cannot have the new spec.

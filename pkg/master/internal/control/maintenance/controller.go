@@ -33,6 +33,7 @@ type Controller struct {
 	Self    string          // ID of this master
 	Mover   Mover
 	Masters Masters
+	Balance Balancer
 	Usage   func(cluster.Container) *cluster.Usage // nil if unknown
 	// Blockers asks a node's agent what prevents a live migration.
 	Blockers func(ctx context.Context, n cluster.Node, ctid string) (cluster.Blockers, error)

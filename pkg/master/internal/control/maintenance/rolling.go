@@ -27,6 +27,7 @@ func (ctl *Controller) Rollings(st *store.State, seen session.Snapshot, now time
 		if p.batch, p.waiting = ctl.nextBatch(st, job, p.survey.Masters, now); len(p.batch) > 0 {
 			p.survey, p.surveyErr = ctl.Survey(ctl.Context, st, ContainersOn(st, p.batch))
 		}
+		p.even = ctl.proposeEvening(st, job)
 		steps = append(steps, reconcile.Step{What: "rolling " + job.ID, Reserve: func(tx *placement.Txn) (func(), error) {
 			return nil, p.advance(tx, job.ID)
 		}})
@@ -87,6 +88,7 @@ type rollingPass struct {
 	waiting   string
 	survey    Survey
 	surveyErr error
+	even      *cluster.Plan // nil: none is due
 }
 
 func (p rollingPass) advance(tx *placement.Txn, id string) error {
@@ -111,7 +113,9 @@ func (p rollingPass) advance(tx *placement.Txn, id string) error {
 		return p.ctl.Context.Err() // the survey was cut short
 	case err != nil:
 		job.State, job.Reason = cluster.JobFailed, rpcerr.Message(err)
-	case len(job.At(cluster.RollingDone)) == len(job.Nodes):
+	case serviced(job) && job.Rebalance:
+		p.evenOut(tx.Tx, &job)
+	case serviced(job):
 		job.State = cluster.JobDone
 	}
 	if !reflect.DeepEqual(was, job) {

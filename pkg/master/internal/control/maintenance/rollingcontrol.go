@@ -58,6 +58,9 @@ func (ctl *Controller) StartRolling(tx *store.Tx, job cluster.Rolling, names []s
 	if err := cmp.Or(err, record.RequireFormat(st, cluster.Format4, "rolling"), soleRolling(tx, "")); err != nil {
 		return "", err
 	}
+	if err := record.RequireFormat(st, cluster.Format5, "--rebalance"); err != nil && job.Rebalance {
+		return "", err
+	}
 	for _, n := range nodes {
 		switch risk := ctl.quorumRisk(st, masters, n); {
 		case n.State != cluster.NodeOnline:
@@ -94,6 +97,9 @@ func changeRolling(tx *store.Tx, id string, now time.Time, change func(*cluster.
 // ResumeRolling gives a job to a new runner. A command whose success was not reported runs again.
 func ResumeRolling(tx *store.Tx, id, runner string, now time.Time) error {
 	return changeRolling(tx, id, now, func(job *cluster.Rolling) error {
+		if !job.State.Open() {
+			job.Plans = nil
+		}
 		job.State, job.Reason, job.Runner = cluster.JobRunning, "", runner
 		for i := range job.Nodes {
 			switch rn := &job.Nodes[i]; rn.Stage {

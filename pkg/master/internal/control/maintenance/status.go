@@ -33,6 +33,9 @@ func Find(st *store.State, id, node string) (cluster.Maintenance, error) {
 // moveOverhead weighs the fixed cost of a move, in bytes.
 const moveOverhead = 32 << 20
 
+// overheadSpent is the share of that cost which lies behind a move in a phase.
+var overheadSpent = map[cluster.Phase]float64{cluster.PhaseCopy: 0.2, cluster.PhaseSwitch: 0.5, cluster.PhaseCommitted: 0.8, cluster.PhaseDone: 0.9}
+
 // Status adds the live progress to a job.
 func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now time.Time) cluster.MaintenanceStatus {
 	s := cluster.MaintenanceStatus{Maintenance: job, NodeStates: map[string]cluster.DrainState{}}
@@ -41,6 +44,7 @@ func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now
 		s.NodeStates[name] = n.Maintenance.State
 	}
 	var done, total float64
+	measured := false // enough is done to tell the pace
 	for _, mv := range job.Moves {
 		if mv.To == "" {
 			continue
@@ -48,14 +52,16 @@ func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now
 		weight := float64(mv.Estimate.Bytes + moveOverhead)
 		total += weight
 		if mv.Committed {
-			done += weight
+			done, measured = done+weight, true
 		} else if m, ok := st.Migrations().Get(mv.Migration); ok && mv.State == cluster.MoveRunning {
 			p := progressOf(m, seen)
 			s.InFlight = append(s.InFlight, p)
 			if m.Phase == cluster.PhaseSwitch || m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone {
 				p.DoneBytes = mv.Estimate.Bytes
 			}
-			done += float64(min(p.DoneBytes, mv.Estimate.Bytes))
+			sent := min(p.DoneBytes, mv.Estimate.Bytes)
+			done += float64(sent) + overheadSpent[m.Phase]*moveOverhead
+			measured = measured || sent >= moveOverhead
 		} else if !mv.State.Open() && job.State.Open() {
 			total -= weight
 		}
@@ -66,7 +72,7 @@ func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now
 	case done > 0:
 		s.Progress = done / total
 	}
-	if job.State.Open() && !job.Paused && s.Progress >= 0.01 {
+	if job.State.Open() && !job.Paused && measured && s.Progress >= 0.01 {
 		s.ETA = time.Duration(float64(max(now.Sub(job.Started), 0)) * (1 - s.Progress) / s.Progress)
 	}
 	return s

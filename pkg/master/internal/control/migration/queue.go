@@ -156,6 +156,9 @@ func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, now 
 	moved.Processes = assumedTasks
 	if u := q.Usage(c); u != nil {
 		moved.Processes = u.Pids
+		if least := float64(1 << 20); moved.Load.Memory < least && u.MemoryBytes > 0 { // less would count as not measured
+			moved.Load.Memory = max(float64(u.MemoryBytes), least)
+		}
 	}
 	p := cost.Predict(moved)
 	p.Ways = cost.Ways(moved, p)

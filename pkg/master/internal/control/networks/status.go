@@ -31,6 +31,8 @@ func Status(st *store.State, named string) []cluster.NetworkStatus {
 		for i := range all {
 			switch s := &all[i]; {
 			case !s.On(n.Name):
+			case !n.State.Reporting():
+				s.Problems[n.Name] = "the node is " + string(n.State)
 			case i == 0 && setting.AntiSpoofing && tooOldToFilter(&n):
 				s.Problems[n.Name] = "its agent is too old for anti-spoofing"
 			case i == 0 && setting.AntiSpoofing && !n.Info.Net.AntiSpoofing && n.BootID != "":

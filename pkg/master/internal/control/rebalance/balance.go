@@ -46,20 +46,25 @@ type balancer struct {
 	screening Screening     // likewise
 
 	mu      sync.Mutex
-	verdict string
+	verdict balance.Decision // without its plan
 	looked  time.Time
 }
 
 func (b *balancer) say(verdict string, now time.Time) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.verdict != verdict {
-		slog.Info("balance", "verdict", verdict)
-	}
-	b.verdict, b.looked = verdict, now
+	b.note(balance.Decision{Verdict: verdict}, now)
 }
 
-func (b *balancer) said() (string, time.Time) {
+func (b *balancer) note(d balance.Decision, now time.Time) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.verdict.Verdict != d.Verdict {
+		slog.Info("balance", "verdict", d.Verdict)
+	}
+	d.Plan = nil
+	b.verdict, b.looked = d, now
+}
+
+func (b *balancer) said() (balance.Decision, time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.verdict, b.looked
@@ -105,7 +110,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		ctl.balance.say("not all masters know plans yet: upgrade them", now)
 		return
 	case now.Sub(ctl.Since) < pace.first():
-		ctl.balance.say("the leader is new and collects figures", now)
+		ctl.balance.note(balance.Decision{Verdict: "the leader is new and collects figures", Until: ctl.Since.Add(pace.first())}, now)
 		return
 	}
 	for p := range st.Plans().All() {
@@ -115,11 +120,12 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		}
 		if p.Auto && p.State == cluster.PlanDone && !cluster.Come(p.Changed.Add(pace.settling()), now, pace.settling()) {
 			ctl.balance.judge = balance.Judge{}
-			ctl.balance.say("the load is settling after plan "+p.ID, now)
+			ctl.balance.note(balance.Decision{Verdict: "the load is settling after plan " + p.ID, Until: p.Changed.Add(pace.settling())}, now)
 			return
 		}
 	}
 	v := ctl.View(st, set, placement.Mean, now)
+	v.Maintenance = openMaintenance(st)
 	var d balance.Decision
 	judge := ctl.balance.judge
 	plan := ctl.Screened(ctx, st, &ctl.balance.screening, v, func(v balance.View) *scheduler.Plan {
@@ -127,7 +133,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		d = ctl.balance.judge.Look(v)
 		return d.Plan
 	})
-	ctl.balance.say(d.Verdict, now)
+	ctl.balance.note(d, now)
 	if plan == nil || len(plan.Moves) == 0 {
 		ctl.withdraw(ctx, st, now)
 		return
@@ -152,6 +158,17 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	}}); err != nil {
 		slog.Warn("rebalancing plan not stored", "err", err)
 	}
+}
+
+// openMaintenance names a job that is evacuating or restoring nodes; empty if there is none.
+func openMaintenance(st *store.State) string {
+	for r := range st.Rollings().Where(func(r *cluster.Rolling) bool { return r.State.Open() }) {
+		return "rolling/" + r.ID
+	}
+	for m := range st.Maintenance().Where(func(m *cluster.Maintenance) bool { return m.State.Open() }) {
+		return "maintenance/" + m.ID
+	}
+	return ""
 }
 
 // withdraw takes back a recommendation whose cause has passed.

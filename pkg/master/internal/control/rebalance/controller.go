@@ -5,6 +5,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/load"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
@@ -36,4 +37,4 @@ type Controller struct {
 }
 
 // Assessment is the result of the last check of the balance, and its time.
-func (ctl *Controller) Assessment() (string, time.Time) { return ctl.balance.said() }
+func (ctl *Controller) Assessment() (balance.Decision, time.Time) { return ctl.balance.said() }

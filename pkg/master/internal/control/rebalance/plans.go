@@ -70,6 +70,10 @@ func (ctl *Controller) execute(ctx context.Context, id string, now time.Time) (w
 		was = p
 		was.Steps = slices.Clone(p.Steps)
 		changed := settle(&p, tx.Migrations())
+		if job, _ := tx.State().Rollings().Get(p.Rolling); p.Rolling != "" && p.State == cluster.PlanRunning && !job.State.Open() {
+			Finish(&p, cluster.PlanStopped, "job rolling/"+p.Rolling+" has ended", now)
+			changed = true
+		}
 		if p.State == cluster.PlanRunning {
 			begun, again := ctl.begin(tx, &p, now)
 			changed, wake = changed || begun, again
@@ -162,7 +166,7 @@ func (ctl *Controller) begin(tx *placement.Txn, p *cluster.Plan, now time.Time) 
 		if busy[s.From] >= perNode || busy[s.To] >= perNode {
 			return changed, wake // the order is part of the plan: what comes later may need the room that this one makes
 		}
-		id, err := ctl.beginStep(tx, p.ID, *s, now)
+		id, err := ctl.beginStep(tx, p, *s, now)
 		if err != nil {
 			if rpcerr.Retryable(err) && moving > 0 {
 				return changed, now.Add(fitRetry) // what is under way may make room
@@ -177,7 +181,7 @@ func (ctl *Controller) begin(tx *placement.Txn, p *cluster.Plan, now time.Time) 
 }
 
 // beginStep checks that a step still holds, and opens its migration.
-func (ctl *Controller) beginStep(tx *placement.Txn, plan string, s cluster.PlanStep, now time.Time) (id string, err error) {
+func (ctl *Controller) beginStep(tx *placement.Txn, p *cluster.Plan, s cluster.PlanStep, now time.Time) (id string, err error) {
 	c, ok := tx.Containers().Get(s.CTID)
 	switch {
 	case !ok:
@@ -187,7 +191,10 @@ func (ctl *Controller) beginStep(tx *placement.Txn, plan string, s cluster.PlanS
 	case c.Spec.NoRebalance:
 		return "", errors.New("it has --rebalance no now")
 	}
-	r := migration.Request{Target: s.To, Plan: plan, Priority: cluster.PriorityRebalance, Job: "plan/" + plan}
+	r := migration.Request{Target: s.To, Plan: p.ID, Priority: cluster.PriorityRebalance, Job: "plan/" + p.ID}
+	if p.Rolling != "" {
+		r.Job = "rolling/" + p.Rolling
+	}
 	if _, err := ctl.Mover.Check(tx, c, r, now); err != nil {
 		return "", err
 	}

@@ -1,0 +1,14 @@
+package main
+
+import (
+	"testing"
+	"time"
+)
+
+func TestMillis(t *testing.T) {
+	for d, want := range map[time.Duration]string{1234567: "1.2 ms", 12340 * time.Millisecond: "12.3s", 386797600 * time.Microsecond: "6m27s"} {
+		if got := millis(d); got != want {
+			t.Errorf("%v: %q, want %q", d, got, want)
+		}
+	}
+}
