@@ -23,7 +23,10 @@ type overlay struct {
 
 	mu    sync.Mutex
 	gates map[*machine]*gate
-	made  int // connections
+	made  int    // connections
+	unfit string // the machine that cannot be the gateway
+
+	evacuateFor time.Duration // at a shutdown, for agents that start from now on
 }
 
 // gate is a gateway that is set up on a machine.
@@ -239,7 +242,15 @@ func (e *overlayEngine) CountConnections(cluster.NetworkDef) (kept, broken int, 
 }
 
 // CheckGateway implements [node.GatewayHost].
-func (*overlayEngine) CheckGateway(cluster.NetworkDef) error { return nil }
+func (e *overlayEngine) CheckGateway(cluster.NetworkDef) error {
+	o := e.m.w.overlay
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.unfit == e.m.name {
+		return errors.New("its LAN is gone")
+	}
+	return nil
+}
 
 // KeepGatewayRules implements [node.GatewayHost].
 func (*overlayEngine) KeepGatewayRules(context.Context) error { return nil }

@@ -4,8 +4,11 @@ package sim
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -171,6 +174,34 @@ func TestGatewayIsReplaced(t *testing.T) {
 		o.answers("n2", 0)
 		o.carried()
 	})
+	withGateway(t, "when its host can no longer serve it", 3, 3, func(o operator) {
+		o.overlay.mu.Lock()
+		o.overlay.unfit = "n1"
+		o.overlay.mu.Unlock()
+		o.replaced(12 * time.Second)
+		o.carried()
+		o.do("wait 5s")
+		o.refusal("its LAN is gone")(nil, o.client.setGateway("n1", false))
+	})
+	withGateway(t, "without its connections, which is an error", 3, 3, func(o operator) {
+		o.do("cut n1 n2")
+		if err := o.client.setGateway("n2", false); err == nil || !strings.Contains(err.Error(), "its connections have not") {
+			o.t.Fatal(err)
+		}
+		o.answers("n2", time.Second)
+	})
+	withGateway(t, "by the one that the nodes know, if the records are older", 3, 3, func(o operator) {
+		o.do("power-off n1 n2 n3")
+		later := o.network()
+		later.GatewayNode, later.Role.Epoch, later.Role.Since, later.Role.Witnesses = "n3", 50, 50, []string{"n1", "n2"}
+		raw, err := json.Marshal(map[string]any{"network": later})
+		o.ok(err)
+		for _, m := range o.machines {
+			o.ok(os.WriteFile(filepath.Join(m.dir, "vz/lib/gateways", fmt.Sprint(later.ID, ".json")), raw, 0o600))
+		}
+		o.do("wait 2s; boot n1 n2 n3; wait 10s")
+		o.answers("n3", 30*time.Second)
+	})
 }
 
 func TestGatewayOutlastsItsLease(t *testing.T) {
@@ -226,6 +257,13 @@ func TestMaintenanceMovesTheGateway(t *testing.T) {
 			o.carried()
 		})
 	}
+	withGateway(t, "at the shutdown of a host without containers", 3, 3, func(o operator) {
+		o.overlay.evacuateFor = time.Minute
+		o.do("crash n1 1s; wait 5s; shut-down n1")
+		o.equal("node", o.node("n1").Maintenance.State, cluster.NodeDrained)
+		o.answers("n2", time.Second)
+		o.carried()
+	})
 	withGateway(t, "a drained node is no witness", 3, 2, func(o operator) {
 		o.succeeds(o.evacuate("n2", nil))
 		o.do("power-off n2; halt")

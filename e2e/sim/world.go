@@ -228,7 +228,7 @@ func (w *World) boot(m *machine) {
 		cfg.Guard = guardClient{e}
 	}
 	if w.overlay != nil {
-		cfg.Runtime, cfg.HostShutdown = &overlayEngine{engine: e}, m.shuttingDown
+		cfg.Runtime, cfg.HostShutdown, cfg.EvacuateDeadline = &overlayEngine{engine: e}, m.shuttingDown, w.overlay.evacuateFor
 	}
 	a, err := node.New(cfg)
 	w.must(err)

@@ -22,7 +22,7 @@ func Unfit(def cluster.NetworkDef, n cluster.Node) string {
 		return "it is in maintenance"
 	case n.Info.Net.Gateways.Leaving != "":
 		return "its agent is ending"
-	case len(n.Info.Net.Networks) == 0 || len(def.NATAddresses) > 0 && !fenced(n):
+	case len(n.Info.Net.Networks) == 0 && def.GatewayNode != "" || len(def.NATAddresses) > 0 && !fenced(n):
 		return "its agent is too old"
 	}
 	return broken(def, n)
