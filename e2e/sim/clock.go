@@ -18,8 +18,9 @@ func (w *World) setClock(host string, d time.Duration) {
 	w.clocks[host] = d
 }
 
-// moment is how a time.Time is written into a record.
-var moment = regexp.MustCompile(`"\d{4}-\d\d-\d\dT[0-9:.]+Z"`)
+// moment is how a time.Time is written into a record. The end of a node's certificate is matched with what precedes it, and so stays:
+// no master's clock has set it, and the leader would write the node's record again and again.
+var moment = regexp.MustCompile(`("authority":"[^"]*","expires":)?"\d{4}-\d\d-\d\dT[0-9:.]+Z"`)
 
 // stamped is t as host's wall clock would have it.
 func (w *World) stamped(host string, t store.Txn) store.Txn {
