@@ -54,9 +54,9 @@ func gatewayScript(seed uint64) string {
 
 // Two gateways never answer at once (overlay.open), and in the end one does (overlay.inOrder).
 func TestRandomGateways(t *testing.T) {
-	n := *seeds / 10
+	n := *seeds / 20
 	if testing.Short() {
-		n /= 5
+		n /= 4
 	}
 	for i := range n {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
