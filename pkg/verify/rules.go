@@ -78,19 +78,16 @@ func misplaced(c *cluster.Container, n *cluster.Node) (out []Broken) {
 	}
 	if why := unfit(c, n); why != "" && n.State.Reporting() {
 		add("node-unfit", fmt.Sprintf("its node %s cannot run it: %s", n.Name, why), "that on the node")
-		out[len(out)-1].Passing = true // a node reports a new network a moment later
 	}
 	return out
 }
 
+// unfit leaves the network to the finding cut-off.
 func unfit(c *cluster.Container, n *cluster.Node) string {
 	if name := c.Spec.Storage; name != "" && n.Info.StorageID(name) == "" {
 		return "it does not reach the storage " + name
 	}
-	if why := c.Spec.UnsupportedBy(n.Info.Features); why != "" {
-		return why
-	}
-	return n.Info.CannotConnect(c.Spec.Net)
+	return c.Spec.UnsupportedBy(n.Info.Features)
 }
 
 func pool(name string) string {
