@@ -98,8 +98,8 @@ type Host struct {
 	Rate    string   `json:"rate,omitempty"` // as given to Rate; empty: no limit
 	Disk    Disk     `json:"disk,omitzero"`  // of a node; the /vz of other hosts is a directory of the machine
 	// Docker: it boots with the firewall that Docker leaves, which drops forwarded and bridged packets.
-	Docker bool `json:"docker,omitempty"`
-	Web     string   `json:"web,omitempty"`  // the machine's address that leads to its web page
+	Docker bool   `json:"docker,omitempty"`
+	Web    string `json:"web,omitempty"` // the machine's address that leads to its web page
 	// Pid and PidStart name the keeper as the machine sees it; Pid 0: powered off.
 	Pid      int    `json:"pid,omitempty"`
 	PidStart uint64 `json:"pid_start,omitempty"`

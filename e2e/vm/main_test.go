@@ -44,18 +44,22 @@ func TestMain(m *testing.M) {
 	if !*enabled || os.Getenv(netnsEnv) != "" {
 		os.Exit(m.Run())
 	}
-	lanes := [][]string{nil}
+	rounds := [][][]string{{nil}}
 	if !testing.Short() && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == "" {
-		// A lab mostly keeps one core busy, so two run at a time.
-		const half = "TestKernelUpgrade|TestPackages|TestConversion"
-		lanes = [][]string{{"-test.run", half}, {"-test.skip", half}}
+		// A lab mostly keeps one core busy, so two run at a time. Masters in VMs need both cores, or their handshakes time out.
+		const half, alone = "TestSystemdGuest|TestKernelUpgrade", "TestPackages|TestConversion"
+		rounds = [][][]string{{{"-test.run", half}, {"-test.skip", half + "|" + alone}}, {{"-test.run", alone}}}
 	}
-	var g errgroup.Group
-	for _, args := range lanes {
-		g.Go(func() error { return rerun(args) })
+	var failure error
+	for _, lanes := range rounds {
+		var g errgroup.Group
+		for _, args := range lanes {
+			g.Go(func() error { return rerun(args) })
+		}
+		failure = cmp.Or(failure, g.Wait())
 	}
-	if err := g.Wait(); err != nil {
-		fmt.Fprintln(os.Stderr, "VM lab:", err)
+	if failure != nil {
+		fmt.Fprintln(os.Stderr, "VM lab:", failure)
 		os.Exit(1)
 	}
 }
