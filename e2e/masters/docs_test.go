@@ -2,9 +2,11 @@ package masters
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -100,21 +102,17 @@ func runDoc(ctx context.Context, c *harness.Cluster, cmd docCommand) (string, er
 	return string(out), err
 }
 
-// stopMaster stops a host's master; one that has ended by itself is stopped.
+// stopMaster stops a host's master. A removed one ends by itself, before the signal or after it.
 func stopMaster(c *harness.Cluster, host string) error {
+	killed := c.Lab.Kill(host, lab.RoleMaster, syscall.SIGTERM)
 	st, err := c.Lab.Status()
 	if err != nil {
 		return err
 	}
 	for _, h := range st.Hosts {
-		if h.Name != host {
-			continue
-		}
-		for _, p := range h.Processes {
-			if p.Role == lab.RoleMaster && p.Running {
-				return c.Lab.Kill(host, lab.RoleMaster, syscall.SIGTERM)
-			}
+		if h.Name == host && slices.ContainsFunc(h.Processes, func(p lab.Process) bool { return p.Role == lab.RoleMaster && !p.Running }) {
+			return nil
 		}
 	}
-	return nil
+	return errors.Join(errors.New("its master has not ended"), killed)
 }
