@@ -28,6 +28,8 @@ type loseDoc struct {
 	Fits     bool              `json:"fits"`
 	Placed   int               `json:"placed"` // containers of those nodes that find a place
 	Homeless []scheduler.Stuck `json:"homeless"`
+	// MakeRoom are the migrations of other containers that this takes.
+	MakeRoom []simulatedMove `json:"make_room,omitempty"`
 }
 
 func (a *app) capacityCommand() *cobra.Command {
@@ -37,26 +39,21 @@ func (a *app) capacityCommand() *cobra.Command {
 		Use:   "capacity [--cpus N] [--ram SIZE] [--diskspace SIZE] | --lose NODE[,NODE...]",
 		Short: "how many more containers fit, or whether all still fit without a node",
 		Long: `tell how many more containers of one kind fit and what runs out first, or with --lose whether the containers of a node would find room on the
-others if it were gone (exit code 4: not all). Rules of placement count; nothing is changed.`,
+others if it were gone (exit code 4: not all). It plans as 'evacuate' does, but containers count as started anew, so they need no
+target that takes them live. Nothing is changed.`,
 		Example: "  vzctl-cluster capacity --ram 1G --cpus 1\n  vzctl-cluster capacity --lose n2",
 		Args:    operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if len(lose) > 0 {
-				if len(s.fields) > 0 {
+				if len(s.fields) > 0 || s.spec.Storage != "" {
 					return hinted(cmd, "--lose is about the containers that there are: it goes with no parameter")
 				}
 				return a.lose(cmd.Context(), lose)
 			}
-			s.spec.Template = "any"
-			spec := s.spec.WithDefaults()
-			if err := spec.Validate(); err != nil {
-				return usage(err)
-			}
-			return a.capacity(cmd.Context(), spec)
+			return a.capacity(cmd.Context(), &s)
 		}),
 	}
-	s.registerSize(cmd.Flags())
-	s.registerRules(cmd.Flags())
+	s.registerPlacement(cmd.Flags())
 	cmd.Flags().StringSliceVar(&lose, "lose", nil, "what if these `NODE,...` were gone")
 	a.completeNodeFlag(cmd, "lose")
 	return cmd
@@ -71,12 +68,16 @@ func (a *app) model(ctx context.Context) (scheduler.Snapshot, error) {
 	return textfmt.Read(bytes.NewReader(text))
 }
 
-func (a *app) capacity(ctx context.Context, spec cluster.Spec) error {
+func (a *app) capacity(ctx context.Context, s *specFlags) error {
+	spec, err := s.hypothetical()
+	if err != nil {
+		return err
+	}
 	snap, err := a.model(ctx)
 	if err != nil {
 		return err
 	}
-	room := scheduler.Capacity(scheduler.NewModel(snap), scheduler.Request{Need: spec.Resources, Rules: spec.Rules}, 0)
+	room := scheduler.Capacity(scheduler.NewModel(snap), s.request(spec, snap.Defaults), 0)
 	d := capacityDoc{room.Count, spec.Resources, room.Limits.String()}
 	return a.result(d, "%d more containers with %s CPUs, %s of memory and %s of disk fit; then: %s", d.Count,
 		cli.FormatThousandths(spec.Resources.CPUMilli), cli.HumanSize(spec.Resources.MemoryBytes), cli.HumanSize(spec.Resources.DiskBytes), d.Limits)
@@ -93,13 +94,24 @@ func (a *app) lose(ctx context.Context, nodes []string) error {
 		}
 	}
 	plan := scheduler.Lose(scheduler.NewModel(snap), nodes)
-	d := loseDoc{Nodes: nodes, Fits: true, Placed: len(plan.Moves), Homeless: []scheduler.Stuck{}}
+	d := loseDoc{Nodes: nodes, Fits: true, Homeless: []scheduler.Stuck{}}
+	for _, mv := range plan.Moves {
+		if mv.RoomFor == "" {
+			d.Placed++
+		} else {
+			d.MakeRoom = append(d.MakeRoom, simulated(mv))
+		}
+	}
 	for _, s := range plan.Stuck {
-		if slices.Contains(nodes, s.Node) {
+		if slices.Contains(nodes, s.Node) && !scheduler.IsReservation(s.Container) {
 			d.Fits, d.Homeless = false, append(d.Homeless, s)
 		}
 	}
 	names := strings.Join(nodes, ", ")
+	if d.Fits && len(d.MakeRoom) > 0 {
+		return a.result(d, "without %s everything still fits: its %d containers find room on the other nodes once %d more have moved; an evacuation makes those moves, a failover does not",
+			names, d.Placed, len(d.MakeRoom))
+	}
 	if d.Fits {
 		return a.result(d, "without %s everything still fits: its %d containers find room on the other nodes", names, d.Placed)
 	}

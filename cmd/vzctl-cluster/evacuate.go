@@ -16,7 +16,8 @@ func (a *app) evacuateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "evacuate NODE[,NODE...]",
 		Short: "empty nodes for maintenance",
-		Long: `cordon nodes and move all their containers away, running ones live. Nothing is restarted or stopped unless --fallback says so.
+		Long: `cordon nodes and move all their containers away, running ones live. Other containers are moved if that makes the room.
+Nothing is restarted or stopped unless --fallback says so, and no placement rule is broken unless --relax does.
 The masters run the job; Ctrl-C only detaches. A node that 'node list' shows as drained is safe to power off, and stays
 drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was moved or stopped; 8: some were.`,
 		Example: "  vzctl-cluster evacuate n1 --plan\n  vzctl-cluster evacuate --apply 7\n  vzctl-cluster evacuate n1,n2 --fallback build=restart -m 'new kernel'",

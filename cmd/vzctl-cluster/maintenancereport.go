@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -17,7 +18,7 @@ func (a *app) printMaintenance(d maintenanceDoc) error {
 	}
 	planned := d.State == cluster.JobPlanned
 	if len(d.Moves) > 0 {
-		if err := cli.Render(a.out, moveColumns(planned), d.Moves, true); err != nil {
+		if err := cli.Render(a.out, moveColumns(planned, d.Moves), d.Moves, true); err != nil {
 			return err
 		}
 	}
@@ -29,7 +30,7 @@ func (a *app) printMaintenance(d maintenanceDoc) error {
 	return err
 }
 
-func moveColumns(planned bool) []cli.Column[cluster.PlannedMove] {
+func moveColumns(planned bool, moves []cluster.PlannedMove) []cli.Column[cluster.PlannedMove] {
 	type move = cluster.PlannedMove
 	prefix, cost := "", func(mv move) cluster.MoveCost { return mv.Actual }
 	if planned {
@@ -49,6 +50,9 @@ func moveColumns(planned bool) []cli.Column[cluster.PlannedMove] {
 		{Title: "MODE", Value: func(mv move) any { return cmp.Or(moveMode(mv), when(planned, string(mv.State))) }},
 		{Title: prefix + "BYTES", Right: true, Value: func(mv move) any { return when(cost(mv).Bytes > 0, cli.HumanSize(cost(mv).Bytes)) }},
 		{Title: prefix + "DOWNTIME", Right: true, Value: func(mv move) any { return moveDowntime(mv, cost(mv)) }},
+	}
+	if planned && slices.ContainsFunc(moves, func(mv move) bool { return mv.Stage > 0 }) {
+		cols = slices.Insert(cols, 0, cli.Column[move]{Title: "STAGE", Right: true, Value: func(mv move) any { return when(mv.To != "", fmt.Sprint(mv.Stage+1)) }})
 	}
 	if !planned {
 		cols = append(cols, cli.Column[move]{Title: "RESULT", Value: func(mv move) any { return string(mv.State) }})
@@ -76,6 +80,7 @@ func planFooter(d maintenanceDoc) []string {
 		bytes += mv.Estimate.Bytes
 	}
 	out := []string{fmt.Sprintf("%d of %d containers planned, %s before compression; nothing was moved", d.Count(cluster.MovePending), len(d.Moves), cli.HumanSize(bytes))}
+	out = append(out, relaxedFooter(d)...)
 	for _, s := range d.Starts {
 		out = append(out, "container "+s.CTID+" would be started")
 	}
@@ -85,11 +90,26 @@ func planFooter(d maintenanceDoc) []string {
 	return out
 }
 
+// relaxedFooter counts the containers of an evacuation that break a rule, or will.
+func relaxedFooter(d maintenanceDoc) []string {
+	n := 0
+	for _, mv := range d.Moves {
+		if len(mv.Relaxed) > 0 && (mv.Committed || mv.State.Open()) {
+			n++
+		}
+	}
+	if n == 0 || d.Kind != cluster.Evacuation {
+		return nil
+	}
+	return []string{fmt.Sprintf("%d container(s) break a placement rule until 'restore'", n)}
+}
+
 func resultFooter(d maintenanceDoc) (out []string) {
 	if len(d.Moves) > 0 && !d.Started.IsZero() {
 		out = append(out, fmt.Sprintf("%d moved, %d fell back, %d failed, %d left in %v", d.Count(cluster.MoveDone), d.Count(cluster.MoveFellBack),
 			d.Count(cluster.MoveFailed), d.Count(cluster.MoveLeft), d.Changed.Sub(d.Started).Round(100*time.Millisecond)))
 	}
+	out = append(out, relaxedFooter(d)...)
 	for _, s := range d.Starts {
 		if s.State == cluster.JobDone {
 			out = append(out, "container "+s.CTID+" was started")

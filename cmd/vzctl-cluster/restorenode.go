@@ -15,6 +15,7 @@ func (a *app) restoreNodeCommand() *cobra.Command {
 		Use:   "restore NODE",
 		Short: "return an evacuated node to service",
 		Long: `uncordon an evacuated node, move containers to it, and start those that the evacuation has stopped.
+In every mode the containers return that break a rule which the evacuation has relaxed.
 Exit code 8: the node is in service, but some containers did not return; the command can be repeated.`,
 		Example: "  vzctl-cluster restore n1 --to-origin",
 		Args:    operands("NODE"),
@@ -34,9 +35,9 @@ Exit code 8: the node is in service, but some containers did not return; the com
 		ValidArgsFunction: a.completeNode,
 	}
 	f := cmd.Flags()
-	f.Bool(cluster.RestoreToOrigin, false, "bring back the containers that were evacuated (the default)")
+	f.Bool(cluster.RestoreToOrigin, false, "bring back the containers that were evacuated, and those that made room (the default)")
 	f.Bool(cluster.RestoreRebalance, false, "bring the containers that even out the load best")
-	f.Bool(cluster.RestoreSkip, false, "move nothing")
+	f.Bool(cluster.RestoreSkip, false, "move nothing else")
 	cmd.MarkFlagsMutuallyExclusive(modes...)
 	req.Options = maintenanceFlags(f, cluster.FallbackLeave)
 	registerMaintenanceActions(f)

@@ -34,6 +34,9 @@ type simulation struct {
 	spec               specFlags
 	count              uint64
 	pack               bool
+	noMakeRoom         bool
+	relax              []cluster.RuleKind
+	defaults           scheduler.Defaults // of the file
 }
 
 // simulatedDoc is a plan as JSON. Names and scores are what Ganeti's hbal has, so that plans can be compared.
@@ -49,6 +52,11 @@ type simulatedMove struct {
 	From     string  `json:"from"`
 	To       string  `json:"to"`
 	Score    float64 `json:"score"` // after this step
+	RoomFor  string  `json:"room_for,omitempty"`
+}
+
+func simulated(mv scheduler.Move) simulatedMove {
+	return simulatedMove{mv.Container, mv.From, mv.To, mv.After.Score(), mv.RoomFor}
 }
 
 // placeDoc is where containers would go.
@@ -98,19 +106,20 @@ With --format ganeti the file is in the text format of Ganeti's htools, and scor
 		Args:  operands(),
 		RunE:  runE(func(*cobra.Command, []string) error { return s.place() }),
 	}
-	s.spec.registerSize(place.Flags())
-	s.spec.registerRules(place.Flags())
+	s.spec.registerPlacement(place.Flags())
 	s.count = 1
 	place.Flags().Var(&param{typ: "N", text: "1", set: func(v string) (err error) { s.count, err = cli.ParseCount(v); return err }}, "count", "so many of them")
 	place.Flags().BoolVar(&s.pack, "pack", false, "fill nodes one after the other instead of evenly")
-	cmd.AddCommand(place, rebalance, &cobra.Command{
+	evacuate := &cobra.Command{
 		Use:   "evacuate NODE[,NODE...]",
 		Short: "where the containers of a node would go; nothing else moves but what has to make room",
 		Args:  operands("NODE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			return s.plan(cmd.Context(), strings.Split(args[0], ","))
 		}),
-	})
+	}
+	latitudeFlags(evacuate.Flags(), &s.noMakeRoom, func(k cluster.RuleKind) { s.relax = append(s.relax, k) })
+	cmd.AddCommand(place, rebalance, evacuate)
 	return cmd
 }
 
@@ -170,6 +179,7 @@ func (s *simulation) model() (*scheduler.Model, error) {
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "%s: %v", s.file, err)
 	}
+	s.defaults = snap.Defaults
 	return scheduler.NewModelFor(snap, profile), nil
 }
 
@@ -204,6 +214,7 @@ func (s *simulation) plan(ctx context.Context, only []string) error {
 	}
 	var p *scheduler.Plan
 	if only != nil {
+		o.NoMakeRoom, o.MoveGroups, o.Relax = s.noMakeRoom, true, s.relax
 		p = scheduler.Evacuate(m, slices.Concat(only, s.evacuate), o)
 	} else {
 		m.Drain(s.evacuate...)
@@ -212,7 +223,7 @@ func (s *simulation) plan(ctx context.Context, only []string) error {
 	if s.a.json {
 		d := simulatedDoc{Initial: p.Before.Score(), Final: p.After.Score(), Moves: make([]simulatedMove, len(p.Moves)), Stuck: p.Stuck}
 		for i, mv := range p.Moves {
-			d.Moves[i] = simulatedMove{mv.Container, mv.From, mv.To, mv.After.Score()}
+			d.Moves[i] = simulated(mv)
 		}
 		return s.a.document(d)
 	}
@@ -237,17 +248,16 @@ func (s *simulation) place() error {
 	if s.count < 1 || s.count > 1e6 {
 		return cli.Errorf(cli.Usage, "--count %d: want 1 to 1000000", s.count)
 	}
-	s.spec.spec.Template = "any" // of no importance here, but a spec without one is none
-	spec := s.spec.spec.WithDefaults()
-	if err := spec.Validate(); err != nil {
-		return usage(err)
+	spec, err := s.spec.hypothetical()
+	if err != nil {
+		return err
 	}
 	m, err := s.model()
 	if err != nil {
 		return err
 	}
 	m.Drain(s.evacuate...)
-	r := scheduler.Request{Need: spec.Resources, Rules: spec.Rules}
+	r := s.spec.request(spec, s.defaults)
 	if s.pack {
 		r.Policy = scheduler.Pack
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -262,7 +263,16 @@ func (m *machine) remove(ctid string, epoch cluster.Epoch, all bool) error {
 
 // Usage implements [node.Runtime].
 func (e *engine) Usage(context.Context, string) (cluster.Usage, error) {
-	return cluster.Usage{MemoryBytes: 1}, nil
+	e.m.mu.Lock()
+	defer e.m.mu.Unlock()
+	return cluster.Usage{MemoryBytes: 1, DiskBytes: e.m.diskUsed}, nil
+}
+
+// DiskFree implements [node.DiskMeter].
+func (e *engine) DiskFree() (uint64, error) {
+	e.m.mu.Lock()
+	defer e.m.mu.Unlock()
+	return cmp.Or(e.m.diskFree, 64<<30), nil
 }
 
 // Exec implements [node.Runtime].
@@ -279,6 +289,11 @@ func (e *engine) Info(context.Context) (cluster.NodeInfo, error) {
 	}
 	if e.m.w.storage != nil {
 		info.Storage = []cluster.Storage{{Name: storageName, ID: "5t0"}}
+	}
+	e.m.mu.Lock()
+	defer e.m.mu.Unlock()
+	if e.m.alter != nil {
+		e.m.alter(&info)
 	}
 	return info, nil
 }

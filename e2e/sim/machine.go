@@ -35,6 +35,10 @@ type machine struct {
 	guard  *guard
 
 	shutsDown bool // why its agent was last told to end
+
+	alter    func(*cluster.NodeInfo) // makes it unlike the others
+	diskUsed uint64                  // bytes, by each of its containers
+	diskFree uint64                  // bytes; 0: plenty
 }
 
 // record is what a host knows durably of a copy.

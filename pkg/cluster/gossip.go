@@ -42,6 +42,8 @@ type HostNow struct {
 	Drift time.Duration `json:"drift"`
 	// Keyring is the generation of the gossip keys that the agent has stored and uses; 0: none.
 	Keyring uint64 `json:"keyring"`
+	// DiskFree is how many bytes are free where it keeps roots, at least 1; 0: not reported.
+	DiskFree uint64 `json:"disk_free,omitempty"`
 }
 
 // KeyringID is the id of the one [Keyring].

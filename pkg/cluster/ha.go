@@ -84,7 +84,8 @@ type HAContainer struct {
 	Storage  string   `json:"storage"`
 	Others   []string `json:"others"` // nodes that could take it over now
 	Last     Failover `json:"last,omitzero"`
-	Problem  string   `json:"problem,omitempty"` // why it would not be started elsewhere now
+	Problem  string   `json:"problem,omitempty"`   // why it would not be started elsewhere now
+	NoTarget string   `json:"no_target,omitempty"` // why Others is empty
 }
 
 // validateHA checks what a spec says of storage and high availability.

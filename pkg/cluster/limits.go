@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"math/big"
 	"slices"
@@ -84,37 +85,23 @@ func checkIOPrio(p Param, s *Spec) error {
 var mastersOnly = []string{FieldFallback, FieldDescription, FieldNoRebalance}
 
 // NeedsNewAgent returns the flag of a parameter that an agent before [Format4] would ignore; empty if there is none.
-func (s Spec) NeedsNewAgent() string { return s.ignoredBy(0) }
+func (s Spec) NeedsNewAgent() string { return cmp.Or(s.newParameters()...) }
 
-// ignoredBy returns the flag of a parameter that an agent of this format would ignore. Agents before [Format4] report no format, and
-// know all parameters before it.
-func (s Spec) ignoredBy(format int) string {
+// newParameters returns the flags of the parameters that are set, and that some released agent would ignore.
+func (s Spec) newParameters() (flags []string) {
 	for _, p := range params {
-		if p.Format <= max(format, Format3) || slices.Contains(mastersOnly, p.Field) {
+		if p.Format < Format4 || slices.Contains(mastersOnly, p.Field) {
 			continue
 		}
 		if p.Format == Format4 && strings.HasPrefix(p.Field, "net.") { // NodeNet covers those
 			continue
 		}
 		if p.IsSet(&s) {
-			return p.Flag
+			flags = append(flags, p.Flag)
 		}
 	}
-	return ""
+	return flags
 }
 
-// UnsupportedBy tells why a node cannot run a container with this spec; empty if it can.
-func (s Spec) UnsupportedBy(f Features) string {
-	if flag := s.ignoredBy(f.Format); flag != "" {
-		return "its agent is too old for --" + flag
-	}
-	if s.Layout == LayoutImage && f.NoImage != "" {
-		return "it cannot hold images: " + f.NoImage
-	}
-	if want, ok := parseCPUs(s.CPUMask); ok {
-		if have, known := parseCPUs(f.CPUs); known && want.AndNot(want, have).Sign() != 0 {
-			return "it has only the CPUs " + f.CPUs
-		}
-	}
-	return ""
-}
+// UnsupportedBy tells why a node cannot apply this spec, its networks aside; empty if it can. See [Requirements.UnmetBy].
+func (s Spec) UnsupportedBy(f Features) string { return s.Requirements().unsupportedBy(f) }

@@ -67,6 +67,9 @@ type MaintenanceOptions struct {
 	Deadline     time.Duration       `json:"deadline,omitempty"` // from the start
 	KeepSessions bool                `json:"keep_sessions,omitempty"`
 	Reason       string              `json:"reason,omitempty"`
+	// NoMakeRoom forbids moves of other containers, and Relax names the rules that the job may break. Since [Format5].
+	NoMakeRoom bool       `json:"no_make_room,omitempty"`
+	Relax      []RuleKind `json:"relax,omitempty"`
 }
 
 // Validate returns an [InvalidError] for the first bad option.
@@ -87,6 +90,11 @@ func (o MaintenanceOptions) Validate() error {
 	}
 	for _, f := range o.Overrides {
 		if err := f.Validate(); err != nil {
+			return err
+		}
+	}
+	for _, k := range o.Relax {
+		if err := k.Validate(); err != nil {
 			return err
 		}
 	}
@@ -195,6 +203,12 @@ type PlannedMove struct {
 	Reason   string    `json:"reason,omitempty"`
 	// Displaced: an earlier evacuation brought it to From, so From is not its origin.
 	Displaced bool `json:"displaced,omitempty"`
+	// Stage: it starts when all moves of lower stages have ended. Since [Format5], like the next two.
+	Stage int `json:"stage,omitempty"`
+	// RoomFor is set if the container is not one of the job's own: it makes room for that CTID or goes with it, or returns from having done so.
+	RoomFor string `json:"room_for,omitempty"`
+	// Relaxed are the rules that it breaks on its target. The list is replaced, never changed.
+	Relaxed []RuleKind `json:"relaxed,omitempty"`
 
 	Estimate MoveCost `json:"estimate,omitzero"`
 	Actual   MoveCost `json:"actual,omitzero"`

@@ -50,28 +50,13 @@ func (h HostNet) Clone() HostNet {
 
 // CannotConnect says in a short phrase why the node cannot give a container with these parameters a working network; empty if it can,
 // or if its agent does not say.
-func (n NodeInfo) CannotConnect(net Network) string {
-	for _, name := range net.Needs() {
-		switch {
-		case n.Net.Has(name):
-		case name == DefaultNetwork:
-			return "agent too old for these network parameters"
-		default:
-			return "no network " + name
-		}
-	}
-	why := n.Net.Host.cannotAttach(net.Name, net.Bridge, net.Addresses)
-	for _, f := range net.Interfaces {
-		why = cmp.Or(why, n.Net.Host.cannotAttach(f.Network, "", f.Addresses))
-	}
-	return why
-}
+func (n NodeInfo) CannotConnect(net Network) string { return net.requirements().unconnectedBy(n.Net) }
 
 // cannotAttach judges one interface: in a created network, or else on a bridge, or else on the default one.
-func (h HostNet) cannotAttach(network, bridge string, addresses []string) string {
+func (h HostNet) cannotAttach(network, bridge string, ipv6 bool) string {
 	switch {
 	case network != "":
-		return reasonFor(h.Blocked, network, addresses)
+		return reasonFor(h.Blocked, network, ipv6)
 	case h.DefaultBridge == "":
 		return ""
 	case bridge == "" && h.DefaultBridge == NoBridge:
@@ -81,7 +66,7 @@ func (h HostNet) cannotAttach(network, bridge string, addresses []string) string
 	if !slices.Contains(h.Bridges, bridge) && (len(h.Bridges) < MaxBridges || bridge == h.DefaultBridge) {
 		return "no bridge " + bridge
 	}
-	return reasonFor(h.Unusable, bridge, addresses)
+	return reasonFor(h.Unusable, bridge, ipv6)
 }
 
 // ipv6Key ends the key of a reason that holds only for containers with an IPv6 address.
@@ -95,8 +80,8 @@ func FamilyKey(name string, ip netip.Addr) string {
 	return name
 }
 
-func reasonFor(reasons map[string]string, name string, addresses []string) string {
-	if len(reasons) > 0 && slices.ContainsFunc(addresses, func(a string) bool { return a == AddressAuto6 || AddrOf(a).Is6() }) {
+func reasonFor(reasons map[string]string, name string, ipv6 bool) string {
+	if ipv6 {
 		return cmp.Or(reasons[name], reasons[name+ipv6Key])
 	}
 	return reasons[name]
@@ -107,7 +92,7 @@ func reasonFor(reasons map[string]string, name string, addresses []string) strin
 func (h HostNet) Problems() []string {
 	all := slices.AppendSeq(slices.Collect(maps.Values(h.Blocked)), maps.Values(h.NoRouting))
 	if h.DefaultBridge != NoBridge {
-		all = append(all, h.cannotAttach("", "", nil))
+		all = append(all, h.cannotAttach("", "", false))
 	}
 	slices.Sort(all)
 	return slices.DeleteFunc(slices.Compact(all), func(why string) bool { return why == "" })

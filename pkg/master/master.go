@@ -86,7 +86,7 @@ func New(cfg Config, log Log, members Members, lis net.Listener, opts ...Option)
 		return nil, err
 	}
 	m.api, err = api.New(api.Config{ID: cfg.ID, Advertise: cfg.Advertise, Identity: cfg.Identity, Seal: cfg.Seal, Audit: cfg.Audit,
-		Leases: cfg.Leases, CPUOvercommit: cfg.CPUOvercommit, Events: m.events}, log, m.store, m.peers, m.pki)
+		Leases: cfg.Leases, Events: m.events}, log, m.store, m.peers, m.pki)
 	if err != nil {
 		return nil, err
 	}

@@ -76,19 +76,19 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 // newTerm builds the components that the API calls into.
 func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error)) (*api.Term, *reconcile.Runner) {
 	cfg := m.cfg
-	t := &api.Term{Context: ctx, Number: number, Since: time.Now(), Allocator: placement.New(m.store, cfg.CPUOvercommit)}
+	t := &api.Term{Context: ctx, Number: number, Since: time.Now()}
 	t.Hub = session.NewHub(ctx, session.Config{Term: number, Leases: cfg.Leases, LoadWindow: cfg.LoadWindow,
 		GossipSetup: m.peers.GossipSetup, NotLeading: m.api.NotLeading}, m.store)
+	t.Allocator = placement.New(m.store, t.Registry, cfg.CPUOvercommit)
 	runner := &reconcile.Runner{Store: m.store, Registry: t.Registry, Allocator: t.Allocator, Resign: resign}
 	t.Provision = provision.New(ctx, t.Allocator, t.Registry.Held, cfg.Leases.Period)
 	t.Queue = &migration.Queue{Term: number, Timeouts: cfg.Timeouts, Downtime: cfg.Downtime,
 		Usage: func(c cluster.Container) *cluster.Usage { return t.Registry.Of(c.Node).UsageOf(c) }}
 	t.Rebalance = &rebalance.Controller{State: m.store.View, Changed: t.Registry.Changed, Commit: runner.Commit, Mover: t.Queue,
 		Blockers: m.peers.Conns.Blockers,
-		Meter:    &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, CPUOvercommit: cfg.CPUOvercommit}
-	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers,
-		SurveyGateway: m.peers.Conns.SurveyGateway}
-	t.Maintenance.Balance = t.Rebalance
+		Meter:    &t.Meter, Measured: t.Allocator.Measure, Since: t.Since, LoadWindow: cfg.LoadWindow, Snapshot: t.Allocator.Snapshot}
+	t.Maintenance = &maintenance.Controller{Context: ctx, Self: cfg.ID, Preview: t.Allocator.Preview, Balance: t.Rebalance,
+		Mover: t.Queue, Masters: m.peers, Usage: t.Queue.Usage, Blockers: m.peers.Conns.Blockers, SurveyGateway: m.peers.Conns.SurveyGateway}
 	return t, runner
 }
 

@@ -472,9 +472,8 @@ func (t *Target) endTree() {
 // rootLimits are what the stream may write here: what was reserved, and a tenth more for the other file system's way of keeping it.
 func (t *Target) rootLimits() rootsync.Limits {
 	spec := t.attempt.Container.Spec
-	disk := spec.Limits().DiskBytes
 	l := rootsync.Limits{
-		Bytes: disk + disk/10, Inodes: max(fstree.MaxEntries, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
+		Bytes: spec.TransferLimit(), Inodes: max(fstree.MaxEntries, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
 		Uncached: t.dropsCache(), Privileged: spec.Privileged,
 	}
 	if base := t.attempt.Container.IDBase; base != 0 {

@@ -82,9 +82,10 @@ type Agent struct {
 
 	gateways *gateways // nil: the runtime cannot be one
 
-	guide  *identity.Guide // to the masters
-	gossip *member.List    // nil: it takes no part
-	drift  atomic.Int64    // of the wall clock, from the leader's: a time.Duration
+	guide    *identity.Guide // to the masters
+	gossip   *member.List    // nil: it takes no part
+	drift    atomic.Int64    // of the wall clock, from the leader's: a time.Duration
+	diskFree atomic.Uint64
 
 	tasks *errgroup.Group
 	ctx   context.Context // of Run

@@ -25,6 +25,7 @@ func (a *Agent) look(ctx context.Context) error {
 			return ctx.Err()
 		case <-t.C:
 			a.measureHost()
+			a.measureDisk()
 		case <-exits:
 			ended = true
 		}

@@ -15,24 +15,6 @@ func Balance(m *Model, o Options) *Plan {
 	return s.solve()
 }
 
-// Evacuate plans how the named nodes become empty, as if they were draining. Nothing else moves but what has to make room. Stuck says what
-// stays, and why.
-func Evacuate(m *Model, nodes []string, o Options) *Plan { return evacuate(m.Clone(), nodes, o) }
-
-func evacuate(m *Model, nodes []string, o Options) *Plan {
-	var out []int32
-	for _, name := range nodes {
-		if i, ok := m.nodeIndex[name]; ok {
-			m.drain(i)
-			out = append(out, m.here[i]...)
-		}
-	}
-	slices.Sort(out)
-	s := newSearch(m, o)
-	s.all = slices.DeleteFunc(s.all, func(i int32) bool { _, ok := slices.BinarySearch(out, i); return !ok })
-	return s.solve()
-}
-
 // prices says what it costs, in score, to have each container elsewhere: what a move must gain at least, and its migration's cost over the
 // time that the gain lasts. Under a budget the score of a profile with Sum is all that counts, as in Ganeti.
 func (s *search) prices() []float64 {
@@ -117,6 +99,8 @@ func (s *search) plan(steps []step) *Plan {
 	return p
 }
 
+const budgetSpent = "the plan's budget is spent"
+
 // stuck lists what is still on nodes that are to be emptied.
 func (s *search) stuck(at []int32) []Stuck {
 	var out []Stuck
@@ -126,7 +110,7 @@ func (s *search) stuck(at []int32) []Stuck {
 			continue
 		}
 		c := s.m.cts[i]
-		why := c.Fixed
+		why := cmp.Or(s.refused[c.ID], c.Fixed)
 		if why == "" && s.flags[n]&nodeLive == 0 {
 			why = "its node is " + cmp.Or(string(s.m.nodes[n].State), "unknown")
 		}
@@ -140,10 +124,9 @@ func (s *search) stuck(at []int32) []Stuck {
 					}
 				}
 			}
-			q := end.query(Request{Need: c.Need, Load: c.Load, Rules: c.Rules, ID: c.ID})
-			q.sel = s.sel[i] // with the nodes that it avoids
+			q := end.moving(int32(i), n, false)
 			if why = end.explain(&q).String(); end.choose(&q) >= 0 {
-				why = "the plan's budget is spent"
+				why = budgetSpent
 			}
 		}
 		out = append(out, Stuck{Container: c.ID, Node: s.m.nodes[n].Name, Why: why})

@@ -1,10 +1,5 @@
 package scheduler
 
-import (
-	"slices"
-	"strings"
-)
-
 // Room says how many more containers of one kind fit.
 type Room struct {
 	Count int `json:"count"`
@@ -32,30 +27,4 @@ func Capacity(m *Model, r Request, most int) Room {
 	}
 	out.Limits = m.explain(&q)
 	return out
-}
-
-// Lose tells whether everything still fits when the named nodes are gone: their containers, running or not, are started on the others, and
-// nothing moves but what has to make room. Stuck says what finds no place.
-func Lose(m *Model, nodes []string) *Plan {
-	m = m.Clone()
-	for _, name := range nodes {
-		n, ok := m.nodeIndex[name]
-		if !ok {
-			continue
-		}
-		for _, i := range m.here[n] {
-			if !strings.Contains(m.cts[i].ID, "@") { // not what a migration reserves
-				m.cts[i].Fixed = ""
-			}
-		}
-		// What is started anew runs on any host.
-		row := slices.Clone(m.platOK[m.plat[n]])
-		for p := range row {
-			row[p] = true
-		}
-		m.platOK = append(m.platOK, row)
-		m.plat[n] = int32(len(m.platOK) - 1)
-		m.flags[n] |= nodeLive
-	}
-	return evacuate(m, nodes, Options{})
 }

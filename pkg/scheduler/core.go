@@ -81,8 +81,12 @@ type core struct {
 	flags  []uint8
 	plat   []int32
 	platOK [][]bool   // can a container go live from this platform to that one
+	coldOK [][]bool   // and cold
 	bad    [][]uint8  // selector -> node -> the reason why its rules refuse the node, 0: they don't
 	domain [][]uint32 // key -> node -> domain
+
+	diskFree []int64 // by node: [Node.DiskFree], or the largest number
+	shared   []bool  // by selector: the root is on shared storage
 
 	// by container
 	at     []int32 // its node; -1: none
@@ -188,7 +192,7 @@ func (c *core) fits(i, to int32) bool {
 
 // allowed is fits without the room.
 func (c *core) allowed(i, to int32) bool {
-	return c.flags[to]&nodeOpen != 0 && c.bad[c.sel[i]][to] == 0 && c.platOK[c.plat[c.at[i]]][c.plat[to]] &&
+	return c.flags[to]&nodeOpen != 0 && c.bad[c.sel[i]][to] == 0 && c.compatible(c.at[i], to, false) && c.lands(c.sel[i], c.need[i][2], to) &&
 		(len(c.member[i]) == 0 || c.rules(c.member[i], c.at[i], to) == 0)
 }
 

@@ -21,11 +21,11 @@ const (
 	refusedReturn
 	refusedNoStorage
 	refusedOtherStorage
-	refusedNoNetwork
+	refusedUnmet
 )
 
 func (r reason) String() string {
-	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago", "no storage", "another storage", "no network"}[r]
+	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago", "no storage", "another storage", "it cannot run there"}[r]
 }
 
 // Candidate is a node that would do.
@@ -117,11 +117,15 @@ func (m *Model) verdict(q *query, n int32) verdict {
 		v.why, v.permanent = why.String(), why != refusedReturn
 		if why == refusedNoStorage || why == refusedOtherStorage {
 			v.why += " " + m.storage[q.sel].Name
-		} else if why == refusedNoNetwork {
-			v.why = noNetwork(node.missingNetwork(m.networks[q.sel]))
+		} else if why == refusedUnmet {
+			v.why = node.unmet(m.requires[q.sel])
 		}
-	case q.from >= 0 && !q.Cold && !m.platOK[m.plat[q.from]][m.plat[n]]:
+	case q.from >= 0 && q.Cold && !m.compatible(q.from, n, true):
+		v.why, v.permanent = "incompatible architecture or agent", true
+	case q.from >= 0 && !m.compatible(q.from, n, q.Cold):
 		v.why, v.permanent = "incompatible CPU, kernel or CRIU", true
+	case q.from >= 0 && !m.lands(q.sel, q.need[2], n):
+		v.why = "only " + sizeText(node.DiskFree) + " free on its disk"
 	default:
 		v.why = m.rules(q.member, q.from, n).String()
 	}

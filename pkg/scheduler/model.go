@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -33,7 +34,7 @@ type Model struct {
 	checks   [][]cluster.Constraint
 	avoid    [][]string
 	storage  []storageRule
-	networks [][]string
+	requires []cluster.Requirements
 	groupIDs map[string]int32
 	keyIDs   map[string]int32
 	keys     []string
@@ -60,7 +61,7 @@ func NewModelFor(s Snapshot, p Profile) *Model {
 	}
 	m.groups, m.pairs = make([]group, 1), make([]int64, 1) // 0 is no group
 	m.key("")
-	m.selectorOf(cluster.Rules{}, nil, storageRule{}, nil)
+	m.selectorOf(cluster.Rules{}, nil, storageRule{}, cluster.Requirements{})
 	for _, n := range s.Nodes {
 		m.SetNode(n)
 	}
@@ -105,7 +106,8 @@ func (m *Model) Clone() *Model {
 	}
 	c.selector, c.groupIDs, c.keyIDs, c.platIDs, c.sizeIDs = maps.Clone(m.selector), maps.Clone(m.groupIDs), maps.Clone(m.keyIDs), maps.Clone(m.platIDs), maps.Clone(m.sizeIDs)
 	c.pools, c.checks, c.avoid, c.keys, c.plats = slices.Clone(m.pools), slices.Clone(m.checks), slices.Clone(m.avoid), slices.Clone(m.keys), slices.Clone(m.plats)
-	c.storage, c.networks = slices.Clone(m.storage), slices.Clone(m.networks)
+	c.storage, c.requires = slices.Clone(m.storage), slices.Clone(m.requires)
+	c.coldOK, c.diskFree, c.shared = clone2(m.coldOK), slices.Clone(m.diskFree), slices.Clone(m.shared)
 	c.values = make([]map[string]uint32, len(m.values))
 	for i, v := range m.values {
 		c.values[i] = maps.Clone(v)
@@ -178,6 +180,7 @@ func (m *Model) SetNode(n Node) {
 	}
 	m.size[i] = m.sizeOf(inv)
 	m.plat[i] = m.platform(n.Features)
+	m.SetDiskFree(n.Name, n.DiskFree)
 	for s := range m.bad {
 		m.bad[s][i] = m.mismatch(int32(s), &n)
 	}
@@ -193,6 +196,13 @@ func (m *Model) SetNode(n Node) {
 	}
 	delete(m.absent, n.Name)
 	m.touch(i)
+}
+
+// SetDiskFree replaces [Node.DiskFree] of a node, which changes too often for [Model.SetNode].
+func (m *Model) SetDiskFree(node string, bytes uint64) {
+	if i, ok := m.nodeIndex[node]; ok {
+		m.nodes[i].DiskFree, m.diskFree[i] = bytes, int64(min(cmp.Or(bytes, math.MaxInt64), math.MaxInt64))
+	}
 }
 
 // Drain closes the named nodes, and their containers are to leave. Names that it doesn't know it ignores.
@@ -236,7 +246,7 @@ func (m *Model) newNode(name string) int32 {
 		i = int32(len(m.nodes))
 		m.nodes, m.gone, m.version, m.here = append(m.nodes, Node{}), append(m.gone, false), append(m.version, 0), append(m.here, nil)
 		m.load, m.size, m.free, m.limit = append(m.load, vec{}), append(m.size, 0), append(m.free, room{}), append(m.limit, room{})
-		m.flags, m.plat = append(m.flags, 0), append(m.plat, 0)
+		m.flags, m.plat, m.diskFree = append(m.flags, 0), append(m.plat, 0), append(m.diskFree, 0)
 		for s := range m.bad {
 			m.bad[s] = append(m.bad[s], 0)
 		}
@@ -284,16 +294,24 @@ func (m *Model) SetContainer(c Container) {
 		m.amount[i][d] = dim.amount(&c)
 	}
 	m.need[i], m.sel[i], m.member[i] = roomOf(c.Need, maxNeed), 0, nil
-	if !c.Rules.IsZero() || len(c.Avoid) > 0 || c.Storage != "" || len(c.Networks) > 0 {
+	if requires := withNetworks(c.Requires, c.Networks); !c.Rules.IsZero() || len(c.Avoid) > 0 || c.Storage != "" || !requires.IsZero() {
 		// Where it is it may stay: that is no debt.
 		avoid := slices.DeleteFunc(slices.Clone(c.Avoid), func(n string) bool { return n == c.Node })
-		m.sel[i], m.member[i] = m.selectorOf(c.Rules, avoid, m.storageRuleOf(c), c.Networks), m.groupsOf(c.Rules)
+		m.sel[i], m.member[i] = m.selectorOf(c.Rules, avoid, m.storageRuleOf(c), requires), m.groupsOf(c.Rules)
 	}
 	if n, ok := m.nodeIndex[c.Node]; ok {
 		m.settle(i, n)
 	} else {
 		m.absent[c.Node] = append(m.absent[c.Node], i)
 	}
+}
+
+// Container returns what is known of a container.
+func (m *Model) Container(id string) (Container, bool) {
+	if i, ok := m.ctIndex[id]; ok {
+		return m.cts[i], true
+	}
+	return Container{}, false
 }
 
 // RemoveContainer forgets a container.
@@ -340,11 +358,9 @@ func (m *Model) unsettle(i int32) {
 }
 
 // selectorOf gives equal pools, constraints and nodes to avoid one number, so that they are compared with a node once.
-func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule, networks []string) int32 {
+func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule, requires cluster.Requirements) int32 {
 	name := r.Pool + "\x00" + strings.Join(r.Constraints, "\x00") + "\x00\x00" + strings.Join(avoid, "\x00") + storage.key()
-	if len(networks) > 0 {
-		name += "\x02" + strings.Join(networks, "\x02")
-	}
+	name += requirementsKey(requires)
 	if s, ok := m.selector[name]; ok {
 		return s
 	}
@@ -359,7 +375,7 @@ func (m *Model) selectorOf(r cluster.Rules, avoid []string, storage storageRule,
 		checks = append(checks, c)
 	}
 	m.pools, m.checks, m.avoid = append(m.pools, r.Pool), append(m.checks, checks), append(m.avoid, avoid)
-	m.storage, m.networks = append(m.storage, storage), append(m.networks, networks)
+	m.storage, m.shared, m.requires = append(m.storage, storage), append(m.shared, storage.Name != ""), append(m.requires, requires)
 	bad := make([]uint8, len(m.nodes))
 	m.bad = append(m.bad, bad)
 	for n := range bad {
@@ -373,8 +389,8 @@ func (m *Model) mismatch(sel int32, n *Node) uint8 {
 	if why := m.storage[sel].refuses(n); why != 0 {
 		return uint8(why)
 	}
-	if n.missingNetwork(m.networks[sel]) != "" {
-		return uint8(refusedNoNetwork)
+	if n.unmet(m.requires[sel]) != "" {
+		return uint8(refusedUnmet)
 	}
 	if n.Labels[cluster.PoolLabel] != m.pools[sel] {
 		return uint8(refusedPool)
@@ -448,29 +464,4 @@ func (m *Model) sizeOf(inv vec) int32 {
 		m.sizes = append(m.sizes, inv)
 	}
 	return s
-}
-
-// platform gives equal hosts one number, so that they are compared once.
-func (m *Model) platform(f cluster.Features) int32 {
-	name := fmt.Sprint(f)
-	if p, ok := m.platIDs[name]; ok {
-		return p
-	}
-	p := int32(len(m.plats))
-	m.platIDs[name] = p
-	m.plats = append(m.plats, f)
-	unknown := fmt.Sprint(cluster.Features{})
-	fits := func(a, b cluster.Features) bool {
-		node := func(f cluster.Features) cluster.Node { return cluster.Node{Info: cluster.NodeInfo{Features: f}} }
-		return fmt.Sprint(a) == unknown && fmt.Sprint(b) == unknown || cluster.Incompatible(node(a), node(b)) == ""
-	}
-	for q := range m.platOK {
-		m.platOK[q] = append(m.platOK[q], fits(m.plats[q], f))
-	}
-	row := make([]bool, len(m.plats))
-	for q := range row {
-		row[q] = fits(f, m.plats[q])
-	}
-	m.platOK = append(m.platOK, row)
-	return p
 }

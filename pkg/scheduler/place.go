@@ -33,6 +33,8 @@ type Request struct {
 	Storage cluster.Storage
 	// Networks are those that the node must have.
 	Networks []string
+	// Requires is what else it needs of a host.
+	Requires cluster.Requirements
 	// Refuse names nodes that are out for a reason that only the caller knows, with that reason in one to four words.
 	Refuse map[string]string
 	Policy Policy
@@ -114,6 +116,18 @@ func (m *Model) Check(r Request, node string) error {
 	return &RefusedError{Node: node, Explanation: ex}
 }
 
+// Eligible returns the nodes that pass all filters for r, sorted.
+func (m *Model) Eligible(r Request) (nodes []string) {
+	q := m.query(r)
+	for n := range int32(len(m.nodes)) {
+		if m.takes(&q, n) {
+			nodes = append(nodes, m.nodes[n].Name)
+		}
+	}
+	slices.Sort(nodes)
+	return nodes
+}
+
 // query is a request in the model's numbers.
 type query struct {
 	Request
@@ -141,13 +155,8 @@ func (m *Model) query(r Request) query {
 	for d, dim := range m.prof.Dims {
 		q.amount[d] = dim.amount(&c)
 	}
-	if !r.Rules.IsZero() || r.Storage.Name != "" || len(r.Networks) > 0 {
-		q.sel, q.member = m.selectorOf(r.Rules, nil, storageRule{Storage: r.Storage}, r.Networks), m.groupsOf(r.Rules)
-		for _, g := range q.member {
-			if m.groups[g].kind == even {
-				q.even = append(q.even, g)
-			}
-		}
+	if requires := withNetworks(r.Requires, r.Networks); !r.Rules.IsZero() || r.Storage.Name != "" || !requires.IsZero() {
+		q.sel, q.member = m.selectorOf(r.Rules, nil, storageRule{Storage: r.Storage}, requires), m.groupsOf(r.Rules)
 	}
 	if i, ok := m.ctIndex[r.ID]; ok {
 		q.from = m.at[i]
@@ -160,8 +169,25 @@ func (m *Model) query(r Request) query {
 			q.refuse[i] = why
 		}
 	}
-	m.price(&q)
+	m.prepare(&q)
 	return q
+}
+
+// moving is the query for container i, which is on node from or has been lifted off it.
+func (m *Model) moving(i, from int32, cold bool) query {
+	q := query{Request: Request{Cold: cold}, need: m.need[i], amount: m.amount[i], sel: m.sel[i], member: m.member[i], from: from}
+	m.prepare(&q)
+	return q
+}
+
+// prepare makes a query ready for [Model.cost].
+func (m *Model) prepare(q *query) {
+	for _, g := range q.member {
+		if m.groups[g].kind == even {
+			q.even = append(q.even, g)
+		}
+	}
+	m.price(q)
 }
 
 // price prepares the cost of a node: the gain of the objective's spread to first order. With y = amount/full of the node and l its load,
@@ -314,6 +340,6 @@ func (m *Model) byCost(a, b *best) int {
 func (m *Model) takes(q *query, n int32) bool {
 	free := &m.free[n]
 	return m.flags[n]&nodeOpen != 0 && q.need[0] <= max(free[0], 0) && q.need[1] <= max(free[1], 0) && q.need[2] <= max(free[2], 0) && m.bad[q.sel][n] == 0 &&
-		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || q.Cold || m.platOK[m.plat[q.from]][m.plat[n]]) &&
+		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || m.compatible(q.from, n, q.Cold) && m.lands(q.sel, q.need[2], n)) &&
 		(len(q.member) == 0 || m.rules(q.member, q.from, n) == 0)
 }

@@ -19,9 +19,14 @@ type Options struct {
 	Elapsed func() float64
 	// Cost says what a migration costs, and how that compares with what the plan gains.
 	Cost CostModel
+
+	// The following are for [Evacuate]; see [Latitude].
+	NoMakeRoom bool
+	MoveGroups bool
+	Relax      []cluster.RuleKind
 }
 
-// Move is one step of a plan: a live migration.
+// Move is one step of a plan: a migration, which is live unless Cold says otherwise.
 type Move struct {
 	Container string `json:"container"`
 	Name      string `json:"name,omitempty"`
@@ -34,6 +39,9 @@ type Move struct {
 	Cost  Cost      `json:"cost"`
 	// Versions are those of the two nodes in the model that the plan was made on. See [Model.Version].
 	Versions [2]uint64 `json:"versions"`
+	Cold     bool      `json:"cold,omitempty"`
+	// RoomFor names the container for whose sake it moves.
+	RoomFor string `json:"room_for,omitempty"`
 }
 
 // Stuck is a container that should move and can't.
@@ -44,7 +52,8 @@ type Stuck struct {
 }
 
 // Plan is a list of migrations in an order that can be stopped anywhere: after each step no node is over capacity, no rule is newly
-// broken, and the objective is no worse than before it (see [Move] for the one exception). No container moves twice.
+// broken, and the objective is no worse than before it (see [Move] for the one exception, and [Options.MoveGroups] and
+// [Options.Relax]). No container moves twice.
 type Plan struct {
 	Profile string    `json:"profile"`
 	Before  Objective `json:"before"`

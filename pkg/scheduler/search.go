@@ -32,6 +32,7 @@ type search struct {
 	maxBytes int64
 	steps    []step // in order, if they are recorded
 	cut      bool
+	refused  map[string]string // by ID: why a container stays, if that is known already
 }
 
 func newSearch(m *Model, o Options) *search {
@@ -121,8 +122,28 @@ const heatWeight = 100
 // energy is what the search makes small beside the hard debt.
 func (s *search) energy(heat, spread float64) float64 { return heatWeight*heat + spread }
 
-// repair moves what must not stay where it is, each to its best node.
+// repair begins a search by moving what must not stay where it is. If single moves leave containers on nodes that are to be emptied,
+// [Relocate] plans for those.
 func (s *search) repair(among []int32) {
+	s.mend(among)
+	if !slices.ContainsFunc(among, func(i int32) bool { return s.flags[s.at[i]]&nodeLeave != 0 }) {
+		return
+	}
+	var goals []Goal
+	for i, n := range s.home {
+		if c := &s.m.cts[i]; n >= 0 && s.flags[n]&nodeLeave != 0 && s.flags[n]&nodeLive != 0 && c.Fixed == "" {
+			goals = append(goals, Goal{ID: c.ID, How: Live})
+		}
+	}
+	other := s.fresh()
+	other.follow(Relocate(s.m, goals, Latitude{MakeRoom: true, liveOnly: true}).Steps)
+	if other.mend(among); other.now.Debt < s.now.Debt-same {
+		*s = *other
+	}
+}
+
+// mend moves what must not stay where it is, each to its best node.
+func (s *search) mend(among []int32) {
 	var sick []int32
 	for _, i := range among {
 		if s.at[i] == s.home[i] && s.sick(i) {
@@ -139,8 +160,8 @@ func (s *search) repair(among []int32) {
 		return cmp.Or(cmp.Compare(lb, la), cmp.Compare(s.bulk(b), s.bulk(a)), cmp.Compare(a, b))
 	})
 	for _, i := range sick {
-		if s.affords(i) && s.sick(i) && !s.best(i) && s.flags[s.at[i]]&nodeLeave != 0 {
-			s.makeRoom(i)
+		if s.affords(i) && s.sick(i) {
+			s.best(i)
 		}
 	}
 }
@@ -196,64 +217,5 @@ func (s *search) best(i int32) bool {
 		return false
 	}
 	s.take(i, pick, value, "")
-	return true
-}
-
-// roomNodes is how many nodes are tried when room must be made.
-const roomNodes = 16
-
-// makeRoom lets another container go first, so that i finds a place.
-func (s *search) makeRoom(i int32) bool {
-	if s.moves+2 > s.maxMoves {
-		return false
-	}
-	type gap struct {
-		node int32
-		lack float64
-	}
-	var gaps []gap
-	for t := range s.load {
-		to, lack := int32(t), 0.0
-		for r := range s.free[t] {
-			lack = max(lack, float64(s.need[i][r]-s.free[t][r])/float64(max(s.limit[t][r], 1)))
-		}
-		if s.flags[t]&nodeOpen != 0 && s.bad[s.sel[i]][t] == 0 && s.platOK[s.plat[s.at[i]]][s.plat[t]] && s.rules(s.member[i], s.at[i], to) == 0 {
-			gaps = append(gaps, gap{to, lack})
-		}
-	}
-	slices.SortStableFunc(gaps, func(a, b gap) int {
-		return cmp.Compare(a.lack, b.lack)
-	})
-	var best struct {
-		j, u, t int32
-		energy  float64
-	}
-	best.j = -1
-	for _, g := range gaps[:min(len(gaps), roomNodes)] {
-		for _, j := range s.m.here[g.node] {
-			if s.at[j] != g.node || s.m.cts[j].Fixed != "" || s.bytes+s.need[i][1]+s.need[j][1] > s.maxBytes {
-				continue
-			}
-			enough := true
-			for r := range s.need[i] {
-				enough = enough && s.need[i][r] <= s.free[g.node][r]+s.need[j][r]
-			}
-			if !enough {
-				continue
-			}
-			for u := range s.load {
-				if u := int32(u); u != g.node && s.fits(j, u) {
-					if heat, spread := s.pair(j, u, i, g.node); best.j < 0 || s.energy(heat, spread) < best.energy {
-						best.j, best.u, best.t, best.energy = j, u, g.node, s.energy(heat, spread)
-					}
-				}
-			}
-		}
-	}
-	if best.j < 0 {
-		return false
-	}
-	s.take(best.j, best.u, s.valueAt(best.j, best.u), "makes room for "+s.m.cts[i].ID)
-	s.take(i, best.t, s.valueAt(i, best.t), "")
 	return true
 }

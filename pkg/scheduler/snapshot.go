@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -47,6 +48,9 @@ type Node struct {
 	Features cluster.Features  // compared before a container moves live
 	Storage  []cluster.Storage // the shared storages that it reaches
 	Networks []string          // the networks that it has
+	Host     cluster.HostNet   // its bridges, and what its firewall drops
+	NoTasks  bool              // its agent keeps no snapshots
+	DiskFree uint64            // bytes that are really free where it keeps roots; 0: not known
 
 	limit cluster.Resources // capacity with the CPU overcommit in it
 }
@@ -74,6 +78,13 @@ type Container struct {
 	// left them).
 	Fixed string
 	Avoid []string
+
+	Requires cluster.Requirements // beside Networks
+	DiskUsed uint64               // bytes of its node's disk; 0: not known
+	// Leaves says how it leaves a node that is evacuated; empty: live, unless it is Fixed.
+	Leaves Departure
+	// Yields: although it is Fixed, it may be moved as Leaves says to make room.
+	Yields bool
 }
 
 // Snapshot is the cluster at one moment.
@@ -81,6 +92,13 @@ type Snapshot struct {
 	Nodes         []Node
 	Containers    []Container
 	CPUOvercommit float64 // at least 1; 0: DefaultCPUOvercommit
+	Defaults      Defaults
+}
+
+// Defaults are what a new container gets unless it says otherwise.
+type Defaults struct {
+	Layout  cluster.Layout
+	Network string // empty: the nodes' default bridge
 }
 
 // NewSnapshot takes the cluster's records over. While a migration is open its reservation counts on the side that does not own the
@@ -119,13 +137,14 @@ func NewSnapshot(nodes []cluster.Node, containers []cluster.Container, migration
 // NodeOf takes a node's record over. Its load comes with [Snapshot.Measure].
 func NodeOf(n cluster.Node) Node {
 	return Node{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Labels: n.Labels, Capacity: n.Info.Capacity, Features: n.Info.Features, Storage: n.Info.Storage,
-		Networks: n.Info.Net.Networks,
-		Full:     Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}
+		Networks: n.Info.Net.Networks, Host: n.Info.Net.Host, NoTasks: !n.Info.Tasks,
+		Full: Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}
 }
 
 // ContainerOf takes a container's record over.
 func ContainerOf(c cluster.Container) Container {
-	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Resources, Rules: c.Spec.Rules, Storage: c.Spec.Storage, Networks: c.Spec.Net.Needs()}
+	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Resources, Rules: c.Spec.Rules, Storage: c.Spec.Storage, Requires: c.Requirements()}
+	out.Networks, out.Requires.Networks = out.Requires.Networks, nil
 	switch {
 	case c.Migration != "":
 		out.Fixed = "is migrating"
@@ -135,12 +154,30 @@ func ContainerOf(c cluster.Container) Container {
 		out.Fixed = "is being looked for"
 	case c.State != cluster.ContainerRunning || c.Want != cluster.WantRunning:
 		out.Fixed = "is not running"
+		out.Yields = c.State == cluster.ContainerStopped && c.Want == cluster.WantStopped && !c.Spec.NoRebalance && c.DiskBefore == nil
 	case c.Spec.FullSandbox:
 		out.Fixed = "cannot migrate live"
 	case c.Spec.NoRebalance:
 		out.Fixed = "has --rebalance no"
 	}
+	if leaves, why := DepartureOf(c, c.Spec.Fallback); leaves == Stays {
+		out.Fixed = cmp.Or(out.Fixed, why)
+	} else if leaves != out.departure() {
+		out.Leaves = leaves
+	}
+	out.Yields = out.Yields && out.Leaves != ""
 	return out
+}
+
+// Using adds how many bytes the files of the container, whose record is given, take. What it uses beyond its promise counts as promised.
+func (c Container) Using(record cluster.Container, bytes uint64) Container {
+	if c.Storage == "" {
+		c.DiskUsed, c.Need.DiskBytes = bytes, max(c.Need.DiskBytes, bytes)
+	}
+	if len(record.Outgrown(bytes)) > 0 {
+		c.Fixed, c.Leaves, c.Yields = "uses more than its --diskspace", "", false
+	}
+	return c
 }
 
 // ReservationsOf is what an open migration of c holds on the side that does not own c, as containers that can't be moved. c may be the

@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -23,8 +24,8 @@ func highAvailability(s *Snapshot, f found) {
 	for _, c := range s.HA.Containers {
 		if len(c.Others) == 0 {
 			f(cluster.Finding{Code: "ha-alone", Object: title(cluster.Container{CTID: c.CTID, Name: c.Name}),
-				Text: fmt.Sprintf("no node but %s can run it now: none that is online and not cordoned reaches the storage %s", c.Node, c.Storage),
-				Do:   fmt.Sprintf("bring such a node back ('vzctl-cluster node list'), or mount the storage on another one and start its vznode with --shared-storage %s=PATH", c.Storage)})
+				Text: fmt.Sprintf("no node but %s can run it now: %s", c.Node, cmp.Or(c.NoTarget, "none that is online and not cordoned reaches the storage "+c.Storage)),
+				Do:   fmt.Sprintf("make room on a node that reaches its storage, bring such a node back ('vzctl-cluster node list'), or start another one with --shared-storage %s=PATH", c.Storage)})
 		}
 	}
 }

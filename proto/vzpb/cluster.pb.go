@@ -5031,6 +5031,7 @@ func (x *ControlPlanRequest) GetAction() string {
 
 type DumpRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
+	Revision      uint32                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // of the keys that the client can read: see pkg/scheduler/textfmt
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5063,6 +5064,13 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
 	return file_cluster_proto_rawDescGZIP(), []int{93}
+}
+
+func (x *DumpRequest) GetRevision() uint32 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
 }
 
 type DumpResponse struct {
@@ -5628,10 +5636,11 @@ const file_cluster_proto_rawDesc = "" +
 	"\x12ControlPlanRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x16\n" +
-	"\x06action\x18\x03 \x01(\tR\x06action\"\r\n" +
-	"\vDumpRequest\"\"\n" +
+	"\x06action\x18\x03 \x01(\tR\x06action\")\n" +
+	"\vDumpRequest\x12\x1a\n" +
+	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xe6D\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xf5D\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5648,8 +5657,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"AddForward\x12\x18.vz.v1.AddForwardRequest\x1a\x16.vz.v1.ForwardResponse\"9\xea\xe0\x185\b\x030\x02:\anetworkB\bprotocolB\x04portB\tcontainerB\vtarget_port\x12Q\n" +
 	"\fListForwards\x12\x1a.vz.v1.ListForwardsRequest\x1a\x1b.vz.v1.ListForwardsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12m\n" +
-	"\rRemoveForward\x12\x1b.vz.v1.RemoveForwardRequest\x1a\x1c.vz.v1.RemoveForwardResponse\"!\xea\xe0\x18\x1d\b\x030\x02:\anetworkB\bprotocolB\x04port\x12\x87\x01\n" +
-	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"G\xea\xe0\x18C\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\x0eoptions.reason\x12u\n" +
+	"\rRemoveForward\x12\x1b.vz.v1.RemoveForwardRequest\x1a\x1c.vz.v1.RemoveForwardResponse\"!\xea\xe0\x18\x1d\b\x030\x02:\anetworkB\bprotocolB\x04port\x12\x96\x01\n" +
+	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"V\xea\xe0\x18R\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\roptions.relaxB\x0eoptions.reason\x12u\n" +
 	"\vRestoreNode\x12\x19.vz.v1.RestoreNodeRequest\x1a\x1a.vz.v1.MaintenanceResponse\"/\xea\xe0\x18+\b\x020\x02:\x04nodeB\x04modeB\adry_runB\x10options.fallback\x12T\n" +
 	"\x0eGetMaintenance\x12\x1c.vz.v1.GetMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
 	"\x12ControlMaintenance\x12 .vz.v1.ControlMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nodeB\x02idB\x06action\x12\x8e\x01\n" +

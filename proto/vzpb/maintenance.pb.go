@@ -102,6 +102,8 @@ type MaintenanceOptions struct {
 	DeadlineNs    int64                  `protobuf:"varint,6,opt,name=deadline_ns,json=deadlineNs,proto3" json:"deadline_ns,omitempty"`       // from the start
 	KeepSessions  bool                   `protobuf:"varint,7,opt,name=keep_sessions,json=keepSessions,proto3" json:"keep_sessions,omitempty"` // an open exec or enter session is a blocker and is not closed
 	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
+	NoMakeRoom    bool                   `protobuf:"varint,9,opt,name=no_make_room,json=noMakeRoom,proto3" json:"no_make_room,omitempty"` // no other container is moved
+	Relax         []string               `protobuf:"bytes,10,rep,name=relax,proto3" json:"relax,omitempty"`                               // rules that the job may break: anti-affinity, affinity, constraint
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -190,6 +192,20 @@ func (x *MaintenanceOptions) GetReason() string {
 		return x.Reason
 	}
 	return ""
+}
+
+func (x *MaintenanceOptions) GetNoMakeRoom() bool {
+	if x != nil {
+		return x.NoMakeRoom
+	}
+	return false
+}
+
+func (x *MaintenanceOptions) GetRelax() []string {
+	if x != nil {
+		return x.Relax
+	}
+	return nil
 }
 
 type EvacuateRequest struct {
@@ -816,7 +832,7 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +
 	"\bfallback\x18\x03 \x01(\tR\bfallback\x12\x1f\n" +
 	"\vdeadline_ns\x18\x04 \x01(\x03R\n" +
-	"deadlineNs\"\xf2\x02\n" +
+	"deadlineNs\"\xaa\x03\n" +
 	"\x12MaintenanceOptions\x12\x1a\n" +
 	"\bfallback\x18\x01 \x01(\tR\bfallback\x12F\n" +
 	"\toverrides\x18\x02 \x03(\v2(.vz.v1.MaintenanceOptions.OverridesEntryR\toverrides\x12&\n" +
@@ -826,7 +842,11 @@ const file_maintenance_proto_rawDesc = "" +
 	"\vdeadline_ns\x18\x06 \x01(\x03R\n" +
 	"deadlineNs\x12#\n" +
 	"\rkeep_sessions\x18\a \x01(\bR\fkeepSessions\x12\x16\n" +
-	"\x06reason\x18\b \x01(\tR\x06reason\x1a<\n" +
+	"\x06reason\x18\b \x01(\tR\x06reason\x12 \n" +
+	"\fno_make_room\x18\t \x01(\bR\n" +
+	"noMakeRoom\x12\x14\n" +
+	"\x05relax\x18\n" +
+	" \x03(\tR\x05relax\x1a<\n" +
 	"\x0eOverridesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x01\n" +

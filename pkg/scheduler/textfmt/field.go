@@ -2,7 +2,9 @@ package textfmt
 
 import (
 	"fmt"
+	"maps"
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -100,6 +102,26 @@ func size[T any](key string, at func(*T) *uint64) field[T] {
 func list[T any](key string, at func(*T) *[]string) field[T] {
 	return field[T]{key, func(t *T) []string { return *at(t) }, func(t *T, s string) error {
 		*at(t) = append(*at(t), s)
+		return nil
+	}}
+}
+
+// pairs is a map, written as the same key with NAME=VALUE for each entry.
+func pairs[T any](key string, at func(*T) *map[string]string) field[T] {
+	return field[T]{key, func(t *T) (out []string) {
+		for _, k := range slices.Sorted(maps.Keys(*at(t))) {
+			out = append(out, k+"="+(*at(t))[k])
+		}
+		return out
+	}, func(t *T, s string) error {
+		k, v, ok := strings.Cut(s, "=")
+		if !ok {
+			return fmt.Errorf("%q: want %s=KEY=VALUE", s, key)
+		}
+		if *at(t) == nil {
+			*at(t) = map[string]string{}
+		}
+		(*at(t))[k] = v
 		return nil
 	}}
 }

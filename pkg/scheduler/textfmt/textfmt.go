@@ -16,7 +16,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -67,23 +66,7 @@ var nodeFields = slices.Concat(
 	load("full.", func(n *node) *scheduler.Load { return &n.Full }),
 	[]field[node]{
 		float("speed", func(n *node) *float64 { return &n.Speed }),
-		{"label", func(n *node) []string {
-			var out []string
-			for _, k := range slices.Sorted(maps.Keys(n.Labels)) {
-				out = append(out, k+"="+n.Labels[k])
-			}
-			return out
-		}, func(n *node, s string) error {
-			k, v, ok := strings.Cut(s, "=")
-			if !ok {
-				return fmt.Errorf("%q: want label=KEY=VALUE", s)
-			}
-			if n.Labels == nil {
-				n.Labels = map[string]string{}
-			}
-			n.Labels[k] = v
-			return nil
-		}},
+		pairs("label", func(n *node) *map[string]string { return &n.Labels }),
 		{"storage", func(n *node) (out []string) {
 			for _, s := range n.Storage {
 				out = append(out, s.Name+"="+s.ID)
@@ -155,8 +138,11 @@ var platformFields = []field[features]{
 }
 
 // Write writes s.
-func Write(w io.Writer, s scheduler.Snapshot) error {
-	out := bufio.NewWriter(w)
+func Write(w io.Writer, s scheduler.Snapshot) error { return WriteRevision(w, s, Revision) }
+
+// WriteRevision writes s for a reader that knows only the keys of that [Revision].
+func WriteRevision(w io.Writer, s scheduler.Snapshot, revision int) error {
+	keys, out := keysOf(revision), bufio.NewWriter(w)
 	fmt.Fprintf(out, "%s\novercommit %s\n", header, strconv.FormatFloat(cmp.Or(s.CPUOvercommit, scheduler.DefaultCPUOvercommit), 'g', -1, 64))
 	nodes, containers := slices.Clone(s.Nodes), slices.Clone(s.Containers)
 	slices.SortStableFunc(nodes, func(a, b scheduler.Node) int { return strings.Compare(a.Name, b.Name) })
@@ -164,13 +150,16 @@ func Write(w io.Writer, s scheduler.Snapshot) error {
 		return cmp.Or(cmp.Compare(len(a.ID), len(b.ID)), strings.Compare(a.ID, b.ID))
 	})
 
-	// Hosts are alike: what they can do is written once.
 	var b strings.Builder
+	if write(&b, keys.defaults, &s.Defaults); b.Len() > 0 {
+		fmt.Fprintf(out, "defaults%s\n", b.String())
+	}
+	// Hosts are alike: what they can do is written once.
 	platforms := map[string]string{"": ""}
 	names := make([]string, len(nodes))
 	for i := range nodes {
 		b.Reset()
-		write(&b, platformFields, &nodes[i].Features)
+		write(&b, keys.platform, &nodes[i].Features)
 		name, ok := platforms[b.String()]
 		if !ok {
 			name = strconv.Itoa(len(platforms))
@@ -181,12 +170,12 @@ func Write(w io.Writer, s scheduler.Snapshot) error {
 	}
 	for i, n := range nodes {
 		b.Reset()
-		write(&b, nodeFields, &node{n, names[i]})
+		write(&b, keys.node, &node{n, names[i]})
 		fmt.Fprintf(out, "node %s%s\n", quote(n.Name), b.String())
 	}
 	for i := range containers {
 		b.Reset()
-		write(&b, containerFields, &containers[i])
+		write(&b, keys.container, &containers[i])
 		fmt.Fprintf(out, "container %s%s\n", quote(containers[i].ID), b.String())
 	}
 	if err := out.Flush(); err != nil {
@@ -197,7 +186,7 @@ func Write(w io.Writer, s scheduler.Snapshot) error {
 
 // Read reads what Write wrote. The error names the line.
 func Read(r io.Reader) (scheduler.Snapshot, error) {
-	d := decoder{platforms: map[string]features{"": {}}, seen: map[string]bool{}}
+	d := decoder{keys: keysOf(Revision), platforms: map[string]features{"": {}}, seen: map[string]bool{}}
 	in := bufio.NewScanner(r)
 	in.Buffer(nil, 1<<20)
 	for n := 1; in.Scan(); n++ {
@@ -220,6 +209,7 @@ func Read(r io.Reader) (scheduler.Snapshot, error) {
 
 type decoder struct {
 	s         scheduler.Snapshot
+	keys      keys
 	started   bool
 	platforms map[string]features
 	seen      map[string]bool
@@ -249,14 +239,16 @@ func (d *decoder) line(w []string) error {
 		}
 		d.s.CPUOvercommit = v
 		return nil
+	case "defaults":
+		return read(w[1:], d.keys.defaults, &d.s.Defaults)
 	case "platform":
 		var f features
-		err := read(w[2:], platformFields, &f)
+		err := read(w[2:], d.keys.platform, &f)
 		d.platforms[w[1]] = f
 		return err
 	case "node":
 		n := node{Node: scheduler.Node{Name: w[1]}}
-		if err := read(w[2:], nodeFields, &n); err != nil {
+		if err := read(w[2:], d.keys.node, &n); err != nil {
 			return err
 		}
 		f, ok := d.platforms[n.platform]
@@ -268,9 +260,9 @@ func (d *decoder) line(w []string) error {
 		return nil
 	case "container":
 		c := container{ID: w[1]}
-		err := read(w[2:], containerFields, &c)
+		err := read(w[2:], d.keys.container, &c)
 		d.s.Containers = append(d.s.Containers, c)
 		return err
 	}
-	return fmt.Errorf("%q is neither overcommit, platform, node nor container", w[0])
+	return fmt.Errorf("%q is neither overcommit, defaults, platform, node nor container", w[0])
 }

@@ -35,10 +35,13 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	} else if err != nil {
 		found = cluster.Blockers{{Code: "unchecked", Reason: status.Convert(unreachable(n, err)).Message(), Remedy: "try again", Transient: true}}
 	}
-	if r.To != "" && c.Migration == "" {
+	if c.Migration == "" {
 		refused, err := s.checkTarget(ctx, c, r.To)
 		if err != nil {
 			return nil, err
+		}
+		if r.To == "" && len(found) > 0 { // the agent's findings may be the same in other words
+			refused = slices.DeleteFunc(refused, func(b cluster.Blocker) bool { return b.Code == blockerTarget })
 		}
 		found = append(found, refused...)
 	}
@@ -46,15 +49,21 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	return &vzpb.CheckContainerResponse{Json: raw}, err
 }
 
-// checkTarget makes the checks of Migrate, in a transaction that is never committed.
+const blockerTarget = "target"
+
+// checkTarget makes the checks of Migrate, in a transaction that is never committed. Without a target it reports only what rules out all
+// other nodes for good.
 func (s *Server) checkTarget(ctx context.Context, c cluster.Container, to string) (found cluster.Blockers, err error) {
 	request := &vzpb.MigrateRequest{OpKey: rand.Text(), Name: c.CTID, To: to, DryRun: true}
 	_, _, _, err = s.reserve(ctx, "Migrate", request, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
-		if _, ok := tx.Nodes().Get(to); !ok {
+		if _, ok := tx.Nodes().Get(to); !ok && to != "" {
 			return "", rpcerr.UnknownNode(to)
 		}
-		if _, err := t.Queue.Check(tx, c, migration.Request{Target: to}, now); err != nil {
-			found = cluster.Blockers{{Code: "target", Reason: rpcerr.Message(err), Remedy: "correct that, or choose another node", Transient: rpcerr.Retryable(err)}}
+		if found = t.Allocator.Outgrown(c); len(found) > 0 || to == "" && tx.State().Nodes().Len() < 2 {
+			return "", record.ErrDryRun
+		}
+		if _, err := t.Queue.Check(tx, c, migration.Request{Target: to}, now); err != nil && (to != "" || !rpcerr.Retryable(err)) {
+			found = cluster.Blockers{{Code: blockerTarget, Reason: rpcerr.Message(err), Remedy: "correct that, or choose another node", Transient: rpcerr.Retryable(err)}}
 		}
 		return "", record.ErrDryRun
 	})

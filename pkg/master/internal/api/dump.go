@@ -15,7 +15,7 @@ import (
 const dumpChunk = 256 << 10
 
 // Dump implements the Cluster service.
-func (s *Server) Dump(_ *vzpb.DumpRequest, stream grpc.ServerStreamingServer[vzpb.DumpResponse]) error {
+func (s *Server) Dump(r *vzpb.DumpRequest, stream grpc.ServerStreamingServer[vzpb.DumpResponse]) error {
 	t := s.term.Load()
 	if t == nil {
 		return rpcerr.NoLeader("it was lost just now")
@@ -25,7 +25,7 @@ func (s *Server) Dump(_ *vzpb.DumpRequest, stream grpc.ServerStreamingServer[vzp
 		return err
 	}
 	w := bufio.NewWriterSize(dumpWriter{stream}, dumpChunk)
-	if err := textfmt.Write(w, placement.Snapshot(st, t.Meter.Snapshot(), placement.P95, s.cfg.CPUOvercommit)); err != nil {
+	if err := textfmt.WriteRevision(w, t.Allocator.Snapshot(st, t.Meter.Snapshot(), placement.P95), int(r.Revision)); err != nil {
 		return rpcerr.ToStatus(err)
 	}
 	return rpcerr.ToStatus(w.Flush())

@@ -7,8 +7,10 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -50,14 +52,30 @@ func (s *Server) SetHA(ctx context.Context, r *vzpb.SetHARequest) (*vzpb.HAStatu
 
 // GetHA implements the Cluster service.
 func (s *Server) GetHA(ctx context.Context, _ *vzpb.GetHARequest) (*vzpb.HAStatusResponse, error) {
-	st, seen, err := s.fresh(ctx)
+	_, seen, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
+	status, err := s.haStatus(ctx, seen, time.Now())
+	if err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	b, err := record.Encode(status)
+	return &vzpb.HAStatusResponse{Json: b}, err
+}
+
+func (s *Server) haStatus(ctx context.Context, seen session.Snapshot, now time.Time) (status cluster.HAStatus, err error) {
+	t, err := s.leader()
+	if err != nil {
+		return status, err
+	}
 	voters, err := s.peers.Voters(ctx)
 	if err != nil {
-		return nil, rpcerr.ToStatus(fmt.Errorf("count the voters: %w", err))
+		return status, fmt.Errorf("count the voters: %w", err)
 	}
-	b, err := record.Encode(ha.Status(st, seen, voters, time.Now(), s.cfg.Leases))
-	return &vzpb.HAStatusResponse{Json: b}, err
+	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
+		status = ha.Status(tx, seen, voters, now, s.cfg.Leases)
+		return nil
+	})
+	return status, err
 }

@@ -34,7 +34,15 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 		}
 		o.Overrides[c.CTID] = cluster.Fallback(policy)
 	}
-	return o, rpcerr.ToStatus(o.Validate())
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(in.GetRelax()))) {
+		o.Relax = append(o.Relax, cluster.RuleKind(kind))
+	}
+	// Before format 5 no job makes room.
+	o.NoMakeRoom = in.GetNoMakeRoom() && st.FormatInForce() >= cluster.Format5
+	if err := o.Validate(); err != nil || len(o.Relax) == 0 {
+		return o, rpcerr.ToStatus(err)
+	}
+	return o, record.RequireFormat(st, cluster.Format5, "--relax")
 }
 
 // freshTerm returns the term with a linearizable snapshot.
@@ -59,7 +67,7 @@ func (s *Server) Evacuate(ctx context.Context, r *vzpb.EvacuateRequest) (*vzpb.M
 	if refusal == nil {
 		survey, refusal = t.Maintenance.Survey(ctx, st, maintenance.ContainersOn(st, req.Nodes))
 	}
-	return s.submit(ctx, "Evacuate", r, r.Plan, func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
+	plan := func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
 		if refusal != nil {
 			return req, refusal
 		}
@@ -69,7 +77,9 @@ func (s *Server) Evacuate(ctx context.Context, r *vzpb.EvacuateRequest) (*vzpb.M
 			}
 		}
 		return t.Maintenance.PlanEvacuation(tx, req, survey, now)
-	})
+	}
+	t.Maintenance.Screen(ctx, survey, plan)
+	return s.submit(ctx, "Evacuate", r, r.Plan, plan)
 }
 
 // evacuation returns the stored plan, or the nodes and options, that r asks for.
@@ -104,20 +114,26 @@ func (s *Server) RestoreNode(ctx context.Context, r *vzpb.RestoreNodeRequest) (*
 		return nil, err
 	}
 	var survey maintenance.Survey
-	containers, refusal := returning(t, st, r)
+	wishes, refusal := returning(t, st, r)
 	if refusal == nil {
+		var containers []cluster.Container
+		for _, w := range wishes {
+			containers = append(containers, w.Container)
+		}
 		survey, refusal = t.Maintenance.Survey(ctx, st, containers)
 	}
-	return s.submit(ctx, "RestoreNode", r, false, func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
+	plan := func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
 		if refusal != nil {
 			return cluster.Maintenance{}, refusal
 		}
-		return t.Maintenance.PlanRestore(tx, r.Node, containers, o, survey, now)
-	})
+		return t.Maintenance.PlanRestore(tx, r.Node, wishes, o, survey, now)
+	}
+	t.Maintenance.Screen(ctx, survey, plan)
+	return s.submit(ctx, "RestoreNode", r, false, plan)
 }
 
-// returning lists the containers that a restore moves to its node.
-func returning(t *Term, st *store.State, r *vzpb.RestoreNodeRequest) ([]cluster.Container, error) {
+// returning lists the containers that the mode of a restore moves.
+func returning(t *Term, st *store.State, r *vzpb.RestoreNodeRequest) ([]maintenance.Wish, error) {
 	n, err := maintenance.CheckRestore(st, r.Node)
 	if err != nil {
 		return nil, err

@@ -36,7 +36,6 @@ type Config struct {
 	Seal          identity.SealKey
 	Audit         *audit.Log // may be nil
 	Leases        session.Leases
-	CPUOvercommit float64
 	Events        *events.Buffer
 }
 

@@ -7,7 +7,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -71,8 +70,7 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 			out.Authorities = append(out.Authorities, info)
 		}
 	}
-	if voters, err := s.peers.Voters(ctx); err == nil {
-		ha := ha.Status(st, seen, voters, now, s.cfg.Leases)
+	if ha, err := s.haStatus(ctx, seen, now); err == nil {
 		out.HA = &ha
 	}
 	if s.peers.Gossip == nil {

@@ -1,13 +1,14 @@
 // Package placement decides where containers may run, and owns capacity, CTIDs, names and addresses.
 //
-// [Txn.Choose] is the one eligibility check and [Allocator.Reserve] the one reservation path. Planners work on a [Snapshot] with the
-// same scheduler filters; each of their moves passes Choose again when it is queued.
+// [Txn.Choose] is the one eligibility check and [Allocator.Reserve] the one reservation path. Planners use [Txn.Relocate] or an
+// [Allocator.Snapshot], with the same scheduler filters; each of their moves passes Choose again when it is queued.
 package placement
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"net/netip"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/load"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/pkg/turn"
@@ -26,7 +28,9 @@ import (
 // Its lock is held from a decision until that is stored. All writers are in the leader's process, so nobody can reserve the same
 // capacity meanwhile, and a transaction need not compare every container that its decision depends on.
 type Allocator struct {
-	store *store.Store
+	store      *store.Store
+	reports    Reports
+	overcommit float64
 
 	mu        turn.Turn
 	at        *store.State
@@ -34,12 +38,19 @@ type Allocator struct {
 	figures   load.Snapshot
 	taken     taken
 	planned   planned
-	tentative []string // IDs in the model that may differ from at
+	tentative map[string]bool // IDs in the model that may differ from at
+}
+
+// Reports are the agents' latest.
+type Reports interface {
+	Of(node string) session.Snapshot
+	Snapshot() (session.Snapshot, <-chan struct{})
 }
 
 // New returns the allocator of one term.
-func New(s *store.Store, overcommit float64) *Allocator {
-	return &Allocator{store: s, at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
+func New(s *store.Store, reports Reports, overcommit float64) *Allocator {
+	return &Allocator{store: s, reports: reports, overcommit: overcommit, tentative: map[string]bool{}, planned: newPlanned(),
+		at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
 		taken: taken{ctids: numbers{map[int]bool{}, cluster.MinCTID}, slots: numbers{map[int]bool{}, 0}, names: map[string]string{},
 			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{},
 			poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
@@ -50,7 +61,9 @@ type Txn struct {
 	*store.Tx
 	a *Allocator
 
-	hostAddresses map[netip.Addr]string // see hosts
+	hostAddresses map[netip.Addr]string             // see hosts
+	relax         func(cluster.Rules) cluster.Rules // see Relax
+	hinted        bool                              // a refusal has looked for moves that make room; a batch does so once
 }
 
 // Reserve is the one reservation path: [store.Store.Update] under the allocator's lock. fn may run more than once.
@@ -86,14 +99,14 @@ func (tx *Txn) PutMigration(m cluster.Migration, c cluster.Container) {
 	tx.Migrations().Put(m)
 	for _, r := range scheduler.ReservationsOf(m, c) {
 		tx.a.model.SetContainer(r)
-		tx.a.tentative = append(tx.a.tentative, r.ID)
+		tx.a.tentative[r.ID] = true
 	}
 }
 
 // Hold counts c on c.Node for the rest of the transaction without writing it.
 func (tx *Txn) Hold(c cluster.Container) {
 	tx.a.enter(c)
-	tx.a.tentative = append(tx.a.tentative, c.CTID)
+	tx.a.tentative[c.CTID] = true
 }
 
 // Release undoes Hold.
@@ -120,10 +133,10 @@ func (a *Allocator) revert(id string) {
 
 // sync drops the tentative entries and applies what has changed up to st.
 func (a *Allocator) sync(st *store.State) {
-	for _, id := range a.tentative {
+	for _, id := range slices.Sorted(maps.Keys(a.tentative)) {
 		a.revert(id)
 	}
-	a.tentative = nil
+	clear(a.tentative)
 	a.syncPlanned(st)
 	if st.Rev() <= a.at.Rev() {
 		return

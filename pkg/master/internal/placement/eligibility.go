@@ -25,6 +25,14 @@ const (
 	Cold
 )
 
+// ArrivalOf says how c gets to another node in a migration's mode. Saved processes need what running ones do.
+func ArrivalOf(c cluster.Container, mode string) Arrival {
+	if c.IsSuspended() || cluster.Live(mode) && (mode != cluster.ModeAuto || c.Want == cluster.WantRunning) {
+		return Live
+	}
+	return Cold
+}
+
 // Request asks for a node.
 type Request struct {
 	Container cluster.Container // Node is empty for a new one
@@ -49,7 +57,7 @@ func (tx *Txn) Choose(r Request) (cluster.Node, error) {
 		err = tx.a.model.Check(q, r.Node)
 	}
 	if err != nil {
-		return cluster.Node{}, refusal(err)
+		return cluster.Node{}, tx.refusalOf(r, q, err)
 	}
 	n, _ := tx.State().Nodes().Get(r.Node) // covered by Watch; a plan may have more targets than a transaction has preconditions
 	return n, nil
@@ -76,6 +84,9 @@ func (tx *Txn) precheck(r Request) error {
 		return err
 	}
 	c, name := r.Container, record.Label(r.Container)
+	if found := tx.a.Outgrown(c); len(found) > 0 {
+		return rpcerr.Refuse("container %s: %v", name, found)
+	}
 	source, _ := tx.State().Nodes().Get(c.Node)
 	storage := source.Info.StorageID(c.Spec.Storage)
 	const unreachable = "container %s: its disk is on the storage %s, which node %s does not reach; 'node show' lists what each reaches"
@@ -110,24 +121,23 @@ func (a Arrival) incompatible(source, target cluster.Node) string {
 
 // query translates r for the scheduler. The model is changed for it until restore is called.
 func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
-	r.Exclude = tx.withUnsupported(r)
 	c, measured := r.Container, tx.a.container(r.Container)
 	source, _ := tx.State().Nodes().Get(c.Node)
-	q = scheduler.Request{Need: c.Spec.Resources, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
-		Storage: cluster.Storage{Name: c.Spec.Storage, ID: source.Info.StorageID(c.Spec.Storage)}}
+	q = scheduler.Request{Need: measured.Need, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
+		Requires: measured.Requires, Storage: cluster.Storage{Name: c.Spec.Storage, ID: source.Info.StorageID(c.Spec.Storage)}}
+	if tx.relax != nil {
+		q.Rules = tx.relax(q.Rules)
+	}
 	if r.Arrival == Fresh {
 		if _, placed := tx.a.taken.by[c.CTID]; !placed {
 			return q, func() {}
 		}
+		q.Requires.Tasks = false // a start from shared storage takes no snapshots along
 		tx.a.model.RemoveContainer(c.CTID)
 		return q, func() { tx.a.model.SetContainer(measured) }
 	}
 	q.ID, q.Cold, q.Refuse = c.CTID, r.Arrival == Cold, map[string]string{c.Node: "its present node"}
-	if q.Cold && r.Node == "" {
-		for n := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return Cold.incompatible(source, *n) != "" }) {
-			q.Refuse[n.Name] = "incompatible architecture or agent"
-		}
-	}
+	tx.a.measureFree()
 	maps.Copy(q.Refuse, r.Exclude)
 	return q, func() {}
 }
@@ -140,18 +150,14 @@ func CheckSupport(spec cluster.Spec, n cluster.Node) error {
 	return nil
 }
 
-// withUnsupported returns r.Exclude with the nodes that would not apply all of the container's spec.
-func (tx *Txn) withUnsupported(r Request) map[string]string {
-	spec := r.Container.Spec
-	if r.Node != "" || spec.NeedsNewAgent() == "" {
-		return r.Exclude
+// refusalOf is the scheduler's refusal of r. A new container that lacks only room is told which moves would make it.
+func (tx *Txn) refusalOf(r Request, q scheduler.Request, err error) error {
+	var refused *scheduler.RefusedError
+	if r.Container.Node != "" || len(r.Exclude) > 0 || tx.hinted || !errors.As(err, &refused) || refused.Explanation.Best == "" {
+		return refusal(err)
 	}
-	out := map[string]string{}
-	for n := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return spec.UnsupportedBy(n.Info.Features) != "" }) {
-		out[n.Name] = spec.UnsupportedBy(n.Info.Features)
-	}
-	maps.Copy(out, r.Exclude)
-	return out
+	tx.hinted = true
+	return &rpcerr.Refusal{Text: refused.Error() + tx.roomHint(q, r.Node), Retryable: refused.Retryable()}
 }
 
 func refusal(err error) error {
@@ -160,6 +166,13 @@ func refusal(err error) error {
 		return &rpcerr.Refusal{Text: refused.Error(), Retryable: refused.Retryable()}
 	}
 	return err
+}
+
+// Eligible returns the nodes that Choose would accept for r.
+func (tx *Txn) Eligible(r Request) []string {
+	q, restore := tx.query(r)
+	defer restore()
+	return tx.a.model.Eligible(q)
 }
 
 // Explain scores every node as Choose does.

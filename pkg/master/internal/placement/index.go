@@ -80,7 +80,7 @@ func (a *Allocator) node(n cluster.Node) scheduler.Node {
 
 // container is a record as the model takes it, with what was measured last.
 func (a *Allocator) container(c cluster.Container) scheduler.Container {
-	out := scheduler.ContainerOf(c)
+	out := scheduler.ContainerOf(c).Using(c, diskUsed(a.reports.Of(c.Node), c))
 	if f, ok := a.figures.Containers[c.CTID]; ok {
 		out.Load = scheduler.LoadOf(f.P95, 0)
 	}

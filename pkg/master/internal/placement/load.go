@@ -46,8 +46,8 @@ func (a *Allocator) Measure(figures load.Snapshot) {
 func P95(f load.Figures) cluster.Load  { return f.P95 }
 func Mean(f load.Figures) cluster.Load { return f.Mean }
 
-// Snapshot is the cluster as the scheduler sees it, with what is really used.
-func Snapshot(st *store.State, figures load.Snapshot, of func(load.Figures) cluster.Load, overcommit float64) scheduler.Snapshot {
+// Snapshot is the cluster as the scheduler sees it, with what is really used and what jobs have reserved. It takes no lock.
+func (a *Allocator) Snapshot(st *store.State, figures load.Snapshot, of func(load.Figures) cluster.Load) scheduler.Snapshot {
 	var nodes []cluster.Node
 	for n := range st.Nodes().All() {
 		nodes = append(nodes, n)
@@ -62,7 +62,26 @@ func Snapshot(st *store.State, figures load.Snapshot, of func(load.Figures) clus
 			migs = append(migs, m)
 		}
 	}
-	s := scheduler.NewSnapshot(nodes, cts, migs, overcommit)
+	s := scheduler.NewSnapshot(nodes, cts, migs, a.overcommit)
+	layout, _ := st.Settings().Get(cluster.SettingLayout)
+	joins, _ := st.Settings().Get(cluster.SettingNewContainers)
+	s.Defaults = scheduler.Defaults{Layout: layout.Layout.Stored(), Network: joins.Network}
+	seen, _ := a.reports.Snapshot()
+	for i := range s.Nodes {
+		s.Nodes[i].DiskFree = diskFree(seen, s.Nodes[i].Name)
+	}
+	claimed := map[string]string{}
+	for c, to := range pendingMoves(st) {
+		claimed[c.CTID] = to
+	}
+	for i, record := range cts { // they come first, in this order
+		c := s.Containers[i].Using(record, diskUsed(seen, record))
+		if to, ok := claimed[c.ID]; ok {
+			s.Containers = append(s.Containers, reservation(c, to))
+			c = c.Claimed("is to be moved by a maintenance job")
+		}
+		s.Containers[i] = c
+	}
 	each := func(all map[string]load.Figures) map[string]cluster.Load {
 		out := make(map[string]cluster.Load, len(all))
 		for k, f := range all {

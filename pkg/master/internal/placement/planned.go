@@ -1,7 +1,10 @@
 package placement
 
 import (
+	"iter"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -12,7 +15,28 @@ type planned struct {
 	nodes   map[string]cluster.Node // changed by [Txn.AssumeNode]
 }
 
-func plannedID(ctid string) string { return ctid + "+planned" }
+func newPlanned() planned { return planned{ctids: map[string]bool{}} }
+
+func plannedID(ctid string) string { return ctid + "@+planned" }
+
+// reservation is what a pending move of c holds on a node.
+func reservation(c scheduler.Container, node string) scheduler.Container {
+	c.ID, c.Node, c.Fixed, c.Leaves, c.Yields = plannedID(c.ID), node, "is reserved by a maintenance job", scheduler.Stays, false
+	return c
+}
+
+// pendingMoves yields the container and the target of each move that a running job has reserved.
+func pendingMoves(st *store.State) iter.Seq2[cluster.Container, string] {
+	return func(yield func(cluster.Container, string) bool) {
+		for job := range st.Maintenance().Where(func(j *cluster.Maintenance) bool { return j.State.Open() }) {
+			for _, mv := range job.Moves {
+				if c, ok := st.Containers().Get(mv.CTID); ok && mv.State == cluster.MovePending && mv.To != "" && !yield(c, mv.To) {
+					return
+				}
+			}
+		}
+	}
+}
 
 // Plan reserves capacity for c on a node for the rest of the transaction. The reservation lasts beyond it if a running
 // [cluster.Maintenance] is stored with that pending move.
@@ -21,9 +45,16 @@ func (tx *Txn) Plan(c cluster.Container, node string) {
 	tx.a.planned.touched = true
 }
 
+// Announce is Plan for a later stage: it takes no room yet, but the rest of c's affinity group may go ahead.
+func (tx *Txn) Announce(c cluster.Container, node string) {
+	tx.a.model.SetContainer(reservation(scheduler.Container{ID: c.CTID, Rules: cluster.Rules{Affinity: c.Spec.Rules.Affinity}}, node))
+	tx.a.planned.ctids[c.CTID], tx.a.planned.touched = true, true
+}
+
 // Unplan lifts a container's reservation for the rest of the transaction.
 func (tx *Txn) Unplan(ctid string) {
 	tx.a.model.RemoveContainer(plannedID(ctid))
+	delete(tx.a.planned.ctids, ctid)
 	tx.a.planned.touched = true
 }
 
@@ -37,12 +68,7 @@ func (tx *Txn) AssumeNode(n cluster.Node) {
 }
 
 func (a *Allocator) plan(c cluster.Container, node string) {
-	r := a.container(c)
-	r.ID, r.Node, r.Fixed = plannedID(c.CTID), node, "is reserved by a maintenance job"
-	a.model.SetContainer(r)
-	if a.planned.ctids == nil {
-		a.planned.ctids = map[string]bool{}
-	}
+	a.model.SetContainer(reservation(a.container(c), node))
 	a.planned.ctids[c.CTID] = true
 }
 
@@ -60,12 +86,8 @@ func (a *Allocator) syncPlanned(st *store.State) {
 	for ctid := range a.planned.ctids {
 		a.model.RemoveContainer(plannedID(ctid))
 	}
-	a.planned = planned{}
-	for job := range st.Maintenance().Where(func(j *cluster.Maintenance) bool { return j.State.Open() }) {
-		for _, mv := range job.Moves {
-			if c, ok := st.Containers().Get(mv.CTID); ok && mv.State == cluster.MovePending && mv.To != "" {
-				a.plan(c, mv.To)
-			}
-		}
+	a.planned = newPlanned()
+	for c, to := range pendingMoves(st) {
+		a.plan(c, to)
 	}
 }

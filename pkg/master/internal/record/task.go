@@ -46,15 +46,6 @@ func CancelTask(st *store.State, c *cluster.Container, by string) {
 	c.Task.Cancel = true
 }
 
-// NodesWithoutTasks lists the nodes that can neither import an archive nor keep snapshots, for [placement.Request.Exclude].
-func NodesWithoutTasks(st *store.State) map[string]string {
-	old := map[string]string{}
-	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return !n.Info.Tasks }) {
-		old[n.Name] = "its agent is too old for snapshots and backups"
-	}
-	return old
-}
-
 // Awake refuses a change that a suspended container's processes would not know of.
 func Awake(c cluster.Container) error {
 	if c.IsSuspended() {

@@ -1,27 +1,28 @@
 package ha
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failover"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
-	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // Status is the whole answer, out of the same functions that decide when it comes to it.
-func Status(st *store.State, seen session.Snapshot, voters int, now time.Time, l session.Leases) cluster.HAStatus {
+func Status(tx *placement.Txn, seen session.Snapshot, voters int, now time.Time, l session.Leases) cluster.HAStatus {
+	st := tx.State()
 	meta, _ := st.Meta()
 	out := cluster.HAStatus{HASettings: meta.HA, Voters: voters, Takeover: l.Takeover(), Containers: []cluster.HAContainer{}}
 	if voters < cluster.MinVoters {
 		out.Problems = append(out.Problems, fmt.Sprintf("%d voting masters, and fail-over needs %d", voters, cluster.MinVoters))
 	}
-	var nodes []cluster.Node
 	for n := range st.Nodes().All() {
-		nodes = append(nodes, n)
 		if r := seen.Nodes[n.Name]; r != nil && n.State == cluster.NodeOnline && len(n.Info.Storage) > 0 &&
 			(r.Released != meta.HA.Disarmed || n.Parked != meta.HA.Disarmed) {
 			out.Waiting = append(out.Waiting, n.Name)
@@ -36,27 +37,64 @@ func Status(st *store.State, seen session.Snapshot, voters int, now time.Time, l
 		}
 	}
 	slices.SortFunc(all, byPriority)
+	outlooks := rehearse(tx, all)
 	for _, c := range all {
 		owner, _ := st.Nodes().Get(c.Node)
-		one := cluster.HAContainer{CTID: c.CTID, Name: c.Name, Node: c.Node, State: string(c.State), Priority: c.Spec.HAPriority,
-			Storage: c.Spec.Storage, Others: []string{}, Last: c.Failover}
-		for _, n := range nodes {
-			if id := n.Info.StorageID(c.Spec.Storage); n.Name != c.Node && n.State == cluster.NodeOnline && !n.Cordoned && id != "" &&
-				id == owner.Info.StorageID(c.Spec.Storage) {
-				one.Others = append(one.Others, n.Name)
-			}
-		}
+		one := cluster.HAContainer{CTID: c.CTID, Name: c.Name, Node: c.Node, State: string(c.Status(owner.State)), Priority: c.Spec.HAPriority,
+			Storage: c.Spec.Storage, Others: append([]string{}, outlooks[c.CTID].nodes...), NoTarget: outlooks[c.CTID].refusal, Last: c.Failover}
 		// As if the node had just died.
 		dead := owner
 		dead.State = cluster.NodeOffline
 		_, one.Problem, _ = failover.Doomed(c, dead, record.OpenMigration(st.Migrations(), c), seen.LastHeard(c.Node), now, l.Takeover())
-		if one.Problem == "" && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped && c.Failed == c.RunGen {
+		if one.Problem == "" && c.StartFailed() {
 			one.Problem = c.Reason
 		}
-		if one.Problem == "" && len(one.Others) == 0 {
-			one.Problem = "no other node that is online reaches its storage"
-		}
+		one.Problem = cmp.Or(one.Problem, one.NoTarget)
 		out.Containers = append(out.Containers, one)
 	}
 	return out
+}
+
+// outlook is where a container could be started when its turn has come, or why nowhere.
+type outlook struct {
+	nodes   []string
+	refusal string
+}
+
+// rehearse places the containers, which are in the order of their priority, as failovers would: first those of the nodes that are silent
+// already, and then, beside these, those of each other node as if it alone had died. The transaction must not be stored.
+func rehearse(tx *placement.Txn, all []cluster.Container) map[string]outlook {
+	outlooks, byNode := map[string]outlook{}, map[string][]cluster.Container{}
+	place := func(c cluster.Container) {
+		r := placement.Request{Container: c}
+		to, err := tx.Choose(r)
+		if err != nil {
+			outlooks[c.CTID] = outlook{refusal: rpcerr.Message(err)}
+			return
+		}
+		outlooks[c.CTID] = outlook{nodes: tx.Eligible(r)}
+		if c.Node = to.Name; c.Want == cluster.WantRunning {
+			tx.Hold(c)
+		}
+	}
+	for _, c := range all {
+		if owner, _ := tx.State().Nodes().Get(c.Node); owner.State.Reporting() {
+			byNode[c.Node] = append(byNode[c.Node], c)
+		} else {
+			place(c)
+		}
+	}
+	for owner := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return len(byNode[n.Name]) > 0 }) {
+		dead := owner
+		dead.State = cluster.NodeOffline
+		tx.AssumeNode(dead)
+		for _, c := range byNode[owner.Name] {
+			place(c)
+		}
+		tx.AssumeNode(owner)
+		for _, c := range byNode[owner.Name] {
+			tx.Release(c.CTID)
+		}
+	}
+	return outlooks
 }

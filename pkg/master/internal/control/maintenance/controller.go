@@ -40,7 +40,11 @@ type Controller struct {
 	// SurveyGateway asks a gateway about its connections.
 	SurveyGateway func(ctx context.Context, n cluster.Node, def cluster.NetworkDef, count bool) (cluster.GatewaySurvey, error)
 
-	nextHandover time.Time // used by Jobs only
+	Preview func(context.Context, func(*placement.Txn) error) error
+
+	// Used by Jobs only.
+	nextHandover time.Time
+	nextReplan   map[string]time.Time // by job
 }
 
 // tick is how often open jobs are checked for backoffs and deadlines.
@@ -56,6 +60,9 @@ func (ctl *Controller) Jobs(st *store.State, seen session.Snapshot, now time.Tim
 		if ctl.handOver(st, out, now) {
 			return nil, wake
 		}
+	}
+	if ctl.nextReplan == nil {
+		ctl.nextReplan = map[string]time.Time{}
 	}
 	for job := range st.Maintenance().Where(running) {
 		wake = now.Add(tick)

@@ -61,14 +61,21 @@ func (r *run) budget() budget {
 
 // dispatch starts the pending moves that are due, as far as the budget allows.
 func (r *run) dispatch() error {
-	r.retarget()
-	b, pending := r.budget(), r.job.Count(cluster.MovePending)
+	r.replan()
+	b, stage := r.budget(), r.stage()
+	pending := 0
+	for _, mv := range r.job.Moves {
+		if mv.State == cluster.MovePending && mv.Stage == stage {
+			pending++
+		}
+	}
 	for i := range r.job.Moves {
 		if b.slots <= 0 || r.job.Options.BWLimit > 0 && b.bandwidth < uint64(b.slots) {
 			break
 		}
 		mv := &r.job.Moves[i]
-		if mv.State != cluster.MovePending || max(b.byNode[mv.From], b.byNode[mv.To]) <= 0 || !cluster.Come(mv.RetryAt, r.now, maxBackoff) {
+		busy := mv.RoomFor == "" && max(b.byNode[mv.From], b.byNode[mv.To]) <= 0
+		if mv.State != cluster.MovePending || mv.Stage != stage || busy || !cluster.Come(mv.RetryAt, r.now, maxBackoff) {
 			continue
 		}
 		c, _ := r.st.Containers().Get(mv.CTID)
@@ -95,32 +102,6 @@ func (r *run) dispatch() error {
 	return nil
 }
 
-// retarget moves the reservations off targets that have failed or were cordoned. All are lifted first, since one would hold the rest
-// of its affinity group there.
-func (r *run) retarget() {
-	if r.job.Kind != cluster.Evacuation {
-		return
-	}
-	var lost []*cluster.PlannedMove
-	for i := range r.job.Moves {
-		mv := &r.job.Moves[i]
-		if mv.State != cluster.MovePending || mv.To == "" {
-			continue
-		}
-		if n, _ := r.st.Nodes().Get(mv.To); !schedulable(&n) {
-			r.tx.Unplan(mv.CTID)
-			lost = append(lost, mv)
-		}
-	}
-	for _, mv := range lost {
-		c, _ := r.st.Containers().Get(mv.CTID)
-		if to, err := r.target(c, mv.Mode, nil); err == nil {
-			mv.To = to
-			r.tx.Plan(c, to)
-		}
-	}
-}
-
 // begin takes the next step of a pending move: the stop that its fallback asks for, or its migration.
 func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migration, err error) {
 	c, _ := r.tx.Containers().Get(mv.CTID)
@@ -135,7 +116,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 		return m, nil
 	}
 	o := r.job.Options
-	req := migration.Request{Mode: cluster.ModeAuto, BWLimit: bandwidth, Job: JobID(r.job.ID), CloseSessions: !o.KeepSessions}
+	req := migration.Request{Mode: cluster.ModeAuto, BWLimit: bandwidth, Job: JobID(r.job.ID), CloseSessions: !o.KeepSessions && mv.RoomFor == ""}
 	switch {
 	case stopped(c):
 		req.Mode = cluster.ModeCold
@@ -151,7 +132,9 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 			return m, err
 		}
 	}
-	if m, err = r.ctl.Mover.Enqueue(r.tx, c, req, r.now); err != nil {
+	undo := r.asPlanned(mv)
+	m, err = r.ctl.Mover.Enqueue(r.tx, c, req, r.now)
+	if undo(); err != nil {
 		return m, err
 	}
 	mv.State, mv.To, mv.Mode, mv.Migration = cluster.MoveRunning, m.Target, m.Mode, m.ID
@@ -160,21 +143,49 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 }
 
 // nextTarget keeps the planned target while that is eligible and untried. Otherwise it avoids as many of the latest failures as it can.
+// Another target breaks no rule that the move did not, and takes nothing that later stages have reserved.
 func (r *run) nextTarget(mv *cluster.PlannedMove, c cluster.Container, mode string) (string, error) {
-	if len(mv.Tried) == 0 && mv.To != "" {
-		if _, err := r.tx.Choose(placement.Request{Container: c, Arrival: arrival(mode), Node: mv.To}); err == nil {
+	planned := rpcerr.RefuseForNow("it has no target")
+	if mv.To != "" {
+		planned = r.checkPlanned(mv, c, mode)
+	}
+	if planned == nil && len(mv.Tried) == 0 {
+		return mv.To, nil
+	}
+	defer r.tx.Relax(mv.Relaxed)()
+	for tried := mv.Tried; ; tried = tried[1:] {
+		if planned == nil && len(tried) == 0 {
 			return mv.To, nil
 		}
+		to, err := r.target(c, mode, tried)
+		switch {
+		case err == nil:
+			return to, nil
+		case len(tried) > 0:
+		case mv.To != "" && rpcerr.Retryable(planned) && !rpcerr.Retryable(err):
+			return "", planned
+		default:
+			return "", err
+		}
 	}
-	for tried := mv.Tried; ; tried = tried[1:] {
+}
+
+// target returns the best node for c among those of the best rank that has one.
+func (r *run) target(c cluster.Container, mode string, tried []string) (name string, err error) {
+	for worst := -1; worst <= 1; worst++ {
 		exclude := map[string]string{}
+		for n := range r.st.Nodes().Where(func(n *cluster.Node) bool { return r.rank[n.Name] > worst }) {
+			exclude[n.Name] = "not preferred"
+		}
 		for _, node := range tried {
 			exclude[node] = "an attempt has failed there"
 		}
-		if to, err := r.target(c, mode, exclude); err == nil || len(tried) == 0 {
-			return to, err
+		var n cluster.Node
+		if n, err = r.tx.Choose(placement.Request{Container: c, Arrival: placement.ArrivalOf(c, mode), Exclude: exclude}); err == nil {
+			return n.Name, nil
 		}
 	}
+	return "", err
 }
 
 // stop orders c to stop. It returns a refusal for as long as the move has to wait.
@@ -197,7 +208,7 @@ func (r *run) postpone(mv *cluster.PlannedMove, c cluster.Container, refusal err
 	}
 	why := clip(rpcerr.Message(refusal))
 	if !rpcerr.Retryable(refusal) || cluster.Come(mv.RefusedSince.Add(refusalTimeout), r.now, refusalTimeout) {
-		mv.State, mv.Reason = cluster.MoveFailed, why
+		r.giveUp(mv, why)
 		return
 	}
 	if mv.Fallback == "" {

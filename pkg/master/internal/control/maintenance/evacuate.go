@@ -46,13 +46,10 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 		tx.AssumeNode(n)
 	}
 	p := ctl.newPlanner(tx, &job, now)
-	p.survey, p.pinned = s, map[string]string{}
-	for _, mv := range req.Moves {
-		p.pinned[mv.CTID] = mv.To
-	}
-	moves, guests := p.placeAll(ContainersOn(st, job.Nodes)), displaced(st)
+	p.survey = s
+	moves, guests := p.plan(wishesOf(st, req), req.ID == ""), displaced(st)
 	for i := range moves {
-		moves[i].Displaced = guests[moves[i].CTID]
+		moves[i].Displaced = guests[moves[i].CTID] && moves[i].RoomFor == ""
 	}
 	p.finish(moves)
 	if changes := differences(req.Moves, job.Moves); req.ID != "" && len(changes) > 0 {
@@ -69,6 +66,17 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 	return job, err
 }
 
+// wishesOf returns the containers of req's nodes. If req is a stored plan they keep its targets and its order, and its moves that make
+// room are among them.
+func wishesOf(st *store.State, req cluster.Maintenance) (wishes []Wish) {
+	for _, mv := range req.Moves {
+		if c, ok := st.Containers().Get(mv.CTID); ok && c.Node == mv.From && (mv.RoomFor == "" || !c.Spec.NoRebalance) {
+			wishes = append(wishes, Wish{c, mv.To, mv.RoomFor})
+		}
+	}
+	return distinct(append(wishes, Anywhere(ContainersOn(st, req.Nodes))...))
+}
+
 // nothingMoves explains a plan that would achieve nothing.
 func nothingMoves(st *store.State, job cluster.Maintenance) string {
 	for n := range st.Nodes().Where(schedulable) {
@@ -83,7 +91,11 @@ func nothingMoves(st *store.State, job cluster.Maintenance) string {
 func differences(was, is []cluster.PlannedMove) (changes []string) {
 	for _, old := range was {
 		if !slices.ContainsFunc(is, func(mv cluster.PlannedMove) bool { return mv.CTID == old.CTID }) {
-			changes = append(changes, fmt.Sprintf("%s is no longer on %s", label(old), old.From))
+			text := fmt.Sprintf("%s is no longer on %s", label(old), old.From)
+			if old.RoomFor != "" {
+				text += ", or may not be moved"
+			}
+			changes = append(changes, text)
 		}
 	}
 	for _, mv := range is {
@@ -105,6 +117,8 @@ func intent(mv cluster.PlannedMove) string {
 		return fmt.Sprintf("%s and be on %s", mv.Fallback, cmp.Or(mv.To, mv.From))
 	case mv.To == "":
 		return "stay"
+	case len(mv.Relaxed) > 0:
+		return fmt.Sprintf("move to %s against its rules %v", mv.To, mv.Relaxed)
 	case cluster.Live(mv.Mode):
 		return "move live to " + mv.To
 	}

@@ -31,7 +31,9 @@ func (r *run) observe(mv *cluster.PlannedMove) {
 	switch inside := slices.Contains(r.job.Nodes, c.Node); {
 	case !exists:
 		mv.State, mv.Reason = cluster.MoveGone, ""
-	case inside == (r.job.Kind == cluster.Restoration):
+	case mv.RoomFor != "" && c.Node != mv.From:
+		r.giveUp(mv, "it is on "+c.Node+" now")
+	case mv.RoomFor == "" && inside == (r.job.Kind == cluster.Restoration):
 		mv.State, mv.To, mv.Committed, mv.Reason = cluster.MoveDone, c.Node, true, "by another migration or a failover"
 	default:
 		mv.From = c.Node
@@ -56,7 +58,7 @@ func (r *run) observeMigration(mv *cluster.PlannedMove, c cluster.Container) {
 	case mv.Committed && mv.Fallback != "":
 		mv.State = cluster.MoveFellBack
 	case mv.Committed:
-		mv.State, mv.Reason = cluster.MoveDone, ""
+		mv.State, mv.Reason = cluster.MoveDone, purpose(r.job.Kind, *mv)
 	case migration.Cancelled(m):
 		mv.State, mv.Reason = cluster.MoveLeft, clip(cmp.Or(r.job.Reason, m.Reason))
 	default:
@@ -82,7 +84,7 @@ func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migr
 	case cluster.Live(m.Mode) && r.fallBack(c, mv, m.Reason):
 		mv.RetryAt = time.Time{}
 	default:
-		mv.State = cluster.MoveFailed
+		r.giveUp(mv, m.Reason)
 		return
 	}
 	r.tx.Plan(c, mv.To)

@@ -3,137 +3,206 @@ package maintenance
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// planner chooses modes and targets for the moves of one job, and reserves their capacity in tx.
+// planner turns the containers of one job into the scheduler's goals and its answer into moves, and reserves their capacity in tx.
 type planner struct {
 	ctl    *Controller
 	tx     *placement.Txn
 	job    *cluster.Maintenance
 	now    time.Time
 	survey Survey
-	pinned map[string]string   // the only target allowed, by CTID
-	tiers  []map[string]string // nodes to avoid, from the strictest wish to none
-	// firstFit lists the targets to fill in order. nil: the scheduler chooses by score.
-	firstFit []string
+	rank   map[string]int // see [scheduler.Latitude]
+	advice string         // the options with which a blocked plan would go through
 }
 
 func (ctl *Controller) newPlanner(tx *placement.Txn, job *cluster.Maintenance, now time.Time) *planner {
-	return &planner{ctl: ctl, tx: tx, job: job, now: now, tiers: targetTiers(tx.State(), job.Rolling)}
+	return &planner{ctl: ctl, tx: tx, job: job, now: now, rank: targetRanks(tx.State(), job.Rolling)}
 }
 
-// targetTiers makes a rolling job prefer the nodes that it has finished, then those that it will not touch.
-func targetTiers(st *store.State, rolling string) []map[string]string {
-	r, ok := st.Rollings().Get(rolling)
-	if !ok {
-		return []map[string]string{nil}
-	}
-	unfinished, ahead := map[string]string{}, map[string]string{}
-	for n := range st.Nodes().All() {
-		unfinished[n.Name] = "not upgraded"
-	}
+// targetRanks makes a rolling job prefer the nodes that it has finished, then those that it will not touch.
+func targetRanks(st *store.State, rolling string) map[string]int {
+	r, _ := st.Rollings().Get(rolling)
+	rank := map[string]int{}
 	for _, n := range r.Nodes {
-		if n.Stage == cluster.RollingDone {
-			delete(unfinished, n.Name)
-		} else {
-			ahead[n.Name] = "still to be evacuated"
+		if rank[n.Name] = 1; n.Stage == cluster.RollingDone {
+			rank[n.Name] = -1
 		}
 	}
-	return []map[string]string{unfinished, ahead, nil}
+	return rank
 }
 
-// policy is the fallback in force for c.
-func (p *planner) policy(c cluster.Container) cluster.Fallback {
+// Wish is a container that a job is to move.
+type Wish struct {
+	cluster.Container
+	To      string // the only target allowed; empty: any
+	RoomFor string // see [cluster.PlannedMove]
+}
+
+// Anywhere wishes the containers off their nodes.
+func Anywhere(containers []cluster.Container) []Wish {
+	wishes := make([]Wish, len(containers))
+	for i, c := range containers {
+		wishes[i].Container = c
+	}
+	return wishes
+}
+
+// policy is the fallback in force for a move of c. One that only makes room is never worth a stop.
+func (p *planner) policy(c cluster.Container, mv *cluster.PlannedMove) cluster.Fallback {
 	f := cmp.Or(p.job.Options.Overrides[c.CTID], c.Spec.Fallback, p.job.Options.Fallback)
-	if p.job.Kind == cluster.Restoration && (f == "" || f == cluster.FallbackStop) {
+	if mv.RoomFor != "" || p.job.Kind == cluster.Restoration && (f == "" || f == cluster.FallbackStop) {
 		return cluster.FallbackLeave
 	}
 	return cmp.Or(f, cluster.FallbackRefuse)
 }
 
-func arrival(mode string) placement.Arrival {
-	if cluster.Live(mode) {
-		return placement.Live
+// staged tells whether all masters run a job's moves in stages, without which none can make room.
+func (p *planner) staged() bool { return p.tx.State().FormatInForce() >= cluster.Format5 }
+
+// latitude is what the job's options allow. No container that has a move in it, or a blocker, makes room.
+func (p *planner) latitude(makeRoom bool) scheduler.Latitude {
+	l := scheduler.Latitude{MakeRoom: makeRoom && !p.job.Options.NoMakeRoom && p.staged(), MoveGroups: true, Relax: p.job.Options.Relax,
+		Rank: p.rank, Keep: map[string]bool{}}
+	for ctid, found := range p.survey.Blockers {
+		l.Keep[ctid] = len(found) > 0
 	}
-	return placement.Cold
+	for _, mv := range p.job.Moves {
+		l.Keep[mv.CTID] = l.Keep[mv.CTID] || mv.RoomFor == "" || mv.State != cluster.MovePending
+	}
+	return l
 }
 
-// target returns the best node for c that is not excluded.
-func (p *planner) target(c cluster.Container, mode string, exclude map[string]string) (name string, err error) {
-	r := placement.Request{Container: c, Arrival: arrival(mode)}
-	candidates := append(slices.Clip(p.firstFit), "")
-	if to := p.pinned[c.CTID]; to != "" {
-		candidates = []string{to}
-	}
-	for _, avoid := range p.tiers {
-		r.Exclude = map[string]string{}
-		maps.Copy(r.Exclude, avoid)
-		maps.Copy(r.Exclude, exclude)
-		for _, r.Node = range candidates {
-			var n cluster.Node
-			if n, err = p.tx.Choose(r); err == nil {
-				return n.Name, nil
-			}
-		}
-	}
-	return "", err
-}
-
-// place plans one container: live, or cold if it is stopped, and otherwise as its policy says.
-func (p *planner) place(c cluster.Container, exclude map[string]string) cluster.PlannedMove {
-	mv := cluster.PlannedMove{CTID: c.CTID, Name: c.Name, From: c.Node, Mode: cluster.ModeAuto, State: cluster.MovePending}
-	p.tx.Unplan(c.CTID)
-	var why, note string
-	switch {
-	case c.State == cluster.ContainerDestroying:
-		mv.Mode, mv.Reason = "", "it is being destroyed"
-		return mv
-	case c.State == cluster.ContainerFailed:
-		return p.stay(c, mv, "it could not be created; destroy it")
-	case c.Want == cluster.WantStopped:
+// newMove is the move of c before it has a target: live, or cold if c is stopped.
+func newMove(c cluster.Container, roomFor string) cluster.PlannedMove {
+	mv := cluster.PlannedMove{CTID: c.CTID, Name: c.Name, From: c.Node, Mode: cluster.ModeAuto, State: cluster.MovePending, RoomFor: roomFor}
+	if c.Want == cluster.WantStopped {
 		mv.Mode = cluster.ModeCold
-	case c.Failed != 0 && c.Failed == c.RunGen:
-		if why = "its start has failed; stop it, and it moves cold"; p.policy(c) != cluster.FallbackStop {
-			return p.stay(c, mv, why)
-		}
-	default:
-		why, note = p.survey.blocker(c, p.job.Options.KeepSessions)
-	}
-	if why == "" {
-		err := p.reserve(c, &mv, exclude)
-		if err == nil {
-			mv.Reason = clip(note)
-			return mv
-		}
-		why = rpcerr.Message(err)
-	}
-	if !p.fallBack(c, &mv, why) {
-		return p.stay(c, mv, why)
-	}
-	if err := p.reserve(c, &mv, exclude); err != nil && mv.Fallback != cluster.FallbackStop {
-		return p.stay(c, mv, rpcerr.Message(err))
 	}
 	return mv
 }
 
-func (p *planner) reserve(c cluster.Container, mv *cluster.PlannedMove, exclude map[string]string) (err error) {
-	if mv.To, err = p.target(c, mv.Mode, exclude); err == nil {
-		p.tx.Plan(c, mv.To)
+// departure says how c can leave. why is what rules out a live move, or any; note is what the job expects to overcome.
+func (p *planner) departure(c cluster.Container, mv *cluster.PlannedMove) (how scheduler.Departure, why, note string) {
+	policy := p.policy(c, mv)
+	if how, why = p.tx.Departure(c, policy); why != "" || c.Want == cluster.WantStopped {
+		return how, why, ""
 	}
-	return err
+	if why, note = p.survey.blocker(c, p.job.Options.KeepSessions || mv.RoomFor != ""); why != "" {
+		how = scheduler.Blocked(policy)
+	}
+	return how, why, note
+}
+
+// plan returns a move for each wish, and those that make room for them.
+func (p *planner) plan(wishes []Wish, makeRoom bool) []cluster.PlannedMove {
+	var goals []scheduler.Goal
+	moves, at := make([]cluster.PlannedMove, len(wishes)), map[string]int{}
+	for i, w := range wishes {
+		p.tx.Unplan(w.CTID)
+		mv := &moves[i]
+		*mv, at[w.CTID] = newMove(w.Container, w.RoomFor), i
+		how, why, note := p.departure(w.Container, mv)
+		if mv.Reason = clip(cmp.Or(why, note)); w.State == cluster.ContainerDestroying {
+			mv.Mode = ""
+		} else {
+			goals = append(goals, scheduler.Goal{ID: w.CTID, To: w.To, How: how})
+		}
+	}
+	l := p.latitude(makeRoom)
+	found := p.tx.Relocate(goals, l)
+	p.advise(goals, found, l)
+	for _, s := range found.Steps {
+		c, _ := p.tx.State().Containers().Get(s.Container)
+		if s.RoomFor != "" {
+			moves, at[c.CTID] = append(moves, newMove(c, s.RoomFor)), len(moves)
+		}
+		p.assign(&moves[at[c.CTID]], c, s)
+	}
+	for _, t := range found.Stuck {
+		w, mv := wishes[at[t.Container]], &moves[at[t.Container]]
+		why := cmp.Or(p.refusalOf(w, t), mv.Reason)
+		if p.policy(w.Container, mv) != cluster.FallbackStop || w.State == cluster.ContainerFailed {
+			p.stay(w.Container, mv, why)
+		} else {
+			p.fallBack(w.Container, mv, why)
+		}
+	}
+	return moves
+}
+
+// assign gives a move the target of a step, and reserves it.
+func (p *planner) assign(mv *cluster.PlannedMove, c cluster.Container, s scheduler.Step) {
+	mv.To, mv.Relaxed = s.To, s.Relaxed
+	if p.staged() {
+		mv.Stage = s.Stage
+	}
+	switch {
+	case s.Cold && c.Want == cluster.WantRunning && mv.Fallback == "":
+		if why := cmp.Or(mv.Reason, "no node can take it live"); !p.fallBack(c, mv, why) {
+			mv.Reason = why
+		}
+	case mv.Fallback == "":
+		mv.Reason = cmp.Or(purpose(p.job.Kind, *mv), mv.Reason)
+	}
+	p.tx.Plan(c, s.To)
+}
+
+// purpose is the note on a move that is more than a container's way off or back to its node; empty for others.
+func purpose(kind cluster.MaintenanceKind, mv cluster.PlannedMove) string {
+	if mv.RoomFor != "" && kind == cluster.Restoration {
+		return "moves with the return of " + mv.RoomFor
+	}
+	return scheduler.Step{RoomFor: mv.RoomFor, Relaxed: mv.Relaxed}.Why()
+}
+
+// refusalOf says why a goal is stuck. A named target is explained in more detail than the scheduler's filters give.
+func (p *planner) refusalOf(w Wish, t scheduler.Stuck) string {
+	if w.To != "" && t.Why != "" && len(w.Spec.Rules.Affinity) == 0 {
+		defer p.tx.Relax(p.job.Options.Relax)()
+		if _, err := p.tx.Choose(placement.Request{Container: w.Container, Arrival: placement.ArrivalOf(w.Container, cluster.ModeAuto), Node: w.To}); err != nil {
+			return rpcerr.Message(err)
+		}
+	}
+	return t.Why
+}
+
+// advise looks for the options with which the stuck goals would be reached.
+func (p *planner) advise(goals []scheduler.Goal, found scheduler.Relocation, l scheduler.Latitude) {
+	stuck := func(t scheduler.Stuck) bool { return t.Why != "" }
+	if p.advice = ""; !slices.ContainsFunc(found.Stuck, stuck) || p.job.State != cluster.JobPlanned || !p.staged() {
+		return
+	}
+	l.Relax, l.MakeRoom = cluster.RuleKinds(), true
+	if found = p.tx.Relocate(goals, l); slices.ContainsFunc(found.Stuck, stuck) {
+		return
+	}
+	var options []string
+	for _, s := range found.Steps {
+		if s.RoomFor != "" && p.job.Options.NoMakeRoom {
+			options = append(options, "without --no-make-room")
+		}
+		for _, kind := range s.Relaxed {
+			options = append(options, "with --relax "+string(kind))
+		}
+	}
+	if slices.Sort(options); len(options) > 0 {
+		p.advice = "they find nodes " + strings.Join(slices.Compact(options), " and ")
+	}
 }
 
 // fallBack switches mv to a restart or a stop if its policy allows one. Nothing else in this package does.
 func (p *planner) fallBack(c cluster.Container, mv *cluster.PlannedMove, why string) bool {
-	switch policy := p.policy(c); {
+	switch policy := p.policy(c, mv); {
 	case policy == cluster.FallbackRestart && c.Want == cluster.WantRunning:
 		mv.Mode, mv.Fallback = cluster.ModeRestart, policy
 	case policy == cluster.FallbackStop:
@@ -146,12 +215,22 @@ func (p *planner) fallBack(c cluster.Container, mv *cluster.PlannedMove, why str
 }
 
 // stay marks a container that cannot move. Unless its policy accepts that, it blocks the plan.
-func (p *planner) stay(c cluster.Container, mv cluster.PlannedMove, why string) cluster.PlannedMove {
+func (p *planner) stay(c cluster.Container, mv *cluster.PlannedMove, why string) {
 	mv.To, mv.Mode, mv.Fallback, mv.State, mv.Reason = "", "", "", cluster.MoveBlocked, clip(why)
-	if p.policy(c) == cluster.FallbackLeave {
+	if p.policy(c, mv) == cluster.FallbackLeave {
 		mv.State = cluster.MoveLeft
 	}
-	return mv
+}
+
+func schedulable(n *cluster.Node) bool { return n.State == cluster.NodeOnline && !n.Cordoned }
+
+func unplaced(moves []cluster.PlannedMove) (n int) {
+	for _, mv := range moves {
+		if mv.To == "" {
+			n++
+		}
+	}
+	return n
 }
 
 // estimate fills in the expected cost. Bytes are before compression and the reuse of template files.
@@ -172,9 +251,11 @@ func (p *planner) estimate(mv *cluster.PlannedMove) {
 	}
 }
 
-// finish stores the moves in the job, the largest first so that no long one runs alone at the end, and notes what blocks it.
+// finish stores the moves in the job, and notes what blocks it. Within a stage the largest go first, so that no long one runs alone at
+// the end.
 func (p *planner) finish(moves []cluster.PlannedMove) {
 	var blocked []string
+	own := 0
 	for i := range moves {
 		mv := &moves[i]
 		p.estimate(mv)
@@ -184,11 +265,20 @@ func (p *planner) finish(moves []cluster.PlannedMove) {
 		if mv.State == cluster.MoveBlocked {
 			blocked = append(blocked, label(*mv)+": "+mv.Reason)
 		}
+		if mv.RoomFor == "" {
+			own++
+		}
 	}
-	slices.SortStableFunc(moves, func(a, b cluster.PlannedMove) int { return cmp.Compare(b.Estimate.Bytes, a.Estimate.Bytes) })
+	slices.SortStableFunc(moves, func(a, b cluster.PlannedMove) int {
+		return cmp.Or(cmp.Compare(a.Stage, b.Stage), cmp.Compare(b.Estimate.Bytes, a.Estimate.Bytes))
+	})
 	p.job.Moves = append([]cluster.PlannedMove{}, moves...)
-	if len(blocked) > 0 {
-		p.job.Reason = fmt.Sprintf("%d of %d containers cannot move: %s; remove the cause, or choose another --fallback", len(blocked), len(moves), brief(blocked))
+	switch {
+	case len(blocked) > 0:
+		p.job.Reason = fmt.Sprintf("%d of %d containers cannot move: %s; %s", len(blocked), own, brief(blocked),
+			cmp.Or(p.advice, "remove the cause, or choose another --fallback"))
+	case len(moves) > cluster.MaxMaintenanceMoves:
+		p.job.Reason = fmt.Sprintf("with those that make room %d containers would move, and one job takes at most %d; name fewer nodes", len(moves), cluster.MaxMaintenanceMoves)
 	}
 	if most := perNode(p.tx.State(), p.job) * len(p.job.Nodes); p.job.Options.Parallel > most {
 		p.job.Warnings = append(p.job.Warnings, fmt.Sprintf("the cluster's migration limits allow only %d moves at a time", most))

@@ -5,12 +5,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
-	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -33,58 +31,23 @@ func CheckRestore(st *store.State, name string) (cluster.Node, error) {
 	return n, idle(st, name)
 }
 
-// Origins returns the containers that were evacuated from n and are still elsewhere.
-func Origins(st *store.State, n cluster.Node) (containers []cluster.Container) {
-	for _, mv := range evacuated(st, n) {
-		if c, ok := st.Containers().Get(mv.CTID); ok && mv.Committed && !mv.Displaced && c.Node != n.Name {
-			containers = append(containers, c)
-		}
-	}
-	return containers
-}
-
-// Balancing returns the containers that the scheduler would move to n once it is uncordoned.
-func Balancing(st *store.State, n cluster.Node, v balance.View) (containers []cluster.Container) {
-	for i := range v.Snapshot.Nodes {
-		if v.Snapshot.Nodes[i].Name == n.Name {
-			v.Snapshot.Nodes[i].Cordoned = false
-		}
-	}
-	plan := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, balance.Profile(v.Settings)),
-		scheduler.Options{Seed: v.Seed, Stop: v.Stop, MaxMoves: cluster.MaxMaintenanceMoves, Cost: balance.Cost(v.History)})
-	for _, mv := range plan.Moves {
-		if c, ok := st.Containers().Get(mv.Container); ok && mv.To == n.Name {
-			containers = append(containers, c)
-		}
-	}
-	return containers
-}
-
-// PlanRestore plans the return of a node to service with the given containers, and writes nothing.
-func (ctl *Controller) PlanRestore(tx *placement.Txn, node string, containers []cluster.Container, o cluster.MaintenanceOptions, s Survey, now time.Time) (cluster.Maintenance, error) {
+// PlanRestore plans the return of a node to service with the given containers and those that mend a relaxed rule, and writes nothing.
+func (ctl *Controller) PlanRestore(tx *placement.Txn, node string, wishes []Wish, o cluster.MaintenanceOptions, s Survey, now time.Time) (cluster.Maintenance, error) {
 	st := tx.State()
 	job := cluster.Maintenance{Kind: cluster.Restoration, Nodes: []string{node}, Options: o, State: cluster.JobPlanned, Created: now, Changed: now}
 	n, err := CheckRestore(st, node)
 	if err != nil {
 		return job, err
 	}
-	if err := unclaimed(st, containers); err != nil {
+	wishes = distinct(append(mending(tx, n), wishes...))
+	if err := unclaimed(st, wishes); err != nil {
 		return job, err
 	}
-	n.Cordoned = false
+	n.Cordoned, n.Maintenance.State = false, cluster.NodeRestoring
 	tx.AssumeNode(n)
 	p := ctl.newPlanner(tx, &job, now)
-	p.survey, p.pinned = s, map[string]string{}
-	var moves []cluster.PlannedMove
-	for _, group := range affinityGroups(containers) {
-		// A member may leave its group only for a node that the others are bound for.
-		for _, c := range group {
-			p.pinned[c.CTID] = node
-			tx.Plan(c, node)
-		}
-		moves = append(moves, p.placeGroup(group)...)
-	}
-	p.finish(moves)
+	p.survey = s
+	p.finish(p.planReturns(wishes))
 	for _, mv := range evacuated(st, n) {
 		if c, ok := st.Containers().Get(mv.CTID); ok && mv.StopGen != 0 && c.RunGen == mv.StopGen {
 			job.Starts = append(job.Starts, cluster.PlannedStart{CTID: c.CTID, State: cluster.JobQueued})
@@ -94,10 +57,10 @@ func (ctl *Controller) PlanRestore(tx *placement.Txn, node string, containers []
 }
 
 // unclaimed refuses containers that another job is about to move.
-func unclaimed(st *store.State, containers []cluster.Container) error {
+func unclaimed(st *store.State, wishes []Wish) error {
 	for job := range st.Maintenance().Where(running) {
 		for _, mv := range job.Moves {
-			if mv.State.Open() && slices.ContainsFunc(containers, func(c cluster.Container) bool { return c.CTID == mv.CTID }) {
+			if mv.State.Open() && slices.ContainsFunc(wishes, func(w Wish) bool { return w.CTID == mv.CTID }) {
 				return rpcerr.RefuseForNow("job %s (%s) is moving container %s; wait for its end", JobID(job.ID), job.Summary(), label(mv))
 			}
 		}

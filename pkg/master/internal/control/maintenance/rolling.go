@@ -25,7 +25,11 @@ func (ctl *Controller) Rollings(st *store.State, seen session.Snapshot, now time
 		p := rollingPass{ctl: ctl, seen: seen, now: now.UTC()}
 		p.survey.Masters = ctl.Masters.List(ctl.Context, st)
 		if p.batch, p.waiting = ctl.nextBatch(st, job, p.survey.Masters, now); len(p.batch) > 0 {
-			p.survey, p.surveyErr = ctl.Survey(ctl.Context, st, ContainersOn(st, p.batch))
+			if p.survey, p.surveyErr = ctl.Survey(ctl.Context, st, ContainersOn(st, p.batch)); p.surveyErr == nil {
+				ctl.Screen(ctl.Context, p.survey, func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
+					return ctl.planBatch(tx, job, p.batch, p.survey, now)
+				})
+			}
 		}
 		p.even = ctl.proposeEvening(st, job)
 		steps = append(steps, reconcile.Step{What: "rolling " + job.ID, Reserve: func(tx *placement.Txn) (func(), error) {
@@ -125,26 +129,35 @@ func (p rollingPass) advance(tx *placement.Txn, id string) error {
 	return nil
 }
 
-// evacuateBatch starts one evacuation for as many of the nodes as the others have room for.
-func (ctl *Controller) evacuateBatch(tx *placement.Txn, job *cluster.Rolling, batch []string, s Survey, now time.Time) error {
+// planBatch plans one evacuation for as many of the nodes as the others have room for.
+func (ctl *Controller) planBatch(tx *placement.Txn, job cluster.Rolling, batch []string, s Survey, now time.Time) (cluster.Maintenance, error) {
 	plan, err := ctl.PlanEvacuation(tx, cluster.Maintenance{Nodes: batch, Options: job.Options, Rolling: job.ID}, s, now)
+	last := len(batch) - 1
+	// A smaller batch is better than a broken rule.
+	relaxed := slices.ContainsFunc(plan.Moves, func(mv cluster.PlannedMove) bool { return len(mv.Relaxed) > 0 })
+	if err != nil || last == 0 || unplaced(plan.Moves) == 0 && !relaxed {
+		return plan, err
+	}
+	for _, mv := range plan.Moves {
+		tx.Unplan(mv.CTID)
+	}
+	n, _ := tx.Nodes().Get(batch[last])
+	tx.AssumeNode(n)
+	return ctl.planBatch(tx, job, batch[:last], s, now)
+}
+
+// evacuateBatch starts the evacuation of the batch, or of its first nodes.
+func (ctl *Controller) evacuateBatch(tx *placement.Txn, job *cluster.Rolling, batch []string, s Survey, now time.Time) error {
+	plan, err := ctl.planBatch(tx, *job, batch, s, now)
 	if err != nil {
 		return err
-	}
-	if last := len(batch) - 1; last > 0 && unplaced(plan.Moves) > 0 {
-		for _, mv := range plan.Moves {
-			tx.Unplan(mv.CTID)
-		}
-		n, _ := tx.Nodes().Get(batch[last])
-		tx.AssumeNode(n)
-		return ctl.evacuateBatch(tx, job, batch[:last], s, now)
 	}
 	id, err := Start(tx.Tx, plan, now)
 	if err != nil {
 		return err
 	}
 	for i := range job.Nodes {
-		if rn := &job.Nodes[i]; slices.Contains(batch, rn.Name) {
+		if rn := &job.Nodes[i]; slices.Contains(plan.Nodes, rn.Name) {
 			rn.Stage, rn.Evacuation = cluster.RollingEvacuating, id
 		}
 	}
@@ -201,7 +214,9 @@ func (p rollingPass) check(tx *placement.Txn, job *cluster.Rolling, rn *cluster.
 	if p.seen.Nodes[n.Name].At.Sub(rn.HealthySince) < job.MinHealthy {
 		return nil
 	}
-	plan, err := p.ctl.PlanRestore(tx, n.Name, nil, cluster.MaintenanceOptions{}, Survey{}, p.now)
+	o := job.Options // for the moves that mend a relaxed rule
+	o.Relax, o.Reason = nil, ""
+	plan, err := p.ctl.PlanRestore(tx, n.Name, nil, o, Survey{}, p.now)
 	if err != nil {
 		return err
 	}

@@ -87,8 +87,11 @@ func (r *run) addArrivals() {
 	if r.job.Kind != cluster.Evacuation {
 		return
 	}
-	for _, c := range r.arrivals() {
-		mv := r.place(c, nil)
+	late := r.arrivals()
+	if len(late) == 0 {
+		return
+	}
+	for _, mv := range r.plan(Anywhere(late), true) {
 		if mv.State == cluster.MoveBlocked {
 			mv.State = cluster.MoveFailed
 		}
@@ -144,7 +147,8 @@ func (r *run) unwind() error {
 // end closes the job and sets the state of its nodes.
 func (r *run) end() {
 	job := r.job
-	why := unfinished(*job)
+	why := cmp.Or(unfinished(*job), brief(r.brokenRules()))
+	delete(r.ctl.nextReplan, job.ID)
 	for _, name := range job.Nodes {
 		n, ok := r.tx.Nodes().Get(name)
 		if !ok || n.Maintenance.Job != job.ID {
@@ -183,7 +187,7 @@ func unfinished(job cluster.Maintenance) string {
 	items := unfinishedGateways(job)
 	for _, mv := range job.Moves {
 		switch {
-		case mv.State == cluster.MoveFailed || mv.State == cluster.MoveLeft:
+		case mv.State == cluster.MoveFailed || mv.State == cluster.MoveLeft && mv.RoomFor == "":
 			items = append(items, fmt.Sprintf("%s %s: %s", label(mv), mv.State, mv.Reason))
 		case mv.State == cluster.MoveFellBack && !mv.Committed:
 			items = append(items, fmt.Sprintf("%s stays on %s, stopped", label(mv), mv.From))

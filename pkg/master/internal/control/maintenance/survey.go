@@ -4,12 +4,14 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -33,6 +35,11 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 	}
 	s := Survey{Blockers: map[string]cluster.Blockers{}, Masters: ctl.Masters.List(ctx, st)}
 	s.Connections = ctl.countConnections(ctx, st)
+	return s, ctl.ask(ctx, st, s, containers)
+}
+
+// ask adds the containers' blockers to s. One whose agent does not answer gets a blocker, and the error names the first.
+func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, containers []cluster.Container) error {
 	found := make([]cluster.Blockers, len(containers))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(checksAtOnce)
@@ -45,6 +52,7 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 			found[i], err = ctl.Blockers(ctx, n, c.CTID)
 			// An older agent cannot check, and the container may have stopped or left just now.
 			if !slices.Contains([]codes.Code{codes.OK, codes.Unimplemented, codes.FailedPrecondition, codes.NotFound}, status.Code(err)) {
+				found[i] = cluster.Blockers{{Code: "unchecked", Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
 				return rpcerr.RefuseForNow("node %s could not check container %s (%s); try again", n.Name, record.Label(c), rpcerr.Message(err))
 			}
 			return nil
@@ -54,14 +62,49 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 	for i, c := range containers {
 		s.Blockers[c.CTID] = found[i]
 	}
-	return s, err
+	return err
+}
+
+// Bounds of [Controller.Screen].
+const (
+	screenRounds     = 8
+	screenNeighbours = 32
+)
+
+// Screen adds to s the containers that a plan would move beside those that were surveyed, until it moves no others. Where one has a
+// blocker, it also asks about its neighbours, which are the next choice. An error of plan is left to the caller's own call of it.
+func (ctl *Controller) Screen(ctx context.Context, s Survey, plan func(*placement.Txn, time.Time) (cluster.Maintenance, error)) {
+	unasked := func(c cluster.Container) bool { _, asked := s.Blockers[c.CTID]; return !asked }
+	for range screenRounds {
+		var st *store.State
+		var moved []cluster.Container
+		err := ctl.Preview(ctx, func(tx *placement.Txn) error {
+			job, err := plan(tx, time.Now())
+			st, moved = tx.State(), nil
+			for _, mv := range job.Moves {
+				if c, ok := st.Containers().Get(mv.CTID); ok && unasked(c) {
+					moved = append(moved, c)
+				}
+			}
+			return err
+		})
+		if err != nil || len(moved) == 0 {
+			return
+		}
+		_ = ctl.ask(ctx, st, s, moved) // the blocker says it
+		moved = slices.DeleteFunc(moved, func(c cluster.Container) bool { return len(s.Blockers[c.CTID]) == 0 })
+		if len(moved) == 0 {
+			return
+		}
+		for _, c := range moved {
+			others := slices.DeleteFunc(ContainersOn(st, []string{c.Node}), func(c cluster.Container) bool { return !unasked(c) })
+			_ = ctl.ask(ctx, st, s, others[:min(len(others), screenNeighbours)])
+		}
+	}
 }
 
 // blocker says why c cannot migrate live, or "". note is about what the job expects to overcome.
 func (s Survey) blocker(c cluster.Container, keepSessions bool) (why, note string) {
-	if c.Spec.FullSandbox {
-		return "it has --sandbox full", ""
-	}
 	var lasting cluster.Blockers
 	for _, b := range s.Blockers[c.CTID] {
 		switch {

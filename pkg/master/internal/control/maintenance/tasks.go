@@ -18,6 +18,10 @@ func (r *run) awaitsTask(mv *cluster.PlannedMove, c cluster.Container) bool {
 	if n, _ := r.st.Nodes().Get(c.Node); !c.Task.Open || n.State == cluster.NodeOffline {
 		return false
 	}
+	if mv.RoomFor != "" { // not worth a wait, or another's backup
+		r.giveUp(mv, fmt.Sprintf("it is locked by its %s", c.Task.Kind))
+		return true
+	}
 	if mv.RefusedSince = (time.Time{}); mv.Fallback == "" {
 		mv.Reason = fmt.Sprintf("waiting for its %s (job %s)", c.Task.Kind, c.TaskJob())
 	}

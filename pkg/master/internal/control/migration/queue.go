@@ -2,7 +2,6 @@ package migration
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -45,16 +44,7 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 	if err != nil {
 		return cluster.Migration{}, err
 	}
-	arrival := placement.Cold
-	if cluster.Live(mode) || c.IsSuspended() {
-		arrival = placement.Live
-	}
-	if len(c.SnapshotFiles()) > 0 {
-		old := record.NodesWithoutTasks(tx.State())
-		maps.Copy(old, r.Exclude)
-		r.Exclude = old
-	}
-	target, err := tx.Choose(placement.Request{Container: c, Arrival: arrival, Node: r.Target, Exclude: r.Exclude})
+	target, err := tx.Choose(placement.Request{Container: c, Arrival: placement.ArrivalOf(c, mode), Node: r.Target, Exclude: r.Exclude})
 	if err != nil {
 		return cluster.Migration{}, err
 	}

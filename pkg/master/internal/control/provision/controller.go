@@ -89,12 +89,10 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 		return c, err
 	}
 	tmpl, ok := tx.State().Templates().Get(r.Spec.Template)
-	var exclude map[string]string
 	if r.Task.Kind != "" { // its template only saves bytes in a migration
 		if err := prepareImport(tx, &c, r, now); err != nil {
 			return c, err
 		}
-		exclude = record.NodesWithoutTasks(tx.State())
 	} else if !ok {
 		return c, rpcerr.NotFound("template %q: unknown; 'template list' shows the templates, 'template import' adds one", r.Spec.Template)
 	}
@@ -105,7 +103,7 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 		tmpl.Digest = "" // no migration builds on it either
 	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
-	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: exclude})
+	n, err := tx.Choose(placement.Request{Container: c, Node: r.On})
 	if err != nil {
 		return c, err
 	}

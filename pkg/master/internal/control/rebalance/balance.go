@@ -192,7 +192,7 @@ func (ctl *Controller) View(st *store.State, set cluster.Rebalance, of func(load
 		migs = append(migs, m)
 	}
 	end := now.Add(planTime)
-	return balance.View{Settings: set, Snapshot: placement.Snapshot(st, figures, of, ctl.CPUOvercommit), Figures: figures, History: balance.Remember(migs, set, now),
+	return balance.View{Settings: set, Snapshot: ctl.Snapshot(st, figures, of), Figures: figures, History: balance.Remember(migs, set, now),
 		Seed: uint64(st.Rev()), Stop: func() bool { return time.Now().After(end) }}
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -22,16 +23,16 @@ type Mover interface {
 
 // Controller makes plans (Watch) and carries them out (Execute).
 type Controller struct {
-	State         func() *store.State
-	Changed       func() <-chan struct{} // closed at the next change of records or reports
-	Commit        func(context.Context, ...reconcile.Step) error
-	Mover         Mover
-	Blockers      func(ctx context.Context, n cluster.Node, ctid string) (cluster.Blockers, error)
-	Meter         *load.Meter
-	Measured      func(load.Snapshot) // passes new load figures to placement
-	Since         time.Time           // start of the term
-	LoadWindow    time.Duration
-	CPUOvercommit float64
+	State      func() *store.State
+	Changed    func() <-chan struct{} // closed at the next change of records or reports
+	Commit     func(context.Context, ...reconcile.Step) error
+	Mover      Mover
+	Blockers   func(ctx context.Context, n cluster.Node, ctid string) (cluster.Blockers, error)
+	Meter      *load.Meter
+	Measured   func(load.Snapshot) // passes new load figures to placement
+	Since      time.Time           // start of the term
+	LoadWindow time.Duration
+	Snapshot   func(*store.State, load.Snapshot, func(load.Figures) cluster.Load) scheduler.Snapshot
 
 	balance balancer
 }

@@ -1,0 +1,20 @@
+package node
+
+// DiskMeter is a [Runtime] that knows how many bytes are free for the roots of containers.
+type DiskMeter interface {
+	DiskFree() (uint64, error)
+}
+
+// measureDisk updates [cluster.HostNow.DiskFree]. A report does not ask the disk itself, since that may hang.
+func (a *Agent) measureDisk() {
+	meter, ok := a.cfg.Runtime.(DiskMeter)
+	if !ok {
+		return
+	}
+	free, err := meter.DiskFree()
+	if free = max(free, 1); err != nil {
+		a.log.Debug("measure the disk", "err", err)
+		free = 0
+	}
+	a.diskFree.Store(free)
+}
