@@ -99,8 +99,8 @@ test-corpus: deps build ## Debian's services in a systemd guest migrate under cl
 test-churn: deps build ## 500 migrations under constant forking, and 100 of nginx under wrk (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run 'Corpus|Forking' -services nginx -churn 100
 
-test-sim: ## the simulator with 2000 random scenarios; make test runs 400
-	go test -tags $(TESTTAGS) -timeout 1h -count=1 ./e2e/sim -seeds 2000
+test-sim: ## the simulator with 2000 random scenarios and 1000 random evacuations; make test runs 400 and 30
+	go test -tags $(TESTTAGS) -timeout 2h -count=1 ./e2e/sim -seeds 2000 -fleets 1000
 
 test-unit: TEST_TIMEOUT = 25m
 test-unit: ## the tests without real hosts

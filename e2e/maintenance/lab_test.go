@@ -20,7 +20,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// site is a lab of three nodes. One master has a host of its own; the other two share n1 and n2.
+// site is a lab of three nodes. Its first master has a host of its own.
 type site struct {
 	*harness.Cluster
 	ctx     context.Context
@@ -35,18 +35,19 @@ func check(t *testing.T, err error) {
 	}
 }
 
-func newSite(t *testing.T) *site {
+func newSite(t *testing.T, name string) *site {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	t.Cleanup(cancel)
-	c, err := harness.Up(ctx, lab.Config{Name: "maintenance", Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true})
+	c, err := harness.Up(ctx, lab.Config{Name: name, Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true})
 	check(t, err)
 	t.Cleanup(func() { check(t, c.Close(t.Failed())) })
 	s := &site{Cluster: c, ctx: ctx}
-	s.addMasters(t, "n1", "n2")
-	for _, name := range []string{"busybox", "debian-12-systemd"} {
-		s.run(t, 0, "template import", name, filepath.Join(harness.TemplateDir(), name+".tar"))
-	}
+	s.importTemplate(t, "busybox")
 	return s
+}
+
+func (s *site) importTemplate(t *testing.T, name string) {
+	s.run(t, 0, "template import", name, filepath.Join(harness.TemplateDir(), name+".tar"))
 }
 
 func (s *site) addMasters(t *testing.T, on ...string) {

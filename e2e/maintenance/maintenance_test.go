@@ -12,7 +12,9 @@ import (
 
 // TestMaintenance takes one set of containers and four TCP connections through every kind of maintenance.
 func TestMaintenance(t *testing.T) {
-	s := newSite(t)
+	s := newSite(t, "maintenance")
+	s.addMasters(t, "n1", "n2")
+	s.importTemplate(t, "debian-12-systemd")
 	s.populate(t)
 	_ = t.Run("evacuate", s.evacuate) && t.Run("restore", s.restore) && t.Run("fallback", s.fallback) &&
 		t.Run("close-sessions", s.closeSessions) && t.Run("rolling", s.rolling) && t.Run("unharmed", s.unharmed)

@@ -94,10 +94,7 @@ func invoke[Doc any, Req proto.Message, Resp interface{ GetJson() []byte }](o op
 
 func (o operator) create(name, node string, gib uint64, spec cluster.Spec) error {
 	spec.Template, spec.OnBoot, spec.Resources = "t", true, cluster.Resources{CPUMilli: 100, MemoryBytes: gib << 30, DiskBytes: 1 << 30}
-	raw, err := json.Marshal(spec)
-	o.ok(err)
-	_, err = invoke[cluster.Container](o, vzpb.ClusterClient.CreateContainer, &vzpb.CreateContainerRequest{Name: name, On: node, SpecJson: raw})
-	return err
+	return o.createSpec(name, node, spec, false)
 }
 
 func (o operator) run(name, node string, gib uint64, spec cluster.Spec) {
