@@ -32,10 +32,7 @@ func DepartureOf(c cluster.Container, policy cluster.Fallback) (how Departure, w
 	case c.Want == cluster.WantStopped:
 		return Cold, ""
 	case c.StartFailed():
-		if policy == cluster.FallbackStop {
-			how = Cold
-		}
-		return how, "its start has failed; stop it, and it moves cold"
+		return Cold, "its start has failed; its target tries again"
 	case c.Spec.FullSandbox:
 		return Blocked(policy), "it has --sandbox full"
 	case Blocked(policy) == Cold:

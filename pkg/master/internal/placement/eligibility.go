@@ -27,7 +27,7 @@ const (
 
 // ArrivalOf says how c gets to another node in a migration's mode. Saved processes need what running ones do.
 func ArrivalOf(c cluster.Container, mode string) Arrival {
-	if c.IsSuspended() || cluster.Live(mode) && (mode != cluster.ModeAuto || c.Want == cluster.WantRunning) {
+	if c.IsSuspended() || cluster.Live(mode) && (mode != cluster.ModeAuto || c.Want == cluster.WantRunning && !c.StartFailed()) {
 		return Live
 	}
 	return Cold

@@ -82,11 +82,13 @@ func (p *planner) latitude(makeRoom bool) scheduler.Latitude {
 	return l
 }
 
-// newMove is the move of c before it has a target: live, or cold if c is stopped.
+// newMove is the move of c before it has a target: live, cold if c is stopped, or with a start if its last one has failed.
 func newMove(c cluster.Container, roomFor string) cluster.PlannedMove {
 	mv := cluster.PlannedMove{CTID: c.CTID, Name: c.Name, From: c.Node, Mode: cluster.ModeAuto, State: cluster.MovePending, RoomFor: roomFor}
 	if c.Want == cluster.WantStopped {
 		mv.Mode = cluster.ModeCold
+	} else if c.StartFailed() {
+		mv.Mode = cluster.ModeRestart
 	}
 	return mv
 }
