@@ -31,6 +31,7 @@ func TestHostFirewall(t *testing.T) {
 		r, err := l.CLI(timely(t), "verify")
 		check(t, err)
 		has(t, r.Stdout, "node n2", "nft 'insert rule inet admin forward")
+		refused(t, "migrate walled --to n2", 4, "firewall drops")
 		for _, command := range regexp.MustCompile(`\(run: (.*)\)`).FindAllStringSubmatch(text, -1) {
 			sh(t, "n2", command[1])
 		}
