@@ -15,7 +15,9 @@ func (tx *Txn) Relocate(goals []scheduler.Goal, l scheduler.Latitude) scheduler.
 	tx.a.measureFree()
 	tx.a.measureUsed()
 	keep := maps.Clone(tx.a.planned.ctids)
-	maps.Copy(keep, l.Keep)
+	for ctid, kept := range l.Keep {
+		keep[ctid] = keep[ctid] || kept
+	}
 	l.Keep = keep
 	return scheduler.Relocate(tx.a.model, goals, l)
 }
