@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,6 +101,7 @@ func (c *Client) run(ctx context.Context, window, each time.Duration, op string,
 
 // missed notes why no master was reached at addr. If a node is there, it knows where they are.
 func (c *Client) missed(t *tries, addr string, err error) {
+	before := t.last
 	t.failed(addr, err)
 	if c.Locate == nil || !identity.NoMaster(err) {
 		return
@@ -108,6 +110,7 @@ func (c *Client) missed(t *tries, addr string, err error) {
 	if err != nil {
 		return // the address is as good as one where nobody is
 	}
+	t.last = cmp.Or(before, addr+": a node, not a master")
 	for _, a := range told {
 		if !slices.Contains(c.addrs, a) {
 			c.addrs = append(c.addrs, a)
@@ -161,7 +164,7 @@ func (t *tries) refused(addr string, answered bool, err error) error {
 	}
 	t.last = fmt.Sprintf("%s: %s", addr, status.Convert(err).Message())
 	if answered {
-		t.said = t.last
+		t.said, t.trust = t.last, 0
 	}
 	switch code := status.Code(err); {
 	case t.ctx.Err() != nil:

@@ -248,19 +248,19 @@ func TestCertificateNotAccepted(t *testing.T) {
 // The address of a node is as good as a master's: the node knows where they are.
 func TestByNode(t *testing.T) {
 	ca := identitytest.New(time.Now())
-	start := func(creds credentials.TransportCredentials) string {
+	start := func(creds credentials.TransportCredentials, answer func(int) error) string {
 		lis, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
 		srv := rpc.NewServer(creds)
-		vzpb.RegisterClusterServer(srv, &master{answer: func(int) error { return nil }})
+		vzpb.RegisterClusterServer(srv, &master{answer: answer})
 		go func() { _ = srv.Serve(lis) }() // ends with Stop
 		t.Cleanup(srv.Stop)
 		return lis.Addr().String()
 	}
-	m1 := start(ca.Issue(identity.Master, "m1", 1).Server())
-	n1 := start(ca.Issue(identity.Node, "n1", 1).NodeServer(func() []string { return []string{nobody(t), m1} }))
+	m1 := start(ca.Issue(identity.Master, "m1", 1).Server(), func(int) error { return nil })
+	n1 := start(ca.Issue(identity.Node, "n1", 1).NodeServer(func() []string { return []string{nobody(t), m1} }), nil)
 	alice := ca.Issue(identity.User, "alice", 2)
 	c := NewClient([]string{n1}, func(a string) (*grpc.ClientConn, error) { return rpc.Dial(a, alice.Client(identity.AnyMaster)) })
 	defer c.Close()
@@ -277,5 +277,18 @@ func TestByNode(t *testing.T) {
 	}
 	if err := c.Mutate(t.Context(), time.Minute, "op", call); err != nil {
 		t.Error(err)
+	}
+
+	// A master that is down or has no leader yet is waited for, and the node's certificate is not blamed.
+	electing := start(ca.Issue(identity.Master, "m2", 1).Server(), always(codes.Unavailable))
+	for _, addr := range []string{electing, nobody(t)} {
+		n2 := start(ca.Issue(identity.Node, "n2", 1).NodeServer(func() []string { return []string{addr} }), nil)
+		pair := NewClient([]string{addr, n2}, c.dial)
+		defer pair.Close()
+		pair.Locate = c.Locate
+		var e *Error
+		if err := pair.Mutate(t.Context(), 2*time.Second, "op", call); !errors.As(err, &e) || e.Code != Unreachable || strings.Contains(e.Message, "certificate") {
+			t.Errorf("beside a node: %v", err)
+		}
 	}
 }
