@@ -2,11 +2,16 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 )
 
-// BlockerSession is the code of an open exec or enter session. docs/fidelity.md lists all codes.
-const BlockerSession = "session"
+// Codes of blockers. docs/fidelity.md lists all.
+const (
+	BlockerSession   = "session"    // an open exec or enter session
+	BlockerFiles     = "files"      // a file that no node takes
+	BlockerOverQuota = "over-quota" // more data than a target accepts
+)
 
 // Blocker is one reason why a running container cannot be migrated live.
 type Blocker struct {
@@ -28,6 +33,11 @@ func (b Blocker) String() string {
 
 // Blockers is the error of a refused live migration.
 type Blockers []Blocker
+
+// InAnyMode returns those that rule out a restart or cold migration too.
+func (bs Blockers) InAnyMode() Blockers {
+	return slices.DeleteFunc(slices.Clone(bs), func(b Blocker) bool { return b.Code != BlockerFiles && b.Code != BlockerOverQuota })
+}
 
 func (bs Blockers) Error() string {
 	const shown = 3

@@ -119,6 +119,6 @@ func (c Container) Outgrown(used uint64) Blockers {
 	if limit := c.Spec.TransferLimit(); c.Spec.Storage != "" || limit == 0 || used <= limit {
 		return nil
 	}
-	return Blockers{{Code: "over-quota", Reason: fmt.Sprintf("its files take %d MiB, and its --diskspace is %d MiB", used>>20, c.Spec.Resources.DiskBytes>>20),
+	return Blockers{{Code: BlockerOverQuota, Reason: fmt.Sprintf("its files take %d MiB, and its --diskspace is %d MiB", used>>20, c.Spec.Resources.DiskBytes>>20),
 		Remedy: fmt.Sprintf("delete files in it, or raise the limit with 'set %s --diskspace'", c.CTID)}}
 }

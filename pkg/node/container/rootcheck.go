@@ -17,10 +17,10 @@ import (
 	"github.com/moby/sys/mountinfo"
 )
 
-// rootCheckTime bounds the look at a root's files. A migration's first round sees all of them, before any freeze.
+// rootCheckTime bounds each look at a root's files. A migration's first round sees all of them, before any freeze.
 const rootCheckTime = 2 * time.Second
 
-// rootBlockers names a file that no other node would take.
+// rootBlockers names a file, or an amount of data, that no other node would take.
 func (r *Runtime) rootBlockers(ctx context.Context, c cluster.Container) (cluster.Blockers, error) {
 	if c.Spec.Storage != "" {
 		return nil, nil // its files stay where they are
@@ -33,12 +33,29 @@ func (r *Runtime) rootBlockers(ctx context.Context, c cluster.Container) (cluste
 	defer cancel()
 	err = fstree.Check(limited, root, rootOptions(c).IDs())
 	if found := new(fstree.Error); errors.As(err, &found) {
-		return cluster.Blockers{{Code: "files", Reason: found.Error(), Remedy: "no kind of migration works until then"}}, nil
+		return cluster.Blockers{{Code: cluster.BlockerFiles, Reason: found.Error(), Remedy: "no kind of migration works until then"}}, nil
 	}
 	if limited.Err() != nil {
 		err = ctx.Err()
 	}
-	return nil, err
+	if err != nil {
+		return nil, err
+	}
+	return outgrown(ctx, c, root)
+}
+
+// outgrown measures a root anew, because the reported figure can be minutes old. A walk that is cut short gives a lower bound.
+func outgrown(ctx context.Context, c cluster.Container, root string) (cluster.Blockers, error) {
+	if c.Spec.Layout == cluster.LayoutImage {
+		return nil, nil
+	}
+	limited, cancel := context.WithTimeout(ctx, rootCheckTime)
+	defer cancel()
+	used, err := fstree.MeasureDir(limited, root)
+	if limited.Err() != nil {
+		err = ctx.Err()
+	}
+	return c.Outgrown(used.Bytes), err
 }
 
 // checkUnmounted keeps a root whole while the host has something mounted in it, which its removal would stop at.

@@ -40,9 +40,9 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 		if err != nil {
 			return nil, err
 		}
-		if r.To == "" && len(found) > 0 { // the agent's findings may be the same in other words
-			refused = slices.DeleteFunc(refused, func(b cluster.Blocker) bool { return b.Code == blockerTarget })
-		}
+		refused = slices.DeleteFunc(refused, func(b cluster.Blocker) bool { // the agent's findings may be the same in other words
+			return b.Code == blockerTarget && r.To == "" && len(found) > 0 || slices.ContainsFunc(found, func(f cluster.Blocker) bool { return f.Code == b.Code })
+		})
 		found = append(found, refused...)
 	}
 	raw, err := record.Encode(append(cluster.Blockers{}, found...))
@@ -76,11 +76,15 @@ func (s *Server) checkTarget(ctx context.Context, c cluster.Container, to string
 // refuseBlocked ends a dry run in the way that the source would end the migration.
 func (s *Server) refuseBlocked(ctx context.Context, m cluster.Migration) error {
 	c, n, err := s.onNode(ctx, m.CTID)
-	if err != nil || !cluster.Live(m.Mode) {
+	live := cluster.Live(m.Mode)
+	if err != nil || !live && c.State != cluster.ContainerRunning {
 		return err
 	}
 	found, err := s.peers.Conns.Blockers(ctx, n, c.CTID)
 	switch {
+	case len(found.InAnyMode()) > 0:
+		return rpcerr.Refuse("container %s cannot be moved: %v", record.Label(c), found.InAnyMode())
+	case !live:
 	case m.CloseSessions && slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Code == cluster.BlockerSession }):
 		// The other findings may be about the sessions' own processes.
 	case len(found) > 0:

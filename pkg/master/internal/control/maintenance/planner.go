@@ -95,6 +95,9 @@ func newMove(c cluster.Container, roomFor string) cluster.PlannedMove {
 
 // departure says how c can leave. why is what rules out a live move, or any; note is what the job expects to overcome.
 func (p *planner) departure(c cluster.Container, mv *cluster.PlannedMove) (how scheduler.Departure, why, note string) {
+	if found := p.survey.Blockers[c.CTID].InAnyMode(); len(found) > 0 {
+		return scheduler.Stays, found.Error(), ""
+	}
 	policy := p.policy(c, mv)
 	if how, why = p.tx.Departure(c, policy); why != "" || c.Want == cluster.WantStopped {
 		return how, why, ""
