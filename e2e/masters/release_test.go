@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -78,6 +79,14 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 		})
 	}
 
+	// n2 has Docker's firewall, which the released agents do not open.
+	forwardPolicy := func(policy string) {
+		t.Helper()
+		_, err := c.Lab.Exec(ctx, "n2", "iptables", "-w", "-P", "FORWARD", policy)
+		ok(err)
+	}
+	forwardPolicy("ACCEPT")
+
 	must("template", "import", "busybox", filepath.Join(harness.TemplateDir(), "busybox.tar"))
 	must("create", "ct", "--count", "2", "--start", "--ostemplate", "busybox", "--on", "n1", "--ram", "64M", "--postcopy", "allow")
 	must("set", "ct-2", "--ipadd", "10.77.1.9/16", "--spread", "g")
@@ -121,9 +130,14 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	sideBySide()
 	upgrade("m2", "m3")
 	format(store.Format)
+	if r, err := c.CLI(ctx, "verify", "-j"); err != nil || !strings.Contains(r.Stdout, "firewall-untested") {
+		t.Errorf("verify does not say that the firewall of n2 is untested: %+v %v", r, err)
+	}
 	sideBySide()
+	forwardPolicy("DROP")
 	upgrade("n2")
 	eventually("after the upgrade", unchanged)
+	sideBySide()
 
 	must("store", "snapshot", "restore", snapshot, "--data-dir", newCluster(t, c), "--id", "m1", "--raft-advertise", "10.77.0.11:7701")
 	ok(errors.Join(c.Lab.Start("m1"), c.Lab.Start("m2"), c.Lab.Start("m3"), c.Lab.WaitReady(ctx)))
@@ -142,7 +156,7 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 }
 
 // useFormat4 has the release make what came with format 4: an image, a snapshot, saved memory and a backup. sideBySide migrates live from the upgraded n1
-// to the released n2 and back. afterwards opens what was made.
+// to n2 and back. afterwards opens what was made.
 func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func(...string) string) (sideBySide, afterwards func()) {
 	const write = "echo $0 | tee /data >/dev/shm/data"
 	holds := func(name, want string) {

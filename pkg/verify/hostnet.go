@@ -23,6 +23,9 @@ func hostNetworks(s *Snapshot, f found) {
 			}
 			f(cluster.Finding{Code: "network-unfit", Object: object, Text: why, Passing: true, Do: do})
 		}
+		if s.Format >= cluster.Format5 && n.Info.Features.Format < cluster.Format5 {
+			host.Untested = "it is of an earlier release"
+		}
 		if host.Untested != "" {
 			f(cluster.Finding{Code: "firewall-untested", Severity: cluster.Note, Object: object, Passing: true,
 				Text: "its agent cannot tell whether the firewall lets containers' packets pass: " + host.Untested, Do: "try a container there before you rely on the node"})
