@@ -85,9 +85,13 @@ func TestSetTakesEffectAtOnce(t *testing.T) {
 	has(t, inside(t, g, look), "!10.77.6.1", "10.77.6.99/16", "default via 10.77.0.1")
 	c.unbroken(t)
 
-	refused(t, "set live --bridge br9", 4, "could not apply")
+	refused(t, "set live --bridge br9", 4, "no bridge br9")
+	inside(t, g, "ip link add eth1 type bridge") // the name is taken, which only the agent finds out
+	refused(t, "set live --netif eth1,network=vxlan,ip=auto", 4, "could not apply")
 	refused(t, "migrate live --to n2", 4, "not in force")
 	c.unbroken(t)
+	inside(t, g, "ip link del eth1")
+	ctl(t, "set live --netif-del eth1")
 
 	ctl(t, "set live --network routed")
 	has(t, inside(t, g, look), "default via 169.254.0.1")
