@@ -81,11 +81,12 @@ func (s *site) bridge(t *testing.T) {
 // overQuota: the directories of n1 have no quota, so a container can outgrow what a target reserves for it.
 func (s *site) overQuota(t *testing.T) {
 	s.run(t, 0, "create fat --ostemplate busybox --cpus 0.1 --ram 64M --diskspace 20M --on n1 --start")
-	s.run(t, 0, "exec fat -- dd if=/dev/zero of=/big bs=1M count=40 conv=fsync")
+	s.run(t, 0, "exec fat -- dd if=/dev/urandom of=/big bs=1M count=40 conv=fsync")
 	contains(t, s.run(t, 9, "check fat"), "over-quota", "--diskspace")
 	contains(t, s.run(t, 4, "migrate fat --dry-run"), "--diskspace")
 	contains(t, s.run(t, 4, "migrate fat --mode restart --dry-run"), "--diskspace")
 	contains(t, s.run(t, 4, "evacuate n1 --dry-run --relax anti-affinity --fallback restart"), "--diskspace")
+	contains(t, s.run(t, 4, "migrate fat"), "--diskspace")
 	s.run(t, 0, "set fat --diskspace 64M")
 	s.run(t, 0, "migrate fat")
 }

@@ -30,7 +30,7 @@ type LimitError struct {
 }
 
 func (e *LimitError) Error() string {
-	return fmt.Sprintf("the root file system needs more than the %d %s that are reserved here", e.Limit, e.What)
+	return fmt.Sprintf("the root file system needs more than the %d %s that are reserved here; delete files in it, or raise its --diskspace or --diskinodes", e.Limit, e.What)
 }
 
 // room keeps a tree within its limits. It counts what is added and never what goes, so its count is never too low; when it reaches a limit,

@@ -22,8 +22,12 @@ func diskFree(seen session.Snapshot, node string) uint64 {
 	return 0
 }
 
-// Outgrown returns the blocker of a container whose files no target would accept.
+// Outgrown returns the blocker of a container whose files, by its node's last report, no target would accept. That figure can be minutes
+// old, so a running container is left to its agent, which measures when it is asked for blockers.
 func (a *Allocator) Outgrown(c cluster.Container) cluster.Blockers {
+	if n, _ := a.at.Nodes().Get(c.Node); c.State == cluster.ContainerRunning && n.Info.Features.Format >= cluster.Format5 {
+		return nil
+	}
 	return c.Outgrown(diskUsed(a.reports.Of(c.Node), c))
 }
 
