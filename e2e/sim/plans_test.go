@@ -8,6 +8,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"slices"
 	"testing"
 
@@ -224,5 +225,70 @@ func (o operator) evacuateFleet(f fleet, seed uint64) {
 	if f.out == 1 {
 		follow(o.restore(hostName(0), ""))
 		o.equal("places after the restore", places(), f.places())
+	}
+}
+
+// TestRoomHints makes the moves that a refused 'create' suggests, for a second of each guest. The new one must then fit.
+func TestRoomHints(t *testing.T) {
+	t.Parallel()
+	hints := 0
+	for seed := range uint64(max(1000, 10**fleets)) {
+		f := randomFleet(seed)
+		model := f.model()
+		for _, g := range f.guests {
+			spec, twin := g.spec(), f
+			twin.guests = append(slices.Clone(f.guests), g)
+			steps := model.RoomFor(scheduler.Request{Need: spec.Resources, Rules: spec.Rules, Requires: spec.Requirements()}, "", nil)
+			if len(steps) == 0 {
+				continue
+			}
+			hints++
+			at := append(f.places(), -1)
+			for _, s := range steps {
+				var ctid, n int
+				if _, err := fmt.Sscanf(s.Container+" "+s.To, "%d n%d", &ctid, &n); err != nil || !twin.admits(at, ctid-101, n-1) {
+					t.Fatalf("seed %d: %+v is not allowed: %v", seed, s, err)
+				}
+				at[ctid-101] = n - 1
+			}
+			fits := false
+			for n := range f.hosts {
+				fits = fits || twin.admits(at, len(f.guests), n) && twin.whole(append(slices.Clone(at[:len(f.guests)]), n))
+			}
+			if !fits {
+				t.Errorf("seed %d: %+v does not fit after %+v", seed, g, steps)
+			}
+		}
+	}
+	if hints < 100 {
+		t.Errorf("only %d hints", hints)
+	}
+}
+
+// TestPlansFromDisorder begins with broken rules and overfull hosts, and allows each mix of concessions.
+func TestPlansFromDisorder(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(max(1000, 10**fleets)) {
+		f, r := randomFleet(seed), rand.New(rand.NewPCG(seed, 1))
+		for range 3 {
+			f.guests[r.IntN(len(f.guests))].on = r.IntN(len(f.hosts))
+		}
+		o := scheduler.Options{MoveGroups: r.IntN(2) == 0, NoMakeRoom: r.IntN(4) == 0}
+		o.Relax = slices.DeleteFunc([]cluster.RuleKind{cluster.RuleAffinity, cluster.RuleAntiAffinity, cluster.RuleConstraint}, func(cluster.RuleKind) bool { return r.IntN(2) == 0 })
+		spec := f.guests[0].spec()
+		f.model().RoomFor(scheduler.Request{Need: spec.Resources, Rules: spec.Rules}, hostName(1), nil)
+		for _, plan := range []*scheduler.Plan{scheduler.Evacuate(f.model(), f.leaving(), o), scheduler.Balance(f.model(), scheduler.Options{Effort: -1})} {
+			relaxed, at := fleet{hosts: f.hosts, guests: slices.Clone(f.guests)}, f.places()
+			for i := range relaxed.guests {
+				relaxed.guests[i].apart, relaxed.guests[i].ssd = "", false
+			}
+			for _, mv := range plan.Moves {
+				var i, n int
+				if _, err := fmt.Sscanf(mv.Name+" "+mv.To, "c%d n%d", &i, &n); err != nil || at[i] != f.guests[i].on || !relaxed.admits(at, i, n-1) {
+					t.Fatalf("seed %d, %+v: %s may not move to %s: %v\n%+v", seed, o, mv.Name, mv.To, err, f)
+				}
+				at[i] = n - 1
+			}
+		}
 	}
 }
