@@ -64,6 +64,8 @@ func (h *host) addFlags(t *testing.T, flags string) {
 // seed imports templates and calls create, while n1's agent runs natively on the files of its future disk.
 func (l *lab) seed(create func(), templates ...string) {
 	t, n1 := l.t, l.hosts[0]
+	run(t, "ip", "link", "add", "vzbr0", "up", "type", "bridge") // a node without its bridge takes no container
+	defer run(t, "ip", "link", "del", "vzbr0")
 	agent := spawn(t, l.path("seed.log"), binDir+"/failpoints/vznode", "--name=n1", "--masters", masters, "--token-file", l.path("n1.token"),
 		"--data-dir", n1.root+"/vz", "--run-dir", l.path("disks", "run"), "--cgroup-parent=vzvm-seed")
 	n1.waitAgent(t, 0)
