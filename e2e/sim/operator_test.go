@@ -19,12 +19,15 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// Blockers implements [node.Checker]: a container whose name begins with "device" cannot migrate live.
+// Blockers implements [node.Checker]: a container whose name begins with "device" cannot migrate live. The disk is measured anew.
 func (e *engine) Blockers(_ context.Context, ctid string) (cluster.Blockers, error) {
 	if strings.HasPrefix(e.m.w.nameOf(ctid), "device") {
 		return cluster.Blockers{{Code: "device", Reason: "it holds a device", Remedy: "close it"}}, nil
 	}
-	return nil, nil
+	c, _ := e.m.w.records.View().Containers().Get(ctid)
+	e.m.mu.Lock()
+	defer e.m.mu.Unlock()
+	return c.Outgrown(e.m.diskUsed), nil
 }
 
 // operator drives maintenance jobs through the API.

@@ -153,6 +153,10 @@ func TestDiskInUseCounts(t *testing.T) {
 		o.refusal("set 101 --diskspace")(o.dryRun("a", "n2"))
 		o.refusal("set 101 --diskspace")(o.evacuate("n1", &vzpb.MaintenanceOptions{Fallback: "restart"}))
 		o.equal("stuck in simulate", len(scheduler.Evacuate(o.dump(), []string{"n1"}, scheduler.Options{}).Stuck), 1)
+		o.machine("n1").mu.Lock()
+		o.machine("n1").diskUsed = 0
+		o.machine("n1").mu.Unlock()
+		o.equal("check before the next report", len(o.check("a", "n2")), 0)
 		o.do("destroy a force; settle")
 
 		o.run("b", "n1", 1, cluster.Spec{Unlimited: cluster.Unlimited{Disk: true}})
