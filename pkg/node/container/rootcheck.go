@@ -41,19 +41,20 @@ func (r *Runtime) rootBlockers(ctx context.Context, c cluster.Container) (cluste
 	if err != nil {
 		return nil, err
 	}
-	return outgrown(ctx, c, root)
+	last, _ := r.Usage(ctx, c.CTID) // zero if it has just stopped
+	return outgrown(ctx, c, root, last.DiskBytes, rootCheckTime)
 }
 
-// outgrown measures a root anew, because the reported figure can be minutes old. A walk that is cut short gives a lower bound.
-func outgrown(ctx context.Context, c cluster.Container, root string) (cluster.Blockers, error) {
+// outgrown measures a root anew, because the last figure can be minutes old. That figure still counts if the walk is cut short.
+func outgrown(ctx context.Context, c cluster.Container, root string, last uint64, limit time.Duration) (cluster.Blockers, error) {
 	if c.Spec.Layout == cluster.LayoutImage {
 		return nil, nil
 	}
-	limited, cancel := context.WithTimeout(ctx, rootCheckTime)
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	used, err := fstree.MeasureDir(limited, root)
 	if limited.Err() != nil {
-		err = ctx.Err()
+		used.Bytes, err = max(used.Bytes, last), ctx.Err()
 	}
 	return c.Outgrown(used.Bytes), err
 }
