@@ -29,7 +29,7 @@ GOTEST = scripts/test.sh -vet=off -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(G
 # deps comes before build, and no two targets share the machine.
 .NOTPARALLEL:
 .PHONY: web bench-web
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-trees bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-published test-generated test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-trees bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -75,12 +75,12 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests storage trees faults backup fidelity maintenance web network balance openvz gossip lab demo bench/migrate faultfs)
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes faults backup fidelity generated maintenance web network balance openvz gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 # Tests of a minute or so, for make test-long: many moves, long outages, slow rebalancing, and faults with etcd in the place of Raft.
-LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestHotNode)$$
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestHotNode|TestThousandProcesses)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)
@@ -88,13 +88,22 @@ test: deps build build-failpoints test-unit ## the tests that a change must pass
 	$(GOTEST) -p 1 -count=1 -run '$(ALONE)' ./e2e/real ./e2e/gossip
 
 test-long: deps build build-failpoints ## the long tests that make test leaves out (root)
-	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance
+	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all
 RELEASE ?= debian-12
 test-corpus: deps build ## Debian's services in a systemd guest migrate under client load; prints a table (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run Corpus -services $(SERVICES) -release $(RELEASE)
+
+test-published: deps build ## each init system and network manager boots, migrates and stops; builds their templates (root)
+	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run Published -published $(GOTEST_ARGS)
+
+# make test-generated SEEDS=100 FIRST=501
+SEEDS ?= 500
+FIRST ?= 1
+test-generated: deps build build-failpoints ## generated programs migrate; then each carrying unit and patch is turned off, which must be noticed (root)
+	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/generated -first $(FIRST) -seeds $(SEEDS) -without all
 
 test-churn: deps build ## 500 migrations under constant forking, and 100 of nginx under wrk (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run 'Corpus|Forking' -services nginx -churn 100
@@ -109,6 +118,7 @@ test-unit: ## the tests without real hosts
 VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 120m $(GOTEST_ARGS)
 test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
 	@scripts/vm-images.sh debian-12 debian-13
+	@scripts/template-samba.sh
 	$(VMTEST) -vm
 
 test-vm-short: TEST_TIMEOUT = 60m
@@ -142,7 +152,7 @@ bench-migrate: deps build ## what a client sees of a migration, beside runc chec
 bench-queue: deps build ## downtime of 20 migrations ordered at once, beside the same ones one by one (root)
 	bin/vzbenchqueue
 
-bench-backup: deps build ## the pause of a backup beside a migration's, and its memory at 10 GiB beside 1 GiB (root)
+bench-backup: deps build ## the pause of a backup beside a migration's, and its memory and a snapshot's time at 10 GiB beside 1 GiB (root)
 	bin/vzbenchbackup
 
 bench-evacuate: deps build ## an evacuation of 40 containers over capped links, beside bytes / link rate (root)

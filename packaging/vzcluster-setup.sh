@@ -192,6 +192,15 @@ create_network() {
 	ctl network default "${opt[network]}"
 }
 
+# default_layout: only in an image do files keep their identity when they move.
+default_layout() {
+	if [[ $(ctl -j node show "${opt[name]}") == *'"no_image"'* ]]; then
+		echo "This host cannot hold images ('vznode check' says why), so containers get directories. Change that with 'vzctl-cluster layout --default image'." >&2
+	else
+		ctl layout --default image
+	fi
+}
+
 join_command() {
 	local key token line='vzcluster-setup join' list
 	[[ -e $etc/vzmaster.conf ]] || die "this host is no master; run 'vzcluster-setup join-command' on one"
@@ -230,6 +239,7 @@ init() {
 		((SECONDS < 600)) || die "the agent does not report; see 'journalctl -u vznode'"
 		sleep 1
 	done
+	default_layout
 	if [[ -v opt[network] ]]; then
 		create_network ${opt[vni]:+--vni "${opt[vni]}"}
 		echo "Containers get an address in $(subnet), or the one that you give, such as --ipadd ${opt[gateway]%.*.*}.1.1/16."

@@ -3,7 +3,7 @@
 
 # Where things that outlive a checkout are kept.
 VZ_CACHE=${VZ_CACHE:-/var/cache/vzcluster}
-# Where the private CRIU lives when the host's is too old.
+# Where our build of CRIU goes.
 VZ_CRIU_PREFIX=${VZ_CRIU_PREFIX:-/opt/vz/criu}
 
 # say THING TEXT: one line for each thing, what was found or done.

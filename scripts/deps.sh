@@ -3,7 +3,8 @@
 # Nothing is done twice: a second run takes no time.
 #
 #   VZ_CACHE         templates, packages and logs         (/var/cache/vzcluster)
-#   VZ_CRIU_PREFIX   where a private CRIU goes            (/opt/vz/criu)
+#   VZ_CRIU_PREFIX   where our build of CRIU goes         (/opt/vz/criu)
+#   VZ_CRIU_SOURCE   a file or URL of its source archive  (the Debian mirror of this host)
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=common.sh
@@ -14,8 +15,9 @@ want_go=$(sed -n 's/^go \([0-9]*\.[0-9]*\).*/\1/p' "$here/../go.mod" 2>/dev/null
 want_go=${want_go:-1.26}
 
 build_packages=(gcc libc6-dev pkg-config libseccomp-dev protobuf-compiler libprotobuf-dev git make)
+build_packages+=(patch libprotobuf-c-dev protobuf-c-compiler libnl-3-dev libnet1-dev libcap-dev uuid-dev) # for CRIU
 run_packages=(iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod)
-test_packages=(iptables ipset shellcheck mmdebstrap busybox-static patchelf redis-tools openssh-client runc debian-archive-keyring btrfs-progs xfsprogs)
+test_packages=(iptables ipset shellcheck mmdebstrap busybox-static redis-tools openssh-client runc debian-archive-keyring btrfs-progs xfsprogs)
 test_packages+=(lzop squashfs-tools-ng libarchive-tools acl attr dropbear-bin) # template formats, and what is in them
 run_packages+=(e2fsprogs lxcfs)
 test_packages+=(libsqlite3-dev)
@@ -52,7 +54,6 @@ if [[ ! -e /proc/sys/net/bridge ]] && modprobe br_netfilter; then
 fi
 
 "$here/criu.sh"
-"$here/criu-preload.sh"
 "$here/restic.sh"
 "$here/template-debian.sh"
 "$here/template-postgres.sh"

@@ -7,6 +7,8 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=common.sh
 . scripts/common.sh
+# shellcheck source=criu-source.sh
+. scripts/criu-source.sh
 umask 022
 stage=dist/stage
 nfpm_version=v2.44.1
@@ -31,23 +33,32 @@ web_licences() {
 	done | gzip -9n >"$stage/vzcluster/usr/share/doc/vzcluster/web-licences.gz"
 }
 
+# stage_criu: the program with its complete source, as the GPL asks.
 stage_criu() {
-	local root=$stage/vzcluster-criu name version
-	local doc=$root/usr/share/doc/vzcluster-criu
-	[[ -e /opt/vz/criu/origin && -e /opt/vz/lib/criu/criu.sha256 ]] ||
-		die "the packages need the private CRIU in /opt/vz with its preload library: run 'make deps' on a Debian without a CRIU of its own"
-	mkdir -p "$root/opt" "$doc"
-	cp -a /opt/vz "$root/opt"
-	{
-		echo 'CRIU and its libraries come from the Debian packages below; only the loader path of criu was changed. Their licences are in the'
-		echo 'subdirectories, and Debian publishes their sources under these versions. /opt/vz/lib is part of vzcluster (Apache-2.0).'
-		cat /opt/vz/criu/origin
-	} >"$doc/copyright"
-	grep '=' /opt/vz/criu/origin | while IFS='=' read -r name version; do
-		dpkg-deb -x "$VZ_CACHE/debs/${name}_${version/:/%3a}"_*.deb "$stage/debian"
-		install -D -m 0644 "$stage/debian/usr/share/doc/$name/copyright" "$doc/$name/copyright"
-	done
+	local root=$stage/vzcluster-criu archive
+	local doc=$root/usr/share/doc/vzcluster-criu source=usr/src/vzcluster-criu
+	[[ $("$VZ_CRIU_PREFIX/bin/criu" --version) == *Features:* ]] || die "$VZ_CRIU_PREFIX has no build of our CRIU: run 'make deps'"
+	archive=$(criu_source)
+	install -D "$VZ_CRIU_PREFIX/bin/criu" "$root/opt/vz/criu/bin/criu"
+	install -D -m 0644 -t "$root/$source" "$archive"
+	install -D -m 0644 -t "$root/$source/third_party/criu/patches" third_party/criu/patches/*
+	install -m 0644 -t "$root/$source/third_party/criu" third_party/criu/{COPYING,README.md}
+	install -t "$root/$source/third_party/criu" third_party/criu/pkg-config.sh
+	install -D -t "$root/$source/scripts" scripts/{common,criu,criu-source}.sh
+	mkdir -p "$doc"
+	cat - third_party/criu/COPYING >"$doc/copyright" <<-TEXT
+		This is CRIU $criu_version (https://criu.org), changed by the patches of vzcluster. Both are under the GNU General Public License, version 2.
+
+		The complete source is in /$source: Debian's archive $criu_archive (SHA-256 $criu_sha256),
+		the patches, and the scripts that build it:
+
+		    cd /$source && VZ_CRIU_SOURCE=$criu_archive scripts/criu.sh
+
+	TEXT
 }
+
+# glibc_of PROGRAM...: the oldest version that they run with.
+glibc_of() { readelf -V "$@" | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1; }
 
 [[ -x $nfpm ]] || GOBIN=${nfpm%/*} go install "github.com/goreleaser/nfpm/v2/cmd/nfpm@$nfpm_version"
 rm -rf "$stage" dist/vzcluster*.deb
@@ -60,8 +71,9 @@ web_licences
 stage_criu
 
 VERSION=${VERSION:-$(TZ=UTC git log -1 --date=format-local:%Y%m%d.%H%M%S --format=0~%cd.%h)}
-GLIBC=$(readelf -V bin/{vzmaster,vznode,vzctl-cluster} | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1)
-export VERSION GLIBC MAINTAINER=${MAINTAINER:-vzcluster}
+GLIBC=$(glibc_of bin/{vzmaster,vznode,vzctl-cluster})
+CRIU_GLIBC=$(glibc_of "$VZ_CRIU_PREFIX/bin/criu")
+export VERSION GLIBC CRIU_GLIBC MAINTAINER=${MAINTAINER:-vzcluster}
 for config in packaging/deb/*.yaml; do
 	"$nfpm" package --config "$config" --packager deb --target dist/ | tail -n 1
 done

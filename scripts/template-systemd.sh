@@ -1,6 +1,6 @@
 #!/bin/bash
 # Makes debian-12-systemd.tar and debian-13-systemd.tar: Debian as mmdebstrap leaves it, with systemd, dbus, cron, sshd and Redis.
-# debian-12-systemd-postgres.tar has PostgreSQL in place of Redis.
+# debian-12-systemd-postgres.tar has PostgreSQL in place of Redis, and debian-12-systemd-nesting.tar has Docker, podman, OpenVPN and sshfs.
 # No unit is edited or masked. Only the database is configured, so that a client on another host may connect.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -15,12 +15,12 @@ build() {
 	uri=$(debian_mirror) || die 'no Debian archive among this host'\''s apt sources'
 	TMPDIR=$work quiet "$VZ_CACHE/log/template-$suite.log" \
 		mmdebstrap --mode=root --variant=minbase --format=directory --aptopt='APT::Sandbox::User "root"' \
-		--include=systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server,"$database",iproute2,procps \
+		--include=systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server,"$packages",iproute2,procps \
 		--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
 		"$suite" "$root" "deb $uri $suite main"
 	rm -f "$root/etc/apt/sources.list"
-	"configure_${database%-server}" "$root"
+	"configure_${packages%%[-.,]*}" "$root"
 }
 
 configure_redis() {
@@ -42,7 +42,16 @@ configure_postgresql() {
 	rm -rf "$1"/usr/lib/*/lib{LLVM,z3}* "$1"/usr/lib/postgresql/*/lib/{bitcode,llvmjit*} # only for jit
 }
 
-for recipe in debian-12-systemd:bookworm:redis-server debian-13-systemd:trixie:redis-server debian-12-systemd-postgres:bookworm:postgresql; do
-	IFS=: read -r name suite database <<<"$recipe"
+# The tests have no registry, so the template brings an image to import.
+configure_docker() {
+	mkdir -p "$work"/image/{bin,tmp}
+	cp "$1/bin/busybox" "$work/image/bin/busybox"
+	chroot "$work/image" /bin/busybox --install -s /bin
+	tar --create --file="$1/root/busybox.tar" --directory="$work/image" .
+}
+
+for recipe in debian-12-systemd:bookworm:redis-server debian-13-systemd:trixie:redis-server debian-12-systemd-postgres:bookworm:postgresql \
+	debian-12-systemd-nesting:bookworm:docker.io,podman,openvpn,sshfs,fuse3,busybox-static; do
+	IFS=: read -r name suite packages <<<"$recipe"
 	(template "$name" "${BASH_SOURCE[0]}" "$here/template.sh")
 done

@@ -25,6 +25,7 @@ build_root() {
 	chmod +x "$work/fetch-kernel"
 	TMPDIR=$work quiet "$VZ_CACHE/log/vm-$suite.log" mmdebstrap --mode=root --variant=essential --format=directory \
 		--include=systemd-sysv,udev,dbus,kmod,iproute2,nftables,procps,openssh-server,libseccomp2,mawk,e2fsprogs,lxcfs \
+		--include=libnet1,libnl-3-200,libprotobuf-c1,libuuid1 \
 		--aptopt='APT::Sandbox::User "root"' --dpkgopt=force-unsafe-io \
 		--dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
 		--customize-hook="$work/fetch-kernel" "$suite" "$work/root" "deb $mirror $suite main"

@@ -45,7 +45,7 @@ target that takes them live. Nothing is changed.`,
 		Args:    operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if len(lose) > 0 {
-				if len(s.fields) > 0 || s.spec.Storage != "" {
+				if len(s.fields)+len(s.attach.edits()) > 0 || s.spec.Storage != "" {
 					return hinted(cmd, "--lose is about the containers that there are: it goes with no parameter")
 				}
 				return a.lose(cmd.Context(), lose)
@@ -78,9 +78,9 @@ func (a *app) capacity(ctx context.Context, s *specFlags) error {
 		return err
 	}
 	room := scheduler.Capacity(scheduler.NewModel(snap), s.request(spec, snap.Defaults), 0)
-	d := capacityDoc{room.Count, spec.Resources, room.Limits.String()}
+	d := capacityDoc{room.Count, spec.Need(), room.Limits.String()}
 	return a.result(d, "%d more containers with %s CPUs, %s of memory and %s of disk fit; then: %s", d.Count,
-		cli.FormatThousandths(spec.Resources.CPUMilli), cli.HumanSize(spec.Resources.MemoryBytes), cli.HumanSize(spec.Resources.DiskBytes), d.Limits)
+		cli.FormatThousandths(spec.Resources.CPUMilli), cli.HumanSize(spec.Resources.MemoryBytes), cli.HumanSize(spec.Need().DiskBytes), d.Limits)
 }
 
 func (a *app) lose(ctx context.Context, nodes []string) error {

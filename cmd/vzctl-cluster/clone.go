@@ -105,14 +105,17 @@ func (a *app) clone(ctx context.Context, c *copyFlags, name string, names []stri
 func (a *app) fromPools(ctx context.Context, n cluster.Network) (cluster.Network, error) {
 	all := n.All()
 	for i, f := range all {
-		if all[i].Addresses = nil; f.Network == "" {
+		if all[i].Addresses = nil; f.DHCP() {
+			all[i].Addresses = []string{cluster.AddressDHCP}
+		}
+		if f.Network == "" {
 			continue
 		}
 		found, err := a.networks(ctx, f.Network)
 		if err != nil || len(found) != 1 {
 			return n, cmp.Or(err, error(cli.Errorf(cli.NotFound, "no network %q", f.Network)))
 		}
-		for _, address := range f.Addresses {
+		for _, address := range cluster.StaticAddresses(f.Addresses) {
 			v4 := cluster.AddrOf(address).Is4()
 			auto := cluster.AddressAuto + map[bool]string{true: "4", false: "6"}[v4]
 			pool := slices.ContainsFunc(found[0].Subnets, func(s cluster.Subnet) bool { return s.Prefix.Addr().Is4() == v4 })

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -64,6 +65,7 @@ func snapshotColumns() []cli.Column[cluster.Snapshot] {
 		{Name: "created", Title: "CREATED", Help: "when it was begun", Value: func(r s) any { return stamp(r.Created) }},
 		{Name: "memory", Title: "MEMORY", Help: "whether it has the processes", Value: func(r s) any { return r.Memory }, Text: func(r s) string { return yesNo(r.Memory) }},
 		{Name: "size", Title: "SIZE", Help: "on the disk", Right: true, Value: func(r s) any { return r.Bytes }, Text: func(r s) string { return cli.HumanSize(r.Bytes) }},
+		{Name: "volumes", Title: "VOLUMES", Help: "that it holds beside the root", Value: func(r s) any { return strings.Join(r.Volumes, ",") }},
 		{Name: "description", Title: "DESCRIPTION", Help: "as given to create", Value: func(r s) any { return r.Description }},
 	}
 }

@@ -31,8 +31,11 @@ of them fit. The cluster finishes the batch even if this command ends: see 'job 
 Without --network and --bridge it joins the network that 'network default' shows, and without --ipadd it takes an address there.`, cluster.MinCTID),
 		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
 		Args:    operands("CTID|NAME"),
-		RunE: runE(func(cmd *cobra.Command, args []string) error {
+		RunE: runE(func(cmd *cobra.Command, args []string) (err error) {
 			if err := s.completeNetwork(); err != nil {
+				return err
+			}
+			if s.spec, err = s.attach.apply(s.spec); err != nil {
 				return err
 			}
 			if err := checkCreate(args[0], on, s.spec); err != nil {

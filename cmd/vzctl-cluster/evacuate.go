@@ -12,6 +12,7 @@ import (
 
 func (a *app) evacuateCommand() *cobra.Command {
 	var o order
+	var rehearse bool
 	req := &vzpb.EvacuateRequest{}
 	cmd := &cobra.Command{
 		Use:   "evacuate NODE[,NODE...]",
@@ -19,7 +20,8 @@ func (a *app) evacuateCommand() *cobra.Command {
 		Long: `cordon nodes and move all their containers away, running ones live. Other containers are moved if that makes the room.
 Nothing is restarted or stopped unless --fallback says so, and no placement rule is broken unless --relax does.
 The masters run the job; Ctrl-C only detaches. A node that 'node list' shows as drained is safe to power off, and stays
-drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was moved or stopped; 8: some were.`,
+drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was moved or stopped; 8: some were.
+With --rehearse each planned move is tried up to its vote, and nothing is cordoned, moved or restarted. Exit code 0: all would have moved.`,
 		Example: "  vzctl-cluster evacuate n1 --plan\n  vzctl-cluster evacuate --apply 7\n  vzctl-cluster evacuate n1,n2 --fallback build=restart -m 'new kernel'",
 		Args:    optional("NODE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -32,12 +34,23 @@ drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was m
 				return hinted(cmd, "--apply is empty")
 			case slices.Contains(req.Nodes, "") || len(args) == 0 && (req.Apply == "" || action != ""):
 				return hinted(cmd, "NODE missing")
+			case rehearse && req.Plan:
+				return hinted(cmd, "--plan cannot be combined with --rehearse")
 			case action != "":
 				return a.controlMaintenance(cmd, &o, req.Nodes, action)
 			}
 			var d maintenanceDoc
 			req.OpKey, req.DryRun = o.key(), o.dryRun
-			return a.submitMaintenance(cmd.Context(), &o, &d, decodingCall(vzpb.ClusterClient.Evacuate, req, &d))
+			if req.Options.Audit {
+				if err := a.requireAudit(cmd.Context()); err != nil {
+					return err
+				}
+			}
+			call := decodingCall(vzpb.ClusterClient.Evacuate, req, &d)
+			if rehearse {
+				call = rehearsing(decodingCall(vzpb.ClusterClient.RehearseEvacuation, req, &d))
+			}
+			return a.submitMaintenance(cmd.Context(), &o, &d, call)
 		}),
 		ValidArgsFunction: a.completeNode,
 	}
@@ -45,6 +58,8 @@ drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was m
 	f.BoolVar(&req.Plan, "plan", false, "store and print the plan without running it")
 	f.StringVar(&req.Apply, "apply", "", "run the stored plan `ID`, or say what has changed since")
 	req.Options = maintenanceFlags(f, cluster.FallbackRefuse)
+	f.BoolVar(&req.Options.Audit, "audit", false, auditHelp)
+	f.BoolVar(&rehearse, "rehearse", false, "freeze, copy and restore each container, then abort, and print its downtime or what refuses it")
 	registerMaintenanceActions(f)
 	o.registerWait(f, 0)
 	return cmd

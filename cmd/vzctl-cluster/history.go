@@ -117,7 +117,7 @@ func migrationColumns() []cli.Column[migrationDoc] {
 		text("from", "FROM", "the node it left", func(r d) string { return r.Source }),
 		text("to", "TO", "the node it was to go to", func(r d) string { return r.Target }),
 		text("mode", "MODE", "as ordered: "+strings.Join(cluster.Modes, ", "), func(r d) string { return r.Mode }),
-		text("phase", "PHASE", "where it stands: done or failed at the end", func(r d) string { return string(r.Phase) }),
+		text("phase", "PHASE", "where it stands: done, failed, rehearsed or rehearsal-failed at the end", func(r d) string { return r.Outcome() }),
 		took("frozen", "FROZEN", "how long the container was frozen; ns in JSON", func(r d) time.Duration { return r.Stats.Frozen }),
 		{Name: "moved", Title: "MOVED", Help: "bytes of files and memory", Right: true,
 			Value: func(r d) any { return r.Stats.Moved() },

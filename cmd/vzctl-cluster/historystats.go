@@ -29,13 +29,14 @@ func spreadOf(v []int64) spread {
 
 // historyDoc sums migrations up.
 type historyDoc struct {
-	Moved   int    `json:"moved"`
-	Lost    int    `json:"lost"` // of those that were moved: had to be started anew from their disk
-	Aborted int    `json:"aborted"`
-	Open    int    `json:"open"`
-	Frozen  spread `json:"frozen"`
-	Total   spread `json:"total"`
-	Bytes   spread `json:"bytes"`
+	Moved      int    `json:"moved"`
+	Lost       int    `json:"lost"` // of those that were moved: had to be started anew from their disk
+	Aborted    int    `json:"aborted"`
+	Open       int    `json:"open"`
+	Rehearsals int    `json:"rehearsals,omitempty"` // that have ended; they are in no other figure
+	Frozen     spread `json:"frozen"`
+	Total      spread `json:"total"`
+	Bytes      spread `json:"bytes"`
 	// Foreseen is how many of those for which a frozen time was expected took no more than one and a half times as long.
 	Foreseen int `json:"foreseen"`
 	Expected int `json:"expected"`
@@ -48,6 +49,9 @@ func sumUp(all []cluster.Migration) (d historyDoc) {
 		switch {
 		case !m.Closed:
 			d.Open++
+			continue
+		case m.Rehearse:
+			d.Rehearsals++
 			continue
 		case m.Phase != cluster.PhaseDone:
 			d.Aborted++
@@ -86,6 +90,7 @@ func (a *app) printStats(docs []migrationDoc) error {
 	}
 	if err := a.pairs([][2]string{
 		{"moved", fmt.Sprint(d.Moved)}, {"of them started anew", fmt.Sprint(d.Lost)}, {"aborted", fmt.Sprint(d.Aborted)}, {"under way", fmt.Sprint(d.Open)},
+		{"rehearsals", nonzero(uint64(d.Rehearsals), "")},
 		{"foreseen", fmt.Sprintf("%d of %d had at most 1.5 times the estimated downtime", d.Foreseen, d.Expected)},
 	}); err != nil || d.Moved == 0 {
 		return err

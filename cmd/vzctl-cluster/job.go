@@ -73,7 +73,7 @@ func (a *app) jobShow(ctx context.Context, key string) error {
 			return err
 		}
 		doc.Job, state = &job, jobLine(job)
-	case "Migrate":
+	case "Migrate", "RehearseMigration":
 		m, err := a.migrationByID(ctx, op.Object)
 		if err != nil && cli.AsError(err).Code != cli.NotFound {
 			return err

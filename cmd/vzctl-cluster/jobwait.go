@@ -39,7 +39,7 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 		return err
 	}
 	switch kind(op) {
-	case "Evacuate", "RestoreNode":
+	case "Evacuate", "RehearseEvacuation", "RestoreNode":
 		d, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Id: op.Object})
 		if err != nil {
 			return err
@@ -47,13 +47,13 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 		return a.awaitMaintenance(ctx, o, d)
 	case "CreateBatch", "StartRolling":
 		return a.jobResult(ctx, o)
-	case "Migrate":
+	case "Migrate", "RehearseMigration":
 		d, err := a.follow(ctx, o, op.Object)
 		if err != nil {
 			return err
 		}
 		return a.migrated(d)
-	case "SuspendContainer", "CreateContainerSnapshot", "RestoreContainerSnapshot", "BackupToRepository":
+	case "SuspendContainer", "CreateContainerSnapshot", "RestoreContainerSnapshot", "BackupToRepository", "DeleteVolume", "MoveVolume":
 		return a.jobAwaitTask(ctx, o, op)
 	case "CreateContainer":
 		return a.jobAwait(ctx, o, op, "the creation", "was made", cli.Created)

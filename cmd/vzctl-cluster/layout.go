@@ -36,7 +36,7 @@ func (a *app) layoutCommand() *cobra.Command {
 			return nonempty(v)
 		}
 		return cluster.Layout(v).Validate()
-	}}, "default", "the layout of new containers; initially dir")
+	}}, "default", "the layout of new containers; initially dir, or image after vzcluster-setup init")
 	o.register(cmd.Flags())
 	return cmd
 }

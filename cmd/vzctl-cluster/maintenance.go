@@ -94,14 +94,18 @@ func onlyWith(cmd *cobra.Command, flag string, allowed ...string) (err error) {
 // controlMaintenance carries out an action on a node's latest job.
 func (a *app) controlMaintenance(cmd *cobra.Command, o *order, nodes []string, action string) error {
 	ctx := cmd.Context()
-	if err := onlyWith(cmd, action, "detach", "wait"); err != nil {
+	if err := onlyWith(cmd, action, "detach", "wait", "rehearse"); err != nil {
 		return err
 	}
 	latest, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Node: nodes[0]})
+	kind := cluster.MaintenanceKind(cmd.Name())
+	if rehearse, _ := cmd.Flags().GetBool("rehearse"); rehearse { // never without it: exit code 0 would say that the node is empty
+		kind = cluster.Rehearsal
+	}
 	switch {
 	case err != nil:
 		return err
-	case string(latest.Kind) != cmd.Name() || slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(latest.Nodes, n) }):
+	case latest.Kind != kind || slices.ContainsFunc(nodes, func(n string) bool { return !slices.Contains(latest.Nodes, n) }):
 		return cli.Errorf(cli.Conflict, "the latest job of %s is another one; use '%s --%s' for it", nodes[0], latest.Summary(), action)
 	case action == "monitor":
 		return a.awaitMaintenance(ctx, o, latest)

@@ -56,7 +56,7 @@ func (m *monitor) update(s cluster.MaintenanceStatus) {
 	}
 	prefix := "[" + overallProgress(s) + "] "
 	for _, mv := range s.Moves {
-		if event := moveEvent(mv); event != "" && (m.bar == nil || mv.State == cluster.MovePending || mv.State == cluster.MoveFailed) {
+		if event := moveEvent(s.Kind, mv); event != "" && (m.bar == nil || mv.State == cluster.MovePending || mv.State == cluster.MoveFailed) {
 			m.say(mv.CTID, prefix, cli.Title(&cluster.Container{CTID: mv.CTID, Name: mv.Name})+": "+event)
 		}
 	}
@@ -99,7 +99,7 @@ func overallProgress(s cluster.MaintenanceStatus) string {
 }
 
 // moveEvent says where a move stands; empty while it only waits for its turn.
-func moveEvent(mv cluster.PlannedMove) string {
+func moveEvent(kind cluster.MaintenanceKind, mv cluster.PlannedMove) string {
 	switch mv.State {
 	case cluster.MovePending:
 		switch {
@@ -111,7 +111,12 @@ func moveEvent(mv cluster.PlannedMove) string {
 			return "stopping: " + mv.Reason
 		}
 		return "will be retried: " + mv.Reason
+	case cluster.MoveRehearsed:
+		return "would move to " + mv.To
 	case cluster.MoveRunning:
+		if kind == cluster.Rehearsal {
+			return fmt.Sprintf("rehearsing the move to %s (%s)", mv.To, moveMode(mv))
+		}
 		return fmt.Sprintf("moving to %s (%s)", mv.To, moveMode(mv))
 	case cluster.MoveDone:
 		if d := moveDowntime(mv, mv.Actual); d != "" {

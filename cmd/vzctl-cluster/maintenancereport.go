@@ -18,19 +18,21 @@ func (a *app) printMaintenance(d maintenanceDoc) error {
 	}
 	planned := d.State == cluster.JobPlanned
 	if len(d.Moves) > 0 {
-		if err := cli.Render(a.out, moveColumns(planned, d.Moves), d.Moves, true); err != nil {
+		if err := cli.Render(a.out, moveColumns(planned, d.Kind == cluster.Rehearsal, d.Moves), d.Moves, true); err != nil {
 			return err
 		}
 	}
 	footer := resultFooter(d)
 	if planned {
 		footer = planFooter(d)
+	} else if d.Kind == cluster.Rehearsal {
+		footer = rehearsalFooter(d)
 	}
 	_, err := fmt.Fprintln(a.out, strings.Join(append(gatewayLines(d.Maintenance), footer...), "\n"))
 	return err
 }
 
-func moveColumns(planned bool, moves []cluster.PlannedMove) []cli.Column[cluster.PlannedMove] {
+func moveColumns(planned, rehearsal bool, moves []cluster.PlannedMove) []cli.Column[cluster.PlannedMove] {
 	type move = cluster.PlannedMove
 	prefix, cost := "", func(mv move) cluster.MoveCost { return mv.Actual }
 	if planned {
@@ -46,7 +48,7 @@ func moveColumns(planned bool, moves []cluster.PlannedMove) []cli.Column[cluster
 		{Title: "CTID", Right: true, Value: func(mv move) any { return mv.CTID }},
 		{Title: "NAME", Value: func(mv move) any { return mv.Name }},
 		{Title: "FROM", Value: func(mv move) any { return mv.From }},
-		{Title: "TO", Value: func(mv move) any { return when(planned || mv.Committed, mv.To) }},
+		{Title: "TO", Value: func(mv move) any { return when(planned || mv.Committed || rehearsal, mv.To) }},
 		{Title: "MODE", Value: func(mv move) any { return cmp.Or(moveMode(mv), when(planned, string(mv.State))) }},
 		{Title: prefix + "BYTES", Right: true, Value: func(mv move) any { return when(cost(mv).Bytes > 0, cli.HumanSize(cost(mv).Bytes)) }},
 		{Title: prefix + "DOWNTIME", Right: true, Value: func(mv move) any { return moveDowntime(mv, cost(mv)) }},
@@ -88,6 +90,11 @@ func planFooter(d maintenanceDoc) []string {
 		out = append(out, fmt.Sprintf("run this plan with 'vzctl-cluster evacuate --apply %s'", d.ID))
 	}
 	return out
+}
+
+func rehearsalFooter(d maintenanceDoc) []string {
+	return []string{fmt.Sprintf("%d would move, %d failed, %d blocked, %d not rehearsed; nothing was moved or cordoned", d.Count(cluster.MoveRehearsed),
+		d.Count(cluster.MoveFailed), d.Count(cluster.MoveBlocked), d.Count(cluster.MoveSkipped, cluster.MoveLeft))}
 }
 
 // relaxedFooter counts the containers of an evacuation that break a rule, or will.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -10,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -20,6 +23,7 @@ import (
 type migrateFlags struct {
 	to      string
 	mode    string
+	storage string
 	bwlimit uint64 // bytes per second
 	frozen  time.Duration
 	slower  bool
@@ -27,6 +31,8 @@ type migrateFlags struct {
 
 	closeSessions bool
 	cancel        bool
+	audit         bool
+	rehearse      bool
 }
 
 func (a *app) migrateCommand() *cobra.Command {
@@ -57,6 +63,11 @@ A migration waits in phase pending, with the container running, until both nodes
 			if m.to == "" && cmd.Flags().Changed("to") {
 				return hinted(cmd, "--to is empty")
 			}
+			if m.audit {
+				if err := a.requireAudit(cmd.Context()); err != nil {
+					return err
+				}
+			}
 			if len(names) > 1 {
 				m.with = names
 				return a.migrateAll(cmd.Context(), &o, m, names)
@@ -78,12 +89,41 @@ A migration waits in phase pending, with the container running, until both nodes
 		"at most so many bytes per second; 0: no limit")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { m.frozen, err = parseDuration(v); return err }}, "max-downtime",
 		"abort (exit code 4) if the estimated or the actual downtime exceeds this, such as 200ms (default: no limit, and the masters' --migration-downtime is the target)")
+	f.Var(&param{typ: "NAME|local", set: func(v string) error { m.storage = v; return nonempty(v) }}, "storage",
+		"copy its root and all its volumes to this shared storage, or to the target's own disk")
 	f.BoolVar(&m.closeSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
 	f.BoolVar(&m.slower, "throttle", false, "throttle the container's CPU if pre-copy does not converge")
+	f.BoolVar(&m.audit, "audit", false, auditHelp)
+	f.BoolVar(&m.rehearse, "rehearse", false, "do everything up to the vote, then abort, and print the downtime; exit code 0 if it would have moved")
 	o.registerWait(f, 0)
 	f.BoolVar(&m.cancel, "cancel", false, "abort the container's migration and leave it on its node; exit code 4 after the commit")
 	a.completeNodeFlag(cmd, "to")
 	return cmd
+}
+
+const auditHelp = "compare all that the kernel shows of the frozen source and the restored target, and abort on a difference; lengthens the downtime"
+
+// requireAudit refuses masters that would ignore --audit.
+func (a *app) requireAudit(ctx context.Context) error {
+	var s cluster.Status
+	if err := a.readPatiently(ctx, decodingCall(vzpb.ClusterClient.Status, &vzpb.StatusRequest{}, &s)); err != nil {
+		return err
+	}
+	if s.Format < cluster.Format5 {
+		return cli.Errorf(cli.Conflict, "--audit: not all masters support this yet; upgrade all masters first")
+	}
+	return nil
+}
+
+// rehearsing explains the answer of a master that knows no rehearsals.
+func rehearsing(call cli.Call) cli.Call {
+	return func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) error {
+		err := call(ctx, stub, opts...)
+		if status.Code(err) == codes.Unimplemented {
+			return status.Error(codes.FailedPrecondition, "--rehearse: not all masters support this yet; upgrade all masters first")
+		}
+		return err
+	}
 }
 
 func (m *migrateFlags) setMode(v string) error {
@@ -97,18 +137,27 @@ func (m *migrateFlags) setMode(v string) error {
 // migrate orders one migration and follows it as o says.
 func (a *app) migrate(ctx context.Context, o *order, m migrateFlags, name string) (migrationDoc, error) {
 	req := &vzpb.MigrateRequest{OpKey: o.key(), Name: name, To: m.to, Mode: m.mode, DryRun: o.dryRun, Bwlimit: m.bwlimit, MaxDowntimeNs: int64(m.frozen), Throttle: m.slower,
-		CloseSessions: m.closeSessions, With: m.with}
+		CloseSessions: m.closeSessions, With: m.with, Storage: m.storage, Audit: m.audit}
 	var resp *vzpb.MigrationResponse
-	err := a.mutate(ctx, o.key(), func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
-		resp, err = stub.Migrate(ctx, req, opts...)
-		return err
-	})
-	if err != nil {
+	call := func(begin method[*vzpb.MigrateRequest, *vzpb.MigrationResponse]) cli.Call {
+		return func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
+			resp, err = begin(stub, ctx, req, opts...)
+			return err
+		}
+	}
+	begin := call(vzpb.ClusterClient.Migrate)
+	if m.rehearse {
+		begin = rehearsing(call(vzpb.ClusterClient.RehearseMigration))
+	}
+	if err := a.mutate(ctx, o.key(), begin); err != nil {
 		return migrationDoc{}, err
 	}
 	d, err := migrationOf(resp)
 	if err != nil {
 		return d, err
+	}
+	if m.storage != "" && d.Storage == nil {
+		return d, cli.Errorf(cli.Partial, "container %s: the masters ignore --storage, so its migration keeps the storage; upgrade them", d.CTID)
 	}
 	d.Op, d.DryRun, d.Detached = o.key(), o.dryRun, o.detach && !o.dryRun
 	if d.DryRun || d.Detached {
@@ -158,6 +207,13 @@ func (a *app) migratedLine(d migrationDoc) error {
 		text = fmt.Sprintf("container %s would be moved from %s to %s (%s); nothing was changed", d.CTID, d.Source, d.Target, d.Mode)
 	case d.Detached:
 		text = fmt.Sprintf("migration %s of container %s to %s has begun; follow it with 'vzctl-cluster job wait %s'", d.ID, d.CTID, d.Target, d.Op)
+	case d.Rehearse && d.Mode == cluster.ModeCold:
+		text = fmt.Sprintf("rehearsed: container %s would have moved to %s; it stays on %s, stopped", d.CTID, d.Target, d.Source)
+	case d.Rehearse:
+		text = fmt.Sprintf("rehearsed: container %s would have moved to %s; after %s of downtime it runs on at %s", d.CTID, d.Target, millis(d.Stats.Frozen), d.Source)
+	}
+	if d.Storage != nil && !d.DryRun && !d.Detached && !d.Rehearse {
+		text += ", on the storage " + cmp.Or(*d.Storage, cluster.StorageLocal)
 	}
 	_, err := fmt.Fprintln(a.out, cli.Line(text))
 	return err
@@ -210,20 +266,23 @@ func (a *app) migrateAll(ctx context.Context, o *order, m migrateFlags, names []
 	case len(moved) == 0 && len(failed) == 1:
 		return firstErr
 	}
-	return a.partlyMoved(o, moved, failed, len(names), doc)
+	return a.partlyMoved(o, moved, failed, len(names), doc, m.rehearse)
 }
 
 // partlyMoved is the error of a list of which not all, or none, was moved.
-func (a *app) partlyMoved(o *order, moved []migrationDoc, failed []notMoved, n int, doc map[string]any) error {
+func (a *app) partlyMoved(o *order, moved []migrationDoc, failed []notMoved, n int, doc map[string]any, rehearsal bool) error {
 	var parts []string
 	for _, f := range failed {
 		parts = append(parts, fmt.Sprintf("%s: %s: %s", f.Container, f.Code, f.Message))
 	}
-	code := cli.Partial
-	if len(moved) == 0 {
+	code, verb := cli.Partial, "were moved"
+	if len(moved) == 0 || rehearsal {
 		code = failed[0].Code
 	}
-	e := cli.Errorf(code, "%d of %d containers were moved; %s", len(moved), n, strings.Join(parts, "; "))
+	if rehearsal {
+		verb = "would have moved"
+	}
+	e := cli.Errorf(code, "%d of %d containers %s; %s", len(moved), n, verb, strings.Join(parts, "; "))
 	e.Op, e.Details = o.key(), doc
 	return e
 }

@@ -81,8 +81,10 @@ func outcome(d migrationDoc) error {
 		e = cli.Errorf(cli.Partial, "container %s does not run: %s; correct that and 'start %[1]s', or move it back: 'migrate %[1]s --to %[3]s'", d.CTID, d.Stats.Lost, d.Source)
 	case d.Lost():
 		e = cli.Errorf(cli.Partial, "migration %s of %s to %s is done, but not live: %s", d.ID, d.CTID, d.Target, d.Stats.Lost)
-	case d.Phase == cluster.PhaseDone:
+	case d.Phase == cluster.PhaseDone, d.Rehearsed():
 		return nil
+	case d.Rehearse:
+		e.Message = fmt.Sprintf("rehearsal %s of %s to %s has failed; %s: %s", d.ID, d.CTID, d.Target, afterAbort(d.Migration), why(d.Reason))
 	}
 	e.Op, e.Details = d.Op, d
 	return e

@@ -30,7 +30,7 @@ func (a *app) newProgress() progress {
 
 // headline names a migration and where it stands.
 func headline(d migrationDoc) string {
-	s := fmt.Sprintf("migration %s: %s from %s to %s: %s", d.ID, d.CTID, d.Source, d.Target, d.Phase)
+	s := fmt.Sprintf("migration %s: %s from %s to %s: %s", d.ID, d.CTID, d.Source, d.Target, d.Outcome())
 	if d.Reason != "" {
 		s += " (" + d.Reason + ")"
 	}
@@ -111,7 +111,7 @@ func (b *bar) left() string {
 	if d.ID == "" {
 		return "waiting for the record "
 	}
-	return cli.Line(fmt.Sprintf("%s %s>%s %s", d.CTID, d.Source, d.Target, d.Phase)) + " "
+	return cli.Line(fmt.Sprintf("%s %s>%s %s", d.CTID, d.Source, d.Target, d.Outcome())) + " "
 }
 
 func (b *bar) right() string {

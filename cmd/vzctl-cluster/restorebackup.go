@@ -29,6 +29,7 @@ type copyFlags struct {
 func (a *app) registerCopy(cmd *cobra.Command, c *copyFlags) {
 	f := cmd.Flags()
 	c.register(f)
+	c.registerDetach(f)
 	f.Lookup("ipadd").Usage = "an address of eth0 in the place of the original's, or auto; can be repeated"
 	f.Var(&param{typ: "ethN|all", set: c.netifDel}, "netif-del", "leave out one of the original's interfaces eth1 to eth7, or all of them; can be repeated")
 	f.StringVar(&c.storage, "storage", "", "the shared storage `NAME` to make it on; none: its node's own disk")
@@ -50,10 +51,16 @@ func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err erro
 	if spec.Storage = cmp.Or(c.storage, spec.Storage); c.storage == "none" {
 		spec.Storage, spec.HA = "", false
 	}
+	if c.storage != "" {
+		spec.Volumes = spec.OnStorage(spec.Storage).Volumes
+	}
 	if len(c.fields) > 0 {
 		if spec, err = spec.Take(c.spec, c.fields); err != nil {
 			return nil, usage(err)
 		}
+	}
+	if spec, err = c.attach.apply(spec); err != nil {
+		return nil, err
 	}
 	if err := cmp.Or(checkCreate(name, c.on, spec), c.logins.validate()); err != nil {
 		return nil, err
@@ -145,6 +152,9 @@ func (a *app) restoreBackup(ctx context.Context, c *copyFlags, file, as string) 
 	m := archive.Manifest
 	if m.Spec.Privileged {
 		a.warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
+	}
+	if kept, _ := c.attach.apply(m.Spec); m.Spec.UsesHost() && kept.UsesHost() {
+		a.warn("the archive gives the container bind mounts or devices of its node; check them with 'show'. Whoever could write the archive has chosen them")
 	}
 	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(as, m.Name, m.CTID), On: c.on}
 	if as == "" && m.Name != "" {

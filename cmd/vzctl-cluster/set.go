@@ -38,7 +38,7 @@ func (a *app) setCommand() *cobra.Command {
 
 func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error {
 	fields := slices.Clone(s.fields)
-	var edits []cluster.ListEdit
+	edits := s.attach.edits()
 	if len(s.add)+len(s.del) > 0 {
 		edits = append(edits, s.addressEdit())
 	}
@@ -66,7 +66,7 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		}
 		return a.result(d, "container %s was changed", cli.Title(&d.Container))
 	}
-	edited := d.Spec
+	edited, before := d.Spec, d.Spec.Net
 	for _, e := range edits {
 		if edited, err = edited.Edit(e); errors.Is(err, cluster.ErrNotInList) {
 			return cli.Errorf(cli.Conflict, "container %s: %v", cli.Title(&d.Container), err)
@@ -75,6 +75,9 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		}
 	}
 	s.spec.Net.Addresses, s.spec.Net.Interfaces = edited.Net.Addresses, edited.Net.Interfaces // for masters that do not know edits
+	if len(s.attach.edits()) > 0 {
+		s.spec = s.spec.WithAttachments(edited.Attachments())
+	}
 	next := d.Spec
 	if len(fields) > 0 {
 		next, err = d.Spec.Take(s.spec, fields)
@@ -108,7 +111,11 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err := a.setLogins(ctx, d, &s.logins); err != nil {
 		return partly(err, "container "+cli.Title(&d.Container)+" was changed, but not its logins", o.key())
 	}
+	asked := d.Container
 	if d, err = a.awaitDisk(ctx, o, d); err != nil {
+		return err
+	}
+	if d, err = a.awaitAttachments(ctx, o, d, asked); err != nil {
 		return err
 	}
 	if d.Spec.DiskInodes != next.DiskInodes {
@@ -118,7 +125,7 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		return a.result(d, "container %s was changed in the records; node %s does not report, and applies that when it is back", cli.Title(&d.Container), d.Node)
 	}
 	if d.State == cluster.ContainerRunning {
-		if later := append(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields)...); len(later) > 0 {
+		if later := slices.Concat(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields), dhcpChange(before, d.Spec.Net)); len(later) > 0 {
 			if s.setMode == "restart" {
 				return a.restart(ctx, &order{op: o.key() + ".restart", wait: orderWait}, stopFlags{}, d.CTID)
 			}

@@ -50,6 +50,9 @@ func (a *app) show(ctx context.Context, name string) error {
 	if u := d.Usage; u != nil && u.Counters != nil && u.Counters.RootReadOnly {
 		status += ", but its root is read-only; 'verify' says what to do"
 	}
+	if g := d.guestNetwork(); g != nil && len(g.Missing) > 0 {
+		status += ", but part of its network is missing; 'verify' says what to do"
+	}
 	rows := [][2]string{
 		{"ctid", d.CTID}, {"name", d.Name}, {"node", d.Node}, {"status", status}, {"wanted", string(d.Want)},
 		{"reason", d.Reason}, {"migration", d.Migration}, {"epoch", fmt.Sprint(d.Epoch)},
@@ -68,9 +71,14 @@ func (a *app) show(ctx context.Context, name string) error {
 		{"storage", s.Storage}, {"ha", haText(d.Container)},
 		{"id range", idRange(d.IDBase)}, {"created", stamp(d.Created)}, {"changed", stamp(d.Changed)},
 	}...)
+	rows = append(rows, guestNetworkRows(d)...)
 	if d.Omitted != "" {
 		rows = append(rows, [2]string{"omitted", d.Omitted})
 	}
+	if found := d.Remembered(); len(found) > 0 {
+		rows = append(rows, [2]string{"blocker", found.Error()})
+	}
+	rows = append(rows, attachmentRows(d.Container)...)
 	rows = append(rows, taskRows(d.Container)...)
 	if u := d.Usage; u != nil {
 		if c := u.Counters; c != nil { // over all nodes

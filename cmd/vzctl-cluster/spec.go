@@ -22,6 +22,7 @@ type specFlags struct {
 	add     []string // addresses
 	del     []string // addresses without prefix length, or "all"
 	netif   cluster.ListEdit
+	attach  attachFlags
 }
 
 // register adds the flags of parameters that can be given at any time.
@@ -31,13 +32,15 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	s.logins.register(f)
 	s.registerNetwork(f)
 	s.registerLimits(f)
+	s.registerAttachments(f)
 	s.number(f, "cpuunits", "N", cluster.FieldCPUUnits, &s.spec.CPUUnits, cli.ParseCount, "CPU weight; 1000 is a plain container")
 	s.number(f, "cpulimit", "PERCENT", cluster.FieldCPULimit, &s.spec.CPULimit, orUnlimited(0, parsePercent), "at most this much CPU, in per cent of one CPU; 0 or unlimited: only as --cpus says")
 	s.number(f, "swap", "SIZE", cluster.FieldSwap, &s.spec.SwapBytes, orUnlimited(cluster.MaxBytes, pair(cli.Byte)), "swap on top of memory; plain numbers are bytes; or unlimited")
 	s.number(f, "numproc", "N[:N]", cluster.FieldNumProc, &s.spec.NumProc,
 		orUnlimited(cluster.MaxNumProc, countPair), "number of processes and threads; 0: the default; or unlimited")
-	s.param(f, "ipadd", "ADDR[/LEN]|auto", "", func(v string) error { return parseAddress(v, &s.add) },
-		"add an address to eth0, by default with its network's prefix length; auto, auto4, auto6: from the network's pool; can be repeated")
+	s.param(f, "ipadd", "ADDR[/LEN]|auto|dhcp", "", func(v string) error { return parseAddress(v, &s.add) },
+		"add an address to eth0, by default with its network's prefix length; auto, auto4, auto6: from the network's pool; dhcp: from the guest's DHCP client; can be repeated")
+	s.param(f, "user-data", "FILE", cluster.FieldUserData, s.userData, "user data for the guest's cloud-init, of up to 32 KiB; none: no data")
 	s.param(f, "hostname", "NAME", cluster.FieldHostname, func(v string) error { s.spec.Hostname = v; return nonempty(v) }, "host name inside")
 	s.param(f, "nameserver", "ADDR", cluster.FieldNameserver, s.nameserver, "name server, can be repeated; inherit: the node's")
 	s.param(f, "gateway", "ADDR", cluster.FieldGateway, s.gateway, "default gateway; inherit: the node's")
@@ -60,7 +63,7 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 		return nil
 	}, "full: the guest may use sandboxing that cannot be checkpointed, so it moves only with --mode restart (default migratable)")
 	s.param(f, "allow-inode-change", "yes|no", cluster.FieldInodes, func(v string) (err error) { s.spec.AllowInodeChange, err = cli.ParseYesNo(v); return err },
-		"migrate it live even with an open SQLite database, which is then read-only until it is opened again")
+		"migrate it live although SQLite, Samba or a find depends on inode or device numbers; a database is then read-only until it is opened again")
 	s.param(f, "fallback", "POLICY", cluster.FieldFallback, func(v string) error {
 		if s.spec.Fallback = cluster.Fallback(v); v == "inherit" {
 			s.spec.Fallback = ""
@@ -131,7 +134,8 @@ func (s *specFlags) registerCreate(f *pflag.FlagSet) {
 // registerSet adds the parameters that only make sense for a container that exists.
 func (s *specFlags) registerSet(f *pflag.FlagSet) {
 	s.register(f)
-	s.param(f, "ipdel", "ADDR|all", "", s.ipdel, "remove an address, or all; can be repeated")
+	s.registerDetach(f)
+	s.param(f, "ipdel", "ADDR|dhcp|all", "", s.ipdel, "remove an address, or all; can be repeated")
 	s.param(f, "netif-del", "ethN|all", "", s.netifDel, "remove one of the interfaces eth1 to eth7, or all of them; can be repeated")
 }
 
@@ -171,15 +175,14 @@ func nonempty(v string) error {
 // parseAddress reads an address. The leader completes one that has no prefix length, or is to come from a pool.
 func parseAddress(v string, to *[]string) error {
 	a, err := cluster.ParseAddress(v)
-	if invalid, ok := errors.AsType[*cluster.InvalidError](err); ok {
-		return errors.New(invalid.Why + "; " + invalid.Do)
+	if err == nil {
+		*to = append(*to, a)
 	}
-	*to = append(*to, a)
-	return err
+	return flagError(err)
 }
 
 func (s *specFlags) ipdel(v string) error {
-	if v != "all" {
+	if v != "all" && v != cluster.AddressDHCP {
 		addr, _, _ := strings.Cut(v, "/")
 		ip, err := netip.ParseAddr(addr)
 		if err != nil {

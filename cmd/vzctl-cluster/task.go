@@ -91,6 +91,13 @@ func (a *app) finishTask(ctx context.Context, o *order, d containerDoc) error {
 		result = fmt.Sprintf("has the snapshot %s (%s%s)", t.Snapshot, cli.HumanSize(t.Bytes), pauseText(t))
 	case cluster.TaskBackup:
 		result = fmt.Sprintf("was backed up to %s as %.8s (%s added%s)", t.Repository, t.ResticID, cli.HumanSize(t.Bytes), pauseText(t))
+	case cluster.TaskDeleteVolume:
+		result = "has no volume " + t.Volume.Name + " any more"
+	case cluster.TaskMoveVolume:
+		result = "has the volume " + t.Volume.Name
+		if d, err = a.finishMove(ctx, o, d); err != nil {
+			return partly(err, fmt.Sprintf("container %s %s", title, result), o.key())
+		}
 	case cluster.TaskRestoreSnapshot:
 		result = "was restored to the snapshot " + t.Snapshot
 		if d.Want == cluster.WantRunning {

@@ -16,7 +16,7 @@ func (s *specFlags) registerPlacement(f *pflag.FlagSet) {
 	all := pflag.NewFlagSet("", pflag.ContinueOnError)
 	s.registerCreate(all)
 	for _, name := range []string{"cpus", "ram", "diskspace", "pool", "constraint", "affinity", "anti-affinity", "spread",
-		"network", "bridge", "layout", "cpumask", "storage"} {
+		"network", "bridge", "layout", "cpumask", "storage", "volume"} {
 		f.AddFlag(all.Lookup(name))
 	}
 }
@@ -24,11 +24,11 @@ func (s *specFlags) registerPlacement(f *pflag.FlagSet) {
 // hypothetical returns the spec of a container with the flags of registerPlacement.
 func (s *specFlags) hypothetical() (cluster.Spec, error) {
 	s.spec.Template = "any" // of no importance here, but a spec without one is none
-	spec := s.spec.WithDefaults()
-	if err := spec.Validate(); err != nil {
-		return spec, usage(err)
+	spec, err := s.attach.apply(s.spec.WithDefaults())
+	if err != nil {
+		return spec, err
 	}
-	return spec, nil
+	return spec, usage(spec.Validate())
 }
 
 // request is what 'create' would ask of the scheduler in a cluster with these defaults.
@@ -39,7 +39,7 @@ func (s *specFlags) request(spec cluster.Spec, d scheduler.Defaults) scheduler.R
 	if !slices.Contains(s.fields, cluster.FieldNetwork) && spec.Net.Bridge == "" {
 		spec.Net.Name = d.Network
 	}
-	return scheduler.Request{Need: spec.Resources, Rules: spec.Rules, Requires: spec.Requirements(), Storage: cluster.Storage{Name: spec.Storage}}
+	return scheduler.Request{Need: spec.Need(), Rules: spec.Rules, Requires: spec.Requirements(), Storage: cluster.Storage{Name: spec.SharedStorage()}}
 }
 
 // latitudeFlags adds the options that say how far an evacuation may go.

@@ -21,7 +21,7 @@ func (s site) host(argv ...string) string {
 }
 
 // A backup of PostgreSQL under pgbench is restored on another node. It recovers, passes pg_amcheck, and its books balance.
-func testPostgreSQL(s site) {
+func testPostgreSQL(s site, onVolume bool) {
 	const env = "export PATH=$(echo /usr/lib/postgresql/*/bin):$PATH PGHOST=$(hostname -i) PGUSER=postgres; "
 	ready := func(name string) {
 		s.await("PostgreSQL", func() error {
@@ -31,6 +31,15 @@ func testPostgreSQL(s site) {
 	}
 	s.run(0, "create db --ostemplate debian-postgres --ram 768M --ipadd 10.77.1.1/16 --on n1 --start")
 	ready("db")
+	if onVolume {
+		s.run(0, "set db --volume pg,mp=/pg,size=1G")
+		s.sh("db", `cd /var/lib/postgresql; data=/pg/$(echo */main); chown postgres /pg; su postgres -c "$(echo /usr/lib/postgresql/*/bin)/pg_basebackup -c fast -D $data"`)
+		s.run(0, "stop db --force")
+		s.run(0, "set db --volume pg,mp=/var/lib/postgresql")
+		s.run(0, "start db")
+		ready("db")
+		s.sh("db", "mountpoint /var/lib/postgresql")
+	}
 	s.sh("db", env+"pgbench -q -i -s 3 postgres; setsid pgbench -n -c 4 -T 3600 postgres >/tmp/pgbench.log 2>&1 &")
 	transactions := func(name string) (n int) {
 		_, err := fmt.Sscan(s.sh(name, env+"psql -Atc 'select count(*) from pgbench_history'"), &n)

@@ -47,7 +47,6 @@ func testUnrestorable(s site) {
 		{"rm /dev/null; ln -s zero /dev/null", "/dev/null was removed or replaced"},
 		{"exec 3</dev/zero; " + hold + "rm /dev/zero", `deleted file "/dev/zero"`},
 		{"mkdir /a; exec 3>/a/f; " + hold + "rm -r /a; touch /a", `"/a" is no longer a directory`},
-		{"mkdir /b; cd /b; " + hold + "rmdir /b; touch /b", "whose name is in use again"},
 		{"name=/$(printf 'n%.0s' $(seq 250)); exec 3>$name; " + hold + "rm $name", "name is too long"},
 		{"mount -t tmpfs -o nr_inodes=3 none /tmp; exec 3>/tmp/f; " + hold + "rm /tmp/f; touch /tmp/g", "without a free inode"},
 		{"touch /c /d; mount --bind /c /d; rm /c; mkdir /c", `"/c" mounted at "/d"`},

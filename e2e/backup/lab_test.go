@@ -242,6 +242,11 @@ func TestOwnDisks(t *testing.T) {
 		s.test("FileSystems/"+layout.name, func(s site) { testFileSystems(s, layout.args) })
 		s.test("KilledInRestore/"+layout.name, func(s site) { testKilledInRestore(s, layout.args) })
 	}
+	s.test("VolumeCopies", testVolumeCopies)
+	s.test("VolumeSnapshots", testVolumeSnapshots)
+	s.test("VolumeRollback", func(s site) { testVolumeRollback(s, ",layout=image") })
+	s.test("Reflinks/XFS", func(s site) { testReflinks(s, "n2") })
+	s.test("Reflinks/btrfs", func(s site) { testReflinks(s, "n3") })
 	s.test("BadArchives", testBadArchives)
 	s.test("DamagedSnapshots", testDamagedSnapshots)
 	s.test("Killed", testKilled)
@@ -266,7 +271,10 @@ var layouts = []struct {
 func TestServices(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, lab.Config{Name: "backup", Masters: 3, Nodes: 2, Unlike: true, SharedStorage: true}, "busybox", "debian-postgres", "debian-12-systemd")
-	s.test("PostgreSQL", testPostgreSQL)
+	s.test("PostgreSQL", func(s site) { testPostgreSQL(s, false) })
+	s.test("PostgreSQLOnVolume", func(s site) { testPostgreSQL(s, true) })
+	s.test("VolumeRollback/shared", func(s site) { testVolumeRollback(s, ",storage="+lab.SharedStorageName) })
+	s.test("VolumeRollback/sharedRoot", func(s site) { testVolumeRollback(s, ",storage=local", "--storage", lab.SharedStorageName) })
 	s.test("Systemd", testSystemd)
 	s.test("Pools", testPools)
 	s.test("ClosedToUsers", testClosedToUsers)

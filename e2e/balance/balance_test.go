@@ -3,8 +3,6 @@ package balance
 import (
 	"context"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -18,33 +16,10 @@ import (
 var c *harness.Cluster
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/balance:", err)
-		code = max(code, 1)
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	c, err = harness.Up(ctx, lab.Config{Name: "balance", Masters: 1, Nodes: 3, Ephemeral: true, NodeArgs: []string{"--capacity-cpu", "600"},
-		MasterArgs: []string{"--load-window", "36s"}})
-	if err != nil {
-		return 1, err
-	}
-	defer func() {
-		if closeErr := c.Close(code != 0 || err != nil); err == nil {
-			err = closeErr
-		}
-	}()
-	for _, t := range []string{"debian-redis", "busybox"} {
-		if _, err := c.Must(ctx, "template", "import", t, filepath.Join(harness.TemplateDir(), t+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	return m.Run(), nil
+	harness.Suite{
+		Lab:       lab.Config{Name: "balance", Masters: 1, Nodes: 3, NodeArgs: []string{"--capacity-cpu", "600"}, MasterArgs: []string{"--load-window", "36s"}},
+		Templates: []string{"debian-redis", "busybox"},
+	}.Main(m, &c)
 }
 
 func must(t *testing.T, ctx context.Context, args ...string) string {

@@ -4,10 +4,6 @@ package faults
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -30,42 +26,20 @@ var c *harness.Cluster
 var api *harness.API
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/faults:", err)
-		code = max(code, 1)
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	bin, err := harness.BinDir()
-	if err != nil {
-		return 1, err
-	}
-	c, err = harness.Up(ctx, lab.Config{
-		Name: "e2efaults", Masters: masters, Nodes: 2 * lanes, DiskSize: 1 << 30, Ephemeral: true,
-		BinDir: filepath.Join(bin, "failpoints"), KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"},
-		Env: []string{failpoint.Env + "=/run/" + trapDir},
-		MasterArgs: []string{"--lease", lease.String(), "--report-period", "500ms", "--prepare-timeout", "10s", "--copy-timeout", "20s",
-			"--switch-timeout", "20s", "--finish-timeout", "10s"},
-	})
-	if err != nil {
-		return 1, err
-	}
-	defer func() { err = errors.Join(err, c.Close(code != 0 || err != nil)) }()
-	if api, err = c.API(); err != nil {
-		return 1, err
-	}
-	defer api.Close()
-	for _, t := range []string{"busybox", "debian-redis"} {
-		if _, err := c.Must(ctx, "template", "import", t, filepath.Join(harness.TemplateDir(), t+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	return c.Judged(m.Run())
+	harness.Suite{
+		Lab: lab.Config{Name: "e2efaults", Masters: masters, Nodes: 2 * lanes, DiskSize: 1 << 30,
+			MasterArgs: []string{"--lease", lease.String(), "--report-period", "500ms", "--prepare-timeout", "10s", "--copy-timeout", "20s",
+				"--switch-timeout", "20s", "--finish-timeout", "10s"}},
+		Traps:     trapDir,
+		Templates: []string{"busybox", "debian-redis"},
+		Run: func() (code int, err error) {
+			if api, err = c.API(); err != nil {
+				return 1, err
+			}
+			defer api.Close()
+			return c.Judged(m.Run())
+		},
+	}.Main(m, &c)
 }
 
 const trapDir = "failpoints"

@@ -3,6 +3,9 @@ package guests
 import (
 	"flag"
 	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,7 +24,7 @@ var (
 func build(t *testing.T, all []service) (server, client *guest) {
 	packages, disable := "curl,wrk", ""
 	for _, s := range all {
-		packages += "," + s.packages
+		packages = strings.TrimSuffix(packages+","+s.packages, ",")
 	}
 	for _, s := range services {
 		disable += "rm -f /etc/systemd/system/multi-user.target.wants/" + s.unit + ".service\n"
@@ -33,6 +36,11 @@ func build(t *testing.T, all []service) (server, client *guest) {
 	}
 	// The boot pauses before the services: two want port 80, and BIND would look for the root servers.
 	args := []string{"--ram", "2G", "--cpus", "2", "--diskspace", "4G", "--init", "/sbin/init --unit=basic.target"}
+	for _, s := range all {
+		if arg := createArgs[s.name]; arg != "" && !slices.Contains(args, arg) {
+			args = append(args, arg)
+		}
+	}
 	server, client = create(t, "corpus", "n1", args...), create(t, "corpus", "n3", args...)
 	for _, g := range []*guest{server, client} {
 		g.booted(t)
@@ -46,11 +54,30 @@ func build(t *testing.T, all []service) (server, client *guest) {
 	return server, client
 }
 
+// installServer builds the Go server, and puts it into the guest.
+func (g *guest) installServer(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "server")
+	cmd := exec.Command("go", "build", "-o", path, "./testdata")
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0")
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	program, err := os.Open(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer program.Close()
+	if r, err := c.CLIInput(t.Context(), program, "exec", g.name, "--", "sh", "-c", "cat >/server && chmod +x /server"); err != nil || r.Code != 0 {
+		t.Fatalf("%+v, %v", r, err)
+	}
+}
+
 // load repeats a service's request until the units load-* are stopped.
 func (g *guest) load(t *testing.T, ip string, s service) {
 	dir := "/run/load/" + s.name
 	must(t, "exec", g.name, "--", "sh", "-c", `mkdir -p $0; printf 'IP=%s\n%s\n' "$1" "$2" >$0/request`, dir, ip, s.request)
-	g.sh(t, "for i in $(seq 30); do bash -e "+dir+"/request && break; sleep 1; done") // it may still be starting
+	g.sh(t, "IP="+ip+"\n"+clientSetup[s.name])
+	g.sh(t, "cd "+dir+"; for i in $(seq 30); do bash -e request && break; sleep 1; done") // it may still be starting
 	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run -u load-"+s.name+` --same-dir sh -c \
 		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; done'`)
 }
@@ -72,6 +99,9 @@ func TestCorpus(t *testing.T) {
 	invocation := func(s service) string { return server.sh(t, "systemctl show -P InvocationID "+s.unit) }
 	started := map[string]string{}
 	for _, s := range all {
+		if s.name == "go" {
+			server.installServer(t)
+		}
 		server.sh(t, s.setup+"\nsystemctl start "+s.unit)
 		started[s.name] = invocation(s)
 	}

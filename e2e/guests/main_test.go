@@ -2,10 +2,8 @@ package guests
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -20,27 +18,10 @@ var c *harness.Cluster
 var releases = []string{"debian-12-systemd", "debian-13-systemd"}
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/guests:", err)
-		code = max(code, 1)
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	if c, err = harness.Up(ctx, lab.Config{Name: fmt.Sprint("guests", os.Getpid()), Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true}); err != nil {
-		return 1, err
-	}
-	defer func() { err = errors.Join(err, c.Close(code != 0 || err != nil)) }()
-	for _, name := range append(releases, "busybox") {
-		if _, err := c.Must(ctx, "template", "import", name, filepath.Join(harness.TemplateDir(), name+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	return m.Run(), nil
+	harness.Suite{
+		Lab:       lab.Config{Name: fmt.Sprint("guests", os.Getpid()), Masters: 1, Nodes: 3, Unlike: true},
+		Templates: append(releases, "busybox"),
+	}.Main(m, &c)
 }
 
 // guest is a container that moves between n1 and n2.

@@ -1,6 +1,6 @@
 package guests
 
-// service is one of Debian's, run by its stock unit. Node.js and Java have none, and run as transient units.
+// service is one of Debian's, run by its stock unit. Programs in Node.js, Java, Go and Python have none, and run as transient units.
 type service struct {
 	name, packages, unit string
 	setup                string // in the guest: listen on the network, make an account
@@ -67,4 +67,45 @@ var services = []service{
 		systemd-run -u java java -Xmx128m /S.java`,
 		get("84"),
 	},
+	{
+		"php-fpm", "php-fpm,libfcgi-bin", "php*-fpm",
+		`sed -i 's/^listen = .*/listen = 9000/' /etc/php/*/fpm/pool.d/www.conf; echo '<?php echo md5("a");' >/srv/a.php; touch -d yesterday /srv/a.php
+		systemctl start $(basename /lib/systemd/system/php*-fpm.service)`,
+		`for i in 1 2 3; do env -i SCRIPT_FILENAME=/srv/a.php REQUEST_METHOD=GET cgi-fcgi -bind -connect $IP:9000 </dev/null | grep 0cc175b9c0f1; sleep 0.02; done`,
+	},
+	{
+		// A session lasts some seconds, so that a move finds its file open.
+		"samba", "samba,smbclient", "smbd",
+		`printf '[share]\npath = /srv/share\nguest ok = yes\nread only = no\n' >>/etc/samba/smb.conf; install -d -o nobody /srv/share`,
+		`head -c 100000 /dev/urandom >sent; (cat sent; sleep 2; cat sent) | smbclient -N -t 60 //$IP/share -c 'put - file'
+		smbclient -N -t 60 //$IP/share -c 'get file back; del file'; cat sent sent | cmp - back`,
+	},
+	{"go", "", "go", "systemd-run -u go /server", get("86")},
+	{
+		// Its database stays open. SQLite refuses to write to one that has another inode number by now.
+		"sqlite", "python3", "sqlite",
+		`printf '%s\n' 'import http.server, sqlite3' 'db = sqlite3.connect("/srv/a.db", isolation_level=None); db.execute("create table t (n)")' \
+			'class H(http.server.BaseHTTPRequestHandler):' ' def do_GET(h): db.execute("insert into t values (1)"); h.send_response_only(204); h.end_headers()' \
+			'http.server.socketserver.TCPServer(("", 87), H).serve_forever()' >/srv/app.py
+		systemd-run -u sqlite python3 /srv/app.py`,
+		get("87"),
+	},
+	{
+		"openvpn", "openvpn,iputils-ping", "openvpn-server@vpn", vpn("server", `ifconfig 172.30.0.1 172.30.0.2\nroute 172.31.0.0 255.255.0.0`),
+		`for i in 1 2 3 4 5; do ping -c 1 -W 60 -I 172.31.0.2 172.30.0.1; sleep 0.02; done`,
+	},
+}
+
+// vpn configures one end of a tunnel with a fixed key.
+func vpn(role, settings string) string {
+	return `cd /etc/openvpn/` + role + `; printf "dev tun\ncipher AES-256-CBC\nsecret key\n` + settings + `\n" >vpn.conf
+	{ echo -----BEGIN OpenVPN Static key V1-----; seq -f %032g 16; echo -----END OpenVPN Static key V1-----; } >key`
+}
+
+// createArgs has what a service needs of both containers.
+var createArgs = map[string]string{"samba": "--layout=image", "sqlite": "--layout=image", "openvpn": "--device=tun"}
+
+// clientSetup runs in the client before a service's first request.
+var clientSetup = map[string]string{
+	"openvpn": vpn("client", `ifconfig 172.30.0.2 172.30.0.1\nremote $IP`) + "\nip addr add 172.31.0.2 dev lo; systemctl start openvpn-client@vpn",
 }

@@ -55,10 +55,11 @@ func openShell(t *testing.T, ssh []string) (answers func()) {
 	}
 }
 
-// identity is what must be the same after every move: the boot, and a sandboxed service's cgroup, mounts and credentials.
+// identity is what must be the same after every move: the boot, and a sandboxed service's cgroup, namespaces, mounts and credentials.
 const identity = `cat /proc/sys/kernel/random/boot_id; readlink /dev/console
 	systemctl show -p MainPID -p InvocationID systemd-logind systemd-journald dbus console-getty redis-server
 	pid=$(systemctl show -P MainPID sandboxed); grep ^0: /proc/$pid/cgroup; grep Seccomp /proc/$pid/status
+	for ns in uts ipc; do test $(readlink /proc/$pid/ns/$ns) != $(readlink /proc/1/ns/$ns); done; nsenter -u -t $pid hostname
 	cd /proc/$pid/root; ls dev; cat tmp/private run/credentials/sandboxed.service/secret
 	cut -d' ' -f5-8 /proc/$pid/mountinfo | grep -v ^/run/[uc] | sed 's/:[0-9]*//g' | sort; grep -c nosymfollow /proc/1/mountinfo || true`
 
@@ -68,9 +69,9 @@ func TestSystemdMigrates(t *testing.T) {
 			g := create(t, release, "n1")
 			g.booted(t)
 			g.sh(t, `systemd-run -u tick --on-active=1 --on-unit-active=1 --timer-property=AccuracySec=10ms -p StartLimitIntervalSec=0 touch /tick
-				printf '%s\n' [Service] DynamicUser=yes PrivateDevices=yes PrivateNetwork=yes ProtectHostname=yes ProtectProc=invisible ProtectKernelTunables=yes \
+				printf '%s\n' [Service] DynamicUser=yes PrivateDevices=yes PrivateNetwork=yes ProtectHostname=yes PrivateIPC=yes ProtectProc=invisible ProtectKernelTunables=yes \
 					MemoryDenyWriteExecute=yes SetCredential=secret:swordfish 'ExecStart=sh -c "echo mine >/tmp/private; exec sleep infinity"' \
-					>/etc/systemd/system/sandboxed.service
+					'ExecReload=sh -c "test $$(readlink /proc/self/ns/ipc) = $$(readlink /proc/$MAINPID/ns/ipc)"' >/etc/systemd/system/sandboxed.service
 				systemctl daemon-reload; systemctl start sandboxed`)
 			g.until(t, "pgrep -x sleep && pgrep -x agetty")
 			ssh := g.login(t)
@@ -100,7 +101,7 @@ func TestSystemdMigrates(t *testing.T) {
 				}
 				answers()
 			}
-			g.sh(t, "systemctl restart redis-server; redis-cli ping")
+			g.sh(t, "systemctl reload sandboxed; systemctl restart redis-server; redis-cli ping")
 			must(t, "stop", g.name)
 			if out := must(t, "console", g.name); !strings.Contains(out, "System Halt") {
 				t.Errorf("it was not shut down:\n%s", out)

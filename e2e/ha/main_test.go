@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -17,26 +15,11 @@ import (
 var c *harness.Cluster
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/ha:", err)
-		code = max(code, 1)
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	c, err = harness.Up(ctx, lab.Config{Name: "e2eha", Masters: 3, Nodes: 4, SharedStorage: true, Ephemeral: true})
-	if err != nil {
-		return 1, err
-	}
-	defer func() { err = errors.Join(err, c.Close(code != 0 || err != nil)) }()
-	if _, err := c.Must(ctx, "template", "import", "busybox", filepath.Join(harness.TemplateDir(), "busybox.tar")); err != nil {
-		return 1, err
-	}
-	return c.Judged(m.Run())
+	harness.Suite{
+		Lab:       lab.Config{Name: "e2eha", Masters: 3, Nodes: 4, SharedStorage: true},
+		Templates: []string{"busybox"},
+		Run:       func() (int, error) { return c.Judged(m.Run()) },
+	}.Main(m, &c)
 }
 
 // testContext ends a test's commands before the package's time-out does.

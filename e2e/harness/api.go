@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -134,14 +135,7 @@ func (a *API) Findings(ctx context.Context, objects ...string) error {
 }
 
 // Pause waits for d, or until ctx ends.
-func Pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
-}
+func Pause(ctx context.Context, d time.Duration) error { return wait.Sleep(ctx, d) }
 
 // Poll asks f again and again until it has no objection, for at most limit.
 func Poll(ctx context.Context, what string, limit time.Duration, f func() error) error {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -121,10 +122,8 @@ func (c *Cluster) OneCopy(ctx context.Context, ctid string, within time.Duration
 		if time.Now().After(deadline) {
 			return "", fmt.Errorf("no single running copy of %s within %s: %w", ctid, within, err)
 		}
-		select {
-		case <-ctx.Done():
-			return "", ctx.Err()
-		case <-time.After(100 * time.Millisecond):
+		if err := wait.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return "", err
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"testing"
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/lab"
@@ -85,6 +86,9 @@ func Boot(ctx context.Context, cfg lab.Config) (*Cluster, error) {
 	}
 	if cfg.BinDir == "" {
 		cfg.BinDir = bin
+	}
+	if testing.Testing() { // not in benchmarks and the demo, which show the downtime
+		cfg.Env = append([]string{"VZCLUSTER_AUDIT=1"}, cfg.Env...)
 	}
 	l, err := lab.Up(ctx, cfg)
 	if err != nil {

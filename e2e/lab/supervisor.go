@@ -184,5 +184,6 @@ func hostEnv(lab, host string) []string {
 		"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
 		"HOME=/root", "LANG=C.UTF-8",
 		"VZLAB_NAME=" + lab, "VZLAB_HOST=" + host,
+		"VZCLUSTER_CRIU=" + os.Getenv("VZCLUSTER_CRIU"), "VZCLUSTER_AUDIT=" + os.Getenv("VZCLUSTER_AUDIT"),
 	}
 }

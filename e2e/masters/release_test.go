@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -37,7 +38,8 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, Unlike: true, SharedStorage: true,
+	stock := "--criu=" + criutest.Stock(t)
+	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, NodeArgs: []string{stock}, Unlike: true, SharedStorage: true,
 		BinDir: old, KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}})
 	ok := func(err error) {
 		t.Helper()
@@ -63,6 +65,9 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 			if slices.Contains(names, h.Name) {
 				d := h.Daemons[0]
 				d.Argv = append([]string{filepath.Join(bin, filepath.Base(d.Argv[0]))}, d.Argv[1:]...)
+				if h.Name == "n1" { // n2 keeps the stock CRIU
+					d.Argv = slices.DeleteFunc(d.Argv, func(arg string) bool { return arg == stock })
+				}
 				ok(errors.Join(c.Lab.Kill(h.Name, d.Role, syscall.SIGTERM), c.Lab.SetDaemons(h.Name, d), c.Lab.Start(h.Name)))
 				ok(c.Lab.WaitReady(ctx))
 			}
@@ -185,7 +190,9 @@ func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func
 	must("suspend", "suspended")
 	must("exec", "image", "--", "sh", "-c", write, "later")
 
+	moveSystemd := systemdGuest(t, ctx, c, must)
 	sideBySide = func() {
+		moveSystemd()
 		for _, to := range []string{"n2", "n1"} {
 			must("migrate", "server", "--to", to, "--mode", "precopy")
 			must("migrate", "image", "--to", to, "--mode", "precopy") // with its snapshot
@@ -206,6 +213,39 @@ func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func
 		holds("image", "old old")
 		must("restore-backup", backup, "--as", "restored", "--on", "n2", "--start")
 		holds("restored", "old")
+	}
+}
+
+// systemdGuest has the release start Debian on n1. move takes it live to n2 and back; the second call first has the upgraded agent start it anew.
+func systemdGuest(t *testing.T, ctx context.Context, c *harness.Cluster, must func(...string) string) (move func()) {
+	const template = "debian-13-systemd"
+	must("template", "import", template, filepath.Join(harness.TemplateDir(), template+".tar"))
+	must("create", "debian", "--start", "--ostemplate="+template, "--on=n1", "--cpus=0.5", "--ram=256M", "--diskspace=512M", "--ipadd=10.77.1.11/16")
+	sh := func(script string) string { return must("exec", "debian", "--", "sh", "-ec", script) }
+	booted := func() {
+		err := harness.Poll(ctx, "the boot", time.Minute, func() error {
+			_, err := c.Must(ctx, "exec", "debian", "--", "systemctl", "is-system-running", "--wait")
+			return err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	booted()
+	calls := 0
+	return func() {
+		if calls++; calls == 2 {
+			must("restart", "debian")
+			booted()
+		}
+		const state = "redis-cli get key; systemctl is-system-running; systemctl show -p MainPID -p InvocationID systemd-logind systemd-journald dbus ssh redis-server"
+		before := sh("redis-cli set key value >/dev/null; " + state)
+		for _, to := range []string{"n2", "n1"} {
+			must("migrate", "debian", "--to", to, "--mode", "precopy")
+			if got := sh(state); got != before {
+				t.Errorf("on %s:\n%s\nwant:\n%s", to, got, before)
+			}
+		}
 	}
 }
 

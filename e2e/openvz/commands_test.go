@@ -79,7 +79,7 @@ func TestVzctl(t *testing.T) {
 		{`vzctl set 101 --reset_ub`, 0, `saved`},
 		{`vzctl set 101 --privvmpages 5M:6M --save`, 20, `use --ram`},
 		{`vzctl set 101 --numfile 100 --save`, 20, `ulimit`},
-		{`vzctl set 101 --devnodes sdb:rw --save`, 20, `over the network`},
+		{`vzctl set 101 --devnodes sdb:rw --save`, 20, `set --device`},
 		{`vzctl set 101 --capability sys_time:on --save`, 20, `--privileged`},
 		{`vzctl set 101 --netif_add eth1 --save`, 20, `--netif eth1`},
 		{`vzctl set 101 --disabled yes --save`, 20, `stop it`},

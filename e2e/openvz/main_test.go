@@ -2,10 +2,8 @@ package openvz
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -19,40 +17,22 @@ import (
 var env []string
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/openvz:", err)
-		code = 1
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	c, err := harness.Up(ctx, lab.Config{Name: "openvz", Masters: 1, Nodes: 2, Ephemeral: true})
-	if err != nil {
-		return 1, err
-	}
-	defer func() {
-		if closeErr := c.Close(code != 0 || err != nil); err == nil {
-			err = closeErr
-		}
-	}()
-	for _, name := range []string{"busybox", "debian-12-systemd"} {
-		if _, err := c.Must(ctx, "template", "import", name, filepath.Join(harness.TemplateDir(), name+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	bin, err := harness.BinDir()
-	if err == nil {
-		env, err = c.Lab.Environ()
-	}
-	env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "TEMPLATES="+harness.TemplateDir(), "VZ_OPENVZ_DIR=etc")
-	if err != nil {
-		return 1, err
-	}
-	return m.Run(), nil
+	var c *harness.Cluster
+	harness.Suite{
+		Lab:       lab.Config{Name: "openvz", Masters: 1, Nodes: 2},
+		Templates: []string{"busybox", "debian-12-systemd"},
+		Run: func() (int, error) {
+			bin, err := harness.BinDir()
+			if err == nil {
+				env, err = c.Lab.Environ()
+			}
+			if err != nil {
+				return 1, err
+			}
+			env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "TEMPLATES="+harness.TemplateDir(), "VZ_OPENVZ_DIR=etc")
+			return m.Run(), nil
+		},
+	}.Main(m, &c)
 }
 
 // step is a line of the shell, its exit code, and a pattern for its output and errors. "..." before a line repeats it until it is right.

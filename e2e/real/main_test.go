@@ -2,9 +2,6 @@ package real
 
 import (
 	"context"
-	"fmt"
-	"os"
-	"path/filepath"
 	"testing"
 	"time"
 
@@ -17,34 +14,11 @@ import (
 var c *harness.Cluster
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/real:", err)
-		if code == 0 {
-			code = 1
-		}
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	c, err = harness.Up(ctx, lab.Config{Name: "e2e", Masters: 3, Nodes: 3, Ephemeral: true})
-	if err != nil {
-		return 1, err
-	}
-	defer func() {
-		if closeErr := c.Close(code != 0 || err != nil); err == nil {
-			err = closeErr // leftovers are a failure of the product
-		}
-	}()
-	for _, t := range []string{"debian-redis", "debian-postgres", "busybox"} {
-		if _, err := c.Must(ctx, "template", "import", t, filepath.Join(harness.TemplateDir(), t+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	return c.Judged(m.Run())
+	harness.Suite{
+		Lab:       lab.Config{Name: "e2e", Masters: 3, Nodes: 3},
+		Templates: []string{"debian-redis", "debian-postgres", "busybox"},
+		Run:       func() (int, error) { return c.Judged(m.Run()) },
+	}.Main(m, &c)
 }
 
 // testContext ends a test's commands before the package's time-out does.

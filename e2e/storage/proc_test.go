@@ -53,5 +53,5 @@ func TestBoundProcMigrates(t *testing.T) {
 	g.migrate()
 	g.migrate()
 	g.contains(g.sh("head -1 /proc/meminfo"), "MemTotal: 98304 kB")
-	g.contains(g.sh("head -1 /jail/proc/meminfo"), "MemTotal:")
+	g.contains(g.sh("head -1 /jail/proc/meminfo"), "MemTotal: 98304 kB")
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -26,32 +25,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/trees:", err)
-		code = max(code, 1)
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	bin, err := harness.BinDir()
-	if err != nil {
-		return 1, err
-	}
-	c, err = harness.Up(ctx, lab.Config{
-		Name: "e2etrees", Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true, KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"},
-	})
-	if err != nil {
-		return 1, err
-	}
-	defer func() { err = errors.Join(err, c.Close(code != 0 || err != nil)) }()
-	if _, err := c.Must(ctx, "template", "import", "busybox", busybox); err != nil {
-		return 1, err
-	}
-	return m.Run(), nil
+	harness.Suite{Lab: lab.Config{Name: "e2etrees", Masters: 1, Nodes: 3, Unlike: true}, Templates: []string{"busybox"}}.Main(m, &c)
 }
 
 func must(t *testing.T, err error) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 )
 
 const (
@@ -41,7 +42,7 @@ func newCluster(t *testing.T, release string) (l *lab, n1, n2 *host) {
 func (l *lab) addNode(release string) *host {
 	h := l.addHost(release)
 	h.install(binDir+"/failpoints/vznode", "/usr/sbin/vznode")
-	run(l.t, "cp", "-a", "/opt/vz", h.root+"/opt")
+	h.install(criutest.Own(l.t), "/opt/vz/criu/bin/criu")
 	for _, unit := range []string{"vznode.service", "vzcluster-containers.service"} {
 		run(l.t, "cp", filepath.Join(repo, "packaging/systemd", unit), h.root+"/usr/lib/systemd/system")
 	}

@@ -90,6 +90,7 @@ func TestPackages(t *testing.T) {
 	check(t, "a container gets an address, reaches the LAN from the NAT address, and has a port there", func(t *testing.T) {
 		n3.sh(t, "vzctl-cluster --timeout=3m template import busybox busybox.tar")
 		web.do(t, "create", "--ostemplate=busybox", "--on=n1", "--start")
+		equal(t, "the layout in a new cluster", web.record(t).Spec.Layout, cluster.LayoutImage)
 		equal(t, "addresses", fmt.Sprint(web.record(t).Spec.Net.Addresses), "[10.213.128.1/16]")
 		db := &guest{l, "db", "10.213.1.1"}
 		db.do(t, "create", "--ostemplate=busybox", "--on=n2", "--ipadd", db.ip+"/16", "--start")
@@ -142,7 +143,7 @@ func TestPackages(t *testing.T) {
 		starts := h.node().AgentStarts
 		h.sh(t, "dpkg -i dist/*.deb") // dpkg treats the same version as an upgrade
 		h.waitAgent(t, starts)
-		h.sh(t, "vznode check | grep '^ok *criu preload'")
+		h.sh(t, "vznode check | grep '^ok *criu features .*hold'")
 		web.do(t, "migrate", "--to", l.hosts[h.number%3].name)
 		alive(t)
 	})

@@ -23,33 +23,11 @@ import (
 var c *harness.Cluster
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/web:", err)
-		code = max(code, 1)
-	}
-	os.Exit(code)
-}
-
-func run(m *testing.M) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	c, err = harness.Up(ctx, lab.Config{Name: "web", Masters: 3, Nodes: 3, Web: true, Ephemeral: true,
-		MasterArgs: []string{"--load-window", "18s"}, NodeArgs: []string{"--capacity-memory", fmt.Sprint(3 << 30)}})
-	if err != nil {
-		return 1, err
-	}
-	defer func() {
-		if closeErr := c.Close(code != 0 || err != nil); err == nil {
-			err = closeErr
-		}
-	}()
-	for _, t := range []string{"debian-redis", "busybox"} {
-		if _, err := c.Must(ctx, "template", "import", t, filepath.Join(harness.TemplateDir(), t+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	return m.Run(), nil
+	harness.Suite{
+		Lab: lab.Config{Name: "web", Masters: 3, Nodes: 3, Web: true,
+			MasterArgs: []string{"--load-window", "18s"}, NodeArgs: []string{"--capacity-memory", fmt.Sprint(3 << 30)}},
+		Templates: []string{"debian-redis", "busybox"},
+	}.Main(m, &c)
 }
 
 // script runs a program in dir, with vzctl-cluster in its PATH and pointed at the lab.

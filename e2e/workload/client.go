@@ -7,6 +7,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 const (
@@ -51,18 +53,11 @@ func run(ctx context.Context, dial Dial, shared bool) *Client {
 	go func() {
 		for ctx.Err() == nil {
 			if err := c.connection(ctx); err != nil && ctx.Err() == nil {
-				pause(ctx, 50*time.Millisecond)
+				_ = wait.Sleep(ctx, 50*time.Millisecond)
 			}
 		}
 	}()
 	return c
-}
-
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // connection lives as long as one connection.
@@ -91,7 +86,7 @@ func (c *Client) connection(ctx context.Context) error {
 			first = a
 		}
 		c.take(a, first, n)
-		pause(ctx, between)
+		_ = wait.Sleep(ctx, between)
 	}
 }
 

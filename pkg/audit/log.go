@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
 )
 
 // Sizes of the log.
@@ -146,7 +148,7 @@ func (l *Log) roll(seq uint64) error {
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
-	if err := syncDir(l.dir); err != nil {
+	if err := durable.SyncDir(l.dir); err != nil {
 		return errors.Join(err, f.Close())
 	}
 	if l.file != nil {
@@ -198,16 +200,4 @@ func list(dir string) ([]string, error) {
 	}
 	slices.Sort(files)
 	return files, nil
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return fmt.Errorf("audit: %w", err)
-	}
-	defer d.Close()
-	if err := d.Sync(); err != nil {
-		return fmt.Errorf("audit: %w", err)
-	}
-	return nil
 }

@@ -114,3 +114,69 @@ func FuzzReader(f *testing.F) {
 		}
 	})
 }
+
+// withVolumes writes an archive that lists the volumes a and b, and has these trees.
+func withVolumes(t testing.TB, trees ...string) []byte {
+	m := ManifestOf(cluster.Container{Spec: cluster.Spec{Volumes: []cluster.Volume{{Name: "a"}, {Name: "skipped"}, {Name: "b"}}}})
+	m.Volumes = []string{"a", "b"}
+	var out bytes.Buffer
+	w, err := NewWriter(&out, m, false)
+	for _, name := range trees {
+		err = errors.Join(err, w.Add(&tar.Header{Typeflag: tar.TypeDir, Name: VolumeTree(name) + "/"}, nil),
+			w.Add(&tar.Header{Typeflag: tar.TypeReg, Name: VolumeTree(name) + "/in-" + name}, nil))
+	}
+	if err = errors.Join(err, w.Finish()); err != nil {
+		t.Fatal(err)
+	}
+	return out.Bytes()
+}
+
+func readParts(archive []byte) (text string, err error) {
+	r, err := NewReader(bytes.NewReader(archive))
+	if err != nil {
+		return "", err
+	}
+	defer r.Close()
+	for _, name := range append([]string{""}, r.Manifest.Volumes...) {
+		text += "|"
+		for part := r.Part(VolumeTree(name)); ; {
+			h, err := part.Next()
+			if err == io.EOF {
+				break
+			} else if err != nil {
+				return "", err
+			}
+			text += h.Name
+		}
+	}
+	return text, nil
+}
+
+const wantParts = "|././in-|././in-a|././in-b"
+
+func TestVolumes(t *testing.T) {
+	whole := withVolumes(t, "", "a", "b")
+	if got, err := readParts(whole); err != nil || got != wantParts {
+		t.Errorf("%q, %v", got, err)
+	}
+	if _, err := read(bytes.NewReader(whole)); !errors.Is(err, ErrDamaged) {
+		t.Errorf("a reader of the root alone: %v", err)
+	}
+	if !bytes.Contains(whole, []byte(`"format": 2`)) || ManifestOf(cluster.Container{}).Format != 1 {
+		t.Error("earlier releases must refuse an archive with volumes, and only such a one")
+	}
+	for _, trees := range [][]string{{"", "a"}, {"", "b", "a"}, {"", "a", "b", "skipped"}, {"", "a", "", "b"}} {
+		if _, err := readParts(withVolumes(t, trees...)); !errors.Is(err, ErrDamaged) {
+			t.Errorf("%q: %v", trees, err)
+		}
+	}
+}
+
+func FuzzParts(f *testing.F) {
+	f.Add(withVolumes(f, "", "a", "b"))
+	f.Fuzz(func(t *testing.T, b []byte) {
+		if got, err := readParts(b); err == nil && got != wantParts {
+			t.Errorf("accepted as %q", got)
+		}
+	})
+}

@@ -2,6 +2,7 @@
 //
 //	backup.json    the [Manifest]; first
 //	rootfs/...     the container's files, with owners as the container sees them
+//	volumes/NAME/  then each volume that the manifest lists, in that order; format 2
 //	memory/...     instead of rootfs/ in the second archive of a snapshot: CRIU's images
 //	.deep-...      symbolic links through which paths of more than 4000 bytes are named, if there are any
 //	checksum       the BLAKE3 digest of the uncompressed tar up to this entry's header, in hex; last

@@ -4,19 +4,28 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// Format is the version of the archive's layout that this release writes, and the latest that it reads.
-const Format = 1
+// Format is the latest version of the archive's layout. That of a container without volumes has format 1, which earlier releases read.
+const Format = 2
 
 // The trees of an archive.
 const (
 	RootTree   = "rootfs"
 	MemoryTree = "memory"
 )
+
+// VolumeTree is the tree of a volume. The root's name is empty.
+func VolumeTree(name string) string {
+	if name == "" {
+		return RootTree
+	}
+	return "volumes/" + name
+}
 
 const (
 	manifestName = "backup.json"
@@ -33,13 +42,19 @@ type Manifest struct {
 	CTID    string       `json:"ctid"`
 	Name    string       `json:"name,omitempty"`
 	Spec    cluster.Spec `json:"spec"`
+	// Volumes names those of the spec whose files follow the root's.
+	Volumes []string `json:"volumes,omitempty"`
 	// Host is where the processes in a memory archive ran.
 	Host *cluster.Features `json:"host,omitempty"`
 }
 
-// ManifestOf describes c as of now.
+// ManifestOf describes c as of now. Whoever adds volumes lists them in Volumes.
 func ManifestOf(c cluster.Container) Manifest {
-	return Manifest{Format: Format, Version: cluster.Version, Created: time.Now().UTC(), CTID: c.CTID, Name: c.Name, Spec: c.Spec}
+	format := 1
+	if len(c.Spec.Volumes) > 0 {
+		format = 2
+	}
+	return Manifest{Format: format, Version: cluster.Version, Created: time.Now().UTC(), CTID: c.CTID, Name: c.Name, Spec: c.Spec}
 }
 
 func decodeManifest(raw []byte) (m Manifest, err error) {
@@ -57,6 +72,11 @@ func decodeManifest(raw []byte) (m Manifest, err error) {
 	dec.DisallowUnknownFields() // a parameter of a newer release must not be dropped silently
 	if err := dec.Decode(&m); err != nil {
 		return m, fmt.Errorf("%s, written by version %.40q, was edited or needs a newer release: %w", manifestName, head.Version, err)
+	}
+	for i, name := range m.Volumes {
+		if v, ok := m.Spec.Volume(name); !ok || v.IsRoot() || slices.Contains(m.Volumes[:i], name) {
+			return m, fmt.Errorf("%w: its %s lists the volume %.80q wrongly", ErrDamaged, manifestName, name)
+		}
 	}
 	return m, nil
 }

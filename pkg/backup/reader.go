@@ -30,6 +30,9 @@ type Reader struct {
 	zstd *zstd.Decoder
 	sum  *lagSum
 	tar  *tarfile.Reader
+
+	begun int         // how many of the manifest's volumes
+	held  *tar.Header // the first entry of the last of those, until it is asked for
 }
 
 // source remembers how its reader failed, which says nothing about the archive.
@@ -112,13 +115,23 @@ func (r *Reader) Offset() int64 { return r.sum.n }
 
 // Next returns the next entry of a tree, with names relative to it. It returns io.EOF only if the whole archive is intact.
 // A path of more than 4000 bytes leads through a symbolic link at the top, which an earlier entry has made for that.
-func (r *Reader) Next(tree string) (*tar.Header, error) {
-	h, err := r.tar.Next()
-	if err != nil {
-		return nil, r.explain(err)
+func (r *Reader) Next(tree string) (*tar.Header, error) { return r.next(tree, false) }
+
+// next is Next. With more, it also returns io.EOF where the next volume begins.
+func (r *Reader) next(tree string, more bool) (h *tar.Header, err error) {
+	if h, r.held = r.held, nil; h == nil {
+		if h, err = r.tar.Next(); err != nil {
+			return nil, r.explain(err)
+		}
 	}
-	if h.Name == checksumName {
+	switch left := r.Manifest.Volumes[r.begun:]; {
+	case h.Name == checksumName && len(left) > 0:
+		return nil, fmt.Errorf("%w: its volume %.80s is missing", ErrDamaged, left[0])
+	case h.Name == checksumName:
 		return nil, r.verify()
+	case more && len(left) > 0 && h.Name == VolumeTree(left[0])+"/":
+		r.held, r.begun = h, r.begun+1
+		return nil, io.EOF
 	}
 	inside := func(name *string) bool {
 		rest, ok := strings.CutPrefix(*name, tree+"/")

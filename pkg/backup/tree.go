@@ -18,14 +18,19 @@ type TreeReader struct {
 
 	r    *Reader
 	name string
+	more bool
 }
 
 // Tree returns what reads the entries of a tree.
 func (r *Reader) Tree(name string) *TreeReader { return &TreeReader{r: r, name: name} }
 
+// Part is Tree for an archive that may have volumes: a tree also ends where the next one begins. Read the root and then each of the
+// manifest's volumes. Only the end of the last one proves that the archive is intact.
+func (r *Reader) Part(name string) *TreeReader { return &TreeReader{r: r, name: name, more: true} }
+
 // Next is [Reader.Next].
 func (t *TreeReader) Next() (*tar.Header, error) {
-	h, err := t.r.Next(t.name)
+	h, err := t.r.next(t.name, t.more)
 	if err == nil {
 		t.Entries++
 	}

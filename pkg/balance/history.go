@@ -65,7 +65,7 @@ func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) Histo
 		if moved {
 			h.observe(m)
 		}
-		if m.ForMaintenance() {
+		if m.ForMaintenance() || m.Rehearse {
 			continue // it was not to improve the balance, so undoing it is no oscillation
 		}
 		if m.Plan != "" && age < time.Hour {

@@ -2,10 +2,10 @@ package cli
 
 import (
 	"fmt"
-	"math"
-	"math/big"
 	"strconv"
 	"strings"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // The units of sizes, as vzctl writes them: powers of 1024.
@@ -17,73 +17,20 @@ const (
 	TiB
 )
 
-// maxSizeDigits bounds the work that a hostile number can cause.
-const maxSizeDigits = 40
-
-var units = []struct {
-	letter byte
-	bytes  uint64
-}{{'B', Byte}, {'K', KiB}, {'M', MiB}, {'G', GiB}, {'T', TiB}}
-
 // Page is the size of a memory page, vzctl's unit P.
 const Page = 4 * KiB
 
-var suffixes = map[string]uint64{"B": Byte, "P": Page, "K": KiB, "KB": KiB, "KIB": KiB, "M": MiB, "MB": MiB, "MIB": MiB,
-	"G": GiB, "GB": GiB, "GIB": GiB, "T": TiB, "TB": TiB, "TIB": TiB}
+// ParseSize is [cluster.ParseSize].
+func ParseSize(s string, plain uint64) (uint64, error) { return cluster.ParseSize(s, plain) }
 
-const sizeHint = "use digits and one of B K M G T, such as 512M or 1.5G"
+// FormatSize is [cluster.FormatSize].
+func FormatSize(n uint64) string { return cluster.FormatSize(n) }
 
-// ParseSize reads a size in bytes: digits, perhaps with a fraction, and one letter of B K M G T in either case (MB and MiB mean M; P is pages). Without a letter the
-// number counts plain, which is in bytes for most parameters and in KiB for disk space. The arithmetic is exact; what is left of a byte
-// is dropped. Signs, exponents, names of numbers, empty strings and anything beyond 2^63-1 bytes are refused.
-func ParseSize(s string, plain uint64) (uint64, error) {
-	num := strings.TrimRight(s, "BKMGTPIbkmgtpi")
-	unit, known := suffixes[strings.ToUpper(s[len(num):])]
-	if num == s {
-		unit = plain
-	} else if !known {
-		return 0, fmt.Errorf("not a size; %s", sizeHint)
-	}
-	whole, frac, point := strings.Cut(num, ".")
-	if !digits(whole) || (point && !digits(frac)) {
-		return 0, fmt.Errorf("not a size; %s", sizeHint)
-	}
-	if len(whole)+len(frac) > maxSizeDigits {
-		return 0, fmt.Errorf("too many digits; %s", sizeHint)
-	}
-	v, _ := new(big.Int).SetString(whole+frac, 10)
-	v.Mul(v, new(big.Int).SetUint64(unit))
-	v.Quo(v, new(big.Int).Exp(big.NewInt(10), big.NewInt(int64(len(frac))), nil))
-	if !v.IsInt64() {
-		return 0, fmt.Errorf("too large; at most %d bytes", uint64(math.MaxInt64))
-	}
-	return v.Uint64(), nil
-}
+// HumanSize is [cluster.HumanSize].
+func HumanSize(n uint64) string { return cluster.HumanSize(n) }
 
 // digits tells whether s is one or more ASCII digits.
-func digits(s string) bool {
-	return s != "" && strings.Trim(s, "0123456789") == ""
-}
-
-// FormatSize writes n exactly, in the largest unit that divides it: ParseSize(FormatSize(n)) is n.
-func FormatSize(n uint64) string {
-	for i := len(units) - 1; i > 0; i-- {
-		if n != 0 && n%units[i].bytes == 0 {
-			return strconv.FormatUint(n/units[i].bytes, 10) + string(units[i].letter)
-		}
-	}
-	return strconv.FormatUint(n, 10) + "B"
-}
-
-// HumanSize writes n for people, rounded to one decimal.
-func HumanSize(n uint64) string {
-	for i := len(units) - 1; i > 0; i-- {
-		if u := units[i]; n >= u.bytes {
-			return strings.TrimSuffix(strconv.FormatFloat(float64(n)/float64(u.bytes), 'f', 1, 64), ".0") + string(u.letter)
-		}
-	}
-	return strconv.FormatUint(n, 10) + "B"
-}
+func digits(s string) bool { return cluster.AllDigits(s) }
 
 // ParsePair reads "barrier:limit" or one value for both, as vzctl takes them, each with one, and returns the limit: a cgroup has no
 // barrier. The barrier must not be above the limit.

@@ -11,6 +11,10 @@ const (
 	BlockerSession   = "session"    // an open exec or enter session
 	BlockerFiles     = "files"      // a file that no node takes
 	BlockerOverQuota = "over-quota" // more data than a target accepts
+	BlockerPinned    = "pinned"     // a directory or device that only its node has
+	BlockerNesting   = "nesting"    // containers run in it
+	BlockerInode     = "inode"      // a program depends on the identity of its files
+	BlockerUncarried = "uncarried"  // a migration has failed on its state after the freeze
 )
 
 // Blocker is one reason why a running container cannot be migrated live.
@@ -36,7 +40,9 @@ type Blockers []Blocker
 
 // InAnyMode returns those that rule out a restart or cold migration too.
 func (bs Blockers) InAnyMode() Blockers {
-	return slices.DeleteFunc(slices.Clone(bs), func(b Blocker) bool { return b.Code != BlockerFiles && b.Code != BlockerOverQuota })
+	return slices.DeleteFunc(slices.Clone(bs), func(b Blocker) bool {
+		return b.Code != BlockerFiles && b.Code != BlockerOverQuota && b.Code != BlockerPinned
+	})
 }
 
 func (bs Blockers) Error() string {

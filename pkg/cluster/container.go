@@ -31,7 +31,7 @@ const (
 type Network struct {
 	Bridge     string   `json:"bridge,omitempty"`     // empty: the node's default bridge
 	MAC        string   `json:"mac,omitempty"`        // fixed for the container's life
-	Addresses  []string `json:"addresses,omitempty"`  // CIDR
+	Addresses  []string `json:"addresses,omitempty"`  // CIDR, or [AddressDHCP]
 	Gateway    string   `json:"gateway,omitempty"`    // empty: the node's default
 	Nameserver []string `json:"nameserver,omitempty"` // written to resolv.conf; empty: the node's default
 
@@ -82,6 +82,15 @@ type Spec struct {
 	Fallback Fallback `json:"fallback,omitempty"`
 	// NoRebalance keeps it out of rebalancing, and of moves that make room for others. Its own node's evacuation moves it. Store format 5.
 	NoRebalance bool `json:"no_rebalance,omitempty"`
+
+	// Store format 5.
+	Volumes []Volume `json:"volumes,omitempty"` // beside the root
+	Binds   []Bind   `json:"binds,omitempty"`
+	Devices []string `json:"devices,omitempty"` // [DeviceTun], [DeviceFuse], or paths on the host
+	Nesting bool     `json:"nesting,omitempty"` // it may run containers itself
+	Protect bool     `json:"protect,omitempty"` // it cannot be destroyed or rolled back
+	// UserData is given to the guest's cloud-init.
+	UserData string `json:"user_data,omitempty"`
 }
 
 // Container is the record of one container.
@@ -110,6 +119,8 @@ type Container struct {
 	BootID string `json:"boot_id,omitempty"`
 	// DiskBefore is set while the node changes the root file system. The spec gets these values back if that fails. Store format 4.
 	DiskBefore *Disk `json:"disk_before,omitempty"`
+	// AttachmentsBefore is the same for volumes, bind mounts and devices. Store format 5.
+	AttachmentsBefore *Attachments `json:"attachments_before,omitempty"`
 	// Counters are those of the nodes that it has left, and OOMKills is the count over all nodes. Store format 4.
 	Counters *Counters `json:"counters,omitempty"`
 	OOMKills uint64    `json:"oom_kills,omitempty"`
@@ -128,6 +139,8 @@ type Container struct {
 
 	// Omitted says which attributes its files did not get when it was made, since its storage cannot hold them. Store format 5.
 	Omitted string `json:"omitted,omitempty"`
+	// Uncarried keeps unattended moves from freezing it again. Store format 5.
+	Uncarried Uncarried `json:"uncarried,omitzero"`
 }
 
 // IDRange is how many user and group ids each container has.
@@ -179,4 +192,6 @@ type Usage struct {
 	AnonBytes   uint64 `json:"anon_bytes,omitempty"` // the part of MemoryBytes that only swap can free
 	// Counters outlast restarts and moves. nil: the agent keeps none.
 	Counters *Counters `json:"counters,omitempty"`
+	// Network is nil unless the guest has leases or lacks something.
+	Network *GuestNetwork `json:"network,omitempty"`
 }

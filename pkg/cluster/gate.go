@@ -10,9 +10,9 @@ type EdgeError struct{ What, From, To string }
 
 func (e *EdgeError) Error() string { return fmt.Sprintf("%s: no edge %s -> %s", e.What, e.From, e.To) }
 
-// Move is the one gate through which a migration changes its phase.
+// Move is the one gate through which a migration changes its phase. A rehearsal has no edge to the commit.
 func (m *Migration) Move(to Phase, reason string) error {
-	if !slices.Contains(phaseEdges[m.Phase], to) {
+	if !slices.Contains(phaseEdges[m.Phase], to) || m.Rehearse && to == PhaseCommitted {
 		return &EdgeError{"migration " + m.ID, string(m.Phase), string(to)}
 	}
 	m.Phase = to

@@ -149,7 +149,7 @@ type ForwardRoute struct {
 func (d NetworkDef) RoutesOf(f Forward, c Container) []ForwardRoute {
 	routes := []ForwardRoute{}
 	for _, netif := range c.Spec.Net.All() {
-		for _, a := range netif.Addresses {
+		for _, a := range StaticAddresses(netif.Addresses) {
 			ip := AddrOf(a)
 			listen := netip.AddrPortFrom(d.NATAddress(ip), uint16(f.Port))
 			if netif.Network == d.Name && listen.IsValid() && !slices.ContainsFunc(routes, func(r ForwardRoute) bool { return r.Listen == listen }) {

@@ -95,7 +95,13 @@ func (s Spec) validateHA() error {
 	}
 	if s.HA && s.Storage == "" {
 		return &InvalidError{"ha", "yes", "its disk is on one node, so no other could start it",
-			"make it on a storage that several nodes share (create --storage NAME); 'node show' lists each node's"}
+			"put it on a storage that several nodes share (create or migrate --storage NAME); 'node show' lists each node's"}
+	}
+	if s.HA && !s.AllShared() {
+		return &InvalidError{"ha", "yes", "one of its volumes is on one node, so no other could start it", "keep all volumes on the storage " + s.Storage}
+	}
+	if s.HA && s.UsesHost() {
+		return &InvalidError{"ha", "yes", "another node may lack its bind mounts or host devices", "use either --ha or those"}
 	}
 	if s.HAPriority < 0 || s.HAPriority > MaxHAPriority {
 		return &InvalidError{"ha-priority", strconv.Itoa(s.HAPriority), "out of range: 0 to " + strconv.Itoa(MaxHAPriority), "higher ones are started first"}

@@ -34,6 +34,17 @@ func (s Spec) Limits() Resources {
 	return l
 }
 
+// Need returns what placement counts for the container: its resources, with the volumes that are on the node's own disk.
+func (s Spec) Need() Resources {
+	need := s.Resources
+	for _, v := range s.Volumes {
+		if v.Storage == "" {
+			need.DiskBytes += v.Bytes
+		}
+	}
+	return need
+}
+
 // Bounds of the I/O and CPU parameters.
 const (
 	MaxIOPrio     = 7
@@ -82,7 +93,7 @@ func checkIOPrio(p Param, s *Spec) error {
 }
 
 // mastersOnly are the parameters from [Format4] on that no agent reads.
-var mastersOnly = []string{FieldFallback, FieldDescription, FieldNoRebalance}
+var mastersOnly = []string{FieldFallback, FieldDescription, FieldNoRebalance, FieldProtect}
 
 // NeedsNewAgent returns the flag of a parameter that an agent before [Format4] would ignore; empty if there is none.
 func (s Spec) NeedsNewAgent() string { return cmp.Or(s.newParameters()...) }
@@ -99,6 +110,9 @@ func (s Spec) newParameters() (flags []string) {
 		if p.IsSet(&s) {
 			flags = append(flags, p.Flag)
 		}
+	}
+	if s.Net.UsesDHCP() {
+		flags = append(flags, FlagDHCP)
 	}
 	return flags
 }

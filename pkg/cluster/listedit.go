@@ -30,9 +30,18 @@ func (s Spec) Edit(e ListEdit) (Spec, error) {
 	if len(e.Add)+len(e.Remove) > maxEdit {
 		return s, &InvalidError{"parameter", e.Field, fmt.Sprintf("more than %d values in one edit", maxEdit), "give fewer"}
 	}
-	if e.Field == FieldInterfaces {
+	switch e.Field {
+	case FieldInterfaces:
 		s.Net.Interfaces, err = editInterfaces(s.Net.Interfaces, e)
 		return s, err
+	case FieldVolumes:
+		s.Volumes, err = s.editVolumes(e)
+		return s, err
+	case FieldBinds:
+		s.Binds, err = editBinds(s.Binds, e)
+		return s, err
+	case FieldDevices:
+		e.Add, e.Remove = deviceNames(e.Add), deviceNames(e.Remove)
 	}
 	field, ok := p.at(&s).(*[]string)
 	if !ok || e.Field == FieldInit {

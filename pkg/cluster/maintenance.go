@@ -70,6 +70,8 @@ type MaintenanceOptions struct {
 	// NoMakeRoom forbids moves of other containers, and Relax names the rules that the job may break. Since [Format5].
 	NoMakeRoom bool       `json:"no_make_room,omitempty"`
 	Relax      []RuleKind `json:"relax,omitempty"`
+	// Audit is [Migration.Audit] for each live move. Since [Format5].
+	Audit bool `json:"audit,omitempty"`
 }
 
 // Validate returns an [InvalidError] for the first bad option.
@@ -108,6 +110,7 @@ type MaintenanceKind string
 const (
 	Evacuation  MaintenanceKind = "evacuate"
 	Restoration MaintenanceKind = "restore"
+	Rehearsal   MaintenanceKind = "rehearse" // of an evacuation. Since [Format5]
 )
 
 // The modes of a restore.
@@ -150,7 +153,13 @@ type MaintenanceAbort struct {
 }
 
 // Summary names the job as the command that starts it.
-func (m Maintenance) Summary() string { return string(m.Kind) + " " + strings.Join(m.Nodes, ",") }
+func (m Maintenance) Summary() string {
+	nodes := strings.Join(m.Nodes, ",")
+	if m.Kind == Rehearsal {
+		return "evacuate " + nodes + " --rehearse"
+	}
+	return string(m.Kind) + " " + nodes
+}
 
 // Count returns how many moves are in one of the states.
 func (m Maintenance) Count(states ...MoveState) (n int) {
@@ -186,6 +195,9 @@ const (
 	MoveFailed   MoveState = "failed"
 	MoveLeft     MoveState = "left"
 	MoveGone     MoveState = "destroyed" // by someone else, meanwhile
+
+	MoveRehearsed MoveState = "rehearsed" // it would have moved
+	MoveSkipped   MoveState = "skipped"   // it could not be rehearsed
 )
 
 // Open reports whether the job still has work to do on the move.

@@ -165,10 +165,33 @@ type Migration struct {
 	Job      string   `json:"job,omitempty"`
 	// CloseSessions: the source warns and closes open exec sessions instead of refusing. From Format4 on.
 	CloseSessions bool `json:"close_sessions,omitempty"`
+	// Storage, if not nil, is where the commit puts all the container's volumes: see [Spec.OnStorage]. From Format5 on.
+	Storage *string `json:"storage,omitempty"`
+	// Audit: the agents compare the frozen source with the held target before they vote. From Format5 on, like the next two.
+	Audit bool `json:"audit,omitempty"`
+	// Rehearse: it is aborted where it would be committed, and WouldCommit says that it has come so far.
+	Rehearse    bool `json:"rehearse,omitempty"`
+	WouldCommit bool `json:"would_commit,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
+}
+
+// Rehearsed tells whether it is a rehearsal that has passed: it would have been committed, and the container goes on at its source.
+func (m Migration) Rehearsed() bool {
+	return m.WouldCommit && m.Closed && m.From.Step == SourceThawed && m.Stats.Lost == ""
+}
+
+// Outcome is its phase for people. A rehearsal ends in [PhaseFailed] whether or not it passes.
+func (m Migration) Outcome() string {
+	switch {
+	case m.Rehearsed():
+		return "rehearsed"
+	case m.Rehearse && m.Phase == PhaseFailed:
+		return "rehearsal-failed"
+	}
+	return string(m.Phase)
 }
 
 // ForMaintenance tells whether an evacuation, a restore or a rolling job has ordered it.

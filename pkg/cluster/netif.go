@@ -191,6 +191,9 @@ func (n Network) validateInterfaces() error {
 			}
 			addresses[ip] = true
 		}
+		if err := f.validateDHCP(); err != nil {
+			return err
+		}
 	}
 	return nil
 }

@@ -46,6 +46,14 @@ const (
 	FieldUnlimitedMemory = "unlimited.ram"
 	FieldUnlimitedDisk   = "unlimited.diskspace"
 
+	FieldVolumes = "volumes"
+	FieldBinds   = "binds"
+	FieldDevices = "devices"
+	FieldNesting = "nesting"
+	FieldProtect = "protect"
+
+	FieldUserData = "user_data"
+
 	FieldPool         = "rules.pool"
 	FieldConstraints  = "rules.constraints"
 	FieldAffinity     = "rules.affinity"
@@ -121,6 +129,12 @@ var params = []Param{
 	{FieldFallback, "fallback", EffectLive, Format4, func(s *Spec) any { return &s.Fallback }, func(_ Param, s *Spec) error { return s.Fallback.Validate() }},
 	{FieldInodes, "allow-inode-change", EffectLive, Format4, func(s *Spec) any { return &s.AllowInodeChange }, nil},
 	{FieldNoRebalance, "rebalance", EffectLive, Format5, func(s *Spec) any { return &s.NoRebalance }, nil},
+	{FieldVolumes, "volume", EffectLive, Format5, func(s *Spec) any { return &s.Volumes }, optional(checkVolumes)},
+	{FieldBinds, "bind", EffectLive, Format5, func(s *Spec) any { return &s.Binds }, optional(checkBinds)},
+	{FieldDevices, "device", EffectLive, Format5, func(s *Spec) any { return &s.Devices }, optional(checkDevices)},
+	{FieldNesting, "nesting", EffectNextStart, Format5, func(s *Spec) any { return &s.Nesting }, optional(checkNesting)},
+	{FieldProtect, "protect", EffectLive, Format5, func(s *Spec) any { return &s.Protect }, nil},
+	{FieldUserData, "user-data", EffectNextStart, Format5, func(s *Spec) any { return &s.UserData }, optional(checkUserData)},
 }
 
 // Params returns the table of container parameters.

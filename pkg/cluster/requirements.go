@@ -10,7 +10,7 @@ import (
 // Requirements are what a container needs of its host, beside room, labels and storage. The zero value needs nothing.
 type Requirements struct {
 	Parameters []string // flags of the parameters that an older agent would ignore
-	Image      bool     // it has [LayoutImage]
+	Image      bool     // one of its volumes has [LayoutImage]
 	CPUMask    string
 	Tasks      bool     // it has snapshots or saved memory, or is being imported
 	Networks   []string // see [Network.Needs]
@@ -32,6 +32,7 @@ func (c Container) Requirements() Requirements {
 func (s Spec) Requirements() Requirements {
 	r := s.Net.requirements()
 	r.Parameters, r.Image, r.CPUMask = s.newParameters(), s.Layout == LayoutImage, s.CPUMask
+	r.Image = r.Image || slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Layout == LayoutImage })
 	return r
 }
 
@@ -68,6 +69,9 @@ func (r Requirements) UnmetBy(n NodeInfo) string {
 
 func (r Requirements) unsupportedBy(f Features) string {
 	for _, flag := range r.Parameters {
+		if flag == FlagDHCP && f.Format >= Format5 {
+			continue
+		}
 		// Agents before Format4 report no format. A flag that this release does not know is newer than every agent that it knows.
 		if i := slices.IndexFunc(params, func(p Param) bool { return p.Flag == flag && p.Format >= Format4 }); i < 0 || params[i].Format > f.Format {
 			return "its agent is too old for --" + flag

@@ -24,6 +24,7 @@ type Snapshot struct {
 	Bytes       uint64    `json:"bytes"`                  // on the disk
 	NeedsInodes bool      `json:"needs_inodes,omitempty"` // see [TaskResult]
 	Created     time.Time `json:"created"`
+	Volumes     []string  `json:"volumes,omitempty"` // that it holds beside the root. Store format 5
 }
 
 // IsSuspended reports whether the container's next start resumes saved processes.

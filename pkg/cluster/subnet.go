@@ -83,7 +83,7 @@ func IsAuto(address string) bool {
 // ParseAddress reads an address as an operator may give it, and returns its standard form. The leader replaces [AddressAuto] and adds a
 // missing prefix length before it stores a spec.
 func ParseAddress(s string) (string, error) {
-	if IsAuto(s) {
+	if IsAuto(s) || s == AddressDHCP {
 		return s, nil
 	}
 	ip, err := netip.ParseAddr(s)
@@ -94,7 +94,7 @@ func ParseAddress(s string) (string, error) {
 		ip, text = p.Addr(), p.String()
 	}
 	if err != nil || ip.Zone() != "" {
-		return "", &InvalidError{"ipadd", s, "not an address", "for example 10.0.0.5/24, 10.0.0.5 or auto"}
+		return "", &InvalidError{"ipadd", s, "not an address", "for example 10.0.0.5/24, 10.0.0.5, auto or dhcp"}
 	}
 	if ip.IsUnspecified() || ip.IsMulticast() || ip.IsLoopback() || ip.Is4In6() {
 		return "", &InvalidError{"ipadd", s, "not an address that a host can have on a network", "for example 10.0.0.5/24"}

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -15,6 +16,8 @@ const (
 	TaskSnapshot        TaskKind = "snapshot"         // creates a snapshot
 	TaskRestoreSnapshot TaskKind = "snapshot restore" // replaces the container's files, and its memory if Task.Memory
 	TaskSuspend         TaskKind = "suspend"
+	TaskDeleteVolume    TaskKind = "volume delete" // store format 5
+	TaskMoveVolume      TaskKind = "volume move"   // takes a volume over from another container of the node. Store format 5
 )
 
 // MaxClones is how many clones one request may make: their records share a transaction.
@@ -40,6 +43,17 @@ type Task struct {
 	PruneLater bool `json:"prune_later,omitempty"`
 
 	NewIdentity bool `json:"new_identity,omitempty"` // an import replaces the machine ID and the SSH host keys
+	// Local: the files stay on the node, and need no archive. A snapshot may be a tree of reflinks; a backup keeps its copy for the imports
+	// that name its container in From. Store format 5.
+	Local bool `json:"local,omitempty"`
+
+	// Store format 5.
+	AllVolumes bool    `json:"all_volumes,omitempty"` // a backup is for a clone, and holds the volumes with backup=no too
+	Volume     *Volume `json:"volume,omitempty"`      // to delete, or as it is to be after its move
+	From       string  `json:"from,omitempty"`        // the CTID that has the volume so far
+	FromName   string  `json:"from_name,omitempty"`   // the volume's name there
+	// To is the receiver's CTID in the giver's task of a move. That task only locks the giver: no node carries it out.
+	To string `json:"to,omitempty"`
 
 	TaskResult
 	Began time.Time `json:"began"`
@@ -92,11 +106,32 @@ func (c *Container) CloseTask(r TaskResult, now time.Time) {
 	}
 	made := Snapshot{ID: t.ID, Name: t.Snapshot, Description: t.Description, Memory: t.Memory, Bytes: r.Bytes, NeedsInodes: r.NeedsInodes, Created: t.Began}
 	switch t.Kind {
+	case TaskDeleteVolume:
+		c.Spec.Volumes = slices.DeleteFunc(slices.Clone(c.Spec.Volumes), func(v Volume) bool { return v.Name == t.Volume.Name })
+		c.SpecGen++
+	case TaskMoveVolume:
+		if t.From != "" {
+			c.receive(*t.Volume)
+		}
 	case TaskSnapshot:
+		for _, v := range c.Spec.Volumes {
+			made.Volumes = append(made.Volumes, v.Name)
+		}
 		c.Snapshots = append(c.Snapshots[:len(c.Snapshots):len(c.Snapshots)], made) // the array is shared with older states of the store
 	case TaskSuspend, TaskRestoreSnapshot:
 		if c.Suspended = (Snapshot{}); t.Memory {
 			c.Suspended = made
 		}
 	}
+}
+
+// receive adds a volume whose files are in place. If the node cannot mount it, it stays as a detached one.
+func (c *Container) receive(v Volume) {
+	if v.MountPoint != "" {
+		detached := v
+		detached.MountPoint = ""
+		c.AttachmentsBefore = new(c.Spec.WithVolume(detached).Attachments())
+	}
+	c.Spec = c.Spec.WithVolume(v)
+	c.SpecGen++
 }

@@ -187,6 +187,13 @@ func checkRules(_ Param, s *Spec) error   { return s.Rules.validate() }
 func checkHA(_ Param, s *Spec) error      { return s.validateHA() }
 func checkInit(_ Param, s *Spec) error    { return validateInit(s.Init) }
 
+func checkNesting(p Param, s *Spec) error {
+	if s.Privileged {
+		return &InvalidError{p.Flag, "yes", "it needs a user namespace, and a privileged container has none", "leave out --privileged"}
+	}
+	return nil
+}
+
 // Validate checks the network part of a spec.
 func (n Network) Validate() error {
 	if n.Bridge != "" && !ifnameRE().MatchString(n.Bridge) {
@@ -196,8 +203,12 @@ func (n Network) Validate() error {
 		return err
 	}
 	if n.Gateway != "" {
-		if _, err := netip.ParseAddr(n.Gateway); err != nil {
+		gateway, err := netip.ParseAddr(n.Gateway)
+		if err != nil {
 			return &InvalidError{"gateway", n.Gateway, "not an address", "for example 10.0.0.1"}
+		}
+		if gateway.Is4() && n.All()[0].DHCP() {
+			return &InvalidError{"gateway", n.Gateway, "with --ipadd dhcp the DHCP server names the gateway", "give --gateway inherit"}
 		}
 	}
 	for _, a := range n.Nameserver {

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -65,7 +66,7 @@ func Join(ctx context.Context, token identity.Token, name string, addrs []string
 		if guide.Follow(ctx, addr, err, trust) || (try+1)%len(known) != 0 {
 			continue
 		}
-		if err := sleep(ctx, pause); err != nil {
+		if err := wait.Sleep(ctx, pause/2+rand.N(pause)); err != nil {
 			return nil, err
 		}
 		pause = min(2*pause, maxPause)
@@ -242,13 +243,4 @@ func ask(ctx context.Context, addr string, dial func(addr string) (vzpb.JoinClie
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	return api.Renew(ctx, &vzpb.RenewRequest{Csr: csr})
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d/2 + rand.N(d)):
-		return nil
-	}
 }

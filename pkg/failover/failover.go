@@ -55,6 +55,7 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	if c.Task.Open {
 		c.CloseTask(cluster.TaskResult{Error: "its node " + from + " died"}, now)
 	}
+	c.RevertAttachments()
 	if c.State == cluster.ContainerRunning {
 		_ = c.Move(cluster.ContainerStopped, "") // an edge of the table
 	}

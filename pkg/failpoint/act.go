@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 // taking has one at a time count down.
@@ -57,7 +59,7 @@ func act(ctx context.Context, action, mark string) error {
 			if _, err := os.Lstat(mark); errors.Is(err, os.ErrNotExist) {
 				return nil
 			}
-			if err := sleep(ctx, look); err != nil {
+			if err := wait.Sleep(ctx, look); err != nil {
 				return err
 			}
 		}
@@ -66,7 +68,7 @@ func act(ctx context.Context, action, mark string) error {
 		if err != nil {
 			return fmt.Errorf("failpoint: %w", err)
 		}
-		return sleep(ctx, d)
+		return wait.Sleep(ctx, d)
 	case Fail:
 		return ErrInjected
 	}

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 // Env is the variable of the environment that names a process's [Dir].
@@ -65,7 +67,7 @@ func (t *Trap) Wait(ctx context.Context) error {
 		if t.Reached() {
 			return nil
 		}
-		if err := sleep(ctx, look); err != nil {
+		if err := wait.Sleep(ctx, look); err != nil {
 			return fmt.Errorf("%s was not reached: %w", t.name, err)
 		}
 	}
@@ -108,15 +110,4 @@ func cutLast(s, chars string) (before, after string, ok bool) {
 		return s, "", false
 	}
 	return s[:i], s[i+1:], true
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }

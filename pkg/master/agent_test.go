@@ -303,6 +303,10 @@ func (a *agent) assign(as *vzpb.Assignment) {
 		}
 		return
 	}
+	if a.stuck["apply"] && c.AttachmentsBefore != nil {
+		cp.Error, cp.ErrorGen = "apply: no such directory", c.SpecGen
+		return
+	}
 	cp.Epoch, cp.SpecGen = as.Epoch, c.SpecGen
 	if c.RunGen > cp.RunGen && !a.slow {
 		cp.RunGen, cp.State, cp.Fenced, cp.Torn = c.RunGen, string(c.Want), false, false

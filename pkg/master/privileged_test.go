@@ -93,6 +93,12 @@ var (
 		"DeleteContainerSnapshot": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.DeleteContainerSnapshot(w.ctx, &vzpb.ContainerSnapshotRequest{OpKey: w.opKey(), Name: "priv", Snapshot: "old"}))
 		},
+		"DeleteVolume": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.DeleteVolume(w.ctx, &vzpb.DeleteVolumeRequest{OpKey: w.opKey(), Name: "priv", Volume: "data"}))
+		},
+		"MoveVolume": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.MoveVolume(w.ctx, &vzpb.MoveVolumeRequest{OpKey: w.opKey(), Name: "priv", Volume: "data", To: "other"}))
+		},
 		"Backup": func(w *world, c vzpb.ClusterClient) error {
 			return firstOf(c.Backup(w.ctx, &vzpb.TaskRequest{OpKey: w.opKey(), Name: "priv"}))
 		},
@@ -125,9 +131,12 @@ var (
 		"Migrate": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.Migrate(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: "priv", To: "n2"}))
 		},
+		"RehearseMigration": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.RehearseMigration(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: "priv", To: "n2"}))
+		},
 	}
 	// notAboutOneContainer at most move containers. TestOperatorsTemplate covers the templates.
-	notAboutOneContainer = []string{"CordonNode", "LabelNode", "Evacuate", "RestoreNode", "ControlMaintenance", "StartRolling", "ControlRolling",
+	notAboutOneContainer = []string{"CordonNode", "LabelNode", "Evacuate", "RehearseEvacuation", "RestoreNode", "ControlMaintenance", "StartRolling", "ControlRolling",
 		"Rebalance", "ProposeRebalance", "ControlPlan", "ImportTemplate", "RemoveTemplate"}
 )
 

@@ -3,6 +3,7 @@ package migrate
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -14,6 +15,23 @@ type Carrier interface {
 	TargetCarries(a Attempt, kinds []string)
 	// UnlinkedBytes is the size of the container's open files without a name, which are copied during the downtime.
 	UnlinkedBytes(ctx context.Context, a Attempt) (uint64, error)
+}
+
+// Identifier is an optional interface of a target's [Carrier].
+type Identifier interface {
+	// Identities describes the reserved volumes, in words that the source's engine gets among those of Carries.
+	Identities(ctx context.Context, a Attempt) []string
+}
+
+// carries is what the target tells the source's [Carrier].
+func (t *Target) carries() (kinds []string) {
+	if c, ok := carrierOf(t.cfg.Engine); ok {
+		kinds = c.Carries()
+	}
+	if i, ok := optional[Identifier](t.cfg.Engine); ok {
+		kinds = slices.Concat(kinds, i.Identities(t.life, t.attempt))
+	}
+	return kinds
 }
 
 // InodeKeeper is an optional interface of a source's engine whose roots may be images.

@@ -21,7 +21,23 @@ type Attempt struct {
 	ID        string            // the migration's id
 	Epoch     cluster.Epoch     // of the container when the attempt was planned
 	Container cluster.Container // the record, with Node still the source
+	// Storage, if not nil, is where all its volumes are to be afterwards: see [cluster.Spec.OnStorage].
+	Storage *string `json:",omitempty"`
+	// Audit: the held target is compared with the frozen source before the vote. Only in live modes.
+	Audit bool `json:",omitempty"`
 }
+
+// Arrived returns the record with the spec that the container has after the commit.
+func (a Attempt) Arrived() cluster.Container {
+	c := a.Container
+	if a.Storage != nil {
+		c.Spec = c.Spec.OnStorage(*a.Storage)
+	}
+	return c
+}
+
+// Copies tells whether the files of one of the container's volumes are transferred. If not, both nodes reach them on shared storage.
+func (a Attempt) Copies(v cluster.Volume) bool { return v.Storage == "" || a.Storage != nil }
 
 // SourceEngine is what the source's side of a migration needs of the container runtime. All calls are idempotent and work after a
 // restart of the agent: what they need to know is in the kernel (freezer state, bridge port state) and in the journal.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"google.golang.org/grpc"
@@ -65,7 +66,7 @@ func FuzzFrames(f *testing.F) {
 		// The end of a round waits for batches of other streams, for as long as the stream lives.
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 		defer cancel()
-		r := &receiving{t: target, ctx: ctx, stream: deaf{}, tree: tree, files: files}
+		r := &receiving{t: target, ctx: ctx, stream: deaf{}, tree: rootcopy.Trees{{Receiver: tree}}, files: files}
 		for len(raw) >= 2 && !r.complete {
 			n := min(int(binary.LittleEndian.Uint16(raw)), len(raw)-2)
 			frame := &vzpb.TransferFrame{}

@@ -12,6 +12,7 @@ import (
 	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"github.com/zeebo/blake3"
@@ -28,7 +29,7 @@ const (
 var fileName = regexp.MustCompile(`^[A-Za-z0-9_][A-Za-z0-9._-]{0,127}$`)
 
 // LeftFile is beside the images after a post-copy: which pages come when the container runs. See [memory.DecodeLeft].
-const LeftFile = "vz-left.pages"
+const LeftFile = memory.LeftFile
 
 // makeImagesDir makes the directory of one attempt's images, empty. Memory images hold keys and passwords: the parent is closed to
 // everybody. The directory itself is open, since CRIU enters it as the container's own user when that one is in a user namespace.

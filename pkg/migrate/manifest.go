@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
@@ -30,16 +29,17 @@ const (
 // Manifest names everything that an attempt carried. CRIU restores damaged images without a word, so nothing is restored before all
 // of it has been compared. The manifest's own digest goes with both votes (R4).
 type Manifest struct {
-	Version   int           `json:"version"`
-	Migration string        `json:"migration"`
-	CTID      string        `json:"ctid"`
-	Epoch     cluster.Epoch `json:"epoch"`
-	Source    string        `json:"source"`
-	Target    string        `json:"target"`
-	Rootfs    rootsync.Sum  `json:"rootfs"`
-	Memory    bool          `json:"memory,omitempty"` // the pages have come in rounds of their own, and the images have none
-	Still     bool          `json:"still,omitempty"`  // there are no images: the container does not run
-	Files     []File        `json:"files"`
+	Version   int                     `json:"version"`
+	Migration string                  `json:"migration"`
+	CTID      string                  `json:"ctid"`
+	Epoch     cluster.Epoch           `json:"epoch"`
+	Source    string                  `json:"source"`
+	Target    string                  `json:"target"`
+	Rootfs    rootsync.Sum            `json:"rootfs"`
+	Volumes   map[string]rootsync.Sum `json:"volumes,omitempty"`
+	Memory    bool                    `json:"memory,omitempty"` // the pages have come in rounds of their own, and the images have none
+	Still     bool                    `json:"still,omitempty"`  // there are no images: the container does not run
+	Files     []File                  `json:"files"`
 }
 
 const manifestVersion = 2
@@ -87,10 +87,26 @@ func (m *Manifest) verify(a Attempt, target string, root rootsync.Sum, files []F
 	case len(m.Files) != len(files):
 		return fmt.Errorf("%d files were sent, %d arrived", len(m.Files), len(files))
 	}
+	sent := make(map[File]bool, len(m.Files))
+	for _, f := range m.Files {
+		sent[f] = true
+	}
 	for _, f := range files {
-		i := slices.IndexFunc(m.Files, func(o File) bool { return o.Set == f.Set && o.Name == f.Name })
-		if i < 0 || m.Files[i] != f {
+		if !sent[f] {
 			return fmt.Errorf("%s/%s differs from what was sent", f.Set, f.Name)
+		}
+	}
+	return nil
+}
+
+// verifyVolumes is verify for the trees beside the root.
+func (m *Manifest) verifyVolumes(got map[string]rootsync.Sum) error {
+	if len(m.Volumes) != len(got) {
+		return fmt.Errorf("%d volumes were sent, %d arrived", len(m.Volumes), len(got))
+	}
+	for name, sum := range got {
+		if sent := m.Volumes[name]; sent != sum {
+			return fmt.Errorf("volume %s differs from what was sent: %d batches, %d bytes sent; %d, %d received", name, sent.Batches, sent.Bytes, sum.Batches, sum.Bytes)
 		}
 	}
 	return nil

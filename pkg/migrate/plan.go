@@ -96,6 +96,8 @@ type Change struct {
 	Deadline time.Time // zero: none
 	Alarm    bool      // an operator should look
 	Lost     string    // why the container had to be started anew, if it is known only now
+	// WouldCommit: the abort is that of a rehearsal which has both votes.
+	WouldCommit bool
 }
 
 // Next decides the next step of m, or none (nil) and when to look again at the latest (zero: only when something changes).
@@ -131,6 +133,8 @@ func nextOpen(m cluster.Migration, source, target Seen, now time.Time, t Timeout
 	if m.Phase == cluster.PhaseSwitch {
 		ok, reason := votes(m, target)
 		switch {
+		case ok && m.Rehearse:
+			return &Change{To: cluster.PhaseAborting, Reason: "it was a rehearsal, and would have been committed", WouldCommit: true, Deadline: now.Add(t.Finish)}, time.Time{}
 		case ok: // even if the source's host has just died: the target has everything (R3: the source can't have thawed)
 			return &Change{To: cluster.PhaseCommitted, Deadline: now.Add(t.Finish)}, time.Time{}
 		case reason != "":
@@ -278,6 +282,7 @@ func Apply(m *cluster.Migration, c *cluster.Container, ch Change, now time.Time)
 	} else if ch.Reason != "" {
 		m.Reason = ch.Reason
 	}
+	m.WouldCommit = m.WouldCommit || ch.WouldCommit
 	if ch.Lost != "" {
 		m.Stats.Lost = ch.Lost
 	}
@@ -295,6 +300,9 @@ func Apply(m *cluster.Migration, c *cluster.Container, ch Change, now time.Time)
 		if ch.To == cluster.PhaseCommitted {
 			if c.Node = m.Target; c.Want == cluster.WantRunning {
 				c.BootID = m.TargetBoot
+			}
+			if m.Storage != nil {
+				c.Spec = c.Spec.OnStorage(*m.Storage)
 			}
 		}
 	}

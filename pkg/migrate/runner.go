@@ -39,6 +39,8 @@ type Status struct {
 	Progress *vzpb.Progress
 	// Advancing: source only, see [Seen].
 	Advancing bool
+	// Uncarried: Error is an [UncarriedError].
+	Uncarried bool
 }
 
 // Begin is the first record of a journal: with it a restarted agent knows what it has to do with the attempt.
@@ -292,7 +294,7 @@ func (r *runner) runPhases(ctx context.Context, list []phase) error {
 		if errors.Is(err, r.failed()) { // it has nothing to do with the phase
 			text = err.Error()
 		}
-		r.set(func(s *Status) { s.Error = text })
+		r.set(func(s *Status) { s.Error, s.Uncarried = text, errors.As(err, new(*UncarriedError)) })
 		break
 	}
 	_, err := r.until(ctx, func(m cluster.Migration) bool { return m.Phase.Decided() })

@@ -11,7 +11,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
-	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -133,7 +132,7 @@ type receiving struct {
 	t        *Target
 	ctx      context.Context
 	stream   grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply]
-	tree     *rootsync.Receiver
+	tree     rootcopy.Trees
 	files    *fileReceiver
 	round    *vzpb.TransferRound
 	complete bool
@@ -160,11 +159,11 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		cancel()
 		_ = r.memory.Wait()
 	}()
-	tree, replies, err := t.taker.Open(r.ctx, open)
+	_, replies, err := t.taker.Open(r.ctx, open)
 	if err != nil {
 		return err
 	}
-	r.tree = tree
+	r.tree = t.taker.Trees()
 	if _, err := makeImagesDir(t.cfg.ImagesDir, t.attempt.ID); err != nil {
 		return err
 	}
@@ -191,9 +190,7 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 	for _, reply := range replies {
 		if o := reply.GetOpened(); o != nil {
 			o.Memory, o.MemoryRound, o.Arms, o.Files, o.Duplicates = true, kept, true, true, true
-			if c, ok := carrierOf(t.cfg.Engine); ok {
-				o.Carries = c.Carries()
-			}
+			o.Carries = t.carries()
 		}
 		if err := r.send(reply); err != nil {
 			return err
@@ -266,7 +263,7 @@ func (r *receiving) frame(f *vzpb.TransferFrame) error {
 	case *vzpb.TransferFrame_Files:
 		return r.files.whole(p.Files.Files)
 	case *vzpb.TransferFrame_RoundEnd:
-		return r.roundEnd(p.RoundEnd.Last)
+		return r.roundEnd(p.RoundEnd)
 	case *vzpb.TransferFrame_Manifest:
 		return r.manifest(p.Manifest.Body)
 	}
@@ -274,13 +271,13 @@ func (r *receiving) frame(f *vzpb.TransferFrame) error {
 }
 
 // roundEnd makes a running round durable now, while the container runs; the last one is made durable beside the restore.
-func (r *receiving) roundEnd(last uint64) error {
+func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 	round := r.round
 	if round == nil {
 		return errors.New("the end of no round")
 	}
 	r.round = nil
-	if err := r.tree.EndRound(r.ctx, last); err != nil {
+	if err := r.tree.EndRound(r.ctx, end); err != nil {
 		return err
 	}
 	if round.Final {
@@ -327,6 +324,9 @@ func (r *receiving) manifest(body []byte) error {
 	}
 	if m.Still == t.live() {
 		return fmt.Errorf("the manifest is of another kind of migration than %s", t.mode())
+	}
+	if err := m.verifyVolumes(r.tree.VolumeSums()); err != nil {
+		return err
 	}
 	st := &staging{body: body, tree: r.tree}
 	if err := r.memory.Wait(); err != nil {

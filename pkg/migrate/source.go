@@ -64,6 +64,7 @@ type Source struct {
 	rungs     int            // of the ladder
 	unlinked  uint64         // bytes: see Carrier
 	stats     cluster.MigrationStats
+	withdraw  func() // see VolumeSource.Offer
 }
 
 // NewSource begins the attempt, durably, or resumes it from its journal.
@@ -131,6 +132,7 @@ func (s *Source) Run(ctx context.Context) error {
 		return nil
 	}
 	defer s.closeMemory() // at the very end: it holds the processes up for a moment
+	defer s.endOffer(ctx)
 	defer s.disconnect()
 	var err error
 	switch {
@@ -170,6 +172,9 @@ func (s *Source) append(ctx context.Context, step string, data any) error {
 func (s *Source) prepare(ctx context.Context, _ Assignment) error {
 	end := s.watch.begin(StagePrepare)
 	defer end()
+	if err := s.offer(ctx); err != nil {
+		return err
+	}
 	if s.live() {
 		if err := s.cfg.Engine.Preflight(ctx, s.attempt); err != nil {
 			return err
@@ -257,6 +262,7 @@ func (s *Source) finish(ctx context.Context, step string, end cluster.SourceStep
 	if err := os.RemoveAll(filepath.Join(s.cfg.ImagesDir, s.attempt.ID)); err != nil {
 		s.log.Warn("images stay behind", "err", err)
 	}
+	s.endOffer(ctx)
 	if err := s.append(ctx, step, nil); err != nil {
 		return err
 	}

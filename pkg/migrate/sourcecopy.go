@@ -141,7 +141,7 @@ func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 		return err
 	}
 	if err := s.dump(ctx, dir); err != nil {
-		return err
+		return markAudit(ctx, err)
 	}
 	digest, err := failpoint.Get(ctx, failpoint.SourceShip, func() (string, error) { return s.ship(ctx, dir) })
 	if err != nil {
@@ -149,7 +149,7 @@ func (s *Source) switchOver(ctx context.Context, a Assignment) error {
 	}
 	if s.live() {
 		if err := s.cfg.Engine.EndDump(ctx, s.attempt); err != nil {
-			return err
+			return markAudit(ctx, err)
 		}
 	}
 	// The target is restoring by now; the journal is not in its way.
@@ -265,7 +265,7 @@ func (s *Source) awaitArmed(ctx context.Context, limit <-chan time.Time) error {
 	return nil
 }
 
-// dump writes the images, and beside that sends what has changed in the root since the last round.
+// dump writes the images, and beside that sends what has changed in the files since the last round.
 func (s *Source) dump(ctx context.Context, dir string) error {
 	defer s.out.Guard(ctx)()
 	g, gctx := errgroup.WithContext(ctx)
@@ -318,7 +318,8 @@ func (s *Source) ship(ctx context.Context, dir string) (string, error) {
 	}
 	m := Manifest{
 		Version: manifestVersion, Migration: s.attempt.ID, CTID: s.attempt.Container.CTID, Epoch: s.attempt.Epoch,
-		Source: s.attempt.Container.Node, Target: s.target(), Rootfs: s.out.Sum(), Memory: s.mem.source != nil, Still: !s.live(), Files: files,
+		Source: s.attempt.Container.Node, Target: s.target(), Rootfs: s.out.Sum(), Volumes: s.out.VolumeSums(),
+		Memory: s.mem.source != nil, Still: !s.live(), Files: files,
 	}
 	body, digest, err := m.Encode()
 	if err != nil {

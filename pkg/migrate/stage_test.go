@@ -34,6 +34,8 @@ const ctid = "101"
 type stage struct {
 	t        *testing.T
 	src, dst *nodetest.Runtime
+	from     migrate.SourceEngine // src, or what wraps it
+	to       migrate.TargetEngine
 	lis      *bufconn.Listener
 	attempt  migrate.Attempt
 	damage   atomic.Bool                 // changes one byte of the next image
@@ -58,7 +60,8 @@ type side[R interface {
 	done chan error
 }
 
-func newStage(t *testing.T) *stage {
+// newStage starts both sides, after the changes.
+func newStage(t *testing.T, changes ...func(*stage)) *stage {
 	t.Helper()
 	base := t.TempDir()
 	s := &stage{t: t, wake: make(chan struct{}, 1), lis: bufconn.Listen(1 << 20)}
@@ -68,6 +71,10 @@ func newStage(t *testing.T) *stage {
 	s.attempt = migrate.Attempt{ID: "7", Epoch: 4, Container: c}
 	s.src.Put(node.Copy{CTID: ctid, Epoch: 4, RunGen: 3, State: cluster.CopyRunning, Pid: 1}, "counter=42")
 	s.rec = cluster.Migration{ID: "7", CTID: ctid, Source: "n1", Target: "n2", Epoch: 4, Phase: cluster.PhasePending}
+	s.from, s.to = s.src, s.dst
+	for _, change := range changes {
+		change(s)
+	}
 	srv := rpc.NewServer(identitytest.Node("n2").Server(identity.Node))
 	vzpb.RegisterNodeServer(srv, &nodeServer{s: s})
 	go func() { _ = srv.Serve(s.lis) }()
@@ -131,7 +138,7 @@ func (s *stage) startSource() {
 	s.t.Helper()
 	dir := s.src.Dir
 	r, err := migrate.NewSource(migrate.SourceConfig{
-		Engine: s.src, Dial: s.dial, JournalDir: filepath.Join(dir, "lib"), ImagesDir: filepath.Join(dir, "run"), Notify: s.news, WaitLease: lease,
+		Engine: s.from, Dial: s.dial, JournalDir: filepath.Join(dir, "lib"), ImagesDir: filepath.Join(dir, "run"), Notify: s.news, WaitLease: lease,
 	}, s.attempt)
 	if err != nil {
 		s.t.Fatal(err)
@@ -153,7 +160,7 @@ func (s *stage) startTarget() {
 	s.t.Helper()
 	dir := s.dst.Dir
 	r, err := migrate.NewTarget(migrate.TargetConfig{
-		Engine: s.dst, Node: "n2", JournalDir: filepath.Join(dir, "lib"), ImagesDir: filepath.Join(dir, "run"), Notify: s.news, WaitLease: s.waitLease,
+		Engine: s.to, Node: "n2", JournalDir: filepath.Join(dir, "lib"), ImagesDir: filepath.Join(dir, "run"), Notify: s.news, WaitLease: s.waitLease,
 		ColdStart: func(ctx context.Context, a migrate.Attempt, _ cluster.Epoch) error {
 			return s.dst.Start(ctx, a.Container)
 		},
@@ -252,6 +259,7 @@ func (s *stage) step() cluster.Migration {
 	}
 	as := migrate.Assignment{Migration: *m, Container: s.attempt.Container, Peer: "n2:7710"}
 	if m.Phase == cluster.PhaseCommitted || m.Phase == cluster.PhaseDone {
+		as.Container = s.attempt.Arrived()
 		as.Container.Node, as.Container.Epoch = "n2", 5
 	}
 	if s.now != nil {

@@ -22,12 +22,9 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 		}
 		return s.out.Connect(ctx)
 	}
-	tracker, err := s.cfg.Engine.Track(ctx, s.attempt)
-	if err != nil {
-		s.log.Info("changes can't be tracked, so each round looks at every file", "why", err)
-	}
 	memory := uint64(0)
 	if s.live() {
+		var err error
 		if memory, err = s.cfg.Engine.MemoryUsed(s.attempt); err != nil {
 			return err
 		}
@@ -50,15 +47,17 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 			release()
 		}
 	}
-	out, err := rootcopy.Open(ctx, rootcopy.Config{
-		Root: s.cfg.Engine.Root(s.attempt), Tracker: tracker, Streams: s.cfg.Streams, BWLimit: m.BWLimit, Reply: reply,
-		KeepInodes: s.keepsInodes(), Privileged: s.attempt.Container.Spec.Privileged,
-		Dial: func(opts ...grpc.DialOption) (*grpc.ClientConn, error) { return s.cfg.Dial(a.Peer, m.Target, opts...) },
-		Open: &vzpb.TransferOpen{
-			Migration: m.ID, Ctid: m.CTID, Epoch: uint64(m.Epoch), Source: m.Source, Target: m.Target,
-			Versions: []vzpb.TransferVersion{vzpb.TransferVersion_TRANSFER_VERSION_2}, Memory: memory,
-		},
-	})
+	cfg, err := s.trees(ctx)
+	if err != nil {
+		return err
+	}
+	cfg.Streams, cfg.BWLimit, cfg.Reply = s.cfg.Streams, m.BWLimit, reply
+	cfg.Dial = func(opts ...grpc.DialOption) (*grpc.ClientConn, error) { return s.cfg.Dial(a.Peer, m.Target, opts...) }
+	cfg.Open = &vzpb.TransferOpen{
+		Migration: m.ID, Ctid: m.CTID, Epoch: uint64(m.Epoch), Source: m.Source, Target: m.Target,
+		Versions: []vzpb.TransferVersion{vzpb.TransferVersion_TRANSFER_VERSION_2}, Memory: memory, Attachments: s.attempt.hasAttachments(),
+	}
+	out, err := rootcopy.Open(ctx, cfg)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
@@ -19,7 +18,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/journal"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
-	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc"
@@ -78,7 +76,7 @@ type Target struct {
 // staging is what a stream has brought, verified.
 type staging struct {
 	body   []byte
-	tree   *rootsync.Receiver
+	tree   rootcopy.Trees
 	memory *pagestore.Store // nil: it is in the images
 }
 
@@ -210,7 +208,7 @@ func (t *Target) prepare(ctx context.Context, a Assignment) error {
 	}
 	end := t.watch.begin(StagePrepare)
 	defer end()
-	root, err := t.cfg.Engine.Reserve(ctx, t.attempt)
+	taker, err := t.reserve(ctx)
 	if err != nil {
 		return err
 	}
@@ -222,8 +220,7 @@ func (t *Target) prepare(ctx context.Context, a Assignment) error {
 	if err != nil {
 		return err
 	}
-	t.taker = rootcopy.NewTaker(root, t.rootLimits(), t.basis)
-	t.taker.Memory = t.memory.take
+	t.taker = taker
 	close(t.ready)
 	end()
 	t.set(func(s *Status) { s.Step = string(cluster.TargetPrepared) })
@@ -323,7 +320,7 @@ func (t *Target) awaitSwitch(ctx context.Context, earlier <-chan struct{}) error
 
 // hold restores what has come and holds it before its first instruction; then it votes.
 func (t *Target) hold(ctx context.Context, _ Assignment) error {
-	var tree *rootsync.Receiver
+	var tree rootcopy.Trees
 	var memory *pagestore.Store
 	if t.has(stepStaged) {
 		var err error
@@ -383,7 +380,7 @@ func (t *Target) arrival(ctx context.Context) (*staging, error) {
 
 // restore restores, and beside that makes durable what a vote promises: the files, and the journal's word that they are complete. That is soon done, and so
 // begins when the restore has begun: until then it would only be in its way.
-func (t *Target) restore(ctx context.Context, tree *rootsync.Receiver, memory *pagestore.Store) error {
+func (t *Target) restore(ctx context.Context, tree rootcopy.Trees, memory *pagestore.Store) error {
 	if err := t.beginFetch(); err != nil {
 		return err
 	}
@@ -395,7 +392,7 @@ func (t *Target) restore(ctx context.Context, tree *rootsync.Receiver, memory *p
 			defer begun()
 			defer t.watch.begin(StageRestore)()
 			if err := t.cfg.Engine.Restore(gctx, t.attempt, t.images(), memory, begun); err != nil {
-				return fmt.Errorf("restore: %w", err)
+				return fmt.Errorf("restore: %w", markAudit(gctx, err))
 			}
 			return nil
 		})
@@ -409,7 +406,7 @@ func (t *Target) restore(ctx context.Context, tree *rootsync.Receiver, memory *p
 			if err := failpoint.Do(gctx, failpoint.TargetSync, func() error { return tree.Sync(gctx) }); err != nil {
 				return err
 			}
-			return t.append(gctx, stepStaged, t.vote)
+			return t.journalVote(gctx)
 		})
 	}
 	g.Go(func() error {
@@ -431,7 +428,7 @@ func (t *Target) restore(ctx context.Context, tree *rootsync.Receiver, memory *p
 // came beside them, if it did.
 func (t *Target) verifyAgain() (*pagestore.Store, error) {
 	defer t.watch.begin(StageVerify)()
-	m, err := DecodeManifest(t.vote.Manifest)
+	m, err := t.votedManifest()
 	if err != nil {
 		return nil, err
 	}
@@ -454,7 +451,7 @@ func (t *Target) verifyAgain() (*pagestore.Store, error) {
 	return store, err
 }
 
-// closeTree ends the stream and lets go of the root.
+// closeTree ends the stream and lets go of the trees.
 func (t *Target) closeTree() {
 	if t.taker == nil {
 		return
@@ -467,19 +464,6 @@ func (t *Target) endTree() {
 	if err := t.taker.Close(); err != nil {
 		t.log.Warn("the end of the transfer", "err", err)
 	}
-}
-
-// rootLimits are what the stream may write here: what was reserved, and a tenth more for the other file system's way of keeping it.
-func (t *Target) rootLimits() rootsync.Limits {
-	spec := t.attempt.Container.Spec
-	l := rootsync.Limits{
-		Bytes: spec.TransferLimit(), Inodes: max(fstree.MaxEntries, spec.DiskInodes), OwnFileSystem: spec.Layout == cluster.LayoutImage,
-		Uncached: t.dropsCache(), Privileged: spec.Privileged,
-	}
-	if base := t.attempt.Container.IDBase; base != 0 {
-		l.IDBase, l.IDCount = base, cluster.IDRange
-	}
-	return l
 }
 
 func (t *Target) imageLimit() uint64 {

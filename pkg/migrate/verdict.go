@@ -31,8 +31,8 @@ func (t *Target) overtaken() bool {
 	if c.CTID == "" { // destroyed
 		return t.latest.Migration.Closed
 	}
-	// On this host's own disk a later epoch is only a cold start, and what is staged here is all that there is.
-	return c.Node != t.cfg.Node || c.Spec.Storage != "" && c.Epoch > t.attempt.Epoch+1
+	// If any files were copied, a later epoch is only a cold start, and what is staged here is all that there is.
+	return c.Node != t.cfg.Node || c.Spec.AllShared() && t.attempt.Storage == nil && c.Epoch > t.attempt.Epoch+1
 }
 
 // settle carries out the verdict.

@@ -257,7 +257,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		parts = append(parts, a.gossip.Run)
 	}
 	// A runtime with a life of its own begins it after the sweep.
-	if r, ok := a.cfg.Runtime.(interface{ Run(context.Context) error }); ok {
+	if r, ok := a.cfg.Runtime.(BackgroundRunner); ok {
 		parts = append(parts, r.Run)
 	}
 	for _, f := range parts {

@@ -16,7 +16,7 @@ func (a *Agent) bootOrderDue(migrating map[string]bool) (due uint64) {
 		}
 		next := a.next(ctid, w, true)
 		// After a boot of the host, the leader's start orders may come in several directives.
-		awaited := c.Spec.OnBoot && c.BootID != "" && c.BootID != a.boot && c.Spec.Storage == ""
+		awaited := c.Spec.OnBoot && c.BootID != "" && c.BootID != a.boot && c.Spec.SharedStorage() == ""
 		if awaited || next != nil && next.kind != orderRemove && !a.failed(ctid, next.kind, next.gen) {
 			due = c.Spec.BootOrder
 		}

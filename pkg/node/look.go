@@ -13,7 +13,7 @@ import (
 // look looks at the host each period, and when the runtime says that something ended.
 func (a *Agent) look(ctx context.Context) error {
 	var exits <-chan string
-	if r, ok := a.cfg.Runtime.(interface{ Exits() <-chan string }); ok {
+	if r, ok := a.cfg.Runtime.(ExitWatcher); ok {
 		exits = r.Exits()
 	}
 	t := time.NewTicker(DefaultPeriod)
@@ -158,14 +158,23 @@ func differ(a, b map[string][]seenCopy) bool {
 
 func usagePB(u cluster.Usage) *vzpb.Usage {
 	return &vzpb.Usage{CpuNs: u.CPUNanos, MemoryBytes: u.MemoryBytes, DiskBytes: u.DiskBytes, Pids: u.Pids, NetRxBytes: u.NetRxBytes, NetTxBytes: u.NetTxBytes,
-		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes, Counters: countersPB(u.Counters)}
+		DiskReadBytes: u.ReadBytes, DiskWriteBytes: u.WriteBytes, AnonBytes: u.AnonBytes, Counters: countersPB(u.Counters), Network: guestNetworkPB(u.Network)}
+}
+
+func guestNetworkPB(g *cluster.GuestNetwork) *vzpb.GuestNetwork {
+	if g == nil {
+		return nil
+	}
+	p := &vzpb.GuestNetwork{Missing: g.Missing}
+	for _, l := range g.Leases {
+		p.Leases = append(p.Leases, &vzpb.GuestAddress{Interface: l.Interface, Address: l.Address})
+	}
+	return p
 }
 
 // measureHost looks at the host as a whole, if the runtime can and the host is this node's alone.
 func (a *Agent) measureHost() {
-	r, ok := a.cfg.Runtime.(interface {
-		HostUsage() (cluster.HostUsage, error)
-	})
+	r, ok := a.cfg.Runtime.(HostMeter)
 	if !ok || a.cfg.SharedHost {
 		return
 	}

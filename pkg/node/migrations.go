@@ -77,6 +77,7 @@ func (m *migration) report(id string) (*vzpb.MigrationReport, error) {
 	}
 	s := m.runner.Status()
 	out.Step, out.Digest, out.Error, out.Progress, out.Advancing = s.Step, s.Digest, s.Error, s.Progress, s.Advancing
+	out.Uncarried = s.Uncarried
 	for _, st := range s.Stages {
 		out.Stages = append(out.Stages, &vzpb.StageTime{Stage: st.Stage, StartUnixNs: st.Start.UnixNano(), DurationNs: int64(st.Duration)})
 	}
@@ -127,7 +128,7 @@ func (a *Agent) startMigrations() {
 		if node != a.cfg.Name {
 			continue
 		}
-		begin := migrate.Begin{Role: d.role, Attempt: migrate.Attempt{ID: id, Epoch: m.Epoch, Container: c}}
+		begin := migrate.Begin{Role: d.role, Attempt: migrate.Attempt{ID: id, Epoch: m.Epoch, Container: c, Storage: m.Storage, Audit: m.Audit}}
 		mg := &migration{begin: begin, latest: &d}
 		a.migrations[id] = mg
 		inHands[m.CTID] = true
@@ -268,10 +269,10 @@ func (a *Agent) quiesce(m *migration) error {
 
 // coldStart starts a container from its disk whose tasks were lost after the commit.
 func (a *Agent) coldStart(ctx context.Context, at migrate.Attempt, epoch cluster.Epoch) error {
-	c := at.Container
+	c := at.Arrived()
 	a.mu.Lock()
 	if m := a.migrations[at.ID]; m != nil && m.latest != nil && m.latest.Container.CTID == c.CTID {
-		c = m.latest.Container
+		c = m.latest.Container // as of the commit, or later
 	}
 	a.mu.Unlock()
 	c.Node, c.Epoch = a.cfg.Name, epoch

@@ -263,6 +263,9 @@ func (l *link) directive(d *vzpb.Directive) error {
 
 // take takes a complete directive in.
 func (a *Agent) take(d *vzpb.Directive) error {
+	if rt, ok := a.cfg.Runtime.(FormatFollower); ok {
+		rt.SetAgentsFormat(int(d.AgentsFormat))
+	}
 	if err := cmp.Or(a.reserve(d.ReservedJson), a.defineNetworks(d.NetworksJson)); err != nil {
 		return err
 	}

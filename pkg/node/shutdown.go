@@ -14,14 +14,9 @@ const (
 	shutdownPoll = 100 * time.Millisecond
 )
 
-// shutdowner is a runtime that can stop a container without recording a stop request.
-type shutdowner interface {
-	Shutdown(ctx context.Context, ctid string) error
-}
-
 // prepareExit runs before the agent exits, while it still has its session and lease.
 func (a *Agent) prepareExit(ctx context.Context) {
-	rt, ok := a.cfg.Runtime.(shutdowner)
+	rt, ok := a.cfg.Runtime.(Shutdowner)
 	if !ok || a.cfg.HostShutdown == nil || !a.cfg.HostShutdown() {
 		a.gateways.leave(cluster.LeavingAgent)
 		a.takeLeave()
@@ -46,7 +41,7 @@ func (a *Agent) hasCopies() bool {
 
 // stopContainers stops all containers in parallel. The masters are not told: they would take it for a poweroff from inside, and not start the containers
 // after the boot.
-func (a *Agent) stopContainers(ctx context.Context, rt shutdowner) {
+func (a *Agent) stopContainers(ctx context.Context, rt Shutdowner) {
 	a.log.Info("host shutdown: stopping containers")
 	var wg sync.WaitGroup
 	defer wg.Wait()

@@ -23,7 +23,7 @@ import (
 func (a *Agent) sendSnapshots(ctx context.Context, c cluster.Container, as migrate.Assignment, sent func(bytes int)) error {
 	rt, ok := a.cfg.Runtime.(TaskRunner)
 	names := c.SnapshotFiles()
-	if !ok || len(names) == 0 || c.Spec.Storage != "" {
+	if !ok || len(names) == 0 || c.Spec.Storage != "" { // they lie beside the root, and hold the volumes wherever those are
 		return nil
 	}
 	conn, err := a.cfg.Dial(as.Peer, a.cfg.Identity.Client(identity.ServerName(identity.Node, as.Migration.Target)))
@@ -68,9 +68,12 @@ func putSnapshot(ctx context.Context, to vzpb.NodeClient, h *vzpb.PutSnapshotReq
 	next := &vzpb.PutSnapshotRequest{Part: &vzpb.PutSnapshotRequest_Header_{Header: h}}
 	for out.Send(next) == nil { // else CloseAndRecv says why
 		buf := make([]byte, chunk)
-		n, err := content.Read(buf)
+		n, err := io.ReadFull(content, buf)
 		if err == io.EOF {
 			break
+		}
+		if err == io.ErrUnexpectedEOF { // the last part
+			err = nil
 		}
 		if err := errors.Join(err, pace(n)); err != nil {
 			return err

@@ -19,9 +19,10 @@ type TaskRunner interface {
 	RunTask(ctx context.Context, c cluster.Container, env TaskEnv) cluster.TaskResult
 	// PruneSnapshots removes the archives that c's record no longer lists. It may overlap with other calls.
 	PruneSnapshots(c cluster.Container) error
-	// OpenSnapshotFile opens one of [cluster.Container.SnapshotFiles].
+	// OpenSnapshotFile opens one of [cluster.Container.SnapshotFiles]. The size is -1 for an archive that is packed as it is read.
 	OpenSnapshotFile(c cluster.Container, name string) (content io.ReadCloser, size int64, err error)
 	// PutSnapshotFile stores one durably, for a container that is migrating here. The error is [fs.ErrExist] if it is here already.
+	// The size may be -1.
 	PutSnapshotFile(c cluster.Container, name string, content io.Reader, size int64) error
 }
 
@@ -73,7 +74,10 @@ func (a *Agent) settleTasks() {
 // startTask begins the container's open task, unless it has begun. Called with mu held, when the container has no other work.
 func (a *Agent) startTask(c cluster.Container) {
 	rt, ok := a.cfg.Runtime.(TaskRunner)
-	if !ok || a.running[c.CTID] != nil || c.Spec.Storage != "" && !a.lease.valid() {
+	if !ok || a.running[c.CTID] != nil || c.Task.To != "" || c.Spec.SharedStorage() != "" && !a.lease.valid() {
+		return
+	}
+	if v := c.Task.Volume; v != nil && v.Storage != "" && !a.lease.valid() { // it may be the first that c has there
 		return
 	}
 	j := &job{epoch: c.Epoch}
@@ -151,7 +155,7 @@ func (a *Agent) taskReports() (out []*vzpb.TaskReport, err error) {
 // startPrune removes a container's deleted snapshots and the remains of failed ones, once after each change of its list. Called with mu held, after a task.
 func (a *Agent) startPrune(c cluster.Container) {
 	rt, ok := a.cfg.Runtime.(TaskRunner)
-	if !ok || c.Spec.Storage != "" && !a.lease.valid() {
+	if !ok || c.Spec.SharedStorage() != "" && !a.lease.valid() {
 		return
 	}
 	list := [3]uint64{c.Task.ID, c.Suspended.ID, uint64(len(c.Snapshots))}

@@ -59,9 +59,9 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		return &action{"destroy", orderRemove, c.RunGen, func(ctx context.Context) error { return rt.Erase(ctx, ctid, live.Epoch) }}
 	case w.destroy:
 		return nil
-	case c.Spec.Storage != "" && !a.lease.valid():
+	case c.Spec.SharedStorage() != "" && !a.lease.valid():
 		return nil // what others can reach is touched only by who is sure to own it
-	case !have && c.Spec.Storage != "" && (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning):
+	case !have && c.Spec.AllShared() && (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning):
 		return a.nextAttach(c)
 	case !have && c.Task.Open:
 		return nil // its files come from an archive
@@ -73,6 +73,8 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		return &action{"apply", orderSpec, c.SpecGen, bind(rt.Apply, c)}
 	case a.failed(ctid, orderRun, c.RunGen):
 		return nil // an order is tried once
+	case c.AttachmentsBefore != nil && live.SpecGen < c.SpecGen:
+		return nil // the masters take the failed change back first; another order's error would hide its own
 	case live.RunGen < c.RunGen && c.Want == cluster.WantRunning:
 		return &action{"start", orderRun, c.RunGen, bind(rt.Start, c)}
 	case live.RunGen < c.RunGen:

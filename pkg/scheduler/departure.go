@@ -25,8 +25,10 @@ func DepartureOf(c cluster.Container, policy cluster.Fallback) (how Departure, w
 		return Stays, "it is being destroyed"
 	case c.State == cluster.ContainerFailed:
 		return Stays, "it could not be created; destroy it"
-	case c.Suspended.NeedsInodes && c.Spec.Storage == "" && !c.Spec.AllowInodeChange:
-		return Stays, "it was suspended with an SQLite database open, which would not survive new inode numbers; resume it first"
+	case len(c.Pins()) > 0:
+		return Stays, c.Pins().Error()
+	case c.Suspended.NeedsInodes && !c.Spec.AllShared() && !c.Spec.AllowInodeChange:
+		return Stays, "it was suspended with an SQLite database or other files open whose identity a move would change; resume it first"
 	case c.Want == cluster.WantStopped && c.IsSuspended():
 		return Live, ""
 	case c.Want == cluster.WantStopped:
@@ -35,6 +37,8 @@ func DepartureOf(c cluster.Container, policy cluster.Fallback) (how Departure, w
 		return Cold, "its start has failed; its target tries again"
 	case c.Spec.FullSandbox:
 		return Blocked(policy), "it has --sandbox full"
+	case len(c.Remembered()) > 0:
+		return Blocked(policy), c.Remembered().Error()
 	case Blocked(policy) == Cold:
 		return LiveOrCold, ""
 	}

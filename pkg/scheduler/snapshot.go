@@ -72,7 +72,7 @@ type Container struct {
 	Dirty     float64 // bytes of memory written to per second; 0: not known
 	Processes uint64  // 0: not known
 	Rules     cluster.Rules
-	Storage   string   // name of the shared storage that holds its root; empty: local disk
+	Storage   string   // name of the shared storage that holds any of its volumes; empty: none
 	Networks  []string // that its node must have
 	// Fixed says why it can't be moved now, in a few words; empty: it can. Avoid names nodes that it must not go to now (it has just
 	// left them).
@@ -143,7 +143,7 @@ func NodeOf(n cluster.Node) Node {
 
 // ContainerOf takes a container's record over.
 func ContainerOf(c cluster.Container) Container {
-	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Resources, Rules: c.Spec.Rules, Storage: c.Spec.Storage, Requires: c.Requirements()}
+	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Need(), Rules: c.Spec.Rules, Storage: c.Spec.SharedStorage(), Requires: c.Requirements()}
 	out.Networks, out.Requires.Networks = out.Requires.Networks, nil
 	switch {
 	case c.Migration != "":
@@ -152,9 +152,11 @@ func ContainerOf(c cluster.Container) Container {
 		out.Fixed = "is locked by its " + string(c.Task.Kind)
 	case c.Adopt:
 		out.Fixed = "is being looked for"
+	case len(c.Pins()) > 0:
+		out.Fixed = "is pinned by a bind mount or device"
 	case c.State != cluster.ContainerRunning || c.Want != cluster.WantRunning:
 		out.Fixed = "is not running"
-		out.Yields = c.State == cluster.ContainerStopped && c.Want == cluster.WantStopped && !c.Spec.NoRebalance && c.DiskBefore == nil
+		out.Yields = c.State == cluster.ContainerStopped && c.Want == cluster.WantStopped && !c.Spec.NoRebalance && c.DiskBefore == nil && c.AttachmentsBefore == nil
 	case c.Spec.FullSandbox:
 		out.Fixed = "cannot migrate live"
 	case c.Spec.NoRebalance:
@@ -169,11 +171,10 @@ func ContainerOf(c cluster.Container) Container {
 	return out
 }
 
-// Using adds how many bytes the files of the container, whose record is given, take. What it uses beyond its promise counts as promised.
+// Using adds how many bytes the root of the container, whose record is given, takes. What it uses beyond its promise counts as promised.
 func (c Container) Using(record cluster.Container, bytes uint64) Container {
-	if c.Storage == "" {
-		c.DiskUsed, c.Need.DiskBytes = bytes, max(c.Need.DiskBytes, bytes)
-	}
+	c.DiskUsed = record.Spec.LocalBytes(bytes)
+	c.Need.DiskBytes = max(c.Need.DiskBytes, c.DiskUsed)
 	if len(record.Outgrown(bytes)) > 0 {
 		c.Fixed, c.Leaves, c.Yields = "uses more than its --diskspace", "", false
 	}

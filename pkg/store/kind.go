@@ -150,6 +150,14 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Rules = c.Spec.Rules.Clone()
 	c.Failover.Tried = slices.Clone(c.Failover.Tried)
 	c.Snapshots = slices.Clone(c.Snapshots)
+	for i := range c.Snapshots {
+		c.Snapshots[i].Volumes = slices.Clone(c.Snapshots[i].Volumes)
+	}
+	c.Suspended.Volumes, c.Task.Volume = slices.Clone(c.Suspended.Volumes), cloneValue(c.Task.Volume)
+	c.Spec = c.Spec.WithAttachments(c.Spec.Attachments().Clone())
+	if a := c.AttachmentsBefore; a != nil {
+		c.AttachmentsBefore = new(a.Clone())
+	}
 	return c
 }
 
@@ -186,6 +194,7 @@ func cloneKeyring(k cluster.Keyring) cluster.Keyring {
 func cloneMigration(m cluster.Migration) cluster.Migration {
 	m.From.Stages = slices.Clone(m.From.Stages)
 	m.To.Stages = slices.Clone(m.To.Stages)
+	m.Storage = cloneValue(m.Storage)
 	m.Predicted.Ways = slices.Clone(m.Predicted.Ways)
 	if p := m.Stats.PreCopy; p != nil {
 		m.Stats.PreCopy = &cluster.PreCopy{Rounds: slices.Clone(p.Rounds)}

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	mathrand "math/rand/v2"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 const (
@@ -99,12 +101,7 @@ func (s *Store) pause(ctx context.Context, attempt int, c *conflictError) error 
 		return err
 	}
 	d := min(backoffMin<<attempt, backoffMax)
-	select {
-	case <-time.After(d/2 + mathrand.N(d)):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	return wait.Sleep(ctx, d/2+mathrand.N(d))
 }
 
 // Lead runs run whenever this member is the leader, as [Log.Lead] does, but only once the mirror holds everything that was

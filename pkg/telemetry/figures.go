@@ -25,12 +25,12 @@ var ways = []string{cluster.ModePreCopy, cluster.ModeStopCopy, cluster.ModePostC
 // outcomeLost is that of a migration after which the container had to be started anew.
 const outcomeLost = "lost"
 
-// outcome is that, or done or failed: a closed migration has no other phase.
+// outcome is that, or done or failed, or how a rehearsal has ended.
 func outcome(m cluster.Migration) string {
 	if m.Lost() {
 		return outcomeLost
 	}
-	return string(m.Phase)
+	return m.Outcome()
 }
 
 func way(m cluster.Migration) string {

@@ -49,7 +49,7 @@ func (t *tracer) record(m cluster.Migration) {
 		attribute.String("vzcluster.reason", m.Reason)))
 	t.recordStages(ctx, roleSource, m.Source, m.From.Stages)
 	t.recordStages(ctx, roleTarget, m.Target, m.To.Stages)
-	if outcome(m) != string(cluster.PhaseDone) {
+	if outcome(m) != string(cluster.PhaseDone) && !m.Rehearsed() {
 		root.SetStatus(codes.Error, m.Reason)
 	}
 	root.End(trace.WithTimestamp(m.Created.Add(duration(m))))

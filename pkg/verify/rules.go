@@ -84,7 +84,7 @@ func misplaced(c *cluster.Container, n *cluster.Node) (out []Broken) {
 
 // unfit leaves the network to the finding cut-off.
 func unfit(c *cluster.Container, n *cluster.Node) string {
-	if name := c.Spec.Storage; name != "" && n.Info.StorageID(name) == "" {
+	if name := c.Spec.SharedStorage(); name != "" && n.Info.StorageID(name) == "" {
 		return "it does not reach the storage " + name
 	}
 	return c.Spec.UnsupportedBy(n.Info.Features)

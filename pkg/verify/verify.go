@@ -29,8 +29,9 @@ type Snapshot struct {
 	Masters    []cluster.MasterInfo
 	Nodes      []Node
 	Containers []cluster.Container
-	Counters   map[string]*cluster.Counters // by CTID, as its node reports them
-	Migrations []cluster.Migration          // open ones
+	Counters   map[string]*cluster.Counters     // by CTID, as its node reports them
+	Guests     map[string]*cluster.GuestNetwork // likewise
+	Migrations []cluster.Migration              // open ones
 	Gone       map[string]cluster.Gone
 	Gossip     []cluster.Gossip    // everybody that was heard of; nil: this master takes no part
 	Keys       *cluster.GossipKeys // nil: there are none
@@ -70,7 +71,7 @@ var checks = []check{
 	backups, unknownRepositories, prunes,
 	rules,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
-	networks, addressConflicts, foreignPorts, hostNetworks,
+	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,
 	certificates, authorities, highAvailability,
 }
 

@@ -108,6 +108,13 @@ func TestChecks(t *testing.T) {
 			s.Containers[0].State, s.Containers[0].Reason = cluster.ContainerStopped, "no such file: /sbin/init"
 		}, "not-running container 101 (web)"},
 		{"does not run on a dead node", func(s *Snapshot) { offline(s); s.Containers[0].State = cluster.ContainerStopped }, "node-offline node n1"},
+		{"its address is gone", func(s *Snapshot) {
+			s.Guests = map[string]*cluster.GuestNetwork{"101": {Missing: []string{"address 10.0.0.5/24 on eth0"}}}
+		}, "guest-network container 101 (web)"},
+		{"it has leased another's address", func(s *Snapshot) {
+			s.Containers[0].Spec.Net.Addresses, s.Containers[1].Spec.Net.Addresses = []string{cluster.AddressDHCP}, []string{"10.9.0.5/24"}
+			s.Guests = map[string]*cluster.GuestNetwork{"101": {Leases: []cluster.GuestAddress{{Interface: "eth0", Address: "10.9.0.5/24"}}}}
+		}, "address-conflict container 101 (web)"},
 		{"was not made", func(s *Snapshot) { s.Containers[1].State, s.Nodes[1].Live.Copies = cluster.ContainerFailed, nil }, "not-created container 102"},
 		{"not found after a restore", func(s *Snapshot) { s.Containers[0].Adopt = true }, "not-found container 101 (web)"},
 		{"stuck migration", func(s *Snapshot) {

@@ -2141,6 +2141,150 @@ func (x *ContainerOpRequest) GetDryRun() bool {
 	return false
 }
 
+type DeleteVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeleteVolumeRequest) Reset() {
+	*x = DeleteVolumeRequest{}
+	mi := &file_cluster_proto_msgTypes[38]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeleteVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeleteVolumeRequest) ProtoMessage() {}
+
+func (x *DeleteVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[38]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeleteVolumeRequest.ProtoReflect.Descriptor instead.
+func (*DeleteVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{38}
+}
+
+func (x *DeleteVolumeRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *DeleteVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *DeleteVolumeRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+type MoveVolumeRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the container that has it
+	Volume        string                 `protobuf:"bytes,3,opt,name=volume,proto3" json:"volume,omitempty"`
+	To            string                 `protobuf:"bytes,4,opt,name=to,proto3" json:"to,omitempty"`         // the container that gets it
+	Mp            string                 `protobuf:"bytes,5,opt,name=mp,proto3" json:"mp,omitempty"`         // its mount point there; empty: the same; "none": detached
+	Rename        string                 `protobuf:"bytes,6,opt,name=rename,proto3" json:"rename,omitempty"` // its name there; empty: the same
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MoveVolumeRequest) Reset() {
+	*x = MoveVolumeRequest{}
+	mi := &file_cluster_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MoveVolumeRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MoveVolumeRequest) ProtoMessage() {}
+
+func (x *MoveVolumeRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_cluster_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MoveVolumeRequest.ProtoReflect.Descriptor instead.
+func (*MoveVolumeRequest) Descriptor() ([]byte, []int) {
+	return file_cluster_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *MoveVolumeRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetVolume() string {
+	if x != nil {
+		return x.Volume
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetMp() string {
+	if x != nil {
+		return x.Mp
+	}
+	return ""
+}
+
+func (x *MoveVolumeRequest) GetRename() string {
+	if x != nil {
+		return x.Rename
+	}
+	return ""
+}
+
 type ExecRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Types that are valid to be assigned to Part:
@@ -2157,7 +2301,7 @@ type ExecRequest struct {
 
 func (x *ExecRequest) Reset() {
 	*x = ExecRequest{}
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2169,7 +2313,7 @@ func (x *ExecRequest) String() string {
 func (*ExecRequest) ProtoMessage() {}
 
 func (x *ExecRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[38]
+	mi := &file_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2182,7 +2326,7 @@ func (x *ExecRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest.ProtoReflect.Descriptor instead.
 func (*ExecRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38}
+	return file_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *ExecRequest) GetPart() isExecRequest_Part {
@@ -2285,7 +2429,7 @@ type ExecResponse struct {
 
 func (x *ExecResponse) Reset() {
 	*x = ExecResponse{}
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2441,7 @@ func (x *ExecResponse) String() string {
 func (*ExecResponse) ProtoMessage() {}
 
 func (x *ExecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[39]
+	mi := &file_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2454,7 @@ func (x *ExecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecResponse.ProtoReflect.Descriptor instead.
 func (*ExecResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{39}
+	return file_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ExecResponse) GetPart() isExecResponse_Part {
@@ -2379,7 +2523,7 @@ type ConsoleLogRequest struct {
 
 func (x *ConsoleLogRequest) Reset() {
 	*x = ConsoleLogRequest{}
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2391,7 +2535,7 @@ func (x *ConsoleLogRequest) String() string {
 func (*ConsoleLogRequest) ProtoMessage() {}
 
 func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[40]
+	mi := &file_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2404,7 +2548,7 @@ func (x *ConsoleLogRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogRequest.ProtoReflect.Descriptor instead.
 func (*ConsoleLogRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{40}
+	return file_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConsoleLogRequest) GetName() string {
@@ -2430,7 +2574,7 @@ type ConsoleLogResponse struct {
 
 func (x *ConsoleLogResponse) Reset() {
 	*x = ConsoleLogResponse{}
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2586,7 @@ func (x *ConsoleLogResponse) String() string {
 func (*ConsoleLogResponse) ProtoMessage() {}
 
 func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[41]
+	mi := &file_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2599,7 @@ func (x *ConsoleLogResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConsoleLogResponse.ProtoReflect.Descriptor instead.
 func (*ConsoleLogResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{41}
+	return file_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ConsoleLogResponse) GetData() []byte {
@@ -2475,7 +2619,7 @@ type CheckContainerRequest struct {
 
 func (x *CheckContainerRequest) Reset() {
 	*x = CheckContainerRequest{}
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2631,7 @@ func (x *CheckContainerRequest) String() string {
 func (*CheckContainerRequest) ProtoMessage() {}
 
 func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[42]
+	mi := &file_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2644,7 @@ func (x *CheckContainerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerRequest.ProtoReflect.Descriptor instead.
 func (*CheckContainerRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{42}
+	return file_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *CheckContainerRequest) GetName() string {
@@ -2526,7 +2670,7 @@ type CheckContainerResponse struct {
 
 func (x *CheckContainerResponse) Reset() {
 	*x = CheckContainerResponse{}
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2538,7 +2682,7 @@ func (x *CheckContainerResponse) String() string {
 func (*CheckContainerResponse) ProtoMessage() {}
 
 func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[43]
+	mi := &file_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2551,7 +2695,7 @@ func (x *CheckContainerResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckContainerResponse.ProtoReflect.Descriptor instead.
 func (*CheckContainerResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{43}
+	return file_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CheckContainerResponse) GetJson() []byte {
@@ -2573,13 +2717,15 @@ type MigrateRequest struct {
 	Throttle      bool                   `protobuf:"varint,8,opt,name=throttle,proto3" json:"throttle,omitempty"`                                  // it may be given less CPU time while its memory is copied, if it would stand still for too long
 	CloseSessions bool                   `protobuf:"varint,9,opt,name=close_sessions,json=closeSessions,proto3" json:"close_sessions,omitempty"`   // warn and close open exec sessions, which otherwise block the migration
 	With          []string               `protobuf:"bytes,10,rep,name=with,proto3" json:"with,omitempty"`                                          // containers that the caller moves too, each by its own request: so an affinity group can leave its node
+	Storage       string                 `protobuf:"bytes,11,opt,name=storage,proto3" json:"storage,omitempty"`                                    // put all its volumes on this shared storage, or with "local" on the target's own disk; empty: as they are
+	Audit         bool                   `protobuf:"varint,12,opt,name=audit,proto3" json:"audit,omitempty"`                                       // compare source and target before the vote. Masters before store format 5 ignore it: see Status
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *MigrateRequest) Reset() {
 	*x = MigrateRequest{}
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2591,7 +2737,7 @@ func (x *MigrateRequest) String() string {
 func (*MigrateRequest) ProtoMessage() {}
 
 func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[44]
+	mi := &file_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2604,7 +2750,7 @@ func (x *MigrateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrateRequest.ProtoReflect.Descriptor instead.
 func (*MigrateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{44}
+	return file_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *MigrateRequest) GetOpKey() string {
@@ -2677,6 +2823,20 @@ func (x *MigrateRequest) GetWith() []string {
 	return nil
 }
 
+func (x *MigrateRequest) GetStorage() string {
+	if x != nil {
+		return x.Storage
+	}
+	return ""
+}
+
+func (x *MigrateRequest) GetAudit() bool {
+	if x != nil {
+		return x.Audit
+	}
+	return false
+}
+
 type MigrationResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`         // cluster.Migration
@@ -2687,7 +2847,7 @@ type MigrationResponse struct {
 
 func (x *MigrationResponse) Reset() {
 	*x = MigrationResponse{}
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2699,7 +2859,7 @@ func (x *MigrationResponse) String() string {
 func (*MigrationResponse) ProtoMessage() {}
 
 func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[45]
+	mi := &file_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2712,7 +2872,7 @@ func (x *MigrationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationResponse.ProtoReflect.Descriptor instead.
 func (*MigrationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{45}
+	return file_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *MigrationResponse) GetJson() []byte {
@@ -2741,7 +2901,7 @@ type ListMigrationsRequest struct {
 
 func (x *ListMigrationsRequest) Reset() {
 	*x = ListMigrationsRequest{}
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2753,7 +2913,7 @@ func (x *ListMigrationsRequest) String() string {
 func (*ListMigrationsRequest) ProtoMessage() {}
 
 func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[46]
+	mi := &file_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2766,7 +2926,7 @@ func (x *ListMigrationsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsRequest.ProtoReflect.Descriptor instead.
 func (*ListMigrationsRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{46}
+	return file_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListMigrationsRequest) GetName() string {
@@ -2807,7 +2967,7 @@ type ListMigrationsResponse struct {
 
 func (x *ListMigrationsResponse) Reset() {
 	*x = ListMigrationsResponse{}
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2819,7 +2979,7 @@ func (x *ListMigrationsResponse) String() string {
 func (*ListMigrationsResponse) ProtoMessage() {}
 
 func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[47]
+	mi := &file_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2832,7 +2992,7 @@ func (x *ListMigrationsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMigrationsResponse.ProtoReflect.Descriptor instead.
 func (*ListMigrationsResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{47}
+	return file_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListMigrationsResponse) GetMigrations() []*MigrationResponse {
@@ -2858,7 +3018,7 @@ type WatchMigrationRequest struct {
 
 func (x *WatchMigrationRequest) Reset() {
 	*x = WatchMigrationRequest{}
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2870,7 +3030,7 @@ func (x *WatchMigrationRequest) String() string {
 func (*WatchMigrationRequest) ProtoMessage() {}
 
 func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[48]
+	mi := &file_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2883,7 +3043,7 @@ func (x *WatchMigrationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchMigrationRequest.ProtoReflect.Descriptor instead.
 func (*WatchMigrationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{48}
+	return file_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *WatchMigrationRequest) GetId() string {
@@ -2902,7 +3062,7 @@ type GetOperationRequest struct {
 
 func (x *GetOperationRequest) Reset() {
 	*x = GetOperationRequest{}
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2914,7 +3074,7 @@ func (x *GetOperationRequest) String() string {
 func (*GetOperationRequest) ProtoMessage() {}
 
 func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[49]
+	mi := &file_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2927,7 +3087,7 @@ func (x *GetOperationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationRequest.ProtoReflect.Descriptor instead.
 func (*GetOperationRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{49}
+	return file_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *GetOperationRequest) GetOpKey() string {
@@ -2946,7 +3106,7 @@ type GetOperationResponse struct {
 
 func (x *GetOperationResponse) Reset() {
 	*x = GetOperationResponse{}
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2958,7 +3118,7 @@ func (x *GetOperationResponse) String() string {
 func (*GetOperationResponse) ProtoMessage() {}
 
 func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[50]
+	mi := &file_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2971,7 +3131,7 @@ func (x *GetOperationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetOperationResponse.ProtoReflect.Descriptor instead.
 func (*GetOperationResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{50}
+	return file_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *GetOperationResponse) GetJson() []byte {
@@ -2993,7 +3153,7 @@ type AddMasterRequest struct {
 
 func (x *AddMasterRequest) Reset() {
 	*x = AddMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3165,7 @@ func (x *AddMasterRequest) String() string {
 func (*AddMasterRequest) ProtoMessage() {}
 
 func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[51]
+	mi := &file_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3178,7 @@ func (x *AddMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterRequest.ProtoReflect.Descriptor instead.
 func (*AddMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{51}
+	return file_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *AddMasterRequest) GetId() string {
@@ -3057,7 +3217,7 @@ type AddMasterResponse struct {
 
 func (x *AddMasterResponse) Reset() {
 	*x = AddMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3069,7 +3229,7 @@ func (x *AddMasterResponse) String() string {
 func (*AddMasterResponse) ProtoMessage() {}
 
 func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[52]
+	mi := &file_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3082,7 +3242,7 @@ func (x *AddMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddMasterResponse.ProtoReflect.Descriptor instead.
 func (*AddMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{52}
+	return file_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 type ListMastersRequest struct {
@@ -3093,7 +3253,7 @@ type ListMastersRequest struct {
 
 func (x *ListMastersRequest) Reset() {
 	*x = ListMastersRequest{}
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3265,7 @@ func (x *ListMastersRequest) String() string {
 func (*ListMastersRequest) ProtoMessage() {}
 
 func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[53]
+	mi := &file_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3278,7 @@ func (x *ListMastersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersRequest.ProtoReflect.Descriptor instead.
 func (*ListMastersRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{53}
+	return file_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 type ListMastersResponse struct {
@@ -3130,7 +3290,7 @@ type ListMastersResponse struct {
 
 func (x *ListMastersResponse) Reset() {
 	*x = ListMastersResponse{}
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3142,7 +3302,7 @@ func (x *ListMastersResponse) String() string {
 func (*ListMastersResponse) ProtoMessage() {}
 
 func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[54]
+	mi := &file_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3155,7 +3315,7 @@ func (x *ListMastersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListMastersResponse.ProtoReflect.Descriptor instead.
 func (*ListMastersResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{54}
+	return file_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ListMastersResponse) GetJson() []byte {
@@ -3177,7 +3337,7 @@ type RemoveMasterRequest struct {
 
 func (x *RemoveMasterRequest) Reset() {
 	*x = RemoveMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3189,7 +3349,7 @@ func (x *RemoveMasterRequest) String() string {
 func (*RemoveMasterRequest) ProtoMessage() {}
 
 func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[55]
+	mi := &file_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3202,7 +3362,7 @@ func (x *RemoveMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveMasterRequest.ProtoReflect.Descriptor instead.
 func (*RemoveMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{55}
+	return file_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *RemoveMasterRequest) GetOpKey() string {
@@ -3243,7 +3403,7 @@ type StepDownRequest struct {
 
 func (x *StepDownRequest) Reset() {
 	*x = StepDownRequest{}
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3255,7 +3415,7 @@ func (x *StepDownRequest) String() string {
 func (*StepDownRequest) ProtoMessage() {}
 
 func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[56]
+	mi := &file_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3268,7 +3428,7 @@ func (x *StepDownRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownRequest.ProtoReflect.Descriptor instead.
 func (*StepDownRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{56}
+	return file_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *StepDownRequest) GetOpKey() string {
@@ -3294,7 +3454,7 @@ type StepDownResponse struct {
 
 func (x *StepDownResponse) Reset() {
 	*x = StepDownResponse{}
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3306,7 +3466,7 @@ func (x *StepDownResponse) String() string {
 func (*StepDownResponse) ProtoMessage() {}
 
 func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[57]
+	mi := &file_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3319,7 +3479,7 @@ func (x *StepDownResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StepDownResponse.ProtoReflect.Descriptor instead.
 func (*StepDownResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{57}
+	return file_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *StepDownResponse) GetWas() string {
@@ -3337,7 +3497,7 @@ type MasterStateRequest struct {
 
 func (x *MasterStateRequest) Reset() {
 	*x = MasterStateRequest{}
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3349,7 +3509,7 @@ func (x *MasterStateRequest) String() string {
 func (*MasterStateRequest) ProtoMessage() {}
 
 func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[58]
+	mi := &file_cluster_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3362,7 +3522,7 @@ func (x *MasterStateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateRequest.ProtoReflect.Descriptor instead.
 func (*MasterStateRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{58}
+	return file_cluster_proto_rawDescGZIP(), []int{60}
 }
 
 type MasterStateResponse struct {
@@ -3374,7 +3534,7 @@ type MasterStateResponse struct {
 
 func (x *MasterStateResponse) Reset() {
 	*x = MasterStateResponse{}
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3386,7 +3546,7 @@ func (x *MasterStateResponse) String() string {
 func (*MasterStateResponse) ProtoMessage() {}
 
 func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[59]
+	mi := &file_cluster_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3399,7 +3559,7 @@ func (x *MasterStateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MasterStateResponse.ProtoReflect.Descriptor instead.
 func (*MasterStateResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{59}
+	return file_cluster_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MasterStateResponse) GetJson() []byte {
@@ -3418,7 +3578,7 @@ type AdmitMasterRequest struct {
 
 func (x *AdmitMasterRequest) Reset() {
 	*x = AdmitMasterRequest{}
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3430,7 +3590,7 @@ func (x *AdmitMasterRequest) String() string {
 func (*AdmitMasterRequest) ProtoMessage() {}
 
 func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[60]
+	mi := &file_cluster_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3443,7 +3603,7 @@ func (x *AdmitMasterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterRequest.ProtoReflect.Descriptor instead.
 func (*AdmitMasterRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{60}
+	return file_cluster_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *AdmitMasterRequest) GetPresenceJson() []byte {
@@ -3463,7 +3623,7 @@ type AdmitMasterResponse struct {
 
 func (x *AdmitMasterResponse) Reset() {
 	*x = AdmitMasterResponse{}
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3475,7 +3635,7 @@ func (x *AdmitMasterResponse) String() string {
 func (*AdmitMasterResponse) ProtoMessage() {}
 
 func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[61]
+	mi := &file_cluster_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3488,7 +3648,7 @@ func (x *AdmitMasterResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AdmitMasterResponse.ProtoReflect.Descriptor instead.
 func (*AdmitMasterResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{61}
+	return file_cluster_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *AdmitMasterResponse) GetRefusal() string {
@@ -3513,7 +3673,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3685,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[62]
+	mi := &file_cluster_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3698,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{62}
+	return file_cluster_proto_rawDescGZIP(), []int{64}
 }
 
 type SaveSnapshotResponse struct {
@@ -3550,7 +3710,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3562,7 +3722,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[63]
+	mi := &file_cluster_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3575,7 +3735,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{63}
+	return file_cluster_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *SaveSnapshotResponse) GetData() []byte {
@@ -3599,7 +3759,7 @@ type CreateTokenRequest struct {
 
 func (x *CreateTokenRequest) Reset() {
 	*x = CreateTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3771,7 @@ func (x *CreateTokenRequest) String() string {
 func (*CreateTokenRequest) ProtoMessage() {}
 
 func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[64]
+	mi := &file_cluster_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3784,7 @@ func (x *CreateTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenRequest.ProtoReflect.Descriptor instead.
 func (*CreateTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{64}
+	return file_cluster_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *CreateTokenRequest) GetOpKey() string {
@@ -3679,7 +3839,7 @@ type CreateTokenResponse struct {
 
 func (x *CreateTokenResponse) Reset() {
 	*x = CreateTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3691,7 +3851,7 @@ func (x *CreateTokenResponse) String() string {
 func (*CreateTokenResponse) ProtoMessage() {}
 
 func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[65]
+	mi := &file_cluster_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3704,7 +3864,7 @@ func (x *CreateTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CreateTokenResponse.ProtoReflect.Descriptor instead.
 func (*CreateTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{65}
+	return file_cluster_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *CreateTokenResponse) GetJson() []byte {
@@ -3729,7 +3889,7 @@ type ListTokensRequest struct {
 
 func (x *ListTokensRequest) Reset() {
 	*x = ListTokensRequest{}
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3901,7 @@ func (x *ListTokensRequest) String() string {
 func (*ListTokensRequest) ProtoMessage() {}
 
 func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[66]
+	mi := &file_cluster_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3914,7 @@ func (x *ListTokensRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensRequest.ProtoReflect.Descriptor instead.
 func (*ListTokensRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{66}
+	return file_cluster_proto_rawDescGZIP(), []int{68}
 }
 
 type ListTokensResponse struct {
@@ -3766,7 +3926,7 @@ type ListTokensResponse struct {
 
 func (x *ListTokensResponse) Reset() {
 	*x = ListTokensResponse{}
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3938,7 @@ func (x *ListTokensResponse) String() string {
 func (*ListTokensResponse) ProtoMessage() {}
 
 func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[67]
+	mi := &file_cluster_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +3951,7 @@ func (x *ListTokensResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListTokensResponse.ProtoReflect.Descriptor instead.
 func (*ListTokensResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{67}
+	return file_cluster_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ListTokensResponse) GetJson() []byte {
@@ -3811,7 +3971,7 @@ type DeleteTokenRequest struct {
 
 func (x *DeleteTokenRequest) Reset() {
 	*x = DeleteTokenRequest{}
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3823,7 +3983,7 @@ func (x *DeleteTokenRequest) String() string {
 func (*DeleteTokenRequest) ProtoMessage() {}
 
 func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[68]
+	mi := &file_cluster_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3836,7 +3996,7 @@ func (x *DeleteTokenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenRequest.ProtoReflect.Descriptor instead.
 func (*DeleteTokenRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{68}
+	return file_cluster_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *DeleteTokenRequest) GetOpKey() string {
@@ -3861,7 +4021,7 @@ type DeleteTokenResponse struct {
 
 func (x *DeleteTokenResponse) Reset() {
 	*x = DeleteTokenResponse{}
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3873,7 +4033,7 @@ func (x *DeleteTokenResponse) String() string {
 func (*DeleteTokenResponse) ProtoMessage() {}
 
 func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[69]
+	mi := &file_cluster_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3886,7 +4046,7 @@ func (x *DeleteTokenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteTokenResponse.ProtoReflect.Descriptor instead.
 func (*DeleteTokenResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{69}
+	return file_cluster_proto_rawDescGZIP(), []int{71}
 }
 
 type RemoveNodeRequest struct {
@@ -3900,7 +4060,7 @@ type RemoveNodeRequest struct {
 
 func (x *RemoveNodeRequest) Reset() {
 	*x = RemoveNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3912,7 +4072,7 @@ func (x *RemoveNodeRequest) String() string {
 func (*RemoveNodeRequest) ProtoMessage() {}
 
 func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[70]
+	mi := &file_cluster_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3925,7 +4085,7 @@ func (x *RemoveNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeRequest.ProtoReflect.Descriptor instead.
 func (*RemoveNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{70}
+	return file_cluster_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *RemoveNodeRequest) GetOpKey() string {
@@ -3958,7 +4118,7 @@ type RemoveNodeResponse struct {
 
 func (x *RemoveNodeResponse) Reset() {
 	*x = RemoveNodeResponse{}
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3970,7 +4130,7 @@ func (x *RemoveNodeResponse) String() string {
 func (*RemoveNodeResponse) ProtoMessage() {}
 
 func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[71]
+	mi := &file_cluster_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3983,7 +4143,7 @@ func (x *RemoveNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveNodeResponse.ProtoReflect.Descriptor instead.
 func (*RemoveNodeResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{71}
+	return file_cluster_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *RemoveNodeResponse) GetForgotten() []string {
@@ -4001,7 +4161,7 @@ type ListAuthoritiesRequest struct {
 
 func (x *ListAuthoritiesRequest) Reset() {
 	*x = ListAuthoritiesRequest{}
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4013,7 +4173,7 @@ func (x *ListAuthoritiesRequest) String() string {
 func (*ListAuthoritiesRequest) ProtoMessage() {}
 
 func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[72]
+	mi := &file_cluster_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4026,7 +4186,7 @@ func (x *ListAuthoritiesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesRequest.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{72}
+	return file_cluster_proto_rawDescGZIP(), []int{74}
 }
 
 type ListAuthoritiesResponse struct {
@@ -4038,7 +4198,7 @@ type ListAuthoritiesResponse struct {
 
 func (x *ListAuthoritiesResponse) Reset() {
 	*x = ListAuthoritiesResponse{}
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4050,7 +4210,7 @@ func (x *ListAuthoritiesResponse) String() string {
 func (*ListAuthoritiesResponse) ProtoMessage() {}
 
 func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[73]
+	mi := &file_cluster_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4063,7 +4223,7 @@ func (x *ListAuthoritiesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListAuthoritiesResponse.ProtoReflect.Descriptor instead.
 func (*ListAuthoritiesResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{73}
+	return file_cluster_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *ListAuthoritiesResponse) GetJson() []byte {
@@ -4082,7 +4242,7 @@ type RotateAuthorityRequest struct {
 
 func (x *RotateAuthorityRequest) Reset() {
 	*x = RotateAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4094,7 +4254,7 @@ func (x *RotateAuthorityRequest) String() string {
 func (*RotateAuthorityRequest) ProtoMessage() {}
 
 func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[74]
+	mi := &file_cluster_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4107,7 +4267,7 @@ func (x *RotateAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RotateAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*RotateAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{74}
+	return file_cluster_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *RotateAuthorityRequest) GetOpKey() string {
@@ -4128,7 +4288,7 @@ type DropAuthorityRequest struct {
 
 func (x *DropAuthorityRequest) Reset() {
 	*x = DropAuthorityRequest{}
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4140,7 +4300,7 @@ func (x *DropAuthorityRequest) String() string {
 func (*DropAuthorityRequest) ProtoMessage() {}
 
 func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[75]
+	mi := &file_cluster_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4153,7 +4313,7 @@ func (x *DropAuthorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropAuthorityRequest.ProtoReflect.Descriptor instead.
 func (*DropAuthorityRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{75}
+	return file_cluster_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *DropAuthorityRequest) GetOpKey() string {
@@ -4185,7 +4345,7 @@ type GossipKeysRequest struct {
 
 func (x *GossipKeysRequest) Reset() {
 	*x = GossipKeysRequest{}
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4197,7 +4357,7 @@ func (x *GossipKeysRequest) String() string {
 func (*GossipKeysRequest) ProtoMessage() {}
 
 func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[76]
+	mi := &file_cluster_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4210,7 +4370,7 @@ func (x *GossipKeysRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysRequest.ProtoReflect.Descriptor instead.
 func (*GossipKeysRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{76}
+	return file_cluster_proto_rawDescGZIP(), []int{78}
 }
 
 type GossipKeysResponse struct {
@@ -4222,7 +4382,7 @@ type GossipKeysResponse struct {
 
 func (x *GossipKeysResponse) Reset() {
 	*x = GossipKeysResponse{}
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4234,7 +4394,7 @@ func (x *GossipKeysResponse) String() string {
 func (*GossipKeysResponse) ProtoMessage() {}
 
 func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[77]
+	mi := &file_cluster_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4247,7 +4407,7 @@ func (x *GossipKeysResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GossipKeysResponse.ProtoReflect.Descriptor instead.
 func (*GossipKeysResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{77}
+	return file_cluster_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *GossipKeysResponse) GetJson() []byte {
@@ -4268,7 +4428,7 @@ type ChangeGossipKeyRequest struct {
 
 func (x *ChangeGossipKeyRequest) Reset() {
 	*x = ChangeGossipKeyRequest{}
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4280,7 +4440,7 @@ func (x *ChangeGossipKeyRequest) String() string {
 func (*ChangeGossipKeyRequest) ProtoMessage() {}
 
 func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[78]
+	mi := &file_cluster_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4293,7 +4453,7 @@ func (x *ChangeGossipKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeGossipKeyRequest.ProtoReflect.Descriptor instead.
 func (*ChangeGossipKeyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{78}
+	return file_cluster_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ChangeGossipKeyRequest) GetOpKey() string {
@@ -4326,7 +4486,7 @@ type VerifyRequest struct {
 
 func (x *VerifyRequest) Reset() {
 	*x = VerifyRequest{}
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4338,7 +4498,7 @@ func (x *VerifyRequest) String() string {
 func (*VerifyRequest) ProtoMessage() {}
 
 func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[79]
+	mi := &file_cluster_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4351,7 +4511,7 @@ func (x *VerifyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyRequest.ProtoReflect.Descriptor instead.
 func (*VerifyRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{79}
+	return file_cluster_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *VerifyRequest) GetLimit() uint32 {
@@ -4371,7 +4531,7 @@ type VerifyResponse struct {
 
 func (x *VerifyResponse) Reset() {
 	*x = VerifyResponse{}
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4383,7 +4543,7 @@ func (x *VerifyResponse) String() string {
 func (*VerifyResponse) ProtoMessage() {}
 
 func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[80]
+	mi := &file_cluster_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4396,7 +4556,7 @@ func (x *VerifyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyResponse.ProtoReflect.Descriptor instead.
 func (*VerifyResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{80}
+	return file_cluster_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *VerifyResponse) GetJson() []byte {
@@ -4424,7 +4584,7 @@ type SetHARequest struct {
 
 func (x *SetHARequest) Reset() {
 	*x = SetHARequest{}
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4436,7 +4596,7 @@ func (x *SetHARequest) String() string {
 func (*SetHARequest) ProtoMessage() {}
 
 func (x *SetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[81]
+	mi := &file_cluster_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4449,7 +4609,7 @@ func (x *SetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetHARequest.ProtoReflect.Descriptor instead.
 func (*SetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{81}
+	return file_cluster_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *SetHARequest) GetOpKey() string {
@@ -4481,7 +4641,7 @@ type GetHARequest struct {
 
 func (x *GetHARequest) Reset() {
 	*x = GetHARequest{}
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4653,7 @@ func (x *GetHARequest) String() string {
 func (*GetHARequest) ProtoMessage() {}
 
 func (x *GetHARequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[82]
+	mi := &file_cluster_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4666,7 @@ func (x *GetHARequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetHARequest.ProtoReflect.Descriptor instead.
 func (*GetHARequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{82}
+	return file_cluster_proto_rawDescGZIP(), []int{84}
 }
 
 type HAStatusResponse struct {
@@ -4518,7 +4678,7 @@ type HAStatusResponse struct {
 
 func (x *HAStatusResponse) Reset() {
 	*x = HAStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4530,7 +4690,7 @@ func (x *HAStatusResponse) String() string {
 func (*HAStatusResponse) ProtoMessage() {}
 
 func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[83]
+	mi := &file_cluster_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4543,7 +4703,7 @@ func (x *HAStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HAStatusResponse.ProtoReflect.Descriptor instead.
 func (*HAStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{83}
+	return file_cluster_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *HAStatusResponse) GetJson() []byte {
@@ -4565,7 +4725,7 @@ type LabelNodeRequest struct {
 
 func (x *LabelNodeRequest) Reset() {
 	*x = LabelNodeRequest{}
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4577,7 +4737,7 @@ func (x *LabelNodeRequest) String() string {
 func (*LabelNodeRequest) ProtoMessage() {}
 
 func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[84]
+	mi := &file_cluster_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4590,7 +4750,7 @@ func (x *LabelNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LabelNodeRequest.ProtoReflect.Descriptor instead.
 func (*LabelNodeRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{84}
+	return file_cluster_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *LabelNodeRequest) GetOpKey() string {
@@ -4630,7 +4790,7 @@ type ExplainPlacementRequest struct {
 
 func (x *ExplainPlacementRequest) Reset() {
 	*x = ExplainPlacementRequest{}
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4642,7 +4802,7 @@ func (x *ExplainPlacementRequest) String() string {
 func (*ExplainPlacementRequest) ProtoMessage() {}
 
 func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[85]
+	mi := &file_cluster_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4655,7 +4815,7 @@ func (x *ExplainPlacementRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementRequest.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{85}
+	return file_cluster_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ExplainPlacementRequest) GetName() string {
@@ -4674,7 +4834,7 @@ type ExplainPlacementResponse struct {
 
 func (x *ExplainPlacementResponse) Reset() {
 	*x = ExplainPlacementResponse{}
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4686,7 +4846,7 @@ func (x *ExplainPlacementResponse) String() string {
 func (*ExplainPlacementResponse) ProtoMessage() {}
 
 func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[86]
+	mi := &file_cluster_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4699,7 +4859,7 @@ func (x *ExplainPlacementResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExplainPlacementResponse.ProtoReflect.Descriptor instead.
 func (*ExplainPlacementResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{86}
+	return file_cluster_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *ExplainPlacementResponse) GetJson() []byte {
@@ -4721,7 +4881,7 @@ type RebalanceRequest struct {
 
 func (x *RebalanceRequest) Reset() {
 	*x = RebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4733,7 +4893,7 @@ func (x *RebalanceRequest) String() string {
 func (*RebalanceRequest) ProtoMessage() {}
 
 func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[87]
+	mi := &file_cluster_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4746,7 +4906,7 @@ func (x *RebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{87}
+	return file_cluster_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RebalanceRequest) GetOpKey() string {
@@ -4786,7 +4946,7 @@ type PlanResponse struct {
 
 func (x *PlanResponse) Reset() {
 	*x = PlanResponse{}
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4798,7 +4958,7 @@ func (x *PlanResponse) String() string {
 func (*PlanResponse) ProtoMessage() {}
 
 func (x *PlanResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[88]
+	mi := &file_cluster_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4811,7 +4971,7 @@ func (x *PlanResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanResponse.ProtoReflect.Descriptor instead.
 func (*PlanResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{88}
+	return file_cluster_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *PlanResponse) GetJson() []byte {
@@ -4832,7 +4992,7 @@ type SetRebalanceRequest struct {
 
 func (x *SetRebalanceRequest) Reset() {
 	*x = SetRebalanceRequest{}
-	mi := &file_cluster_proto_msgTypes[89]
+	mi := &file_cluster_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4844,7 +5004,7 @@ func (x *SetRebalanceRequest) String() string {
 func (*SetRebalanceRequest) ProtoMessage() {}
 
 func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[89]
+	mi := &file_cluster_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4857,7 +5017,7 @@ func (x *SetRebalanceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetRebalanceRequest.ProtoReflect.Descriptor instead.
 func (*SetRebalanceRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{89}
+	return file_cluster_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *SetRebalanceRequest) GetOpKey() string {
@@ -4890,7 +5050,7 @@ type RebalanceStatusRequest struct {
 
 func (x *RebalanceStatusRequest) Reset() {
 	*x = RebalanceStatusRequest{}
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4902,7 +5062,7 @@ func (x *RebalanceStatusRequest) String() string {
 func (*RebalanceStatusRequest) ProtoMessage() {}
 
 func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[90]
+	mi := &file_cluster_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4915,7 +5075,7 @@ func (x *RebalanceStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusRequest.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{90}
+	return file_cluster_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RebalanceStatusRequest) GetHistory() bool {
@@ -4934,7 +5094,7 @@ type RebalanceStatusResponse struct {
 
 func (x *RebalanceStatusResponse) Reset() {
 	*x = RebalanceStatusResponse{}
-	mi := &file_cluster_proto_msgTypes[91]
+	mi := &file_cluster_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4946,7 +5106,7 @@ func (x *RebalanceStatusResponse) String() string {
 func (*RebalanceStatusResponse) ProtoMessage() {}
 
 func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[91]
+	mi := &file_cluster_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4959,7 +5119,7 @@ func (x *RebalanceStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RebalanceStatusResponse.ProtoReflect.Descriptor instead.
 func (*RebalanceStatusResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{91}
+	return file_cluster_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *RebalanceStatusResponse) GetJson() []byte {
@@ -4980,7 +5140,7 @@ type ControlPlanRequest struct {
 
 func (x *ControlPlanRequest) Reset() {
 	*x = ControlPlanRequest{}
-	mi := &file_cluster_proto_msgTypes[92]
+	mi := &file_cluster_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4992,7 +5152,7 @@ func (x *ControlPlanRequest) String() string {
 func (*ControlPlanRequest) ProtoMessage() {}
 
 func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[92]
+	mi := &file_cluster_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5005,7 +5165,7 @@ func (x *ControlPlanRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ControlPlanRequest.ProtoReflect.Descriptor instead.
 func (*ControlPlanRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{92}
+	return file_cluster_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *ControlPlanRequest) GetOpKey() string {
@@ -5038,7 +5198,7 @@ type DumpRequest struct {
 
 func (x *DumpRequest) Reset() {
 	*x = DumpRequest{}
-	mi := &file_cluster_proto_msgTypes[93]
+	mi := &file_cluster_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5050,7 +5210,7 @@ func (x *DumpRequest) String() string {
 func (*DumpRequest) ProtoMessage() {}
 
 func (x *DumpRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[93]
+	mi := &file_cluster_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5063,7 +5223,7 @@ func (x *DumpRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpRequest.ProtoReflect.Descriptor instead.
 func (*DumpRequest) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{93}
+	return file_cluster_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *DumpRequest) GetRevision() uint32 {
@@ -5082,7 +5242,7 @@ type DumpResponse struct {
 
 func (x *DumpResponse) Reset() {
 	*x = DumpResponse{}
-	mi := &file_cluster_proto_msgTypes[94]
+	mi := &file_cluster_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5094,7 +5254,7 @@ func (x *DumpResponse) String() string {
 func (*DumpResponse) ProtoMessage() {}
 
 func (x *DumpResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[94]
+	mi := &file_cluster_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5107,7 +5267,7 @@ func (x *DumpResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DumpResponse.ProtoReflect.Descriptor instead.
 func (*DumpResponse) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{94}
+	return file_cluster_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *DumpResponse) GetData() []byte {
@@ -5128,7 +5288,7 @@ type ImportTemplateRequest_Header struct {
 
 func (x *ImportTemplateRequest_Header) Reset() {
 	*x = ImportTemplateRequest_Header{}
-	mi := &file_cluster_proto_msgTypes[96]
+	mi := &file_cluster_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5140,7 +5300,7 @@ func (x *ImportTemplateRequest_Header) String() string {
 func (*ImportTemplateRequest_Header) ProtoMessage() {}
 
 func (x *ImportTemplateRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[96]
+	mi := &file_cluster_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5191,7 +5351,7 @@ type ExecRequest_Start struct {
 
 func (x *ExecRequest_Start) Reset() {
 	*x = ExecRequest_Start{}
-	mi := &file_cluster_proto_msgTypes[97]
+	mi := &file_cluster_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5203,7 +5363,7 @@ func (x *ExecRequest_Start) String() string {
 func (*ExecRequest_Start) ProtoMessage() {}
 
 func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[97]
+	mi := &file_cluster_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5216,7 +5376,7 @@ func (x *ExecRequest_Start) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Start.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Start) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38, 0}
+	return file_cluster_proto_rawDescGZIP(), []int{40, 0}
 }
 
 func (x *ExecRequest_Start) GetName() string {
@@ -5271,7 +5431,7 @@ type ExecRequest_Resize struct {
 
 func (x *ExecRequest_Resize) Reset() {
 	*x = ExecRequest_Resize{}
-	mi := &file_cluster_proto_msgTypes[98]
+	mi := &file_cluster_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5283,7 +5443,7 @@ func (x *ExecRequest_Resize) String() string {
 func (*ExecRequest_Resize) ProtoMessage() {}
 
 func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
-	mi := &file_cluster_proto_msgTypes[98]
+	mi := &file_cluster_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5296,7 +5456,7 @@ func (x *ExecRequest_Resize) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExecRequest_Resize.ProtoReflect.Descriptor instead.
 func (*ExecRequest_Resize) Descriptor() ([]byte, []int) {
-	return file_cluster_proto_rawDescGZIP(), []int{38, 1}
+	return file_cluster_proto_rawDescGZIP(), []int{40, 1}
 }
 
 func (x *ExecRequest_Resize) GetRows() uint32 {
@@ -5460,7 +5620,18 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05force\x18\x03 \x01(\bR\x05force\x12\x1d\n" +
 	"\n" +
 	"timeout_ns\x18\x04 \x01(\x03R\ttimeoutNs\x12\x17\n" +
-	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"\x96\x03\n" +
+	"\adry_run\x18\x05 \x01(\bR\x06dryRun\"X\n" +
+	"\x13DeleteVolumeRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\"\x8e\x01\n" +
+	"\x11MoveVolumeRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +
+	"\x06volume\x18\x03 \x01(\tR\x06volume\x12\x0e\n" +
+	"\x02to\x18\x04 \x01(\tR\x02to\x12\x0e\n" +
+	"\x02mp\x18\x05 \x01(\tR\x02mp\x12\x16\n" +
+	"\x06rename\x18\x06 \x01(\tR\x06rename\"\x96\x03\n" +
 	"\vExecRequest\x120\n" +
 	"\x05start\x18\x01 \x01(\v2\x18.vz.v1.ExecRequest.StartH\x00R\x05start\x12\x16\n" +
 	"\x05stdin\x18\x02 \x01(\fH\x00R\x05stdin\x123\n" +
@@ -5492,7 +5663,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\",\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\x91\x02\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xc1\x02\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5504,7 +5675,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\bthrottle\x18\b \x01(\bR\bthrottle\x12%\n" +
 	"\x0eclose_sessions\x18\t \x01(\bR\rcloseSessions\x12\x12\n" +
 	"\x04with\x18\n" +
-	" \x03(\tR\x04with\"T\n" +
+	" \x03(\tR\x04with\x12\x18\n" +
+	"\astorage\x18\v \x01(\tR\astorage\x12\x14\n" +
+	"\x05audit\x18\f \x01(\bR\x05audit\"T\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
 	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"\x81\x01\n" +
@@ -5640,7 +5813,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xf5D\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xa7H\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5658,7 +5831,8 @@ const file_cluster_proto_rawDesc = "" +
 	"AddForward\x12\x18.vz.v1.AddForwardRequest\x1a\x16.vz.v1.ForwardResponse\"9\xea\xe0\x185\b\x030\x02:\anetworkB\bprotocolB\x04portB\tcontainerB\vtarget_port\x12Q\n" +
 	"\fListForwards\x12\x1a.vz.v1.ListForwardsRequest\x1a\x1b.vz.v1.ListForwardsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12m\n" +
 	"\rRemoveForward\x12\x1b.vz.v1.RemoveForwardRequest\x1a\x1c.vz.v1.RemoveForwardResponse\"!\xea\xe0\x18\x1d\b\x030\x02:\anetworkB\bprotocolB\x04port\x12\x96\x01\n" +
-	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"V\xea\xe0\x18R\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\roptions.relaxB\x0eoptions.reason\x12u\n" +
+	"\bEvacuate\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"V\xea\xe0\x18R\b\x020\x02:\x05nodesB\x04planB\x05applyB\adry_runB\x10options.fallbackB\roptions.relaxB\x0eoptions.reason\x12y\n" +
+	"\x12RehearseEvacuation\x12\x16.vz.v1.EvacuateRequest\x1a\x1a.vz.v1.MaintenanceResponse\"/\xea\xe0\x18+\b\x020\x02:\x05nodesB\x05applyB\adry_runB\x0eoptions.reason\x12u\n" +
 	"\vRestoreNode\x12\x19.vz.v1.RestoreNodeRequest\x1a\x1a.vz.v1.MaintenanceResponse\"/\xea\xe0\x18+\b\x020\x02:\x04nodeB\x04modeB\adry_runB\x10options.fallback\x12T\n" +
 	"\x0eGetMaintenance\x12\x1c.vz.v1.GetMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12n\n" +
 	"\x12ControlMaintenance\x12 .vz.v1.ControlMaintenanceRequest\x1a\x1a.vz.v1.MaintenanceResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nodeB\x02idB\x06action\x12\x8e\x01\n" +
@@ -5683,7 +5857,10 @@ const file_cluster_proto_rawDesc = "" +
 	"\b\x020\x02:\x04name\x12v\n" +
 	"\x17CreateContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\" \xea\xe0\x18\x1c\b\x020\x02:\x04nameB\bsnapshotB\x06memory\x12z\n" +
 	"\x18RestoreContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"#\xea\xe0\x18\x1f\b\x020\x02:\x04nameB\bsnapshotB\tno_memory\x12n\n" +
-	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"\x18\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\x12d\n" +
+	"\x17DeleteContainerSnapshot\x12\x1f.vz.v1.ContainerSnapshotRequest\x1a\x18.vz.v1.ContainerResponse\"\x18\xea\xe0\x18\x14\b\x020\x02:\x04nameB\bsnapshot\x12\\\n" +
+	"\fDeleteVolume\x12\x1a.vz.v1.DeleteVolumeRequest\x1a\x18.vz.v1.ContainerResponse\"\x16\xea\xe0\x18\x12\b\x020\x02:\x04nameB\x06volume\x12\\\n" +
+	"\n" +
+	"MoveVolume\x12\x18.vz.v1.MoveVolumeRequest\x1a\x18.vz.v1.ContainerResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nameB\x06volumeB\x02to\x12d\n" +
 	"\x12BackupToRepository\x12\x18.vz.v1.RepositoryRequest\x1a\x18.vz.v1.ContainerResponse\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nameB\n" +
 	"repository\x12m\n" +
 	"\x11SetBackupSchedule\x12\x18.vz.v1.RepositoryRequest\x1a\x18.vz.v1.ContainerResponse\"$\xea\xe0\x18 \b\x020\x02:\x04nameB\n" +
@@ -5698,8 +5875,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05Clone\x12\x13.vz.v1.CloneRequest\x1a\x11.vz.v1.TaskStatus\"\x1a\xea\xe0\x18\x16\b\x020\x02:\x04nameB\x06clonesB\x02on0\x01\x12K\n" +
 	"\n" +
 	"ConsoleLog\x12\x18.vz.v1.ConsoleLogRequest\x1a\x19.vz.v1.ConsoleLogResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12W\n" +
-	"\x0eCheckContainer\x12\x1c.vz.v1.CheckContainerRequest\x1a\x1d.vz.v1.CheckContainerResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12]\n" +
-	"\aMigrate\x12\x15.vz.v1.MigrateRequest\x1a\x18.vz.v1.MigrationResponse\"!\xea\xe0\x18\x1d\b\x020\x02:\x04nameB\x02toB\x04modeB\adry_run\x12W\n" +
+	"\x0eCheckContainer\x12\x1c.vz.v1.CheckContainerRequest\x1a\x1d.vz.v1.CheckContainerResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12f\n" +
+	"\aMigrate\x12\x15.vz.v1.MigrateRequest\x1a\x18.vz.v1.MigrationResponse\"*\xea\xe0\x18&\b\x020\x02:\x04nameB\x02toB\x04modeB\adry_runB\astorage\x12p\n" +
+	"\x11RehearseMigration\x12\x15.vz.v1.MigrateRequest\x1a\x18.vz.v1.MigrationResponse\"*\xea\xe0\x18&\b\x020\x02:\x04nameB\x02toB\x04modeB\adry_runB\astorage\x12W\n" +
 	"\x0eListMigrations\x12\x1c.vz.v1.ListMigrationsRequest\x1a\x1d.vz.v1.ListMigrationsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12T\n" +
 	"\x0eWatchMigration\x12\x1c.vz.v1.WatchMigrationRequest\x1a\x18.vz.v1.MigrationResponse\"\b\xea\xe0\x18\x04\b\x010\x010\x01\x12E\n" +
 	"\bListJobs\x12\x16.vz.v1.ListJobsRequest\x1a\x17.vz.v1.ListJobsResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12F\n" +
@@ -5778,7 +5956,7 @@ func file_cluster_proto_rawDescGZIP() []byte {
 	return file_cluster_proto_rawDescData
 }
 
-var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
+var file_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 102)
 var file_cluster_proto_goTypes = []any{
 	(*Page)(nil),                         // 0: vz.v1.Page
 	(*ListJobsRequest)(nil),              // 1: vz.v1.ListJobsRequest
@@ -5818,336 +5996,346 @@ var file_cluster_proto_goTypes = []any{
 	(*SetContainerRequest)(nil),          // 35: vz.v1.SetContainerRequest
 	(*ListEdit)(nil),                     // 36: vz.v1.ListEdit
 	(*ContainerOpRequest)(nil),           // 37: vz.v1.ContainerOpRequest
-	(*ExecRequest)(nil),                  // 38: vz.v1.ExecRequest
-	(*ExecResponse)(nil),                 // 39: vz.v1.ExecResponse
-	(*ConsoleLogRequest)(nil),            // 40: vz.v1.ConsoleLogRequest
-	(*ConsoleLogResponse)(nil),           // 41: vz.v1.ConsoleLogResponse
-	(*CheckContainerRequest)(nil),        // 42: vz.v1.CheckContainerRequest
-	(*CheckContainerResponse)(nil),       // 43: vz.v1.CheckContainerResponse
-	(*MigrateRequest)(nil),               // 44: vz.v1.MigrateRequest
-	(*MigrationResponse)(nil),            // 45: vz.v1.MigrationResponse
-	(*ListMigrationsRequest)(nil),        // 46: vz.v1.ListMigrationsRequest
-	(*ListMigrationsResponse)(nil),       // 47: vz.v1.ListMigrationsResponse
-	(*WatchMigrationRequest)(nil),        // 48: vz.v1.WatchMigrationRequest
-	(*GetOperationRequest)(nil),          // 49: vz.v1.GetOperationRequest
-	(*GetOperationResponse)(nil),         // 50: vz.v1.GetOperationResponse
-	(*AddMasterRequest)(nil),             // 51: vz.v1.AddMasterRequest
-	(*AddMasterResponse)(nil),            // 52: vz.v1.AddMasterResponse
-	(*ListMastersRequest)(nil),           // 53: vz.v1.ListMastersRequest
-	(*ListMastersResponse)(nil),          // 54: vz.v1.ListMastersResponse
-	(*RemoveMasterRequest)(nil),          // 55: vz.v1.RemoveMasterRequest
-	(*StepDownRequest)(nil),              // 56: vz.v1.StepDownRequest
-	(*StepDownResponse)(nil),             // 57: vz.v1.StepDownResponse
-	(*MasterStateRequest)(nil),           // 58: vz.v1.MasterStateRequest
-	(*MasterStateResponse)(nil),          // 59: vz.v1.MasterStateResponse
-	(*AdmitMasterRequest)(nil),           // 60: vz.v1.AdmitMasterRequest
-	(*AdmitMasterResponse)(nil),          // 61: vz.v1.AdmitMasterResponse
-	(*SaveSnapshotRequest)(nil),          // 62: vz.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),         // 63: vz.v1.SaveSnapshotResponse
-	(*CreateTokenRequest)(nil),           // 64: vz.v1.CreateTokenRequest
-	(*CreateTokenResponse)(nil),          // 65: vz.v1.CreateTokenResponse
-	(*ListTokensRequest)(nil),            // 66: vz.v1.ListTokensRequest
-	(*ListTokensResponse)(nil),           // 67: vz.v1.ListTokensResponse
-	(*DeleteTokenRequest)(nil),           // 68: vz.v1.DeleteTokenRequest
-	(*DeleteTokenResponse)(nil),          // 69: vz.v1.DeleteTokenResponse
-	(*RemoveNodeRequest)(nil),            // 70: vz.v1.RemoveNodeRequest
-	(*RemoveNodeResponse)(nil),           // 71: vz.v1.RemoveNodeResponse
-	(*ListAuthoritiesRequest)(nil),       // 72: vz.v1.ListAuthoritiesRequest
-	(*ListAuthoritiesResponse)(nil),      // 73: vz.v1.ListAuthoritiesResponse
-	(*RotateAuthorityRequest)(nil),       // 74: vz.v1.RotateAuthorityRequest
-	(*DropAuthorityRequest)(nil),         // 75: vz.v1.DropAuthorityRequest
-	(*GossipKeysRequest)(nil),            // 76: vz.v1.GossipKeysRequest
-	(*GossipKeysResponse)(nil),           // 77: vz.v1.GossipKeysResponse
-	(*ChangeGossipKeyRequest)(nil),       // 78: vz.v1.ChangeGossipKeyRequest
-	(*VerifyRequest)(nil),                // 79: vz.v1.VerifyRequest
-	(*VerifyResponse)(nil),               // 80: vz.v1.VerifyResponse
-	(*SetHARequest)(nil),                 // 81: vz.v1.SetHARequest
-	(*GetHARequest)(nil),                 // 82: vz.v1.GetHARequest
-	(*HAStatusResponse)(nil),             // 83: vz.v1.HAStatusResponse
-	(*LabelNodeRequest)(nil),             // 84: vz.v1.LabelNodeRequest
-	(*ExplainPlacementRequest)(nil),      // 85: vz.v1.ExplainPlacementRequest
-	(*ExplainPlacementResponse)(nil),     // 86: vz.v1.ExplainPlacementResponse
-	(*RebalanceRequest)(nil),             // 87: vz.v1.RebalanceRequest
-	(*PlanResponse)(nil),                 // 88: vz.v1.PlanResponse
-	(*SetRebalanceRequest)(nil),          // 89: vz.v1.SetRebalanceRequest
-	(*RebalanceStatusRequest)(nil),       // 90: vz.v1.RebalanceStatusRequest
-	(*RebalanceStatusResponse)(nil),      // 91: vz.v1.RebalanceStatusResponse
-	(*ControlPlanRequest)(nil),           // 92: vz.v1.ControlPlanRequest
-	(*DumpRequest)(nil),                  // 93: vz.v1.DumpRequest
-	(*DumpResponse)(nil),                 // 94: vz.v1.DumpResponse
-	nil,                                  // 95: vz.v1.CreateBatchResponse.NodesEntry
-	(*ImportTemplateRequest_Header)(nil), // 96: vz.v1.ImportTemplateRequest.Header
-	(*ExecRequest_Start)(nil),            // 97: vz.v1.ExecRequest.Start
-	(*ExecRequest_Resize)(nil),           // 98: vz.v1.ExecRequest.Resize
-	nil,                                  // 99: vz.v1.LabelNodeRequest.SetEntry
-	(*Progress)(nil),                     // 100: vz.v1.Progress
-	(*CreateNetworkRequest)(nil),         // 101: vz.v1.CreateNetworkRequest
-	(*ListNetworksRequest)(nil),          // 102: vz.v1.ListNetworksRequest
-	(*SetNetworkRequest)(nil),            // 103: vz.v1.SetNetworkRequest
-	(*RemoveNetworkRequest)(nil),         // 104: vz.v1.RemoveNetworkRequest
-	(*AddForwardRequest)(nil),            // 105: vz.v1.AddForwardRequest
-	(*ListForwardsRequest)(nil),          // 106: vz.v1.ListForwardsRequest
-	(*RemoveForwardRequest)(nil),         // 107: vz.v1.RemoveForwardRequest
-	(*EvacuateRequest)(nil),              // 108: vz.v1.EvacuateRequest
-	(*RestoreNodeRequest)(nil),           // 109: vz.v1.RestoreNodeRequest
-	(*GetMaintenanceRequest)(nil),        // 110: vz.v1.GetMaintenanceRequest
-	(*ControlMaintenanceRequest)(nil),    // 111: vz.v1.ControlMaintenanceRequest
-	(*StartRollingRequest)(nil),          // 112: vz.v1.StartRollingRequest
-	(*GetRollingRequest)(nil),            // 113: vz.v1.GetRollingRequest
-	(*ControlRollingRequest)(nil),        // 114: vz.v1.ControlRollingRequest
-	(*TaskRequest)(nil),                  // 115: vz.v1.TaskRequest
-	(*ContainerSnapshotRequest)(nil),     // 116: vz.v1.ContainerSnapshotRequest
-	(*RepositoryRequest)(nil),            // 117: vz.v1.RepositoryRequest
-	(*WatchTaskRequest)(nil),             // 118: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 119: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 120: vz.v1.CloneRequest
-	(*AddUserRequest)(nil),               // 121: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 122: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 123: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 124: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 125: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 126: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 127: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 128: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 129: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 130: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 131: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 132: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 133: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 134: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 135: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 136: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 137: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 138: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 139: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 140: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 141: vz.v1.RollingResponse
-	(*TaskStatus)(nil),                   // 142: vz.v1.TaskStatus
-	(*UserResponse)(nil),                 // 143: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 144: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 145: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 146: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 147: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 148: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 149: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 150: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 151: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 152: vz.v1.GetUsageHistoryResponse
+	(*DeleteVolumeRequest)(nil),          // 38: vz.v1.DeleteVolumeRequest
+	(*MoveVolumeRequest)(nil),            // 39: vz.v1.MoveVolumeRequest
+	(*ExecRequest)(nil),                  // 40: vz.v1.ExecRequest
+	(*ExecResponse)(nil),                 // 41: vz.v1.ExecResponse
+	(*ConsoleLogRequest)(nil),            // 42: vz.v1.ConsoleLogRequest
+	(*ConsoleLogResponse)(nil),           // 43: vz.v1.ConsoleLogResponse
+	(*CheckContainerRequest)(nil),        // 44: vz.v1.CheckContainerRequest
+	(*CheckContainerResponse)(nil),       // 45: vz.v1.CheckContainerResponse
+	(*MigrateRequest)(nil),               // 46: vz.v1.MigrateRequest
+	(*MigrationResponse)(nil),            // 47: vz.v1.MigrationResponse
+	(*ListMigrationsRequest)(nil),        // 48: vz.v1.ListMigrationsRequest
+	(*ListMigrationsResponse)(nil),       // 49: vz.v1.ListMigrationsResponse
+	(*WatchMigrationRequest)(nil),        // 50: vz.v1.WatchMigrationRequest
+	(*GetOperationRequest)(nil),          // 51: vz.v1.GetOperationRequest
+	(*GetOperationResponse)(nil),         // 52: vz.v1.GetOperationResponse
+	(*AddMasterRequest)(nil),             // 53: vz.v1.AddMasterRequest
+	(*AddMasterResponse)(nil),            // 54: vz.v1.AddMasterResponse
+	(*ListMastersRequest)(nil),           // 55: vz.v1.ListMastersRequest
+	(*ListMastersResponse)(nil),          // 56: vz.v1.ListMastersResponse
+	(*RemoveMasterRequest)(nil),          // 57: vz.v1.RemoveMasterRequest
+	(*StepDownRequest)(nil),              // 58: vz.v1.StepDownRequest
+	(*StepDownResponse)(nil),             // 59: vz.v1.StepDownResponse
+	(*MasterStateRequest)(nil),           // 60: vz.v1.MasterStateRequest
+	(*MasterStateResponse)(nil),          // 61: vz.v1.MasterStateResponse
+	(*AdmitMasterRequest)(nil),           // 62: vz.v1.AdmitMasterRequest
+	(*AdmitMasterResponse)(nil),          // 63: vz.v1.AdmitMasterResponse
+	(*SaveSnapshotRequest)(nil),          // 64: vz.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),         // 65: vz.v1.SaveSnapshotResponse
+	(*CreateTokenRequest)(nil),           // 66: vz.v1.CreateTokenRequest
+	(*CreateTokenResponse)(nil),          // 67: vz.v1.CreateTokenResponse
+	(*ListTokensRequest)(nil),            // 68: vz.v1.ListTokensRequest
+	(*ListTokensResponse)(nil),           // 69: vz.v1.ListTokensResponse
+	(*DeleteTokenRequest)(nil),           // 70: vz.v1.DeleteTokenRequest
+	(*DeleteTokenResponse)(nil),          // 71: vz.v1.DeleteTokenResponse
+	(*RemoveNodeRequest)(nil),            // 72: vz.v1.RemoveNodeRequest
+	(*RemoveNodeResponse)(nil),           // 73: vz.v1.RemoveNodeResponse
+	(*ListAuthoritiesRequest)(nil),       // 74: vz.v1.ListAuthoritiesRequest
+	(*ListAuthoritiesResponse)(nil),      // 75: vz.v1.ListAuthoritiesResponse
+	(*RotateAuthorityRequest)(nil),       // 76: vz.v1.RotateAuthorityRequest
+	(*DropAuthorityRequest)(nil),         // 77: vz.v1.DropAuthorityRequest
+	(*GossipKeysRequest)(nil),            // 78: vz.v1.GossipKeysRequest
+	(*GossipKeysResponse)(nil),           // 79: vz.v1.GossipKeysResponse
+	(*ChangeGossipKeyRequest)(nil),       // 80: vz.v1.ChangeGossipKeyRequest
+	(*VerifyRequest)(nil),                // 81: vz.v1.VerifyRequest
+	(*VerifyResponse)(nil),               // 82: vz.v1.VerifyResponse
+	(*SetHARequest)(nil),                 // 83: vz.v1.SetHARequest
+	(*GetHARequest)(nil),                 // 84: vz.v1.GetHARequest
+	(*HAStatusResponse)(nil),             // 85: vz.v1.HAStatusResponse
+	(*LabelNodeRequest)(nil),             // 86: vz.v1.LabelNodeRequest
+	(*ExplainPlacementRequest)(nil),      // 87: vz.v1.ExplainPlacementRequest
+	(*ExplainPlacementResponse)(nil),     // 88: vz.v1.ExplainPlacementResponse
+	(*RebalanceRequest)(nil),             // 89: vz.v1.RebalanceRequest
+	(*PlanResponse)(nil),                 // 90: vz.v1.PlanResponse
+	(*SetRebalanceRequest)(nil),          // 91: vz.v1.SetRebalanceRequest
+	(*RebalanceStatusRequest)(nil),       // 92: vz.v1.RebalanceStatusRequest
+	(*RebalanceStatusResponse)(nil),      // 93: vz.v1.RebalanceStatusResponse
+	(*ControlPlanRequest)(nil),           // 94: vz.v1.ControlPlanRequest
+	(*DumpRequest)(nil),                  // 95: vz.v1.DumpRequest
+	(*DumpResponse)(nil),                 // 96: vz.v1.DumpResponse
+	nil,                                  // 97: vz.v1.CreateBatchResponse.NodesEntry
+	(*ImportTemplateRequest_Header)(nil), // 98: vz.v1.ImportTemplateRequest.Header
+	(*ExecRequest_Start)(nil),            // 99: vz.v1.ExecRequest.Start
+	(*ExecRequest_Resize)(nil),           // 100: vz.v1.ExecRequest.Resize
+	nil,                                  // 101: vz.v1.LabelNodeRequest.SetEntry
+	(*Progress)(nil),                     // 102: vz.v1.Progress
+	(*CreateNetworkRequest)(nil),         // 103: vz.v1.CreateNetworkRequest
+	(*ListNetworksRequest)(nil),          // 104: vz.v1.ListNetworksRequest
+	(*SetNetworkRequest)(nil),            // 105: vz.v1.SetNetworkRequest
+	(*RemoveNetworkRequest)(nil),         // 106: vz.v1.RemoveNetworkRequest
+	(*AddForwardRequest)(nil),            // 107: vz.v1.AddForwardRequest
+	(*ListForwardsRequest)(nil),          // 108: vz.v1.ListForwardsRequest
+	(*RemoveForwardRequest)(nil),         // 109: vz.v1.RemoveForwardRequest
+	(*EvacuateRequest)(nil),              // 110: vz.v1.EvacuateRequest
+	(*RestoreNodeRequest)(nil),           // 111: vz.v1.RestoreNodeRequest
+	(*GetMaintenanceRequest)(nil),        // 112: vz.v1.GetMaintenanceRequest
+	(*ControlMaintenanceRequest)(nil),    // 113: vz.v1.ControlMaintenanceRequest
+	(*StartRollingRequest)(nil),          // 114: vz.v1.StartRollingRequest
+	(*GetRollingRequest)(nil),            // 115: vz.v1.GetRollingRequest
+	(*ControlRollingRequest)(nil),        // 116: vz.v1.ControlRollingRequest
+	(*TaskRequest)(nil),                  // 117: vz.v1.TaskRequest
+	(*ContainerSnapshotRequest)(nil),     // 118: vz.v1.ContainerSnapshotRequest
+	(*RepositoryRequest)(nil),            // 119: vz.v1.RepositoryRequest
+	(*WatchTaskRequest)(nil),             // 120: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 121: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 122: vz.v1.CloneRequest
+	(*AddUserRequest)(nil),               // 123: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 124: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 125: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 126: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 127: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 128: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 129: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 130: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 131: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 132: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 133: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 134: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 135: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 136: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 137: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 138: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 139: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 140: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 141: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 142: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 143: vz.v1.RollingResponse
+	(*TaskStatus)(nil),                   // 144: vz.v1.TaskStatus
+	(*UserResponse)(nil),                 // 145: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 146: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 147: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 148: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 149: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 150: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 151: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 152: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 153: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 154: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
 	3,   // 1: vz.v1.ListJobsResponse.jobs:type_name -> vz.v1.JobResponse
-	95,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
+	97,  // 2: vz.v1.CreateBatchResponse.nodes:type_name -> vz.v1.CreateBatchResponse.NodesEntry
 	0,   // 3: vz.v1.ListNodesRequest.page:type_name -> vz.v1.Page
 	22,  // 4: vz.v1.ListNodesResponse.nodes:type_name -> vz.v1.NodeResponse
 	26,  // 5: vz.v1.ListTemplatesResponse.templates:type_name -> vz.v1.TemplateResponse
-	96,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
+	98,  // 6: vz.v1.ImportTemplateRequest.header:type_name -> vz.v1.ImportTemplateRequest.Header
 	0,   // 7: vz.v1.ListContainersRequest.page:type_name -> vz.v1.Page
 	31,  // 8: vz.v1.ListContainersResponse.containers:type_name -> vz.v1.ContainerResponse
 	36,  // 9: vz.v1.SetContainerRequest.edits:type_name -> vz.v1.ListEdit
-	97,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
-	98,  // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
-	100, // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
+	99,  // 10: vz.v1.ExecRequest.start:type_name -> vz.v1.ExecRequest.Start
+	100, // 11: vz.v1.ExecRequest.resize:type_name -> vz.v1.ExecRequest.Resize
+	102, // 12: vz.v1.MigrationResponse.progress:type_name -> vz.v1.Progress
 	0,   // 13: vz.v1.ListMigrationsRequest.page:type_name -> vz.v1.Page
-	45,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
-	99,  // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
-	98,  // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
+	47,  // 14: vz.v1.ListMigrationsResponse.migrations:type_name -> vz.v1.MigrationResponse
+	101, // 15: vz.v1.LabelNodeRequest.set:type_name -> vz.v1.LabelNodeRequest.SetEntry
+	100, // 16: vz.v1.ExecRequest.Start.size:type_name -> vz.v1.ExecRequest.Resize
 	18,  // 17: vz.v1.Cluster.Status:input_type -> vz.v1.StatusRequest
 	20,  // 18: vz.v1.Cluster.ListNodes:input_type -> vz.v1.ListNodesRequest
 	23,  // 19: vz.v1.Cluster.CordonNode:input_type -> vz.v1.CordonNodeRequest
-	101, // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
-	102, // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
-	103, // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
-	104, // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
-	105, // 24: vz.v1.Cluster.AddForward:input_type -> vz.v1.AddForwardRequest
-	106, // 25: vz.v1.Cluster.ListForwards:input_type -> vz.v1.ListForwardsRequest
-	107, // 26: vz.v1.Cluster.RemoveForward:input_type -> vz.v1.RemoveForwardRequest
-	108, // 27: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
-	109, // 28: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
-	110, // 29: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
-	111, // 30: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
-	112, // 31: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
-	113, // 32: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
-	114, // 33: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
-	24,  // 34: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
-	29,  // 35: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
-	27,  // 36: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
-	30,  // 37: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
-	32,  // 38: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
-	34,  // 39: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
-	35,  // 40: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
-	37,  // 41: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
-	37,  // 42: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
-	37,  // 43: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
-	38,  // 44: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
-	115, // 45: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
-	116, // 46: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	116, // 47: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	116, // 48: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
-	117, // 49: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
-	117, // 50: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
-	115, // 51: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	118, // 52: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	115, // 53: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	119, // 54: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	120, // 55: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	40,  // 56: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	42,  // 57: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	44,  // 58: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	46,  // 59: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	48,  // 60: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 61: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 62: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 63: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 64: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 65: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 66: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	11,  // 67: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	13,  // 68: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
-	14,  // 69: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
-	16,  // 70: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	49,  // 71: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	51,  // 72: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	53,  // 73: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	55,  // 74: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	56,  // 75: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	58,  // 76: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	60,  // 77: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	81,  // 78: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	82,  // 79: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	62,  // 80: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	121, // 81: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	122, // 82: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	123, // 83: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	124, // 84: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	125, // 85: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	126, // 86: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	127, // 87: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	128, // 88: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	129, // 89: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	130, // 90: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	131, // 91: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	131, // 92: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	64,  // 93: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	66,  // 94: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	68,  // 95: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	70,  // 96: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	72,  // 97: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	74,  // 98: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	75,  // 99: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	76,  // 100: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	78,  // 101: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	132, // 102: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	133, // 103: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	79,  // 104: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	84,  // 105: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	30,  // 106: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	85,  // 107: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	87,  // 108: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	87,  // 109: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	89,  // 110: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	90,  // 111: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	92,  // 112: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	93,  // 113: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	19,  // 114: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	21,  // 115: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	22,  // 116: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	134, // 117: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	135, // 118: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	134, // 119: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	136, // 120: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	137, // 121: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	138, // 122: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	139, // 123: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	140, // 124: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	140, // 125: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	140, // 126: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	140, // 127: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	141, // 128: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	141, // 129: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	141, // 130: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	25,  // 131: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	26,  // 132: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	28,  // 133: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	31,  // 134: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 135: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	31,  // 136: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 137: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 138: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 139: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 140: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	39,  // 141: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	31,  // 142: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 143: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 144: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 145: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 146: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	31,  // 147: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	31,  // 148: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	142, // 149: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	142, // 150: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	31,  // 151: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	142, // 152: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	41,  // 153: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	43,  // 154: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	45,  // 155: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	47,  // 156: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	45,  // 157: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 158: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 159: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 160: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 161: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 162: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 163: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 164: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 165: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	15,  // 166: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	17,  // 167: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	50,  // 168: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	52,  // 169: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	54,  // 170: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	54,  // 171: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	57,  // 172: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	59,  // 173: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	61,  // 174: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	83,  // 175: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	83,  // 176: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	63,  // 177: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	143, // 178: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	143, // 179: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	143, // 180: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	144, // 181: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	145, // 182: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	146, // 183: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	147, // 184: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	148, // 185: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	146, // 186: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	149, // 187: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	150, // 188: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	150, // 189: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	65,  // 190: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	67,  // 191: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	69,  // 192: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	71,  // 193: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	73,  // 194: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	73,  // 195: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	73,  // 196: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	77,  // 197: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	77,  // 198: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	151, // 199: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	152, // 200: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	80,  // 201: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	22,  // 202: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	33,  // 203: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	86,  // 204: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	88,  // 205: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	88,  // 206: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	91,  // 207: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	91,  // 208: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	88,  // 209: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	94,  // 210: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	114, // [114:211] is the sub-list for method output_type
-	17,  // [17:114] is the sub-list for method input_type
+	103, // 20: vz.v1.Cluster.CreateNetwork:input_type -> vz.v1.CreateNetworkRequest
+	104, // 21: vz.v1.Cluster.ListNetworks:input_type -> vz.v1.ListNetworksRequest
+	105, // 22: vz.v1.Cluster.SetNetwork:input_type -> vz.v1.SetNetworkRequest
+	106, // 23: vz.v1.Cluster.RemoveNetwork:input_type -> vz.v1.RemoveNetworkRequest
+	107, // 24: vz.v1.Cluster.AddForward:input_type -> vz.v1.AddForwardRequest
+	108, // 25: vz.v1.Cluster.ListForwards:input_type -> vz.v1.ListForwardsRequest
+	109, // 26: vz.v1.Cluster.RemoveForward:input_type -> vz.v1.RemoveForwardRequest
+	110, // 27: vz.v1.Cluster.Evacuate:input_type -> vz.v1.EvacuateRequest
+	110, // 28: vz.v1.Cluster.RehearseEvacuation:input_type -> vz.v1.EvacuateRequest
+	111, // 29: vz.v1.Cluster.RestoreNode:input_type -> vz.v1.RestoreNodeRequest
+	112, // 30: vz.v1.Cluster.GetMaintenance:input_type -> vz.v1.GetMaintenanceRequest
+	113, // 31: vz.v1.Cluster.ControlMaintenance:input_type -> vz.v1.ControlMaintenanceRequest
+	114, // 32: vz.v1.Cluster.StartRolling:input_type -> vz.v1.StartRollingRequest
+	115, // 33: vz.v1.Cluster.GetRolling:input_type -> vz.v1.GetRollingRequest
+	116, // 34: vz.v1.Cluster.ControlRolling:input_type -> vz.v1.ControlRollingRequest
+	24,  // 35: vz.v1.Cluster.ListTemplates:input_type -> vz.v1.ListTemplatesRequest
+	29,  // 36: vz.v1.Cluster.ImportTemplate:input_type -> vz.v1.ImportTemplateRequest
+	27,  // 37: vz.v1.Cluster.RemoveTemplate:input_type -> vz.v1.RemoveTemplateRequest
+	30,  // 38: vz.v1.Cluster.CreateContainer:input_type -> vz.v1.CreateContainerRequest
+	32,  // 39: vz.v1.Cluster.ListContainers:input_type -> vz.v1.ListContainersRequest
+	34,  // 40: vz.v1.Cluster.WatchContainer:input_type -> vz.v1.WatchContainerRequest
+	35,  // 41: vz.v1.Cluster.SetContainer:input_type -> vz.v1.SetContainerRequest
+	37,  // 42: vz.v1.Cluster.StartContainer:input_type -> vz.v1.ContainerOpRequest
+	37,  // 43: vz.v1.Cluster.StopContainer:input_type -> vz.v1.ContainerOpRequest
+	37,  // 44: vz.v1.Cluster.DestroyContainer:input_type -> vz.v1.ContainerOpRequest
+	40,  // 45: vz.v1.Cluster.Exec:input_type -> vz.v1.ExecRequest
+	117, // 46: vz.v1.Cluster.SuspendContainer:input_type -> vz.v1.TaskRequest
+	118, // 47: vz.v1.Cluster.CreateContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	118, // 48: vz.v1.Cluster.RestoreContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	118, // 49: vz.v1.Cluster.DeleteContainerSnapshot:input_type -> vz.v1.ContainerSnapshotRequest
+	38,  // 50: vz.v1.Cluster.DeleteVolume:input_type -> vz.v1.DeleteVolumeRequest
+	39,  // 51: vz.v1.Cluster.MoveVolume:input_type -> vz.v1.MoveVolumeRequest
+	119, // 52: vz.v1.Cluster.BackupToRepository:input_type -> vz.v1.RepositoryRequest
+	119, // 53: vz.v1.Cluster.SetBackupSchedule:input_type -> vz.v1.RepositoryRequest
+	117, // 54: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	120, // 55: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	117, // 56: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	121, // 57: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	122, // 58: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	42,  // 59: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	44,  // 60: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	46,  // 61: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	46,  // 62: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
+	48,  // 63: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	50,  // 64: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 65: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 66: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 67: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 68: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 69: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 70: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	11,  // 71: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	13,  // 72: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	14,  // 73: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	16,  // 74: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	51,  // 75: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	53,  // 76: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	55,  // 77: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	57,  // 78: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	58,  // 79: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	60,  // 80: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	62,  // 81: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	83,  // 82: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	84,  // 83: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	64,  // 84: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	123, // 85: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	124, // 86: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	125, // 87: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	126, // 88: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	127, // 89: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	128, // 90: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	129, // 91: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	130, // 92: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	131, // 93: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	132, // 94: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	133, // 95: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	133, // 96: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	66,  // 97: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	68,  // 98: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	70,  // 99: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	72,  // 100: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	74,  // 101: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	76,  // 102: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	77,  // 103: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	78,  // 104: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	80,  // 105: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	134, // 106: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	135, // 107: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	81,  // 108: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	86,  // 109: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 110: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	87,  // 111: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	89,  // 112: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 113: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	91,  // 114: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	92,  // 115: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	94,  // 116: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	95,  // 117: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 118: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 119: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 120: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	136, // 121: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	137, // 122: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	136, // 123: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	138, // 124: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	139, // 125: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	140, // 126: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	141, // 127: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	142, // 128: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	142, // 129: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	142, // 130: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	142, // 131: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	142, // 132: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	143, // 133: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	143, // 134: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	143, // 135: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 136: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 137: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 138: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 139: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 140: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 141: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 142: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 143: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 144: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 145: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	41,  // 146: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 147: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 148: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 149: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 150: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 151: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 152: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 153: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 154: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	31,  // 155: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	144, // 156: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	144, // 157: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 158: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	144, // 159: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	43,  // 160: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	45,  // 161: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	47,  // 162: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 163: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	49,  // 164: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	47,  // 165: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 166: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 167: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 168: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 169: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 170: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 171: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 172: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 173: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 174: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 175: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	52,  // 176: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	54,  // 177: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	56,  // 178: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	56,  // 179: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	59,  // 180: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	61,  // 181: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	63,  // 182: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	85,  // 183: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	85,  // 184: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	65,  // 185: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	145, // 186: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	145, // 187: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	145, // 188: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	146, // 189: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	147, // 190: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	148, // 191: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	149, // 192: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	150, // 193: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	148, // 194: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	151, // 195: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	152, // 196: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	152, // 197: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	67,  // 198: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	69,  // 199: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	71,  // 200: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	73,  // 201: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	75,  // 202: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 203: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 204: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	79,  // 205: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	79,  // 206: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	153, // 207: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	154, // 208: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	82,  // 209: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 210: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 211: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	88,  // 212: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	90,  // 213: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	90,  // 214: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	93,  // 215: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 216: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	90,  // 217: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	96,  // 218: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	118, // [118:219] is the sub-list for method output_type
+	17,  // [17:118] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -6169,14 +6357,14 @@ func file_cluster_proto_init() {
 		(*ImportTemplateRequest_Header_)(nil),
 		(*ImportTemplateRequest_Data)(nil),
 	}
-	file_cluster_proto_msgTypes[38].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[40].OneofWrappers = []any{
 		(*ExecRequest_Start_)(nil),
 		(*ExecRequest_Stdin)(nil),
 		(*ExecRequest_Resize_)(nil),
 		(*ExecRequest_StdinEof)(nil),
 		(*ExecRequest_Signal)(nil),
 	}
-	file_cluster_proto_msgTypes[39].OneofWrappers = []any{
+	file_cluster_proto_msgTypes[41].OneofWrappers = []any{
 		(*ExecResponse_Stdout)(nil),
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
@@ -6187,7 +6375,7 @@ func file_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_cluster_proto_rawDesc), len(file_cluster_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   100,
+			NumMessages:   102,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -39,6 +39,7 @@ const (
 	Cluster_ListForwards_FullMethodName             = "/vz.v1.Cluster/ListForwards"
 	Cluster_RemoveForward_FullMethodName            = "/vz.v1.Cluster/RemoveForward"
 	Cluster_Evacuate_FullMethodName                 = "/vz.v1.Cluster/Evacuate"
+	Cluster_RehearseEvacuation_FullMethodName       = "/vz.v1.Cluster/RehearseEvacuation"
 	Cluster_RestoreNode_FullMethodName              = "/vz.v1.Cluster/RestoreNode"
 	Cluster_GetMaintenance_FullMethodName           = "/vz.v1.Cluster/GetMaintenance"
 	Cluster_ControlMaintenance_FullMethodName       = "/vz.v1.Cluster/ControlMaintenance"
@@ -60,6 +61,8 @@ const (
 	Cluster_CreateContainerSnapshot_FullMethodName  = "/vz.v1.Cluster/CreateContainerSnapshot"
 	Cluster_RestoreContainerSnapshot_FullMethodName = "/vz.v1.Cluster/RestoreContainerSnapshot"
 	Cluster_DeleteContainerSnapshot_FullMethodName  = "/vz.v1.Cluster/DeleteContainerSnapshot"
+	Cluster_DeleteVolume_FullMethodName             = "/vz.v1.Cluster/DeleteVolume"
+	Cluster_MoveVolume_FullMethodName               = "/vz.v1.Cluster/MoveVolume"
 	Cluster_BackupToRepository_FullMethodName       = "/vz.v1.Cluster/BackupToRepository"
 	Cluster_SetBackupSchedule_FullMethodName        = "/vz.v1.Cluster/SetBackupSchedule"
 	Cluster_CancelTask_FullMethodName               = "/vz.v1.Cluster/CancelTask"
@@ -70,6 +73,7 @@ const (
 	Cluster_ConsoleLog_FullMethodName               = "/vz.v1.Cluster/ConsoleLog"
 	Cluster_CheckContainer_FullMethodName           = "/vz.v1.Cluster/CheckContainer"
 	Cluster_Migrate_FullMethodName                  = "/vz.v1.Cluster/Migrate"
+	Cluster_RehearseMigration_FullMethodName        = "/vz.v1.Cluster/RehearseMigration"
 	Cluster_ListMigrations_FullMethodName           = "/vz.v1.Cluster/ListMigrations"
 	Cluster_WatchMigration_FullMethodName           = "/vz.v1.Cluster/WatchMigration"
 	Cluster_ListJobs_FullMethodName                 = "/vz.v1.Cluster/ListJobs"
@@ -148,6 +152,8 @@ type ClusterClient interface {
 	RemoveForward(ctx context.Context, in *RemoveForwardRequest, opts ...grpc.CallOption) (*RemoveForwardResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
+	// RehearseEvacuation plans as Evacuate does, and starts a job that rehearses each move. It cordons nothing.
+	RehearseEvacuation(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
 	// RestoreNode starts the job that returns an evacuated node to service.
 	RestoreNode(ctx context.Context, in *RestoreNodeRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
 	GetMaintenance(ctx context.Context, in *GetMaintenanceRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error)
@@ -178,6 +184,11 @@ type ClusterClient interface {
 	CreateContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	RestoreContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	DeleteContainerSnapshot(ctx context.Context, in *ContainerSnapshotRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// DeleteVolume opens a task that deletes a volume of a stopped container. SetContainer adds, changes and detaches volumes.
+	DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// MoveVolume gives a volume of a stopped container to another one on its node. It answers with the receiver, whose task copies
+	// the volume. When that has succeeded, the giver gets a task that deletes it.
+	MoveVolume(ctx context.Context, in *MoveVolumeRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// BackupToRepository opens a task that backs the container up with restic.
 	BackupToRepository(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	SetBackupSchedule(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
@@ -196,6 +207,8 @@ type ClusterClient interface {
 	// CheckContainer lists what prevents a live migration. It shows names of processes and files inside the container.
 	CheckContainer(ctx context.Context, in *CheckContainerRequest, opts ...grpc.CallOption) (*CheckContainerResponse, error)
 	Migrate(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (*MigrationResponse, error)
+	// RehearseMigration does all that Migrate does up to the vote, and then aborts.
+	RehearseMigration(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (*MigrationResponse, error)
 	ListMigrations(ctx context.Context, in *ListMigrationsRequest, opts ...grpc.CallOption) (*ListMigrationsResponse, error)
 	// WatchMigration sends the record now and after each change, with the agents' progress in between, until it is closed.
 	WatchMigration(ctx context.Context, in *WatchMigrationRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[MigrationResponse], error)
@@ -416,6 +429,16 @@ func (c *clusterClient) Evacuate(ctx context.Context, in *EvacuateRequest, opts 
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(MaintenanceResponse)
 	err := c.cc.Invoke(ctx, Cluster_Evacuate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RehearseEvacuation(ctx context.Context, in *EvacuateRequest, opts ...grpc.CallOption) (*MaintenanceResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MaintenanceResponse)
+	err := c.cc.Invoke(ctx, Cluster_RehearseEvacuation_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -647,6 +670,26 @@ func (c *clusterClient) DeleteContainerSnapshot(ctx context.Context, in *Contain
 	return out, nil
 }
 
+func (c *clusterClient) DeleteVolume(ctx context.Context, in *DeleteVolumeRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_DeleteVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) MoveVolume(ctx context.Context, in *MoveVolumeRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_MoveVolume_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) BackupToRepository(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ContainerResponse)
@@ -771,6 +814,16 @@ func (c *clusterClient) Migrate(ctx context.Context, in *MigrateRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(MigrationResponse)
 	err := c.cc.Invoke(ctx, Cluster_Migrate_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RehearseMigration(ctx context.Context, in *MigrateRequest, opts ...grpc.CallOption) (*MigrationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MigrationResponse)
+	err := c.cc.Invoke(ctx, Cluster_RehearseMigration_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1384,6 +1437,8 @@ type ClusterServer interface {
 	RemoveForward(context.Context, *RemoveForwardRequest) (*RemoveForwardResponse, error)
 	// Evacuate plans how nodes are emptied, and starts that job.
 	Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error)
+	// RehearseEvacuation plans as Evacuate does, and starts a job that rehearses each move. It cordons nothing.
+	RehearseEvacuation(context.Context, *EvacuateRequest) (*MaintenanceResponse, error)
 	// RestoreNode starts the job that returns an evacuated node to service.
 	RestoreNode(context.Context, *RestoreNodeRequest) (*MaintenanceResponse, error)
 	GetMaintenance(context.Context, *GetMaintenanceRequest) (*MaintenanceResponse, error)
@@ -1414,6 +1469,11 @@ type ClusterServer interface {
 	CreateContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
 	RestoreContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
 	DeleteContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error)
+	// DeleteVolume opens a task that deletes a volume of a stopped container. SetContainer adds, changes and detaches volumes.
+	DeleteVolume(context.Context, *DeleteVolumeRequest) (*ContainerResponse, error)
+	// MoveVolume gives a volume of a stopped container to another one on its node. It answers with the receiver, whose task copies
+	// the volume. When that has succeeded, the giver gets a task that deletes it.
+	MoveVolume(context.Context, *MoveVolumeRequest) (*ContainerResponse, error)
 	// BackupToRepository opens a task that backs the container up with restic.
 	BackupToRepository(context.Context, *RepositoryRequest) (*ContainerResponse, error)
 	SetBackupSchedule(context.Context, *RepositoryRequest) (*ContainerResponse, error)
@@ -1432,6 +1492,8 @@ type ClusterServer interface {
 	// CheckContainer lists what prevents a live migration. It shows names of processes and files inside the container.
 	CheckContainer(context.Context, *CheckContainerRequest) (*CheckContainerResponse, error)
 	Migrate(context.Context, *MigrateRequest) (*MigrationResponse, error)
+	// RehearseMigration does all that Migrate does up to the vote, and then aborts.
+	RehearseMigration(context.Context, *MigrateRequest) (*MigrationResponse, error)
 	ListMigrations(context.Context, *ListMigrationsRequest) (*ListMigrationsResponse, error)
 	// WatchMigration sends the record now and after each change, with the agents' progress in between, until it is closed.
 	WatchMigration(*WatchMigrationRequest, grpc.ServerStreamingServer[MigrationResponse]) error
@@ -1581,6 +1643,9 @@ func (UnimplementedClusterServer) RemoveForward(context.Context, *RemoveForwardR
 func (UnimplementedClusterServer) Evacuate(context.Context, *EvacuateRequest) (*MaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Evacuate not implemented")
 }
+func (UnimplementedClusterServer) RehearseEvacuation(context.Context, *EvacuateRequest) (*MaintenanceResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RehearseEvacuation not implemented")
+}
 func (UnimplementedClusterServer) RestoreNode(context.Context, *RestoreNodeRequest) (*MaintenanceResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestoreNode not implemented")
 }
@@ -1644,6 +1709,12 @@ func (UnimplementedClusterServer) RestoreContainerSnapshot(context.Context, *Con
 func (UnimplementedClusterServer) DeleteContainerSnapshot(context.Context, *ContainerSnapshotRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeleteContainerSnapshot not implemented")
 }
+func (UnimplementedClusterServer) DeleteVolume(context.Context, *DeleteVolumeRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeleteVolume not implemented")
+}
+func (UnimplementedClusterServer) MoveVolume(context.Context, *MoveVolumeRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MoveVolume not implemented")
+}
 func (UnimplementedClusterServer) BackupToRepository(context.Context, *RepositoryRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method BackupToRepository not implemented")
 }
@@ -1673,6 +1744,9 @@ func (UnimplementedClusterServer) CheckContainer(context.Context, *CheckContaine
 }
 func (UnimplementedClusterServer) Migrate(context.Context, *MigrateRequest) (*MigrationResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Migrate not implemented")
+}
+func (UnimplementedClusterServer) RehearseMigration(context.Context, *MigrateRequest) (*MigrationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RehearseMigration not implemented")
 }
 func (UnimplementedClusterServer) ListMigrations(context.Context, *ListMigrationsRequest) (*ListMigrationsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ListMigrations not implemented")
@@ -2058,6 +2132,24 @@ func _Cluster_Evacuate_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_RehearseEvacuation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(EvacuateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RehearseEvacuation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RehearseEvacuation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RehearseEvacuation(ctx, req.(*EvacuateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_RestoreNode_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RestoreNodeRequest)
 	if err := dec(in); err != nil {
@@ -2407,6 +2499,42 @@ func _Cluster_DeleteContainerSnapshot_Handler(srv interface{}, ctx context.Conte
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_DeleteVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeleteVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).DeleteVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_DeleteVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).DeleteVolume(ctx, req.(*DeleteVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_MoveVolume_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MoveVolumeRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).MoveVolume(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_MoveVolume_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).MoveVolume(ctx, req.(*MoveVolumeRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_BackupToRepository_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(RepositoryRequest)
 	if err := dec(in); err != nil {
@@ -2551,6 +2679,24 @@ func _Cluster_Migrate_Handler(srv interface{}, ctx context.Context, dec func(int
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).Migrate(ctx, req.(*MigrateRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RehearseMigration_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MigrateRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RehearseMigration(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RehearseMigration_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RehearseMigration(ctx, req.(*MigrateRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3569,6 +3715,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_Evacuate_Handler,
 		},
 		{
+			MethodName: "RehearseEvacuation",
+			Handler:    _Cluster_RehearseEvacuation_Handler,
+		},
+		{
 			MethodName: "RestoreNode",
 			Handler:    _Cluster_RestoreNode_Handler,
 		},
@@ -3641,6 +3791,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 			Handler:    _Cluster_DeleteContainerSnapshot_Handler,
 		},
 		{
+			MethodName: "DeleteVolume",
+			Handler:    _Cluster_DeleteVolume_Handler,
+		},
+		{
+			MethodName: "MoveVolume",
+			Handler:    _Cluster_MoveVolume_Handler,
+		},
+		{
 			MethodName: "BackupToRepository",
 			Handler:    _Cluster_BackupToRepository_Handler,
 		},
@@ -3663,6 +3821,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Migrate",
 			Handler:    _Cluster_Migrate_Handler,
+		},
+		{
+			MethodName: "RehearseMigration",
+			Handler:    _Cluster_RehearseMigration_Handler,
 		},
 		{
 			MethodName: "ListMigrations",

@@ -97,6 +97,7 @@ type Usage struct {
 	DiskWriteBytes uint64                 `protobuf:"varint,61,opt,name=disk_write_bytes,json=diskWriteBytes,proto3" json:"disk_write_bytes,omitempty"`
 	AnonBytes      uint64                 `protobuf:"varint,62,opt,name=anon_bytes,json=anonBytes,proto3" json:"anon_bytes,omitempty"` // the part of memory_bytes that only swap can free
 	Counters       *Counters              `protobuf:"bytes,63,opt,name=counters,proto3" json:"counters,omitempty"`
+	Network        *GuestNetwork          `protobuf:"bytes,64,opt,name=network,proto3" json:"network,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -201,6 +202,118 @@ func (x *Usage) GetCounters() *Counters {
 	return nil
 }
 
+func (x *Usage) GetNetwork() *GuestNetwork {
+	if x != nil {
+		return x.Network
+	}
+	return nil
+}
+
+// GuestNetwork is a cluster.GuestNetwork.
+type GuestNetwork struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Leases        []*GuestAddress        `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"`
+	Missing       []string               `protobuf:"bytes,2,rep,name=missing,proto3" json:"missing,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GuestNetwork) Reset() {
+	*x = GuestNetwork{}
+	mi := &file_common_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GuestNetwork) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GuestNetwork) ProtoMessage() {}
+
+func (x *GuestNetwork) ProtoReflect() protoreflect.Message {
+	mi := &file_common_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GuestNetwork.ProtoReflect.Descriptor instead.
+func (*GuestNetwork) Descriptor() ([]byte, []int) {
+	return file_common_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *GuestNetwork) GetLeases() []*GuestAddress {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+func (x *GuestNetwork) GetMissing() []string {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+type GuestAddress struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Interface     string                 `protobuf:"bytes,1,opt,name=interface,proto3" json:"interface,omitempty"`
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GuestAddress) Reset() {
+	*x = GuestAddress{}
+	mi := &file_common_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GuestAddress) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GuestAddress) ProtoMessage() {}
+
+func (x *GuestAddress) ProtoReflect() protoreflect.Message {
+	mi := &file_common_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GuestAddress.ProtoReflect.Descriptor instead.
+func (*GuestAddress) Descriptor() ([]byte, []int) {
+	return file_common_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *GuestAddress) GetInterface() string {
+	if x != nil {
+		return x.Interface
+	}
+	return ""
+}
+
+func (x *GuestAddress) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
 // Counters is a cluster.Counters, since the container came to this node.
 type Counters struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -214,7 +327,7 @@ type Counters struct {
 
 func (x *Counters) Reset() {
 	*x = Counters{}
-	mi := &file_common_proto_msgTypes[2]
+	mi := &file_common_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -226,7 +339,7 @@ func (x *Counters) String() string {
 func (*Counters) ProtoMessage() {}
 
 func (x *Counters) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[2]
+	mi := &file_common_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -239,7 +352,7 @@ func (x *Counters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counters.ProtoReflect.Descriptor instead.
 func (*Counters) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{2}
+	return file_common_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Counters) GetResources() []*Counter {
@@ -283,7 +396,7 @@ type Counter struct {
 
 func (x *Counter) Reset() {
 	*x = Counter{}
-	mi := &file_common_proto_msgTypes[3]
+	mi := &file_common_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -295,7 +408,7 @@ func (x *Counter) String() string {
 func (*Counter) ProtoMessage() {}
 
 func (x *Counter) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[3]
+	mi := &file_common_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -308,7 +421,7 @@ func (x *Counter) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Counter.ProtoReflect.Descriptor instead.
 func (*Counter) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{3}
+	return file_common_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Counter) GetHeld() uint64 {
@@ -358,7 +471,7 @@ type StageTime struct {
 
 func (x *StageTime) Reset() {
 	*x = StageTime{}
-	mi := &file_common_proto_msgTypes[4]
+	mi := &file_common_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -370,7 +483,7 @@ func (x *StageTime) String() string {
 func (*StageTime) ProtoMessage() {}
 
 func (x *StageTime) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[4]
+	mi := &file_common_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -383,7 +496,7 @@ func (x *StageTime) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StageTime.ProtoReflect.Descriptor instead.
 func (*StageTime) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{4}
+	return file_common_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *StageTime) GetStage() string {
@@ -422,7 +535,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_common_proto_msgTypes[5]
+	mi := &file_common_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -434,7 +547,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_common_proto_msgTypes[5]
+	mi := &file_common_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -447,7 +560,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_common_proto_rawDescGZIP(), []int{5}
+	return file_common_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Progress) GetWhat() string {
@@ -501,7 +614,7 @@ const file_common_proto_rawDesc = "" +
 	"\tcpu_milli\x18\x01 \x01(\x04R\bcpuMilli\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
 	"\n" +
-	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\xd6\x02\n" +
+	"disk_bytes\x18\x03 \x01(\x04R\tdiskBytes\"\x85\x03\n" +
 	"\x05Usage\x12\x15\n" +
 	"\x06cpu_ns\x18\x01 \x01(\x04R\x05cpuNs\x12!\n" +
 	"\fmemory_bytes\x18\x02 \x01(\x04R\vmemoryBytes\x12\x1d\n" +
@@ -516,7 +629,14 @@ const file_common_proto_rawDesc = "" +
 	"\x10disk_write_bytes\x18= \x01(\x04R\x0ediskWriteBytes\x12\x1d\n" +
 	"\n" +
 	"anon_bytes\x18> \x01(\x04R\tanonBytes\x12+\n" +
-	"\bcounters\x18? \x01(\v2\x0f.vz.v1.CountersR\bcounters\"\xa3\x01\n" +
+	"\bcounters\x18? \x01(\v2\x0f.vz.v1.CountersR\bcounters\x12-\n" +
+	"\anetwork\x18@ \x01(\v2\x13.vz.v1.GuestNetworkR\anetwork\"U\n" +
+	"\fGuestNetwork\x12+\n" +
+	"\x06leases\x18\x01 \x03(\v2\x13.vz.v1.GuestAddressR\x06leases\x12\x18\n" +
+	"\amissing\x18\x02 \x03(\tR\amissing\"F\n" +
+	"\fGuestAddress\x12\x1c\n" +
+	"\tinterface\x18\x01 \x01(\tR\tinterface\x12\x18\n" +
+	"\aaddress\x18\x02 \x01(\tR\aaddress\"\xa3\x01\n" +
 	"\bCounters\x12,\n" +
 	"\tresources\x18\x01 \x03(\v2\x0e.vz.v1.CounterR\tresources\x12\x16\n" +
 	"\x06totals\x18\x02 \x03(\x04R\x06totals\x12+\n" +
@@ -559,23 +679,27 @@ func file_common_proto_rawDescGZIP() []byte {
 	return file_common_proto_rawDescData
 }
 
-var file_common_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_common_proto_msgTypes = make([]protoimpl.MessageInfo, 8)
 var file_common_proto_goTypes = []any{
-	(*Resources)(nil), // 0: vz.v1.Resources
-	(*Usage)(nil),     // 1: vz.v1.Usage
-	(*Counters)(nil),  // 2: vz.v1.Counters
-	(*Counter)(nil),   // 3: vz.v1.Counter
-	(*StageTime)(nil), // 4: vz.v1.StageTime
-	(*Progress)(nil),  // 5: vz.v1.Progress
+	(*Resources)(nil),    // 0: vz.v1.Resources
+	(*Usage)(nil),        // 1: vz.v1.Usage
+	(*GuestNetwork)(nil), // 2: vz.v1.GuestNetwork
+	(*GuestAddress)(nil), // 3: vz.v1.GuestAddress
+	(*Counters)(nil),     // 4: vz.v1.Counters
+	(*Counter)(nil),      // 5: vz.v1.Counter
+	(*StageTime)(nil),    // 6: vz.v1.StageTime
+	(*Progress)(nil),     // 7: vz.v1.Progress
 }
 var file_common_proto_depIdxs = []int32{
-	2, // 0: vz.v1.Usage.counters:type_name -> vz.v1.Counters
-	3, // 1: vz.v1.Counters.resources:type_name -> vz.v1.Counter
-	2, // [2:2] is the sub-list for method output_type
-	2, // [2:2] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	4, // 0: vz.v1.Usage.counters:type_name -> vz.v1.Counters
+	2, // 1: vz.v1.Usage.network:type_name -> vz.v1.GuestNetwork
+	3, // 2: vz.v1.GuestNetwork.leases:type_name -> vz.v1.GuestAddress
+	5, // 3: vz.v1.Counters.resources:type_name -> vz.v1.Counter
+	4, // [4:4] is the sub-list for method output_type
+	4, // [4:4] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_common_proto_init() }
@@ -589,7 +713,7 @@ func file_common_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_common_proto_rawDesc), len(file_common_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   8,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

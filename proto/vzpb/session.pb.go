@@ -356,6 +356,7 @@ type MigrationReport struct {
 	Ctid          string                 `protobuf:"bytes,9,opt,name=ctid,proto3" json:"ctid,omitempty"`                            // what is being moved, at which epoch: for a leader whose records were restored from before it
 	Epoch         uint64                 `protobuf:"varint,10,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	Advancing     bool                   `protobuf:"varint,11,opt,name=advancing,proto3" json:"advancing,omitempty"` // the source copies, and gets on: no deadline ends that
+	Uncarried     bool                   `protobuf:"varint,12,opt,name=uncarried,proto3" json:"uncarried,omitempty"` // the error is about the frozen container's state, and will come again
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -467,6 +468,13 @@ func (x *MigrationReport) GetAdvancing() bool {
 	return false
 }
 
+func (x *MigrationReport) GetUncarried() bool {
+	if x != nil {
+		return x.Uncarried
+	}
+	return false
+}
+
 // Directive is what the leader wants of one node, whole.
 type Directive struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -486,10 +494,11 @@ type Directive struct {
 	ReservedJson  []byte                 `protobuf:"bytes,36,opt,name=reserved_json,json=reservedJson,proto3" json:"reserved_json,omitempty"` // cluster.Reserved: what no guest may use
 	PrunesJson    [][]byte               `protobuf:"bytes,91,rep,name=prunes_json,json=prunesJson,proto3" json:"prunes_json,omitempty"`       // cluster.Prune: the open ones of this node
 	Identities    *Identities            `protobuf:"bytes,40,opt,name=identities,proto3" json:"identities,omitempty"`
-	GraceNs       int64                  `protobuf:"varint,43,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"` // after the end of the lease: containers that may be started elsewhere are frozen so long, then killed
-	Parked        bool                   `protobuf:"varint,44,opt,name=parked,proto3" json:"parked,omitempty"`                  // the acknowledged wish to be parked is recorded
-	Disarmed      bool                   `protobuf:"varint,45,opt,name=disarmed,proto3" json:"disarmed,omitempty"`              // nothing is started elsewhere until further notice: the agent should park
-	Seq           uint64                 `protobuf:"varint,46,opt,name=seq,proto3" json:"seq,omitempty"`                        // counts up within the stream: one that is not above the last is a repetition and changes nothing
+	GraceNs       int64                  `protobuf:"varint,43,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`                // after the end of the lease: containers that may be started elsewhere are frozen so long, then killed
+	Parked        bool                   `protobuf:"varint,44,opt,name=parked,proto3" json:"parked,omitempty"`                                 // the acknowledged wish to be parked is recorded
+	Disarmed      bool                   `protobuf:"varint,45,opt,name=disarmed,proto3" json:"disarmed,omitempty"`                             // nothing is started elsewhere until further notice: the agent should park
+	Seq           uint64                 `protobuf:"varint,46,opt,name=seq,proto3" json:"seq,omitempty"`                                       // counts up within the stream: one that is not above the last is a repetition and changes nothing
+	AgentsFormat  int32                  `protobuf:"varint,47,opt,name=agents_format,json=agentsFormat,proto3" json:"agents_format,omitempty"` // the lowest Features.Format of all nodes; 0: unknown
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -660,6 +669,13 @@ func (x *Directive) GetDisarmed() bool {
 func (x *Directive) GetSeq() uint64 {
 	if x != nil {
 		return x.Seq
+	}
+	return 0
+}
+
+func (x *Directive) GetAgentsFormat() int32 {
+	if x != nil {
+		return x.AgentsFormat
 	}
 	return 0
 }
@@ -1109,7 +1125,7 @@ const file_session_proto_rawDesc = "" +
 	"\aguarded\x18( \x01(\bR\aguarded\x12\x16\n" +
 	"\x06fenced\x18) \x01(\bR\x06fenced\x12\x12\n" +
 	"\x04torn\x18* \x01(\bR\x04torn\x12\x18\n" +
-	"\aomitted\x18< \x01(\tR\aomitted\"\xb5\x02\n" +
+	"\aomitted\x18< \x01(\tR\aomitted\"\xd3\x02\n" +
 	"\x0fMigrationReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1123,7 +1139,8 @@ const file_session_proto_rawDesc = "" +
 	"\x04ctid\x18\t \x01(\tR\x04ctid\x12\x14\n" +
 	"\x05epoch\x18\n" +
 	" \x01(\x04R\x05epoch\x12\x1c\n" +
-	"\tadvancing\x18\v \x01(\bR\tadvancing\"\xab\x05\n" +
+	"\tadvancing\x18\v \x01(\bR\tadvancing\x12\x1c\n" +
+	"\tuncarried\x18\f \x01(\bR\tuncarried\"\xd0\x05\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1152,7 +1169,8 @@ const file_session_proto_rawDesc = "" +
 	"\bgrace_ns\x18+ \x01(\x03R\agraceNs\x12\x16\n" +
 	"\x06parked\x18, \x01(\bR\x06parked\x12\x1a\n" +
 	"\bdisarmed\x18- \x01(\bR\bdisarmed\x12\x10\n" +
-	"\x03seq\x18. \x01(\x04R\x03seq\"c\n" +
+	"\x03seq\x18. \x01(\x04R\x03seq\x12#\n" +
+	"\ragents_format\x18/ \x01(\x05R\fagentsFormat\"c\n" +
 	"\n" +
 	"Identities\x12\x14\n" +
 	"\x05trust\x18\x01 \x01(\tR\x05trust\x12\x1c\n" +

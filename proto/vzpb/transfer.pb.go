@@ -253,7 +253,7 @@ type TransferFrame_Manifest struct {
 }
 
 type TransferFrame_Batch struct {
-	Batch *TreeBatch `protobuf:"bytes,8,opt,name=batch,proto3,oneof"` // of the root file system
+	Batch *TreeBatch `protobuf:"bytes,8,opt,name=batch,proto3,oneof"` // of the root file system or a volume
 }
 
 type TransferFrame_Memory struct {
@@ -297,8 +297,10 @@ type TransferOpen struct {
 	Target        string                 `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
 	Versions      []TransferVersion      `protobuf:"varint,6,rep,packed,name=versions,proto3,enum=vz.v1.TransferVersion" json:"versions,omitempty"`
 	Lane          uint32                 `protobuf:"varint,7,opt,name=lane,proto3" json:"lane,omitempty"`
-	Session       []byte                 `protobuf:"bytes,8,opt,name=session,proto3" json:"session,omitempty"` // what the sender calls its state; a receiver that knows it goes on where it was. 16 random bytes
-	Memory        uint64                 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`  // bytes of memory that the container has; 0: it comes without, or nobody has looked
+	Session       []byte                 `protobuf:"bytes,8,opt,name=session,proto3" json:"session,omitempty"`           // what the sender calls its state; a receiver that knows it goes on where it was. 16 random bytes
+	Memory        uint64                 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`            // bytes of memory that the container has; 0: it comes without, or nobody has looked
+	Volumes       []string               `protobuf:"bytes,10,rep,name=volumes,proto3" json:"volumes,omitempty"`          // the trees that come beside the root
+	Attachments   bool                   `protobuf:"varint,11,opt,name=attachments,proto3" json:"attachments,omitempty"` // the container has volumes, bind mounts or devices, or changes its storage, and the source knows it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -394,6 +396,20 @@ func (x *TransferOpen) GetMemory() uint64 {
 		return x.Memory
 	}
 	return 0
+}
+
+func (x *TransferOpen) GetVolumes() []string {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *TransferOpen) GetAttachments() bool {
+	if x != nil {
+		return x.Attachments
+	}
+	return false
 }
 
 type TransferRound struct {
@@ -510,7 +526,8 @@ func (x *TransferData) GetEnd() bool {
 
 type TransferRoundEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Last          uint64                 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"` // number of the round's last batch: the round ends when everything up to it has been applied
+	Last          uint64                 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"`              // number of the round's last batch: the round ends when everything up to it has been applied
+	Volumes       []uint64               `protobuf:"varint,2,rep,packed,name=volumes,proto3" json:"volumes,omitempty"` // the same for each of TransferOpen.volumes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -550,6 +567,13 @@ func (x *TransferRoundEnd) GetLast() uint64 {
 		return x.Last
 	}
 	return 0
+}
+
+func (x *TransferRoundEnd) GetVolumes() []uint64 {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
 }
 
 type TransferFile struct {
@@ -951,6 +975,8 @@ type TransferOpened struct {
 	Files         bool                   `protobuf:"varint,6,opt,name=files,proto3" json:"files,omitempty"`                                // it takes TransferFiles
 	Duplicates    bool                   `protobuf:"varint,7,opt,name=duplicates,proto3" json:"duplicates,omitempty"`                      // it takes MemoryDuplicate
 	Carries       []string               `protobuf:"bytes,8,rep,name=carries,proto3" json:"carries,omitempty"`                             // the kinds of state that it restores in addition to CRIU
+	Volumes       []uint64               `protobuf:"varint,9,rep,packed,name=volumes,proto3" json:"volumes,omitempty"`                     // as applied, for each of TransferOpen.volumes
+	Attachments   bool                   `protobuf:"varint,10,opt,name=attachments,proto3" json:"attachments,omitempty"`                   // it has understood TransferOpen.attachments
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1039,6 +1065,20 @@ func (x *TransferOpened) GetCarries() []string {
 		return x.Carries
 	}
 	return nil
+}
+
+func (x *TransferOpened) GetVolumes() []uint64 {
+	if x != nil {
+		return x.Volumes
+	}
+	return nil
+}
+
+func (x *TransferOpened) GetAttachments() bool {
+	if x != nil {
+		return x.Attachments
+	}
+	return false
 }
 
 // TransferKnown comes before Opened, as often as needed: pieces of files that the target has already, such as those of the container's template.
@@ -1425,7 +1465,7 @@ const file_transfer_proto_rawDesc = "" +
 	"memory_end\x18\n" +
 	" \x01(\v2\x15.vz.v1.MemoryRoundEndH\x00R\tmemoryEnd\x12,\n" +
 	"\x05files\x18\v \x01(\v2\x14.vz.v1.TransferFilesH\x00R\x05filesB\x06\n" +
-	"\x04partJ\x04\b\x03\x10\x04\"\x80\x02\n" +
+	"\x04partJ\x04\b\x03\x10\x04\"\xbc\x02\n" +
 	"\fTransferOpen\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\tR\tmigration\x12\x12\n" +
 	"\x04ctid\x18\x02 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1435,16 +1475,20 @@ const file_transfer_proto_rawDesc = "" +
 	"\bversions\x18\x06 \x03(\x0e2\x16.vz.v1.TransferVersionR\bversions\x12\x12\n" +
 	"\x04lane\x18\a \x01(\rR\x04lane\x12\x18\n" +
 	"\asession\x18\b \x01(\fR\asession\x12\x16\n" +
-	"\x06memory\x18\t \x01(\x04R\x06memory\"=\n" +
+	"\x06memory\x18\t \x01(\x04R\x06memory\x12\x18\n" +
+	"\avolumes\x18\n" +
+	" \x03(\tR\avolumes\x12 \n" +
+	"\vattachments\x18\v \x01(\bR\vattachments\"=\n" +
 	"\rTransferRound\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\"L\n" +
 	"\fTransferData\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\bR\x03end\"&\n" +
+	"\x03end\x18\x03 \x01(\bR\x03end\"@\n" +
 	"\x10TransferRoundEnd\x12\x12\n" +
-	"\x04last\x18\x01 \x01(\x04R\x04last\"4\n" +
+	"\x04last\x18\x01 \x01(\x04R\x04last\x12\x18\n" +
+	"\avolumes\x18\x02 \x03(\x04R\avolumes\"4\n" +
 	"\fTransferFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03set\x18\x02 \x01(\tR\x03set\"?\n" +
@@ -1468,7 +1512,7 @@ const file_transfer_proto_rawDesc = "" +
 	"\x05armed\x18\t \x01(\v2\x14.vz.v1.TransferArmedH\x00R\x05armed\x128\n" +
 	"\tannounced\x18\n" +
 	" \x01(\v2\x18.vz.v1.TransferAnnouncedH\x00R\tannouncedB\x06\n" +
-	"\x04partJ\x04\b\x06\x10\a\"\xfb\x01\n" +
+	"\x04partJ\x04\b\x06\x10\a\"\xb7\x02\n" +
 	"\x0eTransferOpened\x120\n" +
 	"\aversion\x18\x01 \x01(\x0e2\x16.vz.v1.TransferVersionR\aversion\x12\x18\n" +
 	"\aapplied\x18\x02 \x01(\x04R\aapplied\x12\x16\n" +
@@ -1479,7 +1523,10 @@ const file_transfer_proto_rawDesc = "" +
 	"\n" +
 	"duplicates\x18\a \x01(\bR\n" +
 	"duplicates\x12\x18\n" +
-	"\acarries\x18\b \x03(\tR\acarries\"\\\n" +
+	"\acarries\x18\b \x03(\tR\acarries\x12\x18\n" +
+	"\avolumes\x18\t \x03(\x04R\avolumes\x12 \n" +
+	"\vattachments\x18\n" +
+	" \x01(\bR\vattachments\"\\\n" +
 	"\rTransferKnown\x12\x18\n" +
 	"\adigests\x18\x01 \x01(\fR\adigests\x12\x14\n" +
 	"\x05sizes\x18\x02 \x03(\rR\x05sizes\x12\x1b\n" +

@@ -152,6 +152,7 @@ type TreeBatch struct {
 	Size          uint32                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`                         // of the payload when decompressed, in bytes; at most 4 MiB
 	DataSize      uint32                 `protobuf:"varint,5,opt,name=data_size,json=dataSize,proto3" json:"data_size,omitempty"` // the payload begins with so many bytes of content; behind them is a TreeEntries
 	Payload       []byte                 `protobuf:"bytes,6,opt,name=payload,proto3" json:"payload,omitempty"`
+	Tree          uint32                 `protobuf:"varint,7,opt,name=tree,proto3" json:"tree,omitempty"` // 0: the root; else one of TransferOpen.volumes, from 1. Each tree numbers its own batches
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -226,6 +227,13 @@ func (x *TreeBatch) GetPayload() []byte {
 		return x.Payload
 	}
 	return nil
+}
+
+func (x *TreeBatch) GetTree() uint32 {
+	if x != nil {
+		return x.Tree
+	}
+	return 0
 }
 
 // TreeEntries are applied in this order. Content of an entry follows that of the entries before it in the batch.
@@ -520,14 +528,15 @@ var File_tree_proto protoreflect.FileDescriptor
 const file_tree_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"tree.proto\x12\x05vz.v1\"\xb8\x01\n" +
+	"tree.proto\x12\x05vz.v1\"\xcc\x01\n" +
 	"\tTreeBatch\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x14\n" +
 	"\x05after\x18\x02 \x01(\x04R\x05after\x128\n" +
 	"\vcompression\x18\x03 \x01(\x0e2\x16.vz.v1.TreeCompressionR\vcompression\x12\x12\n" +
 	"\x04size\x18\x04 \x01(\rR\x04size\x12\x1b\n" +
 	"\tdata_size\x18\x05 \x01(\rR\bdataSize\x12\x18\n" +
-	"\apayload\x18\x06 \x01(\fR\apayload\"9\n" +
+	"\apayload\x18\x06 \x01(\fR\apayload\x12\x12\n" +
+	"\x04tree\x18\a \x01(\rR\x04tree\"9\n" +
 	"\vTreeEntries\x12*\n" +
 	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xc7\x03\n" +
 	"\tTreeEntry\x12)\n" +

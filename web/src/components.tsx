@@ -6,9 +6,9 @@ type Children = { children?: ComponentChildren };
 
 const tones: Record<string, string> = Object.fromEntries(
   Object.entries({
-    good: "online running done moved drained",
+    good: "online running done moved drained rehearsed",
     busy: "creating destroying draining restoring prepare copy switch committed moving migrating advised",
-    warn: "unknown cordoned paused incomplete fell-back left aborting frozen",
+    warn: "unknown cordoned paused incomplete fell-back left aborting frozen skipped rehearsal-failed",
     bad: "offline failed blocked problem lost",
   }).flatMap(([tone, states]) => states.split(" ").map((state) => [state, tone])),
 );

@@ -1,5 +1,5 @@
-// Command backup compares the pause of a backup with that of the same container's migration, and the memory that a backup and its restore
-// take at two sizes. It fails only if an operation does, never for being slow.
+// Command backup compares the pause of a backup with that of the same container's migration, the memory that a backup and its restore take at
+// two sizes, and the time of a snapshot at two sizes. It fails only if an operation does, never for being slow.
 package main
 
 import (
@@ -19,8 +19,9 @@ import (
 func main() {
 	runs := flag.Int("runs", 5, "backups and migrations of PostgreSQL; 0 skips them")
 	gib := flag.Int("gib", 10, "GiB of files to compare with 1 GiB, with three times that free in /var/tmp; 0 skips that")
+	snapshot := flag.Int("snapshot-gib", 10, "GiB of a snapshot on XFS to compare with 1 GiB; 0 skips that")
 	flag.Parse()
-	if flag.NArg() > 0 || *runs < 0 || *gib < 0 {
+	if flag.NArg() > 0 || *runs < 0 || *gib < 0 || *snapshot < 0 {
 		flag.Usage()
 		os.Exit(2)
 	}
@@ -28,10 +29,13 @@ func main() {
 	defer stop()
 	var err error
 	if *runs > 0 {
-		err = inLab(ctx, "debian-postgres", func(c *harness.Cluster) error { return comparePauses(ctx, c, *runs) })
+		err = inLab(ctx, "debian-postgres", false, func(c *harness.Cluster) error { return comparePauses(ctx, c, *runs) })
 	}
 	if err == nil && *gib > 0 {
 		err = compareMemory(ctx, *gib)
+	}
+	if err == nil && *snapshot > 0 {
+		err = inLab(ctx, "busybox", true, func(c *harness.Cluster) error { return compareSnapshots(ctx, c, *snapshot) })
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
@@ -39,9 +43,9 @@ func main() {
 	}
 }
 
-// inLab runs f on a new cluster that has one template.
-func inLab(ctx context.Context, template string, f func(*harness.Cluster) error) (err error) {
-	c, err := harness.Up(ctx, lab.Config{Name: "benchbackup", Masters: 1, Nodes: 2, Ephemeral: true})
+// inLab runs f on a new cluster that has one template. With unlike, n2 has XFS.
+func inLab(ctx context.Context, template string, unlike bool, f func(*harness.Cluster) error) (err error) {
+	c, err := harness.Up(ctx, lab.Config{Name: "benchbackup", Masters: 1, Nodes: 2, Unlike: unlike, Ephemeral: true})
 	if err != nil {
 		return err
 	}

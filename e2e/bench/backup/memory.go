@@ -21,7 +21,7 @@ var programs = []string{"vznode", "vzmaster", "vzctl-cluster"}
 func compareMemory(ctx context.Context, gib int) error {
 	var peaks [2]map[string]int
 	for i, size := range []int{1, gib} {
-		err := inLab(ctx, "busybox", func(c *harness.Cluster) (err error) {
+		err := inLab(ctx, "busybox", false, func(c *harness.Cluster) (err error) {
 			if err = populate(ctx, c, size); err == nil {
 				peaks[i], err = backUpAndRestore(ctx, c, size)
 			}

@@ -1,5 +1,5 @@
 #!/bin/bash
-# alone.sh PROCESSES RUNS DIR: what CRIU takes for itself on this host, with the libraries that the agent loads into it. It dumps and restores a process that
+# alone.sh PROCESSES RUNS DIR: what CRIU takes for itself on this host. It dumps and restores a process that
 # sleeps, with so many others that do, without a container, a network or a second host, and leaves the statistics of each run in DIR/NUMBER.
 set -euo pipefail
 if [[ -z ${ALONE:-} ]]; then
@@ -9,8 +9,7 @@ more=$1 runs=$2 out=$3
 images=$(mktemp -d /run/alone.XXXXXX) # a tmpfs, as everywhere else
 trap 'rm -rf "$images"' EXIT
 export PATH=/opt/vz/criu/bin:$PATH
-libraries=$(printf '%s:' /opt/vz/lib/criu/vz2.so /opt/vz/lib/criu/stand-ins/*.so.*)
-criu() { LD_BIND_NOW=1 LD_PRELOAD=$libraries command criu "$@"; }
+export LD_BIND_NOW=1 # as the agent starts it
 criu check >/dev/null 2>&1 || true # it remembers what the kernel can do
 
 for run in $(seq "$runs"); do

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/e2e/redisprobe"
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
 )
 
@@ -223,13 +224,13 @@ func (b *bench) move(ctx context.Context, w way, digest string) Move {
 	if b.part.BackToBack {
 		pauseBefore, pauseAfter = briefPause, briefPause
 	}
-	pause(ctx, pauseBefore)
+	_ = wait.Sleep(ctx, pauseBefore)
 	var readers *harness.Load
 	if b.part.Clients > 0 && mib > 0 {
 		if readers, err = redis.Load(ctx, mib, b.part.Clients); err != nil {
 			return Move{Err: oneLine(err)}
 		}
-		pause(ctx, readBefore)
+		_ = wait.Sleep(ctx, readBefore)
 	}
 	from := w.host()
 	before, errBefore := b.sent(ctx, from)
@@ -238,11 +239,11 @@ func (b *bench) move(ctx context.Context, w way, digest string) Move {
 	m.Total = time.Since(start)
 	after, errAfter := b.sent(ctx, from)
 	m.Wire = after - min(before, after)
-	pause(ctx, pauseAfter)
+	_ = wait.Sleep(ctx, pauseAfter)
 	var errRead error
 	var read redisprobe.Throughput
 	if readers != nil {
-		pause(ctx, readAfter)
+		_ = wait.Sleep(ctx, readAfter)
 		read, errRead = readers.Stop()
 	}
 	seen, err := client.Stop()
@@ -292,14 +293,6 @@ func oneLine(err error) string {
 		return ""
 	}
 	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' }), "; ")
-}
-
-// pause lets the client run on.
-func pause(ctx context.Context, d time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
 }
 
 // sent is how much has left a host's link since it is up, in bytes.

@@ -3,6 +3,7 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <sys/epoll.h>
+#include <sys/personality.h>
 #include <sys/sem.h>
 #include <sys/syscall.h>
 #include <time.h>
@@ -20,6 +21,7 @@ CASE(sleep) { BLOCKS(sleep(3600)); }
 CASE(poll_forever) { BLOCKS(poll(NULL, 0, -1)); }
 CASE(poll_timeout) { BLOCKS(poll(NULL, 0, 3600000)); }
 CASE(ppoll) { BLOCKS(ppoll(NULL, 0, HOUR, NULL)); }
+CASE(select_sticky) { BLOCKS(personality(STICKY_TIMEOUTS), select(0, NULL, NULL, NULL, &(struct timeval){ 3600 })); }
 CASE(epoll_wait) { BLOCKS(epoll_wait(epoll_create1(0), &(struct epoll_event){}, 1, 3600000)); }
 CASE(epoll_pwait) { BLOCKS(epoll_pwait(epoll_create1(0), &(struct epoll_event){}, 1, -1, &(sigset_t){})); }
 CASE(futex) { BLOCKS(syscall(SYS_futex, &(int){ 0 }, 0, 0, HOUR)); }

@@ -8,6 +8,9 @@ import (
 	"slices"
 )
 
+// LeftFile is beside the images after a post-copy: which pages come when the container runs. See [DecodeLeft].
+const LeftFile = "vz-left.pages"
+
 // Left are private pages that are not sent under the freeze: after a post-copy they come when the container runs. The zero value is empty.
 type Left struct {
 	spaces map[uint64]*Pages // by process

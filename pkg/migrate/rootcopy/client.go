@@ -16,6 +16,7 @@ import (
 type Config struct {
 	Root    string           // directory that is copied
 	Tracker rootsync.Tracker // may be nil: then each round looks at every file. Closed with the client
+	Volumes []Volume         // further trees
 	Dial    Dial
 	Streams int    // 0: as many as this host has processors, 4 at most
 	BWLimit uint64 // bytes per second over all streams; 0: no limit
@@ -23,7 +24,7 @@ type Config struct {
 	KeepInodes bool
 	// Privileged: see [rootsync.Sender.Privileged].
 	Privileged bool
-	// Open names the transfer to the target. Lane and session are filled in. nil for a [Server].
+	// Open names the transfer to the target. Lane, session and volumes are filled in. nil for a [Server].
 	Open *vzpb.TransferOpen
 	// Reply gets what the target says besides that a round is done. It must not block. May be nil.
 	Reply func(*vzpb.TransferReply)
@@ -34,7 +35,7 @@ type Config struct {
 type Client struct {
 	cfg     Config
 	session []byte
-	sender  *rootsync.Sender
+	trees   senders
 	limit   *Limiter
 	first   *stream
 	more    []*stream
@@ -46,7 +47,7 @@ type Client struct {
 	moved   atomic.Uint64
 }
 
-// Sent is what a round sent.
+// Sent is what a round sent, of all trees.
 type Sent struct {
 	rootsync.Sent
 	Wire uint64        // bytes of the batches, after compression
@@ -68,17 +69,11 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		return nil, err
 	}
 	var err error
-	if c.sender, err = rootsync.NewSender(cfg.Root, cfg.Tracker); err != nil {
+	if c.trees, err = openSenders(cfg); err != nil {
 		return nil, err
 	}
-	if cfg.KeepInodes {
-		c.sender.KeepInodes()
-	}
-	if cfg.Privileged {
-		c.sender.Privileged()
-	}
 	if err := c.Connect(ctx); err != nil {
-		c.sender.Close()
+		c.trees.close()
 		return nil, err
 	}
 	return c, nil
@@ -110,14 +105,18 @@ func (c *Client) Connect(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(opened.Volumes) != len(c.cfg.Volumes) || c.cfg.Open.Attachments && !opened.Attachments {
+		first.close()
+		return &RefusedError{"its agent knows no volumes, bind mounts or devices: upgrade it, or choose another target"}
+	}
 	c.first = first
-	c.sender.Resume(opened.Applied)
+	c.trees.resume(opened)
 	c.mem.connected(opened, memDone)
 	c.files = opened.Files
 	if c.cfg.Reply != nil {
 		c.cfg.Reply(&vzpb.TransferReply{Part: &vzpb.TransferReply_Opened{Opened: opened}})
 	}
-	c.sender.Offered(first.known)
+	c.trees[0].Offered(first.known)
 	first.known = nil
 	if err := c.openMore(ctx, c.streams); err != nil {
 		c.Disconnect()
@@ -130,6 +129,9 @@ func (c *Client) Connect(ctx context.Context) error {
 func (c *Client) open(ctx context.Context, lane int, reply func(*vzpb.TransferReply)) (*stream, *vzpb.TransferOpened, error) {
 	o := proto.Clone(c.cfg.Open).(*vzpb.TransferOpen)
 	o.Lane, o.Session = uint32(lane), c.session
+	for _, v := range c.cfg.Volumes {
+		o.Volumes = append(o.Volumes, v.Name)
+	}
 	live, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
 	s, opened, err := openStream(live, c.cfg.Dial, o, c.limit, &c.moved, reply)
@@ -180,7 +182,7 @@ func (c *Client) Disconnect() {
 // Close ends the transfer.
 func (c *Client) Close() error {
 	c.Disconnect()
-	return c.sender.Close()
+	return c.trees.close()
 }
 
 // Broken tells why the connection can't be used any more; nil while it can.
@@ -214,11 +216,20 @@ func (c *Client) Guard(ctx context.Context) (lift func() bool) {
 // Frame sends something else over the first stream, and takes its payload over: see package wire. It may be called while a round is being sent.
 func (c *Client) Frame(f *vzpb.TransferFrame) error { return c.first.frame(f) }
 
-// Sum names everything that was sent.
-func (c *Client) Sum() rootsync.Sum { return c.sender.Sum() }
+// Sum names everything that was sent of the root.
+func (c *Client) Sum() rootsync.Sum { return c.trees[0].Sum() }
+
+// VolumeSums is Sum for each volume.
+func (c *Client) VolumeSums() map[string]rootsync.Sum {
+	sums := map[string]rootsync.Sum{}
+	for _, s := range c.trees[1:] {
+		sums[s.name] = s.Sum()
+	}
+	return sums
+}
 
 // Progress tells how far the round is.
-func (c *Client) Progress() rootsync.Progress { return c.sender.Progress() }
+func (c *Client) Progress() rootsync.Progress { return c.trees.progress() }
 
 // Moved is how many bytes of payload have gone over all streams, those of earlier connections included.
 func (c *Client) Moved() uint64 { return c.moved.Load() }
@@ -227,19 +238,15 @@ func (c *Client) Moved() uint64 { return c.moved.Load() }
 func (c *Client) Send(ctx context.Context, final bool) (Sent, error) {
 	start, before := time.Now(), c.wire()
 	c.number++
-	lanes := []rootsync.Lane{c.first}
-	for _, s := range c.more {
-		lanes = append(lanes, s)
-	}
 	round := &vzpb.TransferRound{Number: c.number, Final: final}
 	if err := c.first.frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_Round{Round: round}}); err != nil {
 		return Sent{}, err
 	}
-	sent, err := c.sender.Round(ctx, lanes, final)
+	sent, end, err := c.trees.round(ctx, append([]*stream{c.first}, c.more...), final)
 	if err != nil {
 		return Sent{}, c.why(err)
 	}
-	err = c.first.frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_RoundEnd{RoundEnd: &vzpb.TransferRoundEnd{Last: sent.Last}}})
+	err = c.first.frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_RoundEnd{RoundEnd: end}})
 	return Sent{Sent: sent, Wire: c.wire() - before, Took: time.Since(start)}, err
 }
 

@@ -89,10 +89,10 @@ func (l *lab) applied() uint64 {
 	}
 	l.taker.taker.mu.Lock()
 	defer l.taker.taker.mu.Unlock()
-	if l.taker.taker.tree == nil {
+	if l.taker.taker.trees == nil {
 		return 0
 	}
-	return l.taker.taker.tree.Sum().Bytes
+	return l.taker.taker.trees.Sum().Bytes
 }
 
 func (l *lab) equal(t testing.TB) {

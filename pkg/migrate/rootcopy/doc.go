@@ -4,6 +4,8 @@
 //	sender     Open -> Round(running) ... -> Round(final) -> Sync -> Close;  after ErrBroken: Connect, and the next round sends the rest
 //	receiver   Server, or for whoever has more to say on the first stream: Taker.Open, Taker.Lane, Taker.Close
 //
+// Volumes are further trees of the same transfer: each round covers all of them.
+//
 // One stream carries rounds in order; further ones carry only batches. Each has a connection of its own, so that encryption, reading and
 // writing are the work of as many cores.
 package rootcopy

@@ -2,27 +2,20 @@ package rootcopy
 
 import (
 	"context"
-	"sync"
-	"time"
+
+	"golang.org/x/time/rate"
 )
 
 // Limiter is a token bucket that all streams of a transfer share: rate bytes per second, a tenth of a second's worth at once. nil lets
 // everything through.
-type Limiter struct {
-	rate, burst float64
-
-	mu   sync.Mutex
-	have float64
-	last time.Time
-}
+type Limiter struct{ bucket *rate.Limiter }
 
 // NewLimiter makes one; 0 is no limit.
-func NewLimiter(rate uint64) *Limiter {
-	if rate == 0 {
+func NewLimiter(bytesPerSecond uint64) *Limiter {
+	if bytesPerSecond == 0 {
 		return nil
 	}
-	burst := max(float64(rate)/10, 256<<10)
-	return &Limiter{rate: float64(rate), burst: burst, have: burst, last: time.Now()}
+	return &Limiter{rate.NewLimiter(rate.Limit(bytesPerSecond), int(max(bytesPerSecond/10, 256<<10)))}
 }
 
 // perByte is how many seconds a byte takes within the limit.
@@ -30,29 +23,15 @@ func (l *Limiter) perByte() float64 {
 	if l == nil {
 		return 0
 	}
-	return 1 / l.rate
+	return 1 / float64(l.bucket.Limit())
 }
 
-// Take waits until n bytes may go.
+// Take waits until n bytes may go, which may be more than the bucket holds.
 func (l *Limiter) Take(ctx context.Context, n int) error {
-	if l == nil {
-		return nil
+	for ; l != nil && n > 0; n -= l.bucket.Burst() {
+		if err := l.bucket.WaitN(ctx, min(n, l.bucket.Burst())); err != nil {
+			return err
+		}
 	}
-	l.mu.Lock()
-	now := time.Now()
-	l.have = min(l.have+now.Sub(l.last).Seconds()*l.rate, l.burst) - float64(n)
-	l.last = now
-	wait := time.Duration(-l.have / l.rate * float64(time.Second))
-	l.mu.Unlock()
-	if wait <= 0 {
-		return nil
-	}
-	t := time.NewTimer(wait)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
+	return nil
 }

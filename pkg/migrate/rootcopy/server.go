@@ -13,13 +13,14 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Server takes one tree, by the Node service's Transfer and nothing else of that service. It admits whoever can connect: the server that it
+// Server takes the trees of one sender, by the Node service's Transfer and nothing else of that service. It admits whoever can connect: the server that it
 // is registered with has to know its peers.
 type Server struct {
 	vzpb.UnimplementedNodeServer
-	Root   string
-	Limits rootsync.Limits
-	Basis  func(context.Context) *basis.Library // see NewTaker
+	Root    string
+	Limits  rootsync.Limits
+	Basis   func(context.Context) *basis.Library // see NewTaker
+	Volumes []Place                              // further trees
 
 	once  sync.Once
 	taker *Taker
@@ -36,21 +37,24 @@ func (s *Server) Transfer(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vz
 	if open == nil {
 		return status.Error(codes.InvalidArgument, "the first frame must be Open")
 	}
-	s.once.Do(func() { s.taker = NewTaker(s.Root, s.Limits, s.Basis) })
+	s.once.Do(func() {
+		s.taker = NewTaker(s.Root, s.Limits, s.Basis)
+		s.taker.Volumes = s.Volumes
+	})
 	if open.Lane > 0 {
 		return s.taker.Lane(stream, open)
 	}
 	s.first.Lock()
 	defer s.first.Unlock()
 	defer s.taker.endLanes()
-	tree, replies, err := s.taker.Open(stream.Context(), open)
+	_, replies, err := s.taker.Open(stream.Context(), open)
 	if err == nil {
 		for _, r := range replies {
 			if err := stream.Send(r); err != nil {
 				return err
 			}
 		}
-		err = s.rounds(stream, tree)
+		err = s.rounds(stream, s.taker.Trees())
 	}
 	if err == nil || stream.Context().Err() != nil {
 		return nil
@@ -68,7 +72,7 @@ func (s *Server) Close() error {
 }
 
 // rounds takes rounds until the stream ends.
-func (s *Server) rounds(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply], tree *rootsync.Receiver) error {
+func (s *Server) rounds(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply], tree Trees) error {
 	ctx := stream.Context()
 	number := uint32(0)
 	for {
@@ -84,7 +88,7 @@ func (s *Server) rounds(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb
 				return err
 			}
 		case *vzpb.TransferFrame_RoundEnd:
-			if err := tree.EndRound(ctx, p.RoundEnd.Last); err != nil {
+			if err := tree.EndRound(ctx, p.RoundEnd); err != nil {
 				return err
 			}
 			for _, durable := range []bool{false, true} {

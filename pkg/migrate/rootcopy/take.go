@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -20,6 +21,9 @@ import (
 type Taker struct {
 	// Memory takes what comes of the container's memory beside the tree, from all lanes; nil: none may come. Set it before the first stream.
 	Memory func(*vzpb.MemoryBatch) error
+	// Volumes are the trees that must come beside the root, and Attachments is what the sender must say in its Open. Set them before the first stream.
+	Volumes     []Place
+	Attachments bool
 
 	root   string
 	limits rootsync.Limits
@@ -27,7 +31,7 @@ type Taker struct {
 
 	mu      sync.Mutex
 	session []byte
-	tree    *rootsync.Receiver
+	trees   Trees
 	ctx     context.Context // of the lanes beside the first stream
 	cancel  context.CancelFunc
 	lanes   sync.WaitGroup
@@ -50,33 +54,41 @@ func (t *Taker) Open(ctx context.Context, open *vzpb.TransferOpen) (tree *rootsy
 	if len(open.Session) != sessionSize {
 		return nil, nil, fmt.Errorf("session of %d bytes", len(open.Session))
 	}
+	if open.Attachments != t.Attachments || !slices.EqualFunc(open.Volumes, t.Volumes, func(name string, p Place) bool { return name == p.Name }) {
+		return nil, nil, errors.New("the source does not send the volumes that the container has: upgrade its agent")
+	}
 	t.endLanes()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	opened := &vzpb.TransferOpened{Version: vzpb.TransferVersion_TRANSFER_VERSION_2}
-	if t.tree != nil && bytes.Equal(t.session, open.Session) {
-		if opened.Applied, err = t.tree.Resume(); err != nil {
-			return nil, nil, err
-		}
-	} else {
-		if t.tree != nil {
-			t.tree.Close()
-			t.tree = nil
-		}
-		if t.tree, err = rootsync.NewReceiver(t.root, t.limits); err != nil {
-			t.tree = nil
+	if t.trees == nil || !bytes.Equal(t.session, open.Session) {
+		t.trees.close()
+		if t.trees, err = openTrees(append([]Place{{Dir: t.root, Limits: t.limits}}, t.Volumes...)); err != nil {
 			return nil, nil, err
 		}
 		t.session = open.Session
 		if t.find != nil {
 			ctx, cancel := context.WithTimeout(ctx, findTime)
-			t.tree.Offer(t.find(ctx))
+			t.trees[0].Offer(t.find(ctx))
 			cancel()
 		}
 	}
+	applied := make([]uint64, len(t.trees))
+	for i, tree := range t.trees {
+		if applied[i], err = tree.Resume(); err != nil {
+			return nil, nil, err
+		}
+	}
+	opened := &vzpb.TransferOpened{Version: vzpb.TransferVersion_TRANSFER_VERSION_2, Applied: applied[0], Volumes: applied[1:], Attachments: t.Attachments}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
-	replies = append(offers(t.tree.Offered()), &vzpb.TransferReply{Part: &vzpb.TransferReply_Opened{Opened: opened}})
-	return t.tree, replies, nil
+	replies = append(offers(t.trees[0].Offered()), &vzpb.TransferReply{Part: &vzpb.TransferReply_Opened{Opened: opened}})
+	return t.trees[0].Receiver, replies, nil
+}
+
+// Trees returns the root that Open has returned, and the volumes.
+func (t *Taker) Trees() Trees {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.trees
 }
 
 // endLanes ends the streams beside the first one, and waits for them.
@@ -92,11 +104,11 @@ func (t *Taker) endLanes() {
 // Lane takes a further stream of the same sender, until it ends.
 func (t *Taker) Lane(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply], open *vzpb.TransferOpen) error {
 	t.mu.Lock()
-	if t.tree == nil || t.ctx.Err() != nil || !bytes.Equal(t.session, open.Session) {
+	if t.trees == nil || t.ctx.Err() != nil || !bytes.Equal(t.session, open.Session) {
 		t.mu.Unlock()
 		return status.Error(codes.FailedPrecondition, "the first stream of this session is not open")
 	}
-	tree, all := t.tree, t.ctx
+	tree, all := t.trees, t.ctx
 	t.lanes.Add(1)
 	t.mu.Unlock()
 	defer t.lanes.Done()
@@ -129,6 +141,9 @@ func (t *Taker) Lane(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.Tr
 	for {
 		select {
 		case <-ctx.Done():
+			if err := tree[0].Err(); err != nil { // the sender may hear this stream first
+				return status.Error(Verdict(err), err.Error())
+			}
 			return status.Error(codes.Canceled, "the session's first stream ended")
 		case g := <-frames:
 			if g.err != nil {
@@ -143,7 +158,7 @@ func (t *Taker) Lane(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.Tr
 }
 
 // apply takes a batch of either kind.
-func (t *Taker) apply(ctx context.Context, tree *rootsync.Receiver, f *vzpb.TransferFrame) error {
+func (t *Taker) apply(ctx context.Context, tree Trees, f *vzpb.TransferFrame) error {
 	if b := f.GetBatch(); b != nil {
 		return tree.Apply(ctx, b)
 	}
@@ -166,10 +181,7 @@ func (t *Taker) Close() error {
 	t.endLanes()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	tree := t.tree
-	t.tree = nil
-	if tree == nil {
-		return nil
-	}
-	return tree.Close()
+	trees := t.trees
+	t.trees = nil
+	return trees.close()
 }

@@ -223,6 +223,9 @@ func (a *applier) patch(parent int, path *fstree.Path, e *vzpb.TreeEntry) error 
 
 // write puts the extents of e, whose content comes next in the batch, into the file.
 func (a *applier) write(fd int, e *vzpb.TreeEntry) error {
+	if a.r.lent != nil {
+		return a.share(fd, e)
+	}
 	if len(e.Extents)%2 != 0 {
 		return errors.New("half an extent")
 	}
@@ -289,7 +292,7 @@ func (a *applier) finish(fd int, path *fstree.Path, e *vzpb.TreeEntry, fresh boo
 	}
 	// What was written last need not have been the end.
 	if n := len(e.Extents); !fresh || n != 2 || e.Extents[0] != 0 || e.Extents[1] != e.Size*2 {
-		if !fresh || e.Size > 0 {
+		if !fresh || e.Size > 0 || a.r.lent != nil {
 			if err := unix.Ftruncate(fd, int64(e.Size)); err != nil {
 				return err
 			}

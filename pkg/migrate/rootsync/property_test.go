@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -33,7 +34,7 @@ func TestTreesBecomeEqual(t *testing.T) {
 				defer os.RemoveAll(filepath.Dir(src))
 				must(t, os.MkdirAll(src, 0o755))
 				must(t, os.MkdirAll(dst, 0o755))
-				roundsMakeEqual(t, src, dst, tracked, false)
+				roundsMakeEqual(t, src, dst, tracked, false, false)
 			})
 		})
 	}
@@ -48,7 +49,23 @@ func TestInodeNumbersBecomeEqual(t *testing.T) {
 		for _, e := range entries {
 			must(t, os.RemoveAll(filepath.Join(src, e.Name())))
 		}
-		roundsMakeEqual(t, src, dst, rapid.Bool().Draw(t, "tracked"), true)
+		roundsMakeEqual(t, src, dst, rapid.Bool().Draw(t, "tracked"), true, false)
+	})
+}
+
+func TestReflinkedTreesBecomeEqual(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("needs root: mounts")
+	}
+	dir := t.TempDir()
+	if out, err := exec.Command("sh", "-ec", `cd "$0"; truncate -s 1G disk; mkfs.xfs -q disk; mkdir mnt; mount -o loop disk mnt`, dir).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	t.Cleanup(func() { _ = exec.Command("umount", "-l", filepath.Join(dir, "mnt")).Run() })
+	src, dst := filepath.Join(dir, "mnt/src"), filepath.Join(dir, "mnt/dst")
+	rapid.Check(t, func(t *rapid.T) {
+		must(t, errors.Join(os.RemoveAll(src), os.Mkdir(src, 0o755), os.MkdirAll(dst, 0o755)))
+		roundsMakeEqual(t, src, dst, rapid.Bool().Draw(t, "tracked"), false, true)
 	})
 }
 
@@ -77,7 +94,7 @@ func (l *cutLane) Send(ctx context.Context, b *vzpb.TreeBatch) error {
 	return l.Lane.Send(ctx, b)
 }
 
-func roundsMakeEqual(t *rapid.T, src, dst string, tracked, keepInodes bool) {
+func roundsMakeEqual(t *rapid.T, src, dst string, tracked, keepInodes, reflink bool) {
 	choices := treetest.Draw(t)
 	must(t, treetest.Grow(choices, src, rapid.IntRange(0, 40).Draw(t, "before")))
 	m, err := treetest.NewMutator(choices, src)
@@ -106,7 +123,10 @@ func roundsMakeEqual(t *rapid.T, src, dst string, tracked, keepInodes bool) {
 	r, err := rootsync.NewReceiver(dst, rootsync.Limits{OwnFileSystem: keepInodes})
 	must(t, err)
 	defer r.Close()
-	if rapid.Bool().Draw(t, "content is known") { // and changes, since it is the source's own
+	if reflink && !s.Reflink(r) {
+		t.Fatal("no reflinks")
+	}
+	if !reflink && rapid.Bool().Draw(t, "content is known") { // and changes, since it is the source's own
 		l := basis.New()
 		must(t, l.AddDir(t.Context(), src))
 		r.Offer(l)
@@ -115,7 +135,9 @@ func roundsMakeEqual(t *rapid.T, src, dst string, tracked, keepInodes bool) {
 	link := &link{}
 	lanes := []rootsync.Lane{&cutLane{rootsync.Direct(r), link}, &cutLane{rootsync.Direct(r), link}}
 	round := func(final bool) {
-		link.left.Store(int64(rapid.IntRange(-4, 4).Draw(t, "batches before a cut")))
+		if link.left.Store(int64(rapid.IntRange(-4, 4).Draw(t, "batches before a cut"))); reflink {
+			link.left.Store(-1) // there is no connection
+		}
 		sent, err := s.Round(t.Context(), lanes, final)
 		for errors.Is(err, errCut) || errors.Is(err, basis.ErrChanged) {
 			var applied uint64

@@ -125,6 +125,9 @@ func (w *worker) whole(ctx context.Context, it *item) error {
 	}
 	defer f.Close()
 	m := &n.meta
+	if m.regular() && w.s.lent != nil {
+		return w.lend(ctx, it, f)
+	}
 	if m.regular() {
 		return w.small(ctx, it, f)
 	}

@@ -32,6 +32,7 @@ type Receiver struct {
 	uncached   bool
 	ids        fstree.IDRange
 	privileged bool
+	lent       *lentFiles // see Sender.Reflink
 
 	mu       sync.Mutex
 	changed  *sync.Cond
@@ -101,7 +102,7 @@ func (r *Receiver) open(path *fstree.Path, flags int) (int, error) {
 
 // Close releases the tree. Nobody may be in Apply any more.
 func (r *Receiver) Close() error {
-	r.fail(errors.New("the receiver is closed"))
+	r.Fail(errors.New("the receiver is closed"))
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return errors.Join(r.park.close(), r.numbers.close(), r.endOffer(), unix.Close(r.root))
@@ -134,13 +135,21 @@ func (r *Receiver) Resume() (applied uint64, err error) {
 	return r.applied, errors.Join(err, park.close())
 }
 
-func (r *Receiver) fail(err error) {
+// Fail ends the round with err, as if a batch had caused it. The first error counts.
+func (r *Receiver) Fail(err error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.err == nil {
 		r.err = err
 	}
 	r.changed.Broadcast()
+}
+
+// Err is what has ended the round; nil if nothing has.
+func (r *Receiver) Err() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.err
 }
 
 // wait returns when all batches up to number are applied.
@@ -172,7 +181,7 @@ func (r *Receiver) Apply(ctx context.Context, b *vzpb.TreeBatch) error {
 	wire.Recycle(b.Payload)
 	b.Payload = nil
 	if err != nil && ctx.Err() == nil {
-		r.fail(err)
+		r.Fail(err)
 	}
 	return err
 }

@@ -21,15 +21,22 @@ type Limits struct {
 	IDBase, IDCount uint32
 	// Privileged allows the attributes of [Sender.Privileged].
 	Privileged bool
+	// Volume: the tree is not a root, which changes the advice of a [LimitError].
+	Volume bool
 }
 
 // LimitError says that the stream wants more than was reserved.
 type LimitError struct {
 	What  string
 	Limit uint64
+
+	volume bool
 }
 
 func (e *LimitError) Error() string {
+	if e.volume {
+		return fmt.Sprintf("it needs more than the %d %s that are reserved here; delete files in it, or raise its size with --volume", e.Limit, e.What)
+	}
 	return fmt.Sprintf("the root file system needs more than the %d %s that are reserved here; delete files in it, or raise its --diskspace or --diskinodes", e.Limit, e.What)
 }
 
@@ -79,9 +86,9 @@ func (r *room) take(n Limits) error {
 	r.used = Limits{Bytes: used.Bytes + n.Bytes, Inodes: used.Inodes - 1 + n.Inodes} // the root was there
 	switch {
 	case r.used.Bytes > r.limits.Bytes:
-		return &LimitError{"bytes", r.limits.Bytes}
+		return &LimitError{"bytes", r.limits.Bytes, r.limits.Volume}
 	case r.used.Inodes > r.limits.Inodes:
-		return &LimitError{"files", r.limits.Inodes}
+		return &LimitError{"files", r.limits.Inodes, r.limits.Volume}
 	}
 	return nil
 }

@@ -41,6 +41,7 @@ type Sender struct {
 	keepInodes bool
 	privileged bool
 	hashBudget int64
+	lent       *lentFiles // see Reflink
 
 	// complete: a look at the whole tree has been delivered, so that the tracker's word is enough.
 	complete    bool
@@ -75,6 +76,9 @@ func NewSender(root string, tracker Tracker) (*Sender, error) {
 
 // Close releases the tree and its tracker.
 func (s *Sender) Close() error {
+	if s.lent != nil {
+		s.lent.close()
+	}
 	err := unix.Close(s.root)
 	if s.tracker != nil {
 		err = errors.Join(err, s.tracker.Close())
@@ -204,7 +208,7 @@ func (r *sending) run(ctx context.Context, c *changes) error {
 	}
 	for i := range r.items {
 		it := &r.items[i]
-		it.large = it.n.meta.regular() && it.link == nil && (it.n.meta.size > inlineMax || it.n.file != nil && it.n.file.blockLog != 0)
+		it.large = r.s.lent == nil && it.n.meta.regular() && it.link == nil && (it.n.meta.size > inlineMax || it.n.file != nil && it.n.file.blockLog != 0)
 	}
 
 	serial := len(r.lanes) == 1 || len(r.items)+len(c.deleted) <= fewItems && c.bytes <= fewBytes

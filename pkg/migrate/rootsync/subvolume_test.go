@@ -33,6 +33,6 @@ func TestSubvolumesBecomeEqual(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		must(t, fstree.RemoveAll(dir+"/mnt/src"))
 		must(t, sh("cd mnt; mkdir -p dst; for s in src src/a src/b src/b/c; do btrfs -q subvolume create $s; done"))
-		roundsMakeEqual(t, dir+"/mnt/src", dir+"/mnt/dst", true, false)
+		roundsMakeEqual(t, dir+"/mnt/src", dir+"/mnt/dst", true, false, false)
 	})
 }

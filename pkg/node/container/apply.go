@@ -4,181 +4,159 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/failpoint"
-	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 )
 
 // Apply implements [node.Runtime]. Of a running container it changes the limits, the network and the names; the rest of the spec comes into force at the next start.
 func (r *Runtime) Apply(ctx context.Context, c cluster.Container) error {
-	defer r.locks.lock(c.CTID)()
+	defer r.copies.Lock(c.CTID)()
 	if err := r.apply(ctx, c); err != nil {
+		if c.AttachmentsBefore != nil && ctx.Err() == nil {
+			err = errors.Join(err, r.takeBack(ctx, c))
+		}
 		return fmt.Errorf("apply the spec of %s: %w", c.CTID, err)
 	}
 	return nil
 }
 
 func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
-	rec, err := r.heldFor(c)
+	rec, err := r.copies.HeldFor(c)
 	if err != nil {
 		return err
 	}
 	before := rec
-	lc, st, pid, err := r.running(c.CTID)
+	_, st, _, err := r.boxes.Running(c.CTID)
 	if err != nil {
 		return err
 	}
+	var b *sandbox.Box
 	if st != libcontainer.Stopped {
-		cfg := lc.Config()
-		cg := *cfg.Cgroups
-		cg.Resources = resources(c.Spec)
-		cfg.Cgroups = &cg
-		if err := reclaimTo(r.taskCgroup(c), cg.Resources.Memory); err != nil {
-			return err
+		if b, err = r.boxes.RunningBox(c); err == nil {
+			err = b.SetLimits(before.Spec)
 		}
-		if err := lc.Set(cfg); err != nil {
-			return err
-		}
-		if err := r.fitDevices(c); err != nil {
-			return err
-		}
-		m, _, err := r.newCgroups(c)
 		if err != nil {
 			return err
 		}
-		if err := r.setHostLimits(m.GetPaths(), c, rec.Spec.Spec); err != nil {
+	}
+	if c.AttachmentsBefore != nil || !before.Spec.Spec.Attachments().Equal(c.Spec.Attachments()) {
+		// The epoch must not wait for a change that may fail, and is durable before shared storage is touched.
+		rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
+		if err := r.copies.Record(ctx, rec); err != nil {
+			return err
+		}
+		if err := r.changeAttachments(ctx, c, b == nil); err != nil {
 			return err
 		}
 	}
 	if old := rec.Spec.Spec.Disk(); c.DiskBefore != nil || old != c.Spec.Disk() {
 		// The epoch must not wait for a change that may fail. SpecGen does, so that a next agent finishes it.
 		rec.Epoch, rec.Spec = c.Epoch, c
-		if err := r.record(ctx, rec); err != nil {
+		if err := r.copies.Record(ctx, rec); err != nil {
 			return err
 		}
-		if err := r.changeDisk(ctx, c, st == libcontainer.Stopped); err != nil {
+		if err := r.resize(ctx, c, r.copies.Root(c), b == nil); err != nil {
 			return err
 		}
 	}
 	rec.Epoch, rec.Spec.Epoch = c.Epoch, c.Epoch
-	if c.Spec.Storage != "" && rec.Epoch != before.Epoch { // the epoch is durable and the disk ours before its files are changed
-		if err := r.record(ctx, rec); err != nil {
+	if c.Spec.SharedStorage() != "" && rec.Epoch != before.Epoch { // the epoch is durable and the disk ours before its files are changed
+		if err := r.copies.Record(ctx, rec); err != nil {
 			return err
 		}
 	}
-	if err := r.claim(ctx, c); err != nil {
+	if err := r.copies.Claim(ctx, c); err != nil {
 		return err
 	}
 	// A failure here is the guest's or the network's. It must not keep the epoch back, or no later order would be carried out.
-	failure := r.applyNetwork(ctx, before.Spec, c, st != libcontainer.Stopped, pid)
+	failure := r.update(ctx, before.Spec, c, b)
 	if failure == nil {
 		rec.SpecGen, rec.Spec = c.SpecGen, c
 	}
-	if err := r.record(ctx, rec); err != nil {
+	if err := r.copies.Record(ctx, rec); err != nil {
 		return err
 	}
-	return errors.Join(failure, r.applyHA(ctx, c, st))
+	if g := r.Guard(); b == nil || c.Spec.HA && g != nil && g.Watched(c.CTID) {
+		return failure
+	}
+	return errors.Join(failure, r.boxes.Fence(ctx, c))
 }
 
-func (r *Runtime) applyHA(ctx context.Context, c cluster.Container, st libcontainer.Status) error {
-	switch {
-	case st == libcontainer.Stopped:
-		return nil
-	case !c.Spec.HA:
-		return r.unwatch(ctx, c.CTID, true)
-	case r.guard != nil && r.guard.Watched(c.CTID):
+// update brings a container's resources from old to c; of a stopped one, whose b is nil, the files with its names.
+func (r *Runtime) update(ctx context.Context, old, c cluster.Container, b *sandbox.Box) error {
+	if old.Spec.UserData != c.Spec.UserData {
+		dir, err := r.copies.Root(c).Mount(ctx)
+		if err == nil {
+			err = guestnet.CheckSeed(dir, c.IDBase, c.Spec.UserData)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if b != nil {
+		return b.Update(ctx, old)
+	}
+	if !guestnames.Differ(old, c) {
 		return nil
 	}
-	return r.watchOver(ctx, c)
-}
-
-// Remove implements [node.Runtime].
-func (r *Runtime) Remove(ctx context.Context, ctid string, epoch cluster.Epoch) error {
-	defer r.locks.lock(ctid)()
-	if err := r.remove(ctx, ctid, epoch); err != nil {
-		return fmt.Errorf("remove %s: %w", ctid, err)
-	}
-	return nil
-}
-
-func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch) error {
-	rec, ok, err := r.held(ctid)
+	dir, err := r.copies.Root(c).Mount(ctx)
 	if err != nil {
 		return err
 	}
-	if ok && rec.Epoch != epoch {
-		return nil
+	return r.names().Update(dir, old, c)
+}
+
+// changeAttachments refuses bind mounts and devices that cannot be had here, and brings the volumes on the disk to c's spec.
+func (r *Runtime) changeAttachments(ctx context.Context, c cluster.Container, stopped bool) error {
+	root, err := r.copies.Root(c).Mount(ctx)
+	if err == nil {
+		err = r.boxes.Check(ctx, c, root)
 	}
-	if !ok {
-		// What a Create of this epoch or an interrupted Remove left.
-		stage := r.stageDir(ctid, createAttempt)
-		if half, err := readRecord(stageRecord(stage)); err == nil && half.Epoch == epoch {
-			if err := r.removeStage(stage); err != nil {
-				return err
-			}
+	if err == nil {
+		err = r.copies.AddNewVolumes(ctx, c)
+	}
+	for _, v := range r.copies.Volumes(c)[1:] {
+		if err == nil {
+			err = v.Named(r.resize(ctx, c, v, stopped))
 		}
-		rec, err := readRecord(r.confPath(ctid))
-		if err == nil && rec.Epoch == epoch {
-			err = r.forget(ctid)
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-		return errors.Join(err, r.roots.Remove(r.retiredDir(ctid, epoch)))
 	}
-	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.clean(ctid) }); err != nil {
-		return err
-	}
-	if err := r.checkUnmounted(ctid); err != nil {
-		return err
-	}
-	retired, err := failpoint.Get(ctx, failpoint.HostRetire, func() (string, error) { return r.retire(ctid, epoch) })
+	return err
+}
+
+// takeBack undoes a change of attachments that has failed, as the masters will.
+func (r *Runtime) takeBack(ctx context.Context, c cluster.Container) (err error) {
+	rec, err := r.copies.HeldFor(c)
 	if err != nil {
-		return err
+		return nil // nothing was done
 	}
-	if err := r.forget(ctid); err != nil {
-		return err
+	was := rec.Spec
+	was.Spec, was.AttachmentsBefore = was.Spec.WithAttachments(*c.AttachmentsBefore), nil
+	if b, stopped := r.boxes.RunningBox(was); stopped == nil {
+		tried := was
+		tried.Spec = was.Spec.WithAttachments(c.Spec.Attachments())
+		err = b.Update(ctx, tried)
 	}
-	r.log.Info("container removed", "ctid", ctid, "epoch", epoch)
-	return r.roots.Remove(retired)
+	for _, v := range r.copies.Volumes(was)[1:] {
+		err = errors.Join(err, v.Limit(ctx))
+	}
+	return errors.Join(err, r.copies.DropNewVolumes(ctx, c))
 }
 
-func (r *Runtime) retiredDir(ctid string, epoch cluster.Epoch) string {
-	return filepath.Join(r.retiredBase(), fmt.Sprintf("%s.%d", ctid, epoch))
-}
-
-// retire takes the root of a copy out of its place, which is the moment from which on the copy no longer counts. Nothing may run in it.
-func (r *Runtime) retire(ctid string, epoch cluster.Epoch) (string, error) {
-	to := r.retiredDir(ctid, epoch)
-	if err := r.roots.Remove(to); err != nil {
-		return "", err
-	}
-	if err := renameDurably(r.rootDir(ctid), to); err != nil {
-		return "", fmt.Errorf("retire %s: %w", ctid, err)
-	}
-	return to, nil
-}
-
-// forget removes a copy's record and log, after its root is gone.
-func (r *Runtime) forget(ctid string) error {
-	r.account(ctid).Close()
-	defer r.accounts.Delete(ctid)
-	defer r.stoppedMeters.Delete(ctid)
-	if err := os.RemoveAll(filepath.Dir(r.consoleLog(ctid))); err != nil {
+// resize gives a volume the layout and limits of c's spec. After an error it is as it was.
+func (r *Runtime) resize(ctx context.Context, c cluster.Container, v storage.Volume, stopped bool) error {
+	err := v.Resize(ctx)
+	if !stopped || !errors.Is(err, storage.ErrOffline) {
 		return err
 	}
-	if err := os.Remove(r.confPath(ctid)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := r.boxes.Clean(c.CTID); err != nil {
 		return err
 	}
-	r.disk.forget(ctid)
-	if err := errors.Join(lazypages.Forget(r.memoryRecord(ctid)), removeIfThere(r.statusFile(ctid)), r.forgetTasks(ctid)); err != nil {
-		return err
-	}
-	return syncDir(r.confDir())
+	defer r.meters.ForgetDisk(c.CTID)
+	return r.copies.Convert(ctx, c, v)
 }

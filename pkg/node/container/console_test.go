@@ -1,6 +1,7 @@
 package container
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"os"
@@ -9,6 +10,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/console"
 )
 
 func TestConsole(t *testing.T) {
@@ -41,10 +44,10 @@ func TestConsole(t *testing.T) {
 	h.sh("101", "for i in $(seq 1 40000); do echo 0123456789012345678901234567890123456789012345678901234567890; done > /dev/console; echo last > /dev/console")
 	eventually(t, "the last word", has("last"))
 	var sum int64
-	for _, p := range []string{h.r.consoleLog("101"), h.r.consoleLog("101") + rotated} {
+	for _, p := range []string{h.r.consoles.LogFile("101"), h.r.consoles.LogFile("101") + ".1"} {
 		fi, err := os.Stat(p)
 		h.must(err)
-		if fi.Size() > logLimit {
+		if fi.Size() > console.LogLimit {
 			t.Errorf("%s has %d bytes", p, fi.Size())
 		}
 		sum += fi.Size()
@@ -104,5 +107,23 @@ func TestOneKeeper(t *testing.T) {
 	cancel()
 	if err := <-done; err != nil {
 		t.Errorf("the first one: %v", err)
+	}
+}
+
+// A guest that writes far more than may be logged is not held back, and the log says what is missing.
+func TestConsoleFloodOfAGuest(t *testing.T) {
+	h := newHost(t)
+	h.run()
+	h.started(h.container("101"))
+	h.sh("101", "dd if=/dev/zero of=/dev/console bs=64k count=1024 2>/dev/null; echo the end >/dev/console")
+	var log []byte
+	eventually(t, "the last line", func() bool {
+		var err error
+		log, err = h.r.ConsoleTail("101", 2*console.LogLimit)
+		h.must(err)
+		return bytes.Contains(log, []byte("the end"))
+	})
+	if !bytes.Contains(log, []byte("bytes dropped")) {
+		t.Error("all of 64 MiB was written to the log")
 	}
 }

@@ -2,11 +2,9 @@ package container
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io/fs"
 	"os"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,13 +13,14 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
 
 // Copies implements [node.Runtime]: live copies, then staged ones (those of Create are "creating"), then retired ones.
 func (r *Runtime) Copies(ctx context.Context) ([]node.Copy, error) {
 	var all []node.Copy
-	for _, list := range []func() ([]node.Copy, error){r.liveCopies, r.stagedCopies, r.retiredCopies} {
+	for _, list := range []func() ([]node.Copy, error){r.liveCopies, r.copies.StagedCopies, r.copies.RetiredCopies} {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
@@ -35,15 +34,15 @@ func (r *Runtime) Copies(ctx context.Context) ([]node.Copy, error) {
 }
 
 func (r *Runtime) liveCopies() ([]node.Copy, error) {
-	es, err := os.ReadDir(r.privateDir())
+	es, err := os.ReadDir(r.copies.PrivateDir())
 	if err != nil {
 		return nil, err
 	}
 	cs := make([]node.Copy, 0, len(es))
-	here, records, allAlive := make(map[string]bool, len(es)), stampOf(r.confDir()), r.watch.allAlive()
+	here, records, allAlive := make(map[string]bool, len(es)), stampOf(r.copies.ConfDir()), r.boxes.Watcher().AllAlive()
 	for _, e := range es {
 		ctid := e.Name()
-		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") || r.foreign(ctid) {
+		if (!e.IsDir() && e.Type()&fs.ModeSymlink == 0) || strings.HasPrefix(ctid, ".") || r.copies.Foreign(ctid) {
 			continue
 		}
 		c, ok := r.pollCopy(ctid, &records, allAlive)
@@ -56,19 +55,10 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 	return cs, nil
 }
 
-// foreign reports whether a directory belongs to no container, such as lost+found where the roots have a file system of their own.
-func (r *Runtime) foreign(name string) bool {
-	if cluster.ValidateCTID(name) == nil {
-		return false
-	}
-	_, err := os.Lstat(r.confPath(name))
-	return errors.Is(err, fs.ErrNotExist)
-}
-
 // liveCopy looks at one copy. The record first: a start is noted in it once init runs, so the new generation together with "stopped" means that
 // the container has run and ended.
 func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
-	rec, ok, err := r.held(ctid)
+	rec, ok, err := r.copies.Held(ctid)
 	if err != nil {
 		r.log.Warn("a copy cannot be read", "ctid", ctid, "err", err)
 		return node.Copy{CTID: ctid, State: cluster.CopyFailed}, true
@@ -77,7 +67,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 		return c, false
 	}
 	_, wasStarting := r.starting.Load(ctid)
-	lc, st, pid, err := r.running(ctid)
+	lc, st, pid, err := r.boxes.Running(ctid)
 	if err != nil {
 		r.log.Warn("a copy's state cannot be read", "ctid", ctid, "err", err)
 	}
@@ -89,11 +79,11 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	case libcontainer.Stopped:
 		var patience time.Duration
 		if lc != nil { // it has only just ended
-			patience = statusPatience
+			patience = sandbox.StatusPatience
 		}
-		if r.wantsReboot(rec, patience) {
+		if r.boxes.WantsReboot(rec, patience) {
 			c.RunGen--
-		} else if now, ok, _ := r.held(ctid); ok { // the restart after a reboot may have begun since the first look
+		} else if now, ok, _ := r.copies.Held(ctid); ok { // the restart after a reboot may have begun since the first look
 			c.RunGen = min(c.RunGen, now.RunGen)
 		}
 	case libcontainer.Running:
@@ -101,7 +91,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	case libcontainer.Paused:
 		c.State, c.Pid = cluster.CopyFrozen, pid
 	}
-	c.Torn = c.State == cluster.CopyStopped && lazypages.Lost(r.memoryRecord(ctid))
+	c.Torn = c.State == cluster.CopyStopped && lazypages.Lost(r.boxes.MemoryRecord(ctid))
 	c.Fenced = c.Torn
 	r.addGuard(&c, rec)
 	return c, true
@@ -109,56 +99,15 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 
 // addGuard adds what the guard knows of a copy.
 func (r *Runtime) addGuard(c *node.Copy, rec Record) {
-	if r.guard == nil || rec.Spec.Spec.Storage == "" {
+	if r.Guard() == nil || !rec.Spec.Spec.AllShared() {
 		return
 	}
-	c.Guarded = r.guard.Watched(c.CTID)
+	c.Guarded = r.Guard().Watched(c.CTID)
 	switch {
 	case c.State == cluster.CopyStopped:
 		c.Guarded = rec.Spec.Spec.HA // it starts under guard only
-		c.Fenced = c.Fenced || r.guard.Killed(c.CTID)
-	case c.State == cluster.CopyRunning && c.Guarded && guard.Frozen(r.outerFreezer(c.CTID)):
+		c.Fenced = c.Fenced || r.Guard().Killed(c.CTID)
+	case c.State == cluster.CopyRunning && c.Guarded && guard.Frozen(r.boxes.Cgroups().OuterFreezer(c.CTID)):
 		c.State = cluster.CopyFrozen
 	}
-}
-
-func (r *Runtime) stagedCopies() ([]node.Copy, error) {
-	es, err := os.ReadDir(r.stagingBase())
-	if err != nil {
-		return nil, err
-	}
-	var cs []node.Copy
-	for _, e := range es {
-		ctid, attempt, ok := strings.Cut(e.Name(), ".")
-		if !ok || !isCTID(ctid) {
-			continue
-		}
-		rec, err := readRecord(stageRecord(r.stageDir(ctid, attempt)))
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
-			r.log.Warn("a staged copy cannot be read", "ctid", ctid, "attempt", attempt, "err", err)
-		}
-		c := node.Copy{CTID: ctid, Epoch: rec.Epoch, State: cluster.CopyStaged}
-		if attempt == createAttempt {
-			c.State = cluster.CopyCreating
-		}
-		cs = append(cs, c)
-	}
-	return cs, nil
-}
-
-func (r *Runtime) retiredCopies() ([]node.Copy, error) {
-	es, err := os.ReadDir(r.retiredBase())
-	if err != nil {
-		return nil, err
-	}
-	var cs []node.Copy
-	for _, e := range es {
-		ctid, epoch, ok := strings.Cut(e.Name(), ".")
-		n, err := strconv.ParseUint(epoch, 10, 64)
-		if !ok || err != nil || !isCTID(ctid) {
-			continue
-		}
-		cs = append(cs, node.Copy{CTID: ctid, Epoch: cluster.Epoch(n), State: cluster.CopyRetired})
-	}
-	return cs, nil
 }

@@ -16,6 +16,9 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 func itoa(n int) string { return strconv.Itoa(n) }
@@ -23,18 +26,14 @@ func itoa(n int) string { return strconv.Itoa(n) }
 // halfStart does what Start does up to the point where init waits.
 func (h *host) halfStart(c cluster.Container) *libcontainer.Container {
 	h.t.Helper()
-	rec, err := readRecord(h.r.confPath(c.CTID))
+	rec, err := copies.ReadRecord(h.r.copies.ConfPath(c.CTID))
 	h.must(err)
 	rec.Spec, rec.RunGen = c, c.RunGen
-	h.must(writeRecord(h.r.confPath(c.CTID), rec))
-	h.must(h.r.mountRoot(c.CTID, h.r.rootDir(c.CTID)))
-	h.must(h.r.makeDevices(c.CTID, c.IDBase))
-	h.must(h.r.openEntrance(c))
-	lc, err := libcontainer.Create(h.r.stateRoot(), c.CTID, h.r.config(c))
+	h.must(copies.WriteRecord(h.r.copies.ConfPath(c.CTID), rec))
+	b, err := h.r.boxes.Box(c, sandbox.Boot)
 	h.must(err)
-	p := &libcontainer.Process{Args: initArgs(c), Env: initEnv(c), Cwd: "/", Init: true}
-	h.must(lc.Start(p))
-	go func() { _, _ = p.Wait() }()
+	lc, _, err := b.Assemble(h.t.Context())
+	h.must(err)
 	return lc
 }
 
@@ -104,7 +103,7 @@ func (s *syncBuffer) String() string {
 type slowWriter struct{ n int }
 
 func (s *slowWriter) Write(p []byte) (int, error) {
-	wait(context.Background(), 30*time.Millisecond)
+	sys.Sleep(context.Background(), 30*time.Millisecond)
 	s.n += len(p)
 	return len(p), nil
 }
@@ -176,7 +175,7 @@ func TestExecTTY(t *testing.T) {
 	resize <- [2]uint16{40, 100}
 	eventually(t, "second size", func() bool {
 		say("stty size\n")
-		wait(t.Context(), 20*time.Millisecond)
+		sys.Sleep(t.Context(), 20*time.Millisecond)
 		return strings.Contains(out.String(), "40 100")
 	})
 	say("exit 9\n")

@@ -10,10 +10,10 @@ import (
 func TestForeignDirectoriesAreNoCopies(t *testing.T) {
 	h := newHost(t)
 	for _, dir := range []string{
-		filepath.Join(h.r.privateDir(), "lost+found"),
-		filepath.Join(h.r.privateDir(), "101.old"),
-		filepath.Join(h.r.stagingBase(), "notes.d"),
-		filepath.Join(h.r.retiredBase(), "notes.1"),
+		filepath.Join(h.r.copies.PrivateDir(), "lost+found"),
+		filepath.Join(h.r.copies.PrivateDir(), "101.old"),
+		filepath.Join(h.r.copies.StagingBase(), "notes.d"),
+		filepath.Join(h.r.copies.RetiredBase(), "notes.1"),
 	} {
 		h.must(os.MkdirAll(dir, 0o700))
 	}

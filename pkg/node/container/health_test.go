@@ -12,7 +12,8 @@ import (
 func TestReadOnlyDiskIsReported(t *testing.T) {
 	h := newHost(t)
 	shared := t.TempDir()
-	h.r.cfg.Storage = map[string]string{"nfs": shared}
+	h.cfg.Node, h.cfg.Storage = "n1", map[string]string{"nfs": shared}
+	h.restart()
 	h.run()
 	h.started(h.container("101"))
 	reported := func(local, onShared bool) {
@@ -20,10 +21,10 @@ func TestReadOnlyDiskIsReported(t *testing.T) {
 		eventually(t, "the roots' state is known", func() bool {
 			u, err := h.r.Usage(t.Context(), "101")
 			h.must(err)
-			return u.Counters.RootReadOnly == local && h.r.rootReadOnly("102", cluster.Spec{Storage: "nfs"}) == onShared
+			return u.Counters.RootReadOnly == local && h.r.copies.ReadOnly(h.r.copies.Volumes(cluster.Container{CTID: "102", Spec: cluster.Spec{Storage: "nfs"}})) == onShared
 		})
 	}
-	for _, dir := range []string{h.r.privateDir(), shared} {
+	for _, dir := range []string{h.r.copies.PrivateDir(), shared} {
 		func() {
 			h.must(unix.Mount(dir, dir, "", unix.MS_BIND, ""))
 			defer func() { h.must(unix.Unmount(dir, unix.MNT_DETACH)) }()

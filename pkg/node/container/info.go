@@ -8,11 +8,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cpuid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
@@ -27,20 +27,20 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 		return info, fmt.Errorf("probe host: %w", err)
 	}
 	f := &info.Features
-	f.Kernel, f.Arch, f.Cgroup, f.CPUFlags = unix.ByteSliceToString(uts.Release[:]), runtime.GOARCH, cgroupMode(), cpuFlags()
+	f.Kernel, f.Arch, f.Cgroup, f.CPUFlags = unix.ByteSliceToString(uts.Release[:]), runtime.GOARCH, cgroup.Mode(), cpuFlags()
 	f.XSaveSize = cpuid.XSaveSize()
 	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // without it any mask is tried
-	f.CPUs, f.Quota = strings.TrimSpace(string(online)), r.roots.Quota()
+	f.CPUs, f.Quota = strings.TrimSpace(string(online)), r.copies.Storage.Quota()
 	if err := storage.CheckImages(); err != nil {
 		f.NoImage = err.Error()
 	}
-	if c, err := r.probeLive(ctx); err != nil {
+	if c, err := r.checkpoints.Probe(ctx); err != nil {
 		f.NotLive = err.Error()
 		r.log.Error("no live migration from or to this host", "err", err)
 	} else {
 		f.CRIU, f.CRIUVersion = c.Version, c.Number
-		if r.preloadDir() == "" {
-			r.log.Warn("no preload library for this build of CRIU: downtime is longer; see 'vznode check'", "criu", r.cfg.CRIU)
+		if len(criu.Features(r.cfg.CRIU)) == 0 {
+			r.log.Warn("a stock build of CRIU: downtime is longer, and more is refused; see 'vznode check'", "criu", r.cfg.CRIU)
 		}
 		if c.SlowStart {
 			r.log.Warn("/run is not a tmpfs: each freeze takes about 40 ms more")
@@ -50,7 +50,7 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 				"err", err)
 		}
 	}
-	info.Storage = r.storages()
+	info.Storage = r.copies.Storage.Reachable()
 	if info.Capacity.CPUMilli == 0 {
 		info.Capacity.CPUMilli = uint64(runtime.NumCPU()) * 1000
 	}
@@ -63,7 +63,7 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 	}
 	if info.Capacity.DiskBytes == 0 {
 		var st unix.Statfs_t
-		if err := unix.Statfs(r.privateDir(), &st); err != nil {
+		if err := unix.Statfs(r.copies.PrivateDir(), &st); err != nil {
 			return info, fmt.Errorf("probe disk: %w", err)
 		}
 		info.Capacity.DiskBytes = st.Blocks * uint64(st.Bsize)
@@ -71,40 +71,12 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 	return info, nil
 }
 
+// SetAgentsFormat implements [node.FormatFollower].
+func (r *Runtime) SetAgentsFormat(format int) { r.boxes.SetAgentsFormat(format) }
+
 // Degraded tells whether a result of [Runtime.Info] lacks something that a later probe may find.
 func (r *Runtime) Degraded(info cluster.NodeInfo) bool {
 	return info.Features.NotLive != "" || len(info.Storage) < len(r.cfg.Storage)
-}
-
-// preloadDir is the directory of the libraries for CRIU; empty if they were not tested with the CRIU that is installed now.
-func (r *Runtime) preloadDir() string {
-	if !criu.Tested(r.cfg.CRIUPreload, r.cfg.CRIU) {
-		return ""
-	}
-	return r.cfg.CRIUPreload
-}
-
-// probeLive tells why containers can't be moved live, or with which CRIU.
-func (r *Runtime) probeLive(ctx context.Context) (criu.Info, error) {
-	var st unix.Statfs_t
-	if err := unix.Statfs(r.cfg.RunDir, &st); err != nil {
-		return criu.Info{}, fmt.Errorf("statfs %s: %w", r.cfg.RunDir, err)
-	}
-	if st.Type != unix.TMPFS_MAGIC {
-		return criu.Info{}, fmt.Errorf("%s is not on a tmpfs, and the memory of containers, with their secrets, must not get onto a disk: "+
-			"mount a tmpfs there before the agent starts", r.cfg.RunDir)
-	}
-	return criu.Probe(ctx, r.cfg.CRIU)
-}
-
-func cgroupMode() string {
-	switch {
-	case cgroups.IsCgroup2UnifiedMode():
-		return "v2"
-	case cgroups.IsCgroup2HybridMode():
-		return "hybrid"
-	}
-	return "v1"
 }
 
 // cpuFlags are those of the first processor, sorted.

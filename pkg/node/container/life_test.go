@@ -18,6 +18,9 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/devdir"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
@@ -30,7 +33,7 @@ func TestLife(t *testing.T) {
 		t.Fatalf("created: %+v", got)
 	}
 	var st unix.Stat_t
-	h.must(unix.Stat(h.r.rootDir("101")+"/etc/passwd", &st))
+	h.must(unix.Stat(h.r.copies.RootDir("101")+"/etc/passwd", &st))
 	if st.Uid != c.IDBase+3 || st.Gid != c.IDBase+4 {
 		t.Errorf("owner on the disk is %d:%d", st.Uid, st.Gid)
 	}
@@ -62,7 +65,7 @@ func TestLife(t *testing.T) {
 	if got := h.copyOf("101"); got.State != cluster.CopyStopped || got.RunGen != 2 {
 		t.Errorf("stopped: %+v", got)
 	}
-	if _, err := os.Stat(h.r.rootDir("101") + "/halted"); err != nil {
+	if _, err := os.Stat(h.r.copies.RootDir("101") + "/halted"); err != nil {
 		t.Error("init was not asked to halt")
 	}
 	h.nothingLeft("101")
@@ -76,7 +79,7 @@ func TestLife(t *testing.T) {
 	if got := h.copyOf("101"); got.CTID != "" {
 		t.Errorf("removed: %+v", got)
 	}
-	for _, p := range []string{h.r.rootDir("101"), h.r.confPath("101"), filepath.Dir(h.r.consoleLog("101")), h.r.retiredDir("101", 1)} {
+	for _, p := range []string{h.r.copies.RootDir("101"), h.r.copies.ConfPath("101"), filepath.Dir(h.r.consoles.LogFile("101")), h.r.copies.RetiredDir("101", 1)} {
 		if _, err := os.Lstat(p); !errors.Is(err, fs.ErrNotExist) {
 			t.Errorf("%s is left (%v)", p, err)
 		}
@@ -87,7 +90,7 @@ func TestLife(t *testing.T) {
 // nothingLeft checks that nothing of a running container remains.
 func (h *host) nothingLeft(ctid string) {
 	h.t.Helper()
-	rem, err := h.r.remains()
+	rem, err := h.r.boxes.Remains()
 	h.must(err)
 	if len(rem) != 0 {
 		h.t.Errorf("left: %v", rem)
@@ -121,17 +124,17 @@ func TestStopForced(t *testing.T) {
 			c.Spec.NumProc = 200
 			// Not a busybox by name: its init's signals do not count.
 			h.must(h.r.Create(t.Context(), c, h.tar))
-			h.must(os.Rename(h.r.rootDir("102")+"/bin/busybox", h.r.rootDir("102")+"/bin/bb"))
-			h.must(os.Symlink("bb", h.r.rootDir("102")+"/bin/busybox"))
+			h.must(os.Rename(h.r.copies.RootDir("102")+"/bin/busybox", h.r.copies.RootDir("102")+"/bin/bb"))
+			h.must(os.Symlink("bb", h.r.copies.RootDir("102")+"/bin/busybox"))
 			h.must(h.r.Start(t.Context(), c))
 			eventually(t, "init is ready", func() bool {
 				b, _ := os.ReadFile("/proc/" + itoa(h.copyOf("102").Pid) + "/cmdline")
-				return bytes.Contains(b, []byte(tc.script)) && (tc.name == "fork bomb" || tc.name == "deaf" || catches(h.copyOf("102").Pid, unix.SIGTERM))
+				return bytes.Contains(b, []byte(tc.script)) && (tc.name == "fork bomb" || tc.name == "deaf" || sys.Catches(h.copyOf("102").Pid, unix.SIGTERM))
 			})
 			c.RunGen, c.Force, c.StopTimeout = 2, tc.force, tc.timeout
 			h.must(h.r.Stop(t.Context(), c))
 			h.nothingLeft("102")
-			_, err := os.Stat(h.r.rootDir("102") + "/asked")
+			_, err := os.Stat(h.r.copies.RootDir("102") + "/asked")
 			if asked := err == nil; asked != (tc.name == "stubborn") {
 				t.Errorf("asked: %t", asked)
 			}
@@ -172,7 +175,7 @@ func TestReattach(t *testing.T) {
 	if got := h.copyOf("102"); got.State != cluster.CopyStopped || got.RunGen != 1 {
 		t.Errorf("after its exit: %+v", got)
 	}
-	if _, err := os.Stat(h.r.deviceDir("102")); err == nil {
+	if _, err := os.Stat(h.r.boxes.DeviceDir("102")); err == nil {
 		t.Error("the ended container's devices are left")
 	}
 	a.RunGen = 2
@@ -187,7 +190,7 @@ func TestPidReused(t *testing.T) {
 	h.started(c)
 	h.must(unix.Kill(h.copyOf("101").Pid, unix.SIGKILL))
 	eventually(t, "init is gone", func() bool { return h.copyOf("101").State == cluster.CopyStopped })
-	state := filepath.Join(h.r.stateRoot(), "101", "state.json")
+	state := filepath.Join(h.r.boxes.StateRoot(), "101", "state.json")
 	b, err := os.ReadFile(state)
 	h.must(err)
 	self := []byte(`"init_process_pid":` + itoa(os.Getpid()) + `,`)
@@ -207,15 +210,15 @@ func TestSweep(t *testing.T) {
 	h.started(live)
 	h.started(dead)
 	// A staged copy of a migration that is open, one of a closed one, a half-made one, a retired one, a record without a root.
-	for _, s := range []string{"103.7", "103.6", "104." + createAttempt} {
-		h.must(os.MkdirAll(stageRoot(filepath.Join(h.r.stagingBase(), s)), 0o755))
+	for _, s := range []string{"103.7", "103.6", "104." + copies.CreateAttempt} {
+		h.must(os.MkdirAll(copies.StageRoot(filepath.Join(h.r.copies.StagingBase(), s)), 0o755))
 	}
-	h.must(writeRecord(stageRecord(h.r.stageDir("103", "7")), recordOf(moving)))
-	h.must(os.MkdirAll(h.r.retiredDir("105", 3)+"/x", 0o755))
-	h.must(writeRecord(h.r.confPath("106"), recordOf(h.container("106"))))
-	h.must(h.r.makeDevices("103", moving.IDBase))
+	h.must(copies.WriteRecord(copies.StageRecord(h.r.copies.StageDir("103", "7")), copies.RecordOf(moving)))
+	h.must(os.MkdirAll(h.r.copies.RetiredDir("105", 3)+"/x", 0o755))
+	h.must(copies.WriteRecord(h.r.copies.ConfPath("106"), copies.RecordOf(h.container("106"))))
+	h.must(devdir.Make(h.r.boxes.DeviceDir("103"), moving.IDBase))
 	for _, a := range []string{"6", "7"} {
-		h.must(os.MkdirAll(h.r.imageDir(a), 0o700))
+		h.must(os.MkdirAll(h.r.checkpoints.ImageDir(a), 0o700))
 	}
 	states := map[string]cluster.CopyState{}
 	cs, err := h.r.Copies(t.Context())
@@ -235,9 +238,9 @@ func TestSweep(t *testing.T) {
 	h.restart()
 	h.must(h.r.Sweep(t.Context(), map[string]bool{"7": true}))
 	for p, want := range map[string]bool{
-		h.r.stageDir("103", "7"): true, h.r.stageDir("103", "6"): false, h.r.stageDir("104", createAttempt): false,
-		h.r.retiredDir("105", 3): false, h.r.confPath("106"): false, h.r.confPath("101"): true,
-		h.r.imageDir("7"): true, h.r.imageDir("6"): false, h.r.deviceDir("102"): false, h.r.deviceDir("103") + "/dev/null": true,
+		h.r.copies.StageDir("103", "7"): true, h.r.copies.StageDir("103", "6"): false, h.r.copies.StageDir("104", copies.CreateAttempt): false,
+		h.r.copies.RetiredDir("105", 3): false, h.r.copies.ConfPath("106"): false, h.r.copies.ConfPath("101"): true,
+		h.r.checkpoints.ImageDir("7"): true, h.r.checkpoints.ImageDir("6"): false, h.r.boxes.DeviceDir("102"): false, h.r.boxes.DeviceDir("103") + "/dev/null": true,
 	} {
 		if _, err := os.Lstat(p); (err == nil) != want {
 			t.Errorf("%s: there is %t, want %t", p, err == nil, want)
@@ -247,7 +250,7 @@ func TestSweep(t *testing.T) {
 		t.Errorf("the running one: %+v", got)
 	}
 	h.must(h.r.Sweep(t.Context(), nil))
-	if _, err := os.Lstat(h.r.deviceDir("103")); err == nil {
+	if _, err := os.Lstat(h.r.boxes.DeviceDir("103")); err == nil {
 		t.Error("devices of the discarded migration are left")
 	}
 }
@@ -331,9 +334,12 @@ func TestRootInPlaceLeavesNoStaging(t *testing.T) {
 	h := newHost(t)
 	c := h.container("101")
 	a := migrate.Attempt{ID: "7", Epoch: c.Epoch, Container: c}
-	stage := h.r.stageDir("101", "7")
-	h.must(os.MkdirAll(stageRoot(stage), 0o755))
-	h.must(h.r.makeLive(t.Context(), a, c.Epoch+1))
+	stage := h.r.copies.StageDir("101", "7")
+	h.must(os.MkdirAll(copies.StageRoot(stage), 0o755))
+	rec := copies.RecordOf(c)
+	rec.Epoch++
+	h.must(h.r.copies.Record(t.Context(), rec))
+	h.must(h.r.copies.Commit(t.Context(), c, h.r.copies.Staged(c, stage)))
 	for range 2 {
 		if err := h.r.Release(t.Context(), a, c.Epoch+1, func() {}); !errors.Is(err, migrate.ErrLost) {
 			t.Fatalf("a release without tasks: %v", err)
@@ -342,12 +348,14 @@ func TestRootInPlaceLeavesNoStaging(t *testing.T) {
 	if _, err := os.Lstat(stage); !errors.Is(err, os.ErrNotExist) {
 		t.Errorf("the staging directory stays for ever: %v", err)
 	}
-	h.must(h.r.makeLive(t.Context(), a, c.Epoch+2)) // the host has booted meanwhile
+	if err := h.r.Release(t.Context(), a, c.Epoch+2, func() {}); !errors.Is(err, migrate.ErrLost) { // the host has booted meanwhile
+		t.Fatal(err)
+	}
 	if got := h.copyOf("101"); got.Epoch != c.Epoch+2 {
 		t.Errorf("held for epoch %d, not %d", got.Epoch, c.Epoch+2)
 	}
 	a.Epoch += 2
-	if h.r.makeLive(t.Context(), a, a.Epoch+1) == nil {
+	if err := h.r.Release(t.Context(), a, a.Epoch+1, func() {}); err == nil || errors.Is(err, migrate.ErrLost) {
 		t.Error("another attempt takes the copy for its own")
 	}
 }

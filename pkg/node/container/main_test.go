@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/pidtest"
 	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
@@ -214,7 +215,7 @@ func eventually(t *testing.T, what string, ok func() bool) {
 		if time.Now().After(deadline) {
 			t.Fatalf("%s: not within 20 s", what)
 		}
-		wait(context.Background(), 5*time.Millisecond)
+		sys.Sleep(context.Background(), 5*time.Millisecond)
 	}
 }
 

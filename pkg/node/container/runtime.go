@@ -8,50 +8,71 @@ import (
 	"path/filepath"
 	"sync"
 
-	"github.com/opencontainers/runc/libcontainer"
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
-	"github.com/vzcluster/vzcluster/pkg/node/guard"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
-	"github.com/vzcluster/vzcluster/pkg/node/network"
+	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/console"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/move"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/task"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
+)
+
+// Config tells a [Runtime] where to work. The zero value of a field with a default stands for the default.
+type Config = hostconfig.Config
+
+// Record is what this host durably knows of its copy of a container.
+type Record = copies.Record
+
+// ExternalMount is a mount of a container that the host prepared.
+type ExternalMount = sandbox.ExternalMount
+
+const (
+	// DefaultResticDir is the default of [Config.ResticDir].
+	DefaultResticDir = hostconfig.DefaultResticDir
+	// DelegatedCgroup is the subtree that systemd delegates to the agent through vzcluster-containers.service.
+	DelegatedCgroup = cgroup.Delegated
 )
 
 // ErrNotRunning says that an operation needs a running container.
-var ErrNotRunning = errors.New("the container is not running")
+var ErrNotRunning = sandbox.ErrNotRunning
 
-// Runtime is the container runtime of one host.
+// Runtime is the container runtime of one host. It carries out the orders for a container's life, and forwards the rest to its parts.
 type Runtime struct {
-	cfg Config
-	log *slog.Logger
+	*migrations // the methods of [migrate.SourceEngine], [migrate.TargetEngine] and their optional interfaces
+	*networks   // those of [node.Networker], [node.GatewayHost], [node.Reserver] and [node.NetworkWatcher]
 
-	roots *storage.Store
-	lxcfs *lxcfs.Daemon // nil: containers see the host's figures in /proc
-	locks keyedLocks
-	watch *watcher
-	guard *guard.Client // nil: nothing here may be started elsewhere
-	moves moves         // what is open of migrations
+	cfg         Config
+	log         *slog.Logger
+	copies      *copies.Store
+	consoles    *console.Client
+	boxes       *sandbox.Host
+	meters      *usage.Meters
+	checkpoints *checkpoint.Engine
+	tasks       *task.Runner
 
-	mu       sync.Mutex
-	sessions map[string]int // running Exec calls by CTID
-
-	accounts, stoppedMeters sync.Map // *account.Account and stoppedMeter, by CTID
-
-	oldParents []string // other cgroup parents, under which a previous agent started containers
-
-	readOnly sync.Map // the directories of roots, images and shared storages that take no writes
-	starting sync.Map // CTIDs whose init is watched by survivesStart
-	disk     diskMeter
-	steady   steadyCache
-	networks network.Host
-	gateways network.Gateways
-	reserved reservation
-	keeperMu sync.Mutex // one keeper is started at a time
+	starting      sync.Map // CTIDs whose start may still fail
+	steady        steadyCache
+	stoppedMeters sync.Map // stoppedMeter by CTID
 }
+
+type (
+	migrations = move.Engine
+	networks   = hostnet.Service
+)
+
+// The agent and its migrations find most of these by type assertion.
+var _ node.FullRuntime = (*Runtime)(nil)
 
 // New makes the directories that the runtime needs and returns it. It starts nothing: see [Runtime.Run].
 func New(cfg Config) (*Runtime, error) {
-	cfg, err := cfg.withDefaults()
+	cfg, err := cfg.Resolved()
 	if err != nil {
 		return nil, err
 	}
@@ -61,70 +82,23 @@ func New(cfg Config) (*Runtime, error) {
 	if !seccomp.Enabled {
 		return nil, errors.New("this binary has no seccomp support: build it with -tags 'runc_nocriu seccomp'")
 	}
-	r := &Runtime{cfg: cfg, log: cfg.Log, sessions: map[string]int{}, watch: newWatcher()}
-	r.networks.Bridge, r.networks.Gateway, r.networks.Firewall = cfg.Bridge, cfg.Gateway, cfg.Firewall
-	if err := r.makeDirs(); err != nil {
-		return nil, fmt.Errorf("make the runtime's directories: %w", err)
-	}
-	if r.roots, err = storage.Open(r.privateDir()); err != nil {
-		return nil, err
-	}
-	if r.lxcfs, err = lxcfs.New(filepath.Join(cfg.RunDir, "lxcfs"), cfg.LXCFS); err != nil {
-		return nil, err
-	}
-	if err := r.openCgroupParent(); err != nil {
-		return nil, err
-	}
-	if len(cfg.Storage) > 0 {
-		argv := []string{"/proc/self/exe", "guard", "--dir", cfg.GuardDir(), "--watchdog", cfg.Watchdog}
-		if r.guard, err = guard.Open(cfg.GuardDir(), argv, cfg.Log); err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
-}
-
-// load returns libcontainer's view of a container, nil if it knows none.
-func (r *Runtime) load(ctid string) (*libcontainer.Container, error) {
-	c, err := libcontainer.Load(r.stateRoot(), ctid)
-	if errors.Is(err, libcontainer.ErrNotExist) {
-		return nil, nil
+	r := &Runtime{cfg: cfg, log: cfg.Log, consoles: console.NewClient(cfg)}
+	err = errors.Join(os.MkdirAll(cfg.DataDir, 0o755), os.MkdirAll(cfg.RunDir, 0o711), sys.MakeDirs(0o750, cfg.LogDir()),
+		sys.MakeDirs(0o700, filepath.Join(cfg.RunDir, "images")), sys.MakeDirs(0o755, filepath.Join(cfg.RunDir, "nothing")))
+	if err == nil {
+		r.copies, err = copies.Open(cfg)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("load the state of %s: %w", ctid, err)
+		return nil, fmt.Errorf("make the runtime's directories: %w", err)
 	}
-	return c, nil
-}
-
-// keyedLocks holds one mutex per container, so that the clean-up after an exit never meets an order of the agent.
-type keyedLocks struct {
-	mu sync.Mutex
-	m  map[string]*sync.Mutex
-}
-
-// lock locks one container and returns the unlock.
-func (k *keyedLocks) lock(ctid string) func() {
-	l := k.of(ctid)
-	l.Lock()
-	return l.Unlock
-}
-
-// tryLock is lock, unless that would wait.
-func (k *keyedLocks) tryLock(ctid string) (unlock func(), ok bool) {
-	l := k.of(ctid)
-	return l.Unlock, l.TryLock()
-}
-
-func (k *keyedLocks) of(ctid string) *sync.Mutex {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.m == nil {
-		k.m = map[string]*sync.Mutex{}
+	links := hostnet.NewLinks(cfg)
+	if r.boxes, err = sandbox.New(cfg, r.copies, links, r.consoles); err != nil {
+		return nil, err
 	}
-	l := k.m[ctid]
-	if l == nil {
-		l = new(sync.Mutex)
-		k.m[ctid] = l
-	}
-	return l
+	r.networks = hostnet.NewService(links, r.copies)
+	r.meters = usage.New(r.copies, r.boxes, links, r.consoles)
+	r.checkpoints = checkpoint.New(cfg, r.boxes, links)
+	r.tasks = task.New(cfg, r.copies, r.boxes, r.meters, r.checkpoints, r.Info)
+	r.migrations = move.New(cfg, r.copies, r.boxes, links, r.consoles, r.meters, r.checkpoints, move.Lifecycle{Stop: r.Stop, Remove: r.remove, Forget: r.forget})
+	return r, nil
 }

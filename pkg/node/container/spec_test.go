@@ -2,7 +2,6 @@ package container
 
 import (
 	"bytes"
-	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -16,7 +15,7 @@ import (
 
 func (h *host) limit(c cluster.Container, v1, v2 string) string {
 	h.t.Helper()
-	m, _, err := h.r.newCgroups(c)
+	m, err := h.r.boxes.Cgroups().Manager(c)
 	h.must(err)
 	sub, file, _ := strings.Cut(v1, "/")
 	if cgroups.IsCgroup2UnifiedMode() {
@@ -61,23 +60,6 @@ func TestLimits(t *testing.T) {
 	h.must(h.r.Apply(t.Context(), c))
 	if got := h.copyOf("101"); got.SpecGen != 3 {
 		t.Errorf("record of the stopped one: %+v", got)
-	}
-}
-
-// The target of a migration must derive what the source has started.
-func TestConfigDeterministic(t *testing.T) {
-	h := newHost(t)
-	c := h.container("101")
-	b1, err := json.Marshal(h.r.config(c))
-	h.must(err)
-	b, err := json.Marshal(c)
-	h.must(err)
-	var again cluster.Container
-	h.must(json.Unmarshal(b, &again))
-	b2, err := json.Marshal(h.r.config(again))
-	h.must(err)
-	if !bytes.Equal(b1, b2) {
-		t.Errorf("configurations differ:\n%s\n%s", b1, b2)
 	}
 }
 

@@ -1,23 +1,26 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
+	"sync"
+	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
-	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
 // Start implements [node.Runtime].
 func (r *Runtime) Start(ctx context.Context, c cluster.Container) error {
-	defer r.locks.lock(c.CTID)()
+	defer r.copies.Lock(c.CTID)()
 	if err := r.start(ctx, c); err != nil {
 		return fmt.Errorf("start %s: %w", c.CTID, err)
 	}
@@ -25,14 +28,14 @@ func (r *Runtime) Start(ctx context.Context, c cluster.Container) error {
 }
 
 func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
-	rec, err := r.heldFor(c)
+	rec, err := r.copies.HeldFor(c)
 	if err != nil {
 		return err
 	}
-	if err := checkIDs(c); err != nil {
+	if err := copies.CheckIDs(c); err != nil {
 		return err
 	}
-	lc, st, _, err := r.running(c.CTID)
+	lc, st, _, err := r.boxes.Running(c.CTID)
 	if err != nil {
 		return err
 	}
@@ -42,20 +45,20 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 	// The epoch is durable before anything of the container is touched (R8), the order only when it was carried out: if the agent dies in between,
 	// the next one carries it out.
 	rec.Epoch, rec.Spec = c.Epoch, c
-	if c.DiskBefore == nil { // else only Apply can tell that it is done
+	if c.DiskBefore == nil && c.AttachmentsBefore == nil { // else only Apply can tell that it is done
 		rec.SpecGen = c.SpecGen
 	}
-	if st == libcontainer.Stopped && r.wantsReboot(rec, 0) {
+	if st == libcontainer.Stopped && r.boxes.WantsReboot(rec, 0) {
 		rec.RunGen--
 	}
-	if err := r.record(ctx, rec); err != nil {
+	if err := r.copies.Record(ctx, rec); err != nil {
 		return err
 	}
 	switch st {
 	case libcontainer.Running:
 	case libcontainer.Created:
-		if err = r.finishStart(ctx, c, lc); err != nil {
-			err = errors.Join(err, r.clean(c.CTID))
+		if err = r.boxes.FinishStart(ctx, c, lc); err != nil {
+			err = errors.Join(err, r.boxes.Clean(c.CTID))
 		}
 	default:
 		err = r.startAnew(ctx, c)
@@ -64,166 +67,100 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 		return err // it was the agent that ended, not the order
 	}
 	rec.RunGen = c.RunGen
-	return errors.Join(err, r.record(ctx, rec))
+	return errors.Join(err, r.copies.Record(ctx, rec))
 }
 
 func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
 	r.starting.Store(c.CTID, true)
 	defer r.starting.Delete(c.CTID)
-	if err := removeIfThere(r.statusFile(c.CTID)); err != nil {
+	if err := sys.RemoveIfThere(r.boxes.StatusFile(c.CTID)); err != nil {
 		return err
 	}
-	if err := r.claim(ctx, c); err != nil {
+	if err := r.copies.Claim(ctx, c); err != nil {
 		return err
 	}
-	if err := errors.Join(r.clean(c.CTID), lazypages.Forget(r.memoryRecord(c.CTID))); err != nil { // what a former life left
+	if err := errors.Join(r.boxes.Clean(c.CTID), lazypages.Forget(r.boxes.MemoryRecord(c.CTID))); err != nil { // what a former life left
 		return err
 	}
-	if err := r.repairRoot(ctx, c.CTID); err != nil {
+	if err := cmp.Or(r.copies.AddNewVolumes(ctx, c), r.copies.Repair(ctx, c)); err != nil {
 		return err
 	}
-	if err := r.planNetwork(c); err != nil {
-		return errors.Join(err, r.clean(c.CTID))
-	}
-	if err := r.watchOver(ctx, c); err != nil {
-		return errors.Join(err, r.clean(c.CTID))
-	}
-	if c.Spec.HA {
-		// From here on the guard kills what the masters have given away; whether they had before, only the context can tell.
-		if err := r.guard.Leased(ctx); err != nil {
-			return errors.Join(err, r.clean(c.CTID))
-		}
-	}
-	if err := r.launchOrResume(ctx, c); err != nil {
-		return errors.Join(err, r.clean(c.CTID))
+	if err := r.tasks.BootOrResume(ctx, c); err != nil {
+		return errors.Join(err, r.boxes.Clean(c.CTID))
 	}
 	r.log.Info("container started", "ctid", c.CTID, "epoch", c.Epoch, "run_gen", c.RunGen)
 	return nil
 }
 
-// heldFor returns the record of the live copy if it is the one that an order is for.
-func (r *Runtime) heldFor(c cluster.Container) (Record, error) {
-	rec, ok, err := r.held(c.CTID)
-	if err != nil {
-		return rec, err
-	}
-	if !ok {
-		return rec, errors.New("this host holds no copy of it")
-	}
-	if rec.Epoch > c.Epoch {
-		return rec, fmt.Errorf("the order is of epoch %d, the copy is held for %d", c.Epoch, rec.Epoch)
-	}
-	return rec, nil
-}
-
-// launch makes everything that a running container has, up to its running init.
-func (r *Runtime) launch(ctx context.Context, c cluster.Container) error {
-	if _, err := r.files(ctx, r.rootDir(c.CTID)); err != nil {
-		return err
-	}
-	if err := r.mountRoot(c.CTID, r.rootDir(c.CTID)); err != nil {
-		return err
-	}
-	if err := r.updateNames(r.mountPoint(c.CTID), c, c); err != nil { // a full disk must not keep it from starting
-		r.log.Warn("the guest's host name and DNS files are out of date", "ctid", c.CTID, "err", err)
-	}
-	lc, s, err := r.setUpInit(ctx, c)
-	if err != nil {
-		return err
-	}
-	if err := os.Remove(markIncomplete.path(r.deviceDir(c.CTID))); err != nil {
-		return err
-	}
-	logged := fileSize(r.consoleLog(c.CTID))
-	if err := r.finishStart(ctx, c, lc); err != nil {
-		return err
-	}
-	if !survivesStart(ctx, s.InitProcessPid, s.InitProcessStartTime) {
-		return r.startFailure(c.CTID, initArgs(c)[0], logged)
+// Stop implements [node.Runtime]. The generation is recorded when the container is gone: a crash in between repeats the order.
+func (r *Runtime) Stop(ctx context.Context, c cluster.Container) error {
+	defer r.copies.Lock(c.CTID)()
+	if err := r.stop(ctx, c); err != nil {
+		return fmt.Errorf("stop %s: %w", c.CTID, err)
 	}
 	return nil
 }
 
-// setUpInit makes a container on its mounted root, without its network. Init waits to be executed, which [markIncomplete] forbids.
-func (r *Runtime) setUpInit(ctx context.Context, c cluster.Container) (*libcontainer.Container, *libcontainer.State, error) {
-	if err := r.makeDevices(c.CTID, c.IDBase); err != nil {
-		return nil, nil, err
-	}
-	if err := r.openEntrance(c); err != nil {
-		return nil, nil, err
-	}
-	if err := r.fitDevices(c); err != nil {
-		return nil, nil, err
-	}
-	dev := r.deviceDir(c.CTID)
-	if err := markIncomplete.set(dev); err != nil {
-		return nil, nil, err
-	}
-	systemd := guest.FindSystemd(r.mountPoint(c.CTID), initArgs(c)[0])
-	if systemd != nil {
-		systemd.FullSandbox = c.Spec.FullSandbox
-	}
-	output, err := createInit(r.launchRequest(c, systemd), r.statusFile(c.CTID), r.ownTable)
-	if err != nil {
-		return nil, nil, err
-	}
-	defer output.Close()
-	lc, err := libcontainer.Load(r.stateRoot(), c.CTID)
-	if err != nil {
-		return nil, nil, err
-	}
-	s, err := lc.State()
-	if err != nil {
-		return nil, nil, err
-	}
-	if err := r.setHostLimits(s.CgroupPaths, c, cluster.Spec{}); err != nil {
-		return nil, nil, err
-	}
-	r.mountProcFiles(ctx, c.CTID, s.InitProcessPid)
-	if err := r.setUpGuest(ctx, c, systemd, s.InitProcessPid, s.CgroupPaths[""]); err != nil {
-		return nil, nil, err
-	}
-	return lc, s, connectOutput(output)
-}
-
-// ownTable is for the thread that a container's first process comes from.
-func (r *Runtime) ownTable() {
-	if err := network.OwnTable(); err != nil {
-		r.log.Debug("containers share the host's table of connections, so their moves take some milliseconds more", "err", err)
-	}
-}
-
-// finishStart lets an init run that waits at its exec FIFO, after its network is there.
-func (r *Runtime) finishStart(ctx context.Context, c cluster.Container, lc *libcontainer.Container) error {
-	if markIncomplete.isSet(r.deviceDir(c.CTID)) {
-		return errors.New("its set-up was interrupted")
-	}
-	s, err := lc.State()
+func (r *Runtime) stop(ctx context.Context, c cluster.Container) error {
+	rec, err := r.copies.HeldFor(c)
 	if err != nil {
 		return err
 	}
-	n, _ := r.attachment(c)
-	if err := n.Attach(ctx, s.InitProcessPid, nil); err != nil {
+	_, st, pid, err := r.boxes.Running(c.CTID)
+	if err != nil {
 		return err
 	}
-	if err := r.claim(ctx, c); err != nil { // again, right before its first instruction: what came before may have taken long
-		return err
+	if st == libcontainer.Paused && !c.Force {
+		return errors.New("it is frozen: stop it with force")
 	}
-	if err := failpoint.Do(ctx, failpoint.HostRun, lc.Exec); err != nil {
-		return fmt.Errorf("run %q: %w", initArgs(c), err)
-	}
-	r.watch.add(c.CTID, s.InitProcessPid)
-	_ = r.closeEntrance(c.CTID)                            // clean tries again
-	if c.Spec.Storage != "" || c.Spec.Net.Needs() != nil { // it, or an address from a pool, may have been elsewhere before
-		if err := announce(ctx, n); err != nil {
-			r.log.Warn("container not announced; its network learns it from its traffic", "ctid", c.CTID, "err", err)
+	if st == libcontainer.Running && !c.Force {
+		if err := r.boxes.AskToHalt(ctx, c, pid); err != nil {
+			return err
 		}
 	}
+	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.boxes.Clean(c.CTID) }); err != nil {
+		return err
+	}
+	if err := sys.RemoveIfThere(r.boxes.StatusFile(c.CTID)); err != nil { // a pending reboot is void
+		return err
+	}
+	rec.Epoch, rec.RunGen = c.Epoch, c.RunGen
+	if err := r.copies.Record(ctx, rec); err != nil {
+		return err
+	}
+	r.log.Info("container stopped", "ctid", c.CTID, "run_gen", c.RunGen)
 	return nil
 }
 
-// announce tells the network where the container is.
-func announce(ctx context.Context, n network.Interfaces) error {
-	ctx = context.WithoutCancel(ctx)
-	return failpoint.Do(ctx, failpoint.HostAnnounce, func() error { return n.Announce(ctx) })
+// shutdownTimeout lets a systemd guest use up the 90 s that it gives a service to stop.
+const shutdownTimeout = 2 * time.Minute
+
+// Shutdown stops a container cleanly because the host is going down. Its record does not change, so it starts again after the boot. A frozen container is
+// left alone: it may be running on another node.
+func (r *Runtime) Shutdown(ctx context.Context, ctid string) error {
+	rec, ok, err := r.copies.Held(ctid)
+	if err != nil || !ok {
+		return err
+	}
+	if _, st, _, err := r.boxes.Running(ctid); err != nil || st != libcontainer.Running {
+		return err
+	}
+	c := rec.Spec
+	c.Epoch, c.RunGen, c.Force, c.StopTimeout = rec.Epoch, rec.RunGen, false, shutdownTimeout
+	return r.Stop(ctx, c)
+}
+
+// ShutdownAll is [Runtime.Shutdown] for all containers in parallel. No agent may be running.
+func (r *Runtime) ShutdownAll(ctx context.Context) error {
+	entries, err := os.ReadDir(r.boxes.StateRoot())
+	if err != nil {
+		return err
+	}
+	errs := make([]error, len(entries))
+	var wg sync.WaitGroup
+	for i, e := range entries {
+		wg.Go(func() { errs[i] = r.Shutdown(ctx, e.Name()) })
+	}
+	wg.Wait()
+	return errors.Join(errs...)
 }

@@ -1,16 +1,17 @@
 package container
 
 import (
+	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/opencontainers/runc/libcontainer"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
 )
 
 // steadyCache remembers running containers, so that the agent's poll does not parse their record and state every second. An entry is validated against the
@@ -24,7 +25,7 @@ type steadyEntry struct {
 	stamp  fileStamp // of the record
 	copy   node.Copy // without what the guard knows
 	record Record
-	meter  *usageMeter // with a poller, which the cache closes
+	meter  *usage.Meter // with a poller, which the cache closes
 
 	records atomic.Pointer[fileStamp] // of the records' directory, when stamp was last found current
 }
@@ -78,7 +79,7 @@ func (c *steadyCache) set(ctid string, e *steadyEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if old := c.entries[ctid]; old != nil {
-		old.meter.poller.Close()
+		old.meter.Poller.Close()
 	}
 	switch {
 	case e == nil:
@@ -96,7 +97,7 @@ func (c *steadyCache) prune(here map[string]bool) {
 	defer c.mu.Unlock()
 	for ctid, e := range c.entries {
 		if !here[ctid] {
-			e.meter.poller.Close()
+			e.meter.Poller.Close()
 			delete(c.entries, ctid)
 		}
 	}
@@ -104,35 +105,64 @@ func (c *steadyCache) prune(here map[string]bool) {
 
 // pollCopy is liveCopy behind the cache. records is the stamp of the records' directory; allAlive is the watcher's.
 func (r *Runtime) pollCopy(ctid string, records *fileStamp, allAlive bool) (node.Copy, bool) {
-	if e := r.steady.get(ctid); e != nil && r.watch.alive(ctid, e.copy.Pid, allAlive) && e.meter.poller.Thawed() && e.recordCurrent(records) {
+	if e := r.steady.get(ctid); e != nil && r.boxes.Watcher().Alive(ctid, e.copy.Pid, allAlive) && e.meter.Poller.Thawed() && e.recordCurrent(records) {
 		c := e.copy
 		r.addGuard(&c, e.record)
 		return c, true
 	}
 	r.steady.set(ctid, nil)
-	stamp := stampOf(r.confPath(ctid)) // before it is read
+	stamp := stampOf(r.copies.ConfPath(ctid)) // before it is read
 	c, ok := r.liveCopy(ctid)
 	if c.State != cluster.CopyRunning || !stamp.settled() {
 		return c, ok
 	}
-	rec, held, _ := r.held(ctid) // after an error nothing is cached
-	if meter, _ := r.newUsageMeter(ctid); held && meter.cgroup != nil {
-		if meter.poller, _ = meter.cgroup.Poller(); meter.poller != nil {
-			r.steady.set(ctid, &steadyEntry{stamp: stamp, copy: c, record: rec, meter: meter})
-		}
+	rec, held, _ := r.copies.Held(ctid) // after an error nothing is cached
+	if meter, _ := r.meters.NewMeter(ctid); held && meter.Poll() {
+		r.steady.set(ctid, &steadyEntry{stamp: stamp, copy: c, record: rec, meter: meter})
 	}
 	return c, ok
 }
 
-// cgroupDirs is nil for a stopped container.
-func (r *Runtime) cgroupDirs(ctid string) (cgstat.Dirs, error) {
-	lc, st, _, err := r.running(ctid)
-	if err != nil || st == libcontainer.Stopped {
-		return nil, err
+// Usage implements [node.Runtime]. Where the file system does not count a root's disk space, the root is walked beside this, seldom enough to cost little: the figure
+// is the older the more files the host has, and is 0 until it was counted once. A stopped container uses disk space only.
+func (r *Runtime) Usage(_ context.Context, ctid string) (cluster.Usage, error) {
+	if e := r.steady.get(ctid); e != nil {
+		if u, err := r.meters.Sample(e.meter); err == nil { // else it has stopped since
+			return u, nil
+		}
 	}
-	s, err := lc.State()
+	m, err := r.meters.NewMeter(ctid)
+	var u cluster.Usage
+	if err == nil {
+		u, err = r.meters.Sample(m)
+	}
 	if err != nil {
-		return nil, err
+		return u, fmt.Errorf("usage of %s: %w", ctid, err)
 	}
-	return s.CgroupPaths, nil
+	return u, nil
+}
+
+// StoppedUsage implements [node.Accountant].
+func (r *Runtime) StoppedUsage(ctid string) cluster.Usage {
+	stamp := stampOf(r.copies.ConfPath(ctid))
+	cached, _ := r.stoppedMeters.Load(ctid)
+	e, _ := cached.(stoppedMeter)
+	if e.meter == nil || e.stamp != stamp {
+		rec, ok, _ := r.copies.Held(ctid)
+		if !ok {
+			return cluster.Usage{}
+		}
+		e = stoppedMeter{r.meters.MeterOf(rec, nil), stamp}
+		if stamp.settled() {
+			r.stoppedMeters.Store(ctid, e)
+		}
+	}
+	u, _ := r.meters.Sample(e.meter) // fails only for one that runs
+	return u
+}
+
+// stoppedMeter saves parsing the record of a stopped container at each poll.
+type stoppedMeter struct {
+	meter *usage.Meter
+	stamp fileStamp
 }

@@ -6,7 +6,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 )
 
 func TestCachedCopyFollowsEveryChange(t *testing.T) {
@@ -24,13 +24,15 @@ func TestCachedCopyFollowsEveryChange(t *testing.T) {
 		t.Errorf("usage went from %+v to %+v (%v)", before, after, err)
 	}
 
-	fr, err := h.r.freezerOf(migrate.Attempt{Container: c})
+	m, err := h.r.boxes.Cgroups().Manager(c)
 	h.must(err)
-	h.must(fr.freeze(t.Context()))
+	fr, err := cgroup.FreezerOf(m)
+	h.must(err)
+	h.must(fr.Freeze(t.Context()))
 	if got := h.copyOf("101"); got.State != cluster.CopyFrozen {
 		t.Errorf("after a freeze: %+v", got)
 	}
-	h.must(fr.thaw())
+	h.must(fr.Thaw())
 
 	cached()
 	c.SpecGen++

@@ -8,6 +8,7 @@ import (
 	"github.com/opencontainers/cgroups"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 )
 
 // One busy thread is slowed down, however many processors it could have had.
@@ -17,7 +18,7 @@ func TestThrottleGoesByUse(t *testing.T) {
 	c.Spec.Resources.CPUMilli = 8000
 	h.started(c)
 	h.sh("101", "setsid sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 &")
-	m, _, err := h.r.newCgroups(c)
+	m, err := h.r.boxes.Cgroups().Manager(c)
 	h.must(err)
 	quota := func() string {
 		s, err := cgroups.ReadFile(m.Path("cpu"), "cpu.cfs_quota_us")
@@ -35,8 +36,8 @@ func TestThrottleGoesByUse(t *testing.T) {
 		return n
 	}
 	half := throttle(.5)
-	if half <= 0 || half > cpuPeriod*6/10 {
-		t.Errorf("half of what one thread uses is %d of %d", half, cpuPeriod)
+	if half <= 0 || half > cgroup.CPUPeriod*6/10 {
+		t.Errorf("half of what one thread uses is %d of %d", half, cgroup.CPUPeriod)
 	}
 	if quarter := throttle(.25); quarter != half/2 {
 		t.Errorf("half is %d, and a quarter %d", half, quarter)

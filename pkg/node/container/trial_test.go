@@ -16,14 +16,14 @@ func TestTryStart(t *testing.T) {
 	c.Spec.Net = cluster.Network{Addresses: []string{"10.66.0.5/24"}, MAC: "02:00:00:00:01:01"}
 	h.started(c)
 	h.must(h.r.Stop(t.Context(), c))
-	files := h.r.rootDir("101")
+	files := h.r.copies.RootDir("101")
 
 	c.CTID = "2147483647" // the longest names
 	c.Spec.Net.Interfaces = []cluster.Interface{{Name: "eth7", MAC: "02:00:00:00:01:07"}}
 	a := migrate.Attempt{ID: "7", Epoch: 1, Container: c}
 	root, err := h.r.Reserve(t.Context(), a)
 	h.must(err)
-	t.Cleanup(func() { h.must(h.r.removeStage(filepath.Dir(root))) })
+	t.Cleanup(func() { h.must(h.r.copies.RemoveStage(filepath.Dir(root))) })
 	h.must(exec.Command("cp", "-a", files+"/.", root).Run())
 	tree := func() string {
 		out, err := exec.Command("find", root, "-printf", "%p %C@\n").Output()
@@ -52,7 +52,7 @@ func TestTryStart(t *testing.T) {
 			if err := h.r.TryStart(t.Context(), a, staged); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
 				t.Errorf("%s, staged %v: %v; want %q", name, staged, err, want)
 			}
-			if left, err := h.r.remains(); err != nil || len(left) > 0 {
+			if left, err := h.r.boxes.Remains(); err != nil || len(left) > 0 {
 				t.Fatalf("%s, staged %v: left behind: %v, %v", name, staged, left, err)
 			}
 		}

@@ -37,6 +37,9 @@ type Hook func(ctx context.Context, pid int) error
 // Hooks are the notifications that the caller wants; the others are answered at once.
 type Hooks map[Point]Hook
 
+// ErrFailed is in an [Error] if CRIU has given up by itself: it was not killed, and no hook has failed.
+var ErrFailed = errors.New("failed")
+
 // Error is a failed operation of CRIU.
 type Error struct {
 	Op   string // dump, restore...
@@ -61,7 +64,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // same options.
 func (w *Worker) PrepareDump(opts *rpc.CriuOpts) error {
 	err := w.ask("dump", rpc.CriuReqType_DUMP, opts)
-	if err != nil || !w.shows {
+	if err != nil {
 		return err
 	}
 	defer time.AfterFunc(prepareLimit, w.Kill).Stop()
@@ -69,18 +72,41 @@ func (w *Worker) PrepareDump(opts *rpc.CriuOpts) error {
 	if err != nil || Point(resp.GetNotify().GetScript()) != PreDump {
 		return &Error{Op: "dump", Text: w.logTail(logOf("dump")), Err: cmp.Or(err, errors.New("it does not begin"))}
 	}
-	if w.owes = !w.obeys(); w.owes { // then it waits for this answer
+	if w.owes = !w.waits; w.owes { // then it waits for this answer
 		return nil
 	}
 	return w.send(answer(true)) // it waits later: see Begin
 }
 
-// prepareLimit is how long CRIU may take until it is about to look at the tasks.
-const prepareLimit = 10 * time.Second
+// prepareLimit is how long CRIU may take until it is about to look at the tasks, or at the images.
+const prepareLimit = 30 * time.Second
 
 // PrepareRestore does the same for [Worker.Restore]. CRIU begins to read images: one that is not there yet has to be a FIFO, whose reader waits.
 func (w *Worker) PrepareRestore(opts *rpc.CriuOpts) error {
 	return w.ask("restore", rpc.CriuReqType_RESTORE, opts)
+}
+
+// AwaitReading returns the writing end of a FIFO once a CRIU that was told of a restore has opened it, and so is ready for its images.
+func (w *Worker) AwaitReading(ctx context.Context, fifo string) (*os.File, error) {
+	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
+	defer cancel()
+	for {
+		fd, err := unix.Open(fifo, unix.O_WRONLY|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+		if err == nil {
+			return os.NewFile(uintptr(fd), fifo), nil
+		}
+		if errors.Is(err, unix.ENXIO) { // nobody reads yet
+			select {
+			case <-time.After(time.Millisecond):
+				continue
+			case <-w.ended:
+				err = errors.New("it has ended")
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+		return nil, &Error{Op: "restore", Text: w.logTail(logOf("restore")), Err: fmt.Errorf("it does not get ready: %w", err)}
+	}
 }
 
 // Dump sends the one request of this worker and returns when CRIU is done and its process has ended.
@@ -130,7 +156,7 @@ func (w *Worker) ask(op string, t rpc.CriuReqType, opts *rpc.CriuOpts) error {
 	}
 	opts.NotifyScripts = proto.Bool(true)
 	w.asked = true
-	return w.send(&rpc.CriuReq{Type: &t, Opts: opts})
+	return w.send(&rpc.CriuReq{Type: &t, Opts: w.withOwnOptions(t, opts)})
 }
 
 func (w *Worker) send(req *rpc.CriuReq) error {
@@ -171,7 +197,7 @@ func (w *Worker) converse(ctx context.Context, hooks Hooks) (*rpc.CriuResp, erro
 				return nil, hookErr
 			}
 			if !resp.GetSuccess() {
-				return nil, errors.New("failed")
+				return nil, ErrFailed
 			}
 			return resp, nil
 		}
@@ -205,15 +231,19 @@ func (w *Worker) OwnTime() time.Duration { return time.Duration(w.own.Load()) }
 
 // hear reads what CRIU says next.
 func (w *Worker) hear(buf []byte) (*rpc.CriuResp, error) {
-	n, err := w.read(buf)
-	if err != nil || n <= 0 {
-		return nil, endedEarly{err}
+	for {
+		n, err := w.read(buf)
+		if err != nil || n <= 0 {
+			return nil, endedEarly{err}
+		}
+		resp := &rpc.CriuResp{}
+		if err := proto.Unmarshal(buf[:n], resp); err != nil {
+			return nil, fmt.Errorf("answer of criu: %w", err)
+		}
+		if !w.note(resp) {
+			return resp, nil
+		}
 	}
-	resp := &rpc.CriuResp{}
-	if err := proto.Unmarshal(buf[:n], resp); err != nil {
-		return nil, fmt.Errorf("answer of criu: %w", err)
-	}
-	return resp, nil
 }
 
 // endedEarly is the end of a CRIU that has not said how it went.

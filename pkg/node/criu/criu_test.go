@@ -14,12 +14,17 @@ import (
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 )
 
 // TestMain makes this binary a stand-in for CRIU when it is started as one: the log file that is asked for tells it what to do.
 func TestMain(m *testing.M) {
 	if len(os.Args) > 2 && os.Args[1] == "swrk" {
 		standIn()
+		return
+	}
+	if os.Args[len(os.Args)-1] == "--version" {
 		return
 	}
 	os.Exit(m.Run())
@@ -136,7 +141,7 @@ func TestFailures(t *testing.T) {
 			t.Errorf("%s: %v", s, err)
 		}
 		for _, p := range processes() {
-			if p.session == w.Pid() {
+			if p.Session == w.Pid() {
 				t.Errorf("%s: process %d is left", s, p.pid)
 			}
 		}
@@ -215,13 +220,7 @@ func TestProbeOfWhatIsNoCRIU(t *testing.T) {
 }
 
 func TestProbe(t *testing.T) {
-	path := os.Getenv("VZ_CRIU")
-	if path == "" {
-		path = "/opt/vz/criu/bin/criu"
-	}
-	if _, err := os.Stat(path); err != nil || os.Geteuid() != 0 {
-		t.Skipf("needs root and %s (make deps)", path)
-	}
+	path := criutest.Own(t)
 	info, err := Probe(context.Background(), path)
 	if err != nil || info.Number < MinVersion || !strings.HasPrefix(info.Version, "4.") {
 		t.Errorf("%+v, %v", info, err)

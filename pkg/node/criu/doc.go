@@ -9,7 +9,7 @@
 //
 // Facts that the callers build on (CRIU 4.2):
 //
-//   - Nothing is seized before [PreDump] is answered, or with our library before [Worker.Begin]. Once [PostDump] is called the images are complete.
+//   - Nothing is seized before [PreDump] is answered, or with our build before [Worker.Begin]. Once [PostDump] is called the images are complete.
 //   - At [PostRestore] every task exists and is parked before its first instruction. An error there kills them all; so does
 //     the death of this process, since CRIU then reads an end of file instead of an answer. An error at a later notification is
 //     ignored by CRIU, so there is only one other place where tasks can be held: see [Worker.LetGo].

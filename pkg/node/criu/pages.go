@@ -1,7 +1,6 @@
 package criu
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -14,12 +13,14 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // PageRun is pages of a dump that follow one another.
@@ -113,7 +114,7 @@ func (w *Worker) Show(pid int, pages, guards iter.Seq2[uint64, uint64]) error {
 	if err := w.makeShownDir(); err != nil {
 		return fmt.Errorf("show pages: %w", err)
 	}
-	// As PAGEMAP_SCAN has them: see preload/dump.c.
+	// As PAGEMAP_SCAN has them.
 	const present, swapped, guard = 1 << 3, 1 << 4, 1 << 8
 	type region struct{ start, end, categories uint64 }
 	var all []region
@@ -139,11 +140,11 @@ func (w *Worker) Show(pid int, pages, guards iter.Seq2[uint64, uint64]) error {
 // ShowMappings reads the mappings of a frozen process for CRIU. That takes the kernel some time for each, and CRIU has other things to do before it comes to them. If it comes
 // earlier it reads them itself.
 func (w *Worker) ShowMappings(pid int) error {
-	if !w.shows {
+	if !w.shows || !w.has("shown-mappings") {
 		return nil
 	}
 	file := filepath.Join(w.shownDir(), fmt.Sprintf("smaps-%d", pid))
-	all, err := os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid))
+	all, err := proc.Read(pid, "smaps")
 	if err == nil {
 		err = w.makeShownDir()
 	}
@@ -159,11 +160,11 @@ func (w *Worker) ShowMappings(pid int) error {
 	return nil
 }
 
-// ofMappings keeps of smaps what CRIU reads: where each mapping is, and its flags. The lines between say how much memory it has.
-func ofMappings(smaps []byte) []byte {
+// ofMappings keeps of smaps what CRIU reads: where each mapping is, its flags and any protection key. The lines between say how much memory it has.
+func ofMappings(smaps string) []byte {
 	out := make([]byte, 0, len(smaps)/4)
-	for line := range bytes.Lines(smaps) {
-		if line[0] < 'A' || line[0] > 'Z' || bytes.HasPrefix(line, []byte("VmFlags:")) {
+	for line := range strings.Lines(smaps) {
+		if line[0] < 'A' || line[0] > 'Z' || strings.HasPrefix(line, "VmFlags:") || strings.HasPrefix(line, "ProtectionKey:") && !strings.HasSuffix(line, " 0\n") {
 			out = append(out, line...)
 		}
 	}
@@ -189,7 +190,7 @@ func (w *Worker) HideSegment(f *os.File) error {
 // File is one in a tmpfs.
 type File struct{ Dev, Inode uint64 }
 
-// MaxHiddenFiles is how many [Worker.HideFiles] takes: tar gets their list in its environment.
+// MaxHiddenFiles is how many [Worker.HideFiles] takes: tar gets their names as arguments.
 const MaxHiddenFiles = 1 << 10
 
 // HideFiles has CRIU dump a hole in the place of each of these files, in tmpfs that the container mounted itself. When it has to be called: see
@@ -216,7 +217,7 @@ func (w *Worker) Begin() error {
 		return nil
 	}
 	w.begun, w.since = true, time.Now()
-	// A CRIU with our library waits for this (preload/dump.c), any other one until its first notification is answered.
+	// A CRIU with the feature wait-to-seize waits for this, any other one until its first notification is answered.
 	if n, err := unix.Write(int(w.pages.Fd()), make([]byte, psAnswers)); err != nil || n < psAnswers {
 		return fmt.Errorf("page server: %w", cmp.Or(err, io.ErrShortWrite))
 	}

@@ -6,6 +6,10 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 const (
@@ -31,16 +35,6 @@ var WidenPipes = sync.OnceValue(func() error {
 
 // mayExceedLimits tells whether this process has CAP_SYS_RESOURCE.
 func mayExceedLimits() bool {
-	const resource = 24
-	b, err := os.ReadFile("/proc/self/status")
-	if err != nil {
-		return false
-	}
-	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(line, "CapEff:"); ok {
-			caps, err := strconv.ParseUint(strings.TrimSpace(v), 16, 64)
-			return err == nil && caps>>resource&1 == 1
-		}
-	}
-	return false
+	status, _ := proc.ReadFile("/proc/self/status")
+	return proc.Mask(status, "CapEff")>>unix.CAP_SYS_RESOURCE&1 == 1
 }

@@ -62,12 +62,20 @@ func Probe(ctx context.Context, path string) (Info, error) {
 	if info.Number < MinVersion {
 		return info, fmt.Errorf("probe %s: criu %s is too old, need %d.%d", path, info.Version, MinVersion/10000, MinVersion/100%100)
 	}
-	// Any question about features makes CRIU probe the kernel and keep what it finds: the first freeze need not wait for it.
-	features := &rpc.CriuFeatures{MemTrack: proto.Bool(true)}
-	if _, err := ask(ctx, path, &rpc.CriuReq{Type: rpc.CriuReqType_FEATURE_CHECK.Enum(), Features: features}); err != nil {
+	if err := ProbeKernel(ctx, path); err != nil {
 		return info, err
 	}
 	var fs unix.Statfs_t
 	info.SlowStart = unix.Statfs("/run", &fs) != nil || fs.Type != unix.TMPFS_MAGIC
 	return info, nil
+}
+
+// ProbeKernel has CRIU find out what the kernel can do, unless this very build has kept that in /run. A worker would do so itself, but from within a
+// container's cgroups or namespaces, where it fails or finds less.
+func ProbeKernel(ctx context.Context, path string) error {
+	ctx, cancel := context.WithTimeout(ctx, prepareLimit)
+	defer cancel()
+	features := &rpc.CriuFeatures{MemTrack: proto.Bool(true)} // any question will do
+	_, err := ask(ctx, path, &rpc.CriuReq{Type: rpc.CriuReqType_FEATURE_CHECK.Enum(), Features: features})
+	return err
 }

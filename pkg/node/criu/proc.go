@@ -1,53 +1,35 @@
 package criu
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // process is what /proc/PID/stat says of a living one.
 type process struct {
-	pid, parent, session int
-	start                uint64 // clock ticks since boot
+	pid int
+	proc.Stat
 }
 
 func stat(pid int) (process, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return process{}, err
-	}
-	i := bytes.LastIndexByte(b, ')') // the name before it may hold anything
-	f := strings.Fields(string(b[i+1:]))
-	if i < 0 || len(f) < 20 {
-		return process{}, fmt.Errorf("process %d: unreadable stat", pid)
-	}
-	if f[0] == "Z" || f[0] == "X" {
+	s, err := proc.ReadStat(pid)
+	if s.State == "Z" || s.State == "X" {
 		return process{}, fmt.Errorf("process %d has ended", pid)
 	}
-	p := process{pid: pid}
-	p.parent, err = strconv.Atoi(f[1])
-	if err == nil {
-		p.session, err = strconv.Atoi(f[3])
-	}
-	if err == nil {
-		p.start, err = strconv.ParseUint(f[19], 10, 64)
-	}
-	if err != nil {
-		return process{}, fmt.Errorf("process %d: unreadable stat: %w", pid, err)
-	}
-	return p, nil
+	return process{pid, s}, err
 }
 
 func startTime(pid int) (uint64, error) {
 	p, err := stat(pid)
-	return p.start, err
+	return p.Start, err
 }
 
 // processes lists the living ones.
@@ -71,7 +53,7 @@ func processes() []process {
 func descendants(pid int) []int {
 	children := map[int][]int{}
 	for _, p := range processes() {
-		children[p.parent] = append(children[p.parent], p.pid)
+		children[p.Parent] = append(children[p.Parent], p.pid)
 	}
 	var all []int
 	for queue := []int{pid}; len(queue) > 0; queue = queue[1:] {
@@ -105,7 +87,7 @@ func killSession(sid int) {
 	for range 200 {
 		left := 0
 		for _, p := range processes() {
-			if p.session == sid && p.pid != sid {
+			if p.Session == sid && p.pid != sid {
 				left++
 				_ = unix.Kill(p.pid, unix.SIGKILL)
 			}
@@ -123,10 +105,8 @@ func waitGone(ctx context.Context, pid int, begun uint64) error {
 		if now, err := startTime(pid); err != nil || now != begun {
 			return nil
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(time.Millisecond):
+		if err := wait.Sleep(ctx, time.Millisecond); err != nil {
+			return err
 		}
 	}
 }

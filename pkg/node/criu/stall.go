@@ -1,7 +1,6 @@
 package criu
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // AwaitStall returns true once neither the worker nor its helpers have run for limit, and false when ctx ends. Time in which the worker
@@ -39,8 +40,8 @@ func (w *Worker) AwaitStallOf(ctx context.Context, limit time.Duration, tasks fu
 }
 
 func runnable(tid int) bool {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/stat", tid)) // it has ended
-	return bytes.HasPrefix(b[bytes.LastIndexByte(b, ')')+1:], []byte(" R"))
+	s, _ := proc.ReadStat(tid) // it has ended
+	return s.State == "R"
 }
 
 // activity changes whenever the worker or one of its helpers runs.
@@ -48,8 +49,8 @@ func (w *Worker) activity() string {
 	var b strings.Builder
 	for _, pid := range append(descendants(w.pid), w.pid) {
 		for _, name := range []string{"stat", "status"} { // CPU time, context switches
-			text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/%s", pid, name))
-			b.Write(text[max(0, bytes.Index(text, []byte("voluntary_ctxt_switches"))):])
+			text, _ := proc.Read(pid, name)
+			b.WriteString(text[max(0, strings.Index(text, "voluntary_ctxt_switches")):])
 		}
 	}
 	return b.String()

@@ -52,6 +52,7 @@ func (t *TaskImages) Stop() error {
 
 func (t *TaskImages) run(dir string, f func(string) error) error {
 	buf := make([]byte, 16<<10)
+	told := map[string]bool{} // an image that f has replaced may be closed again, by a child that had the descriptor until its exec
 	for {
 		n, err := t.events.Read(buf)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -65,9 +66,10 @@ func (t *TaskImages) run(dir string, f func(string) error) error {
 			at += unix.SizeofInotifyEvent
 			name := string(bytes.TrimRight(buf[at:at+int(e.Len)], "\x00"))
 			at += int(e.Len)
-			if !taskImage.MatchString(name) { // or more happened than the kernel remembers: they come with the others
+			if told[name] || !taskImage.MatchString(name) { // or more happened than the kernel remembers: they come with the others
 				continue
 			}
+			told[name] = true
 			if err := f(filepath.Join(dir, name)); err != nil {
 				return err
 			}

@@ -65,3 +65,23 @@ func TestTaskImagesFail(t *testing.T) {
 		t.Errorf("stopped with %v", err)
 	}
 }
+
+// An image that the agent has edited is closed once more if a child, between its fork and its exec, had the descriptor.
+func TestTaskImageIsToldOnce(t *testing.T) {
+	dir, told := t.TempDir(), make(chan string, 8)
+	w, err := WatchTaskImages(dir, func(path string) error { told <- filepath.Base(path); return nil })
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{"core-1.img", "core-2.img", "core-1.img", "core-3.img"} {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := <-told + <-told + <-told; got != "core-1.imgcore-2.imgcore-3.img" {
+		t.Error(got)
+	}
+	if err := w.Stop(); err != nil {
+		t.Error(err)
+	}
+}

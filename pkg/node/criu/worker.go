@@ -33,15 +33,18 @@ type Config struct {
 	NewCgroupNS bool
 	// Pages makes a dump's pages go to this process: see [Worker.DumpPages].
 	Pages bool
-	// Preload is a directory with libraries that are loaded into CRIU: see [Library]. It is for [Worker.Show], which needs Dir and Pages, too, for Inside to
-	// be the time namespace as well, and for shorter freezes. Empty, or not there: none.
+	// Preload is ignored.
+	//
+	// Deprecated: what the libraries did are features of our build of CRIU. See [Features].
 	Preload string
-	// Inherit is a file of package inherit, for a CRIU with Preload that restores. Empty: none.
+	// Inherit is a file of package inherit, for a CRIU with [FeatureInheritedMemory] that restores. Empty: none.
 	Inherit string
-	// Hold is for a CRIU with Preload that restores: see [Worker.LetGo].
+	// Hold is for a CRIU with [FeatureHold] that restores: see [Worker.LetGo].
 	Hold bool
 	// Inside is a process whose network, IPC and UTS namespaces this CRIU is put into; 0: it stays in ours. See [LookAround].
 	Inside int
+	// Without are features that CRIU is to turn off although it lists them. Only tests have a use for that.
+	Without []string
 	// Move moves the thread that starts the worker to where it is to begin; nil: it begins where this process is.
 	Move func()
 	// Spawn starts the process in place of exec.Cmd.Start, and returns its pid and a function that waits for its end. It has to give it a
@@ -58,10 +61,16 @@ type Worker struct {
 	conn   *net.UnixConn
 	pages  *os.File // our end of the page server's socket; nil: none
 	word   *os.File // the way of LetGo's word; nil: nobody waits for it
+	wordFD int      // its end in CRIU
+	waits  bool     // it waits for Begin by itself
 	shows  bool     // it looks for what Show writes
 	asked  bool     // it has its request
 	begun  bool     // it may touch the tasks that it dumps
 	owes   bool     // its first notification has no answer yet
+
+	features []string
+	holds    atomic.Bool   // see Holds
+	finished chan struct{} // see AwaitFinished
 
 	since time.Time    // from when on it works on its request, if it does not wait for an answer
 	own   atomic.Int64 // see OwnTime
@@ -80,8 +89,9 @@ const (
 // Start starts a worker, which then waits for its request for as long as it takes.
 func Start(cfg Config) (*Worker, error) {
 	var w *Worker
+	features := Features(cfg.Path)
 	err := thread.Do(func() (err error) {
-		w, err = start(cfg)
+		w, err = start(cfg, features)
 		return err
 	})
 	if err != nil {
@@ -90,7 +100,7 @@ func Start(cfg Config) (*Worker, error) {
 	return w, nil
 }
 
-func start(cfg Config) (*Worker, error) {
+func start(cfg Config, features []string) (*Worker, error) {
 	attr := &syscall.SysProcAttr{Setsid: true}
 	for _, dir := range cfg.Cgroups {
 		err := writeExisting(filepath.Join(dir, "tasks"), strconv.Itoa(unix.Gettid()))
@@ -129,7 +139,7 @@ func start(cfg Config) (*Worker, error) {
 	if err != nil {
 		return nil, fmt.Errorf("socketpair: %w", err)
 	}
-	w := &Worker{cfg: cfg, conn: conn.(*net.UnixConn), ended: make(chan struct{})}
+	w := &Worker{cfg: cfg, conn: conn.(*net.UnixConn), features: features, finished: make(chan struct{}), ended: make(chan struct{})}
 	// By content the agents have compared all files. For build IDs CRIU would look into each mapped one, here and there, under the freeze.
 	w.cmd = exec.Command(cfg.Path, "swrk", "3", "--no-default-config", "--file-validation", "filesize")
 	w.cmd.ExtraFiles = []*os.File{theirs}
@@ -142,9 +152,7 @@ func start(cfg Config) (*Worker, error) {
 		defer pages.Close()
 		w.cmd.ExtraFiles = append(w.cmd.ExtraFiles, pages)
 	}
-	_, there := Library(cfg.Preload)
-	var hold []string
-	if there && cfg.Hold {
+	if cfg.Hold && w.has(FeatureHold) {
 		word, err := w.holdTasks()
 		if err != nil {
 			w.close()
@@ -152,24 +160,13 @@ func start(cfg Config) (*Worker, error) {
 		}
 		defer word.Close()
 		w.cmd.ExtraFiles = append(w.cmd.ExtraFiles, word)
-		hold = []string{fmt.Sprintf("VZ_HOLD=%d", 2+len(w.cmd.ExtraFiles))}
+		w.wordFD = 2 + len(w.cmd.ExtraFiles)
 	}
 	w.cmd.SysProcAttr = attr
 	// PATH is for tar, which CRIU runs for a tmpfs that the container mounted itself.
-	w.cmd.Env = append(hold, "PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/nonexistent")
-	if cfg.Preload != "" {
-		// All symbols at once: otherwise every process of a restore looks up the same ones again.
-		w.cmd.Env = append(w.cmd.Env, "LD_BIND_NOW=1", "LD_PRELOAD="+strings.Join(preload(cfg.Preload, cfg.Path), ":"))
-	}
-	if cfg.Inherit != "" {
-		w.cmd.Env = append(w.cmd.Env, "VZ_INHERIT="+cfg.Inherit)
-	}
-	if w.shows = there && cfg.Pages && cfg.Dir != ""; w.shows {
-		w.cmd.Env = append(w.cmd.Env, "VZ_PAGES="+w.shownDir(), fmt.Sprintf("VZ_PAGE_SERVER=%d", pagesFD))
-		if cfg.Inside > 0 {
-			w.cmd.Env = append(w.cmd.Env, fmt.Sprintf("VZ_TIME_NS=/proc/%d/ns/time", cfg.Inside))
-		}
-	}
+	// All symbols are bound at once: otherwise every process of a restore looks up the same ones again.
+	w.cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/nonexistent", "LD_BIND_NOW=1", "CRIU_WITHOUT=" + strings.Join(cfg.Without, ",")}
+	w.shows = cfg.Pages && cfg.Dir != "" && w.has("shown-pages")
 	w.cmd.Dir = "/"
 	spawn := cfg.Spawn
 	if spawn == nil {

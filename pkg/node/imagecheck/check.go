@@ -30,6 +30,7 @@ type Allowed struct {
 	External     map[string]string // mounts that the host prepares: where in the container, by CRIU's key
 	IDBase       uint32            // the first of the host's ids that the container's user namespace has; 0: it has none of its own
 	IDs          uint32            // how many
+	Tun          bool              // it may open tun devices
 }
 
 // ForbiddenError says what images ask for that the record does not allow.
@@ -86,10 +87,11 @@ func kindOf(name string) string {
 }
 
 type checker struct {
-	dir     fs.FS
-	allowed Allowed
-	names   []string
-	root    *mnt.MntEntry // of the first mount namespace
+	dir      fs.FS
+	allowed  Allowed
+	names    []string
+	root     *mnt.MntEntry   // of the first mount namespace
+	external []*mnt.MntEntry // the volumes, and what else the host provides
 }
 
 func (c *checker) of(kind string) (names []string) {
@@ -193,10 +195,10 @@ func namespacesOf(i *criu_core.TaskKobjIdsEntry) namespaces {
 	return namespaces{i.GetPidNsId(), i.GetNetNsId(), i.GetIpcNsId(), i.GetUtsNsId(), i.GetMntNsId(), i.GetCgroupNsId(), i.GetUserNsId()}
 }
 
-// admits tells whether a task shares init's namespaces. It may have another mount namespace, unless that is the host's.
+// admits tells whether a task shares init's namespaces. It may have other mount, UTS and IPC namespaces, unless those are the host's.
 func (n namespaces) admits(task, host namespaces) bool {
-	n.mnt = task.mnt
-	return task == n && task.mnt != 0 && task.mnt != host.mnt
+	n.mnt, n.uts, n.ipc = task.mnt, task.uts, task.ipc
+	return task == n && task.own(host, task.user != 0 && task.user != host.user) == nil
 }
 
 // own tells whether all of them are the container's own, and none is that of the host's CRIU, which would be this host's here.
@@ -223,8 +225,20 @@ func (c *checker) mounts() error {
 	if len(names) == 0 {
 		return forbidden("mountpoints", "0 mount namespaces")
 	}
-	for _, name := range names {
-		if err := c.mountNamespace(name); err != nil {
+	namespaces := make([][]*mnt.MntEntry, len(names))
+	for i, name := range names {
+		var err error
+		if namespaces[i], err = read(c.dir, name, &mnt.MntEntry{}); err != nil {
+			return err
+		}
+		for _, m := range namespaces[i] {
+			if m.ExtKey != nil {
+				c.external = append(c.external, m)
+			}
+		}
+	}
+	for i, name := range names {
+		if err := c.mountNamespace(name, namespaces[i]); err != nil {
 			return err
 		}
 	}
@@ -232,11 +246,7 @@ func (c *checker) mounts() error {
 }
 
 // mountNamespace checks one namespace. All must have the same root, which CRIU takes from the host.
-func (c *checker) mountNamespace(name string) error {
-	all, err := read(c.dir, name, &mnt.MntEntry{})
-	if err != nil {
-		return err
-	}
+func (c *checker) mountNamespace(name string, all []*mnt.MntEntry) error {
 	at := slices.IndexFunc(all, func(m *mnt.MntEntry) bool { return m.GetMountpoint() == "/" })
 	if at < 0 {
 		return forbidden(name, "processes without a root")
@@ -248,6 +258,7 @@ func (c *checker) mountNamespace(name string) error {
 	if a, b := root, c.root; a.GetRootDev() != b.GetRootDev() || a.GetRoot() != b.GetRoot() || a.GetFstype() != b.GetFstype() || a.GetSource() != b.GetSource() || a.GetOptions() != b.GetOptions() {
 		return forbidden(name, "mount namespaces with different roots")
 	}
+	own := append(slices.Clone(c.external), root)
 	for _, m := range all {
 		where, known := c.allowed.External[m.GetExtKey()]
 		switch {
@@ -257,8 +268,9 @@ func (c *checker) mountNamespace(name string) error {
 			return forbidden(name, "the external mount %q at %s", m.GetExtKey(), m.GetMountpoint())
 		case m.ExtKey != nil, m == root, slices.Contains(remade, mnt.Fstype(m.GetFstype())):
 		case mnt.Fstype(m.GetFstype()) == mnt.Fstype_AUTO && m.GetFsname() == "ramfs":
-		case mnt.Fstype(m.GetFstype()) == mnt.Fstype_UNSUPPORTED && m.GetRootDev() == root.GetRootDev() && below(m.GetRoot(), root.GetRoot()):
-			// a directory of its own that is mounted a second time
+		case mnt.Fstype(m.GetFstype()) == mnt.Fstype_UNSUPPORTED && slices.ContainsFunc(own, func(o *mnt.MntEntry) bool {
+			return m.GetRootDev() == o.GetRootDev() && below(m.GetRoot(), o.GetRoot())
+		}): // a directory of its own that is mounted a second time
 		default:
 			return forbidden(name, "a file system of type %s, source %q, at %s", mnt.Fstype(m.GetFstype()), m.GetSource(), m.GetMountpoint())
 		}
@@ -303,7 +315,7 @@ func (c *checker) files() error {
 		switch {
 		case f.GetType() == fdinfo.FdTypes_EXT, f.GetExt() != nil, f.GetReg().GetExt():
 			return forbidden("files.img", "an open file from outside (%d)", f.GetId())
-		case f.GetType() == fdinfo.FdTypes_TUNF, f.GetType() == fdinfo.FdTypes_AUTOFS_PIPE:
+		case f.GetType() == fdinfo.FdTypes_TUNF && !c.allowed.Tun, f.GetType() == fdinfo.FdTypes_AUTOFS_PIPE:
 			return forbidden("files.img", "an open file of type %s (%d)", f.GetType(), f.GetId())
 		case slices.Contains(strings.Split(f.GetReg().GetName(), "/"), ".."):
 			return forbidden("files.img", "the path %q", f.GetReg().GetName())

@@ -3,7 +3,7 @@
 // CRIU forks itself for each process that it restores, so what is in its own memory the process has at once. While the container still runs elsewhere, a CRIU
 // waits here for its images, in the container's cgroups. Its memory is filled with what has come of the container's:
 //
-//	New -- file --> CRIU starts, and makes room when it is asked to (preload/inherit.c)
+//	New -- file --> CRIU starts, and makes room when it is asked to (criu/vz/inherit.c of our build)
 //	Fill            copies what the store has, and follows it
 //	Complete        when the container is frozen: says which mapping of which process gets what
 //	                CRIU restores; each process takes its mappings, and notes it in the file

@@ -36,11 +36,17 @@ const asCRIU = `
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "vz/inherit.h"
+
 static int restore(pid_t pid, unsigned long flags)
 {
 	uint64_t args[11] = {flags, 0, 0, 0, SIGCHLD, 0, 0, 0, (uintptr_t)&pid, 1, 0};
+	int ret;
 
-	return syscall(SYS_clone3, args, sizeof(args));
+	vz_inherit_before_fork(pid);
+	ret = syscall(SYS_clone3, args, sizeof(args));
+	vz_inherit_after_fork(pid, ret);
+	return ret;
 }
 
 int main(int argc, char **argv)
@@ -48,7 +54,7 @@ int main(int argc, char **argv)
 	int status;
 	char *at;
 
-	(void)openat(AT_FDCWD, "inventory.img", O_RDONLY);
+	vz_inherit_await(getenv("TABLE"));
 	if (restore(1, CLONE_NEWPID) != 0) {
 		wait(&status);
 		return WEXITSTATUS(status);
@@ -60,11 +66,11 @@ int main(int argc, char **argv)
 		wait(&status);
 		exit(WEXITSTATUS(status));
 	}
-	at = mmap(NULL, atol(argv[2]), PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS, 0, 0);
+	at = vz_inherit_reserve(atol(argv[2]));
 	for (int i = 4; i < argc; i++) {
 		size_t size = atol(argv[i]);
 
-		if (mmap(at, size, PROT_READ | PROT_WRITE, MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != at)
+		if (vz_inherit_mmap(at, size, PROT_READ | PROT_WRITE, MAP_FIXED | MAP_PRIVATE | MAP_ANONYMOUS, -1, 0) != at)
 			return 1;
 		printf("%zu:", size);
 		for (size_t page = 0; page < size / 4096; page += atoi(argv[3]))
@@ -75,15 +81,6 @@ int main(int argc, char **argv)
 	return 0;
 }
 `
-
-func build(t testing.TB, out string, args ...string) string {
-	t.Helper()
-	out = filepath.Join(t.TempDir(), out)
-	if b, err := exec.Command("gcc", append([]string{"-D_FILE_OFFSET_BITS=64", "-Wall", "-o", out}, args...)...).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, b)
-	}
-	return out
-}
 
 // image writes one of CRIU's images, with records of numbers by their fields.
 func image(t testing.TB, path string, magic uint32, records ...[]byte) {
@@ -127,10 +124,6 @@ func writeImages(t testing.TB, dir string, pid uint64, areas []area, pages ...pa
 // start starts a CRIU that will restore such a process.
 func start(t testing.TB, m *Memory, images string, pid uint64, step int, areas []area) (out func() string) {
 	t.Helper()
-	source := filepath.Join(t.TempDir(), "criu.c")
-	if err := os.WriteFile(source, []byte(asCRIU), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	size := uint64(0)
 	args := []string{fmt.Sprint(pid), "", fmt.Sprint(step)}
 	for _, a := range areas {
@@ -138,8 +131,8 @@ func start(t testing.TB, m *Memory, images string, pid uint64, step int, areas [
 		args = append(args, fmt.Sprint(a.end-a.start))
 	}
 	args[1] = fmt.Sprint(size)
-	cmd := exec.Command(build(t, "criu", source), args...)
-	cmd.Env = append(os.Environ(), "VZ_INHERIT="+m.f.Name(), "LD_PRELOAD="+criutest.BuildPreload(t)+"/vz2.so")
+	cmd := exec.Command(criutest.BuildWith(t, "inherit", asCRIU), args...)
+	cmd.Env = append(os.Environ(), "TABLE="+m.f.Name())
 	var said strings.Builder
 	cmd.Stdout, cmd.Stderr, cmd.Dir = &said, &said, images
 	if err := cmd.Start(); err != nil {

@@ -13,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// table is how the file begins that both sides have mapped: struct table of preload/inherit.c. Behind it are the blocks that are filled.
+// table is how the file begins that both sides have mapped: struct table of criu/vz/inherit.c in the patches. Behind it are the blocks that are filled.
 type table struct {
 	Word uint32 // CRIU waits for it to change
 	Over uint32

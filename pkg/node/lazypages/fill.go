@@ -10,11 +10,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/inherit"
-	"golang.org/x/sys/unix"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
 // The descriptors that a filler is started with.
@@ -175,7 +177,7 @@ func (f *filler) take(w word, fd int) (err error) {
 				delete(f.spaces, id)
 				continue
 			}
-			if err := wakeAll(s.fd()); err != nil {
+			if err := uffd.FD(s.fd()).WakeAll(); err != nil {
 				return err
 			}
 		}

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 // A container's record is a file that is locked by whoever holds missing memory of it: keeper and filler share the lock. It says "lost" if the
@@ -72,10 +74,8 @@ func Await(ctx context.Context, record string) error {
 		if err := unix.Flock(int(f.Fd()), unix.LOCK_SH|unix.LOCK_NB); !errors.Is(err, unix.EWOULDBLOCK) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return fmt.Errorf("its memory is still being completed: %w", ctx.Err())
-		case <-time.After(5 * time.Millisecond):
+		if err := wait.Sleep(ctx, 5*time.Millisecond); err != nil {
+			return fmt.Errorf("its memory is still being completed: %w", err)
 		}
 	}
 }

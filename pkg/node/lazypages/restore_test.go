@@ -21,6 +21,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages/lazytest"
 	"github.com/vzcluster/vzcluster/pkg/node/memtest"
 )
@@ -46,13 +47,7 @@ type moved struct {
 // freeze starts a checker with so much memory, has it carry out some orders, dumps it, and takes its pages into a store.
 func freeze(t testing.TB, mib int, orders ...memtest.Order) *moved {
 	t.Helper()
-	path := os.Getenv("VZ_CRIU")
-	if path == "" {
-		path = "/opt/vz/criu/bin/criu"
-	}
-	if _, err := os.Stat(path); err != nil || os.Geteuid() != 0 {
-		t.Skipf("needs root and %s (make deps)", path)
-	}
+	path := criutest.Own(t)
 	base, err := os.MkdirTemp("/dev/shm", "lazypages-")
 	if err != nil {
 		t.Fatal(err)

@@ -9,11 +9,15 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
-	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
+
+const pageSize = 4096
 
 const (
 	// stretch is how much is filled at a time, in bytes. A thread that misses a page waits for that long at most.
@@ -72,9 +76,9 @@ func (s *space) change(event uint8, args [3]uint64) {
 	defer s.mu.Unlock()
 	for _, left := range []*spans{&s.hot, &s.cold} {
 		switch event {
-		case eventRemove, eventUnmap:
+		case uffd.EventRemove, uffd.EventUnmap:
 			left.remove(args[0], args[1])
-		case eventRemap:
+		case uffd.EventRemap:
 			left.move(args[0], args[1], args[2])
 		}
 	}
@@ -102,28 +106,28 @@ func (s *space) listen(fork func(parent *space, fd int) error) (again bool, err 
 
 // read reads some events.
 func (s *space) read(fork func(parent *space, fd int) error) (more bool, err error) {
-	buf := make([]byte, 16*messageSize)
+	buf := make([]byte, 16*uffd.MessageSize)
 	s.mark.n.Add(1)
 	n, err := unix.Read(s.fd(), buf)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
 		s.mark.n.Add(^uint32(0))
 		return errors.Is(err, unix.EINTR), nil
 	}
-	if err != nil || n < messageSize {
+	if err != nil || n < uffd.MessageSize {
 		return false, fmt.Errorf("read userfaultfd: %d bytes, %w", n, err)
 	}
-	for b := buf[:n]; len(b) >= messageSize; b = b[messageSize:] {
-		switch m := decodeMessage(b); m.event {
-		case eventFault:
-			s.missed = append(s.missed, m.args[1]&^(pageSize-1))
-		case eventFork:
-			err = fork(s, int(uint32(m.args[0])))
+	for b := buf[:n]; len(b) >= uffd.MessageSize; b = b[uffd.MessageSize:] {
+		switch event, args := uffd.Decode(b); event {
+		case uffd.EventFault:
+			s.missed = append(s.missed, args[1]&^(pageSize-1))
+		case uffd.EventFork:
+			err = fork(s, int(uint32(args[0])))
 		default:
-			err = s.tell(word{Op: opChanged, Memory: s.id, Event: m.event, Args: m.args}, -1)
-			s.change(m.event, m.args)
-			if m.event == eventRemove {
+			err = s.tell(word{Op: opChanged, Memory: s.id, Event: event, Args: args}, -1)
+			s.change(event, args)
+			if event == uffd.EventRemove {
 				// It stays mapped, and is empty from now on: the kernel can do without us. If it can't, its faults come here, which is as good.
-				_ = unregister(s.fd(), m.args[0], m.args[1])
+				_ = uffd.FD(s.fd()).Unregister(args[0], args[1])
 			}
 		}
 		if err != nil {
@@ -178,8 +182,8 @@ func (s *space) give(addr uint64) error {
 		return nil
 	}
 	// Nothing belongs there, or somebody was faster.
-	if _, err := zeroPages(s.fd(), addr, pageSize); errors.Is(err, unix.EEXIST) {
-		return s.lasting(wake(s.fd(), addr, addr+pageSize))
+	if _, err := uffd.FD(s.fd()).Zero(addr, pageSize); errors.Is(err, unix.EEXIST) {
+		return s.lasting(uffd.FD(s.fd()).Wake(addr, addr+pageSize))
 	} else if !errors.Is(err, unix.ENOENT) {
 		return s.lasting(err)
 	}
@@ -336,9 +340,9 @@ func (s *space) put(at, end uint64, content []byte) (uint64, error) {
 		var done uint64
 		var err error
 		if content == nil {
-			done, err = zeroPages(s.fd(), at, n)
+			done, err = uffd.FD(s.fd()).Zero(at, n)
 		} else {
-			done, err = copyPages(s.fd(), at, content[:n])
+			done, err = uffd.FD(s.fd()).Copy(at, content[:n])
 		}
 		switch {
 		case done > 0 || err == nil:

@@ -1,19 +1,19 @@
 package memcopy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"os"
-	"strconv"
-	"strings"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
 )
 
@@ -173,19 +173,11 @@ func (s *space) dumped(p memtrack.Process) (pages uint64) {
 
 // idInContainer is the process's id in its innermost pid namespace: the one that CRIU's images name.
 func idInContainer(pid int) (uint64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return 0, err
+	status, err := proc.Read(pid, "status")
+	if ids := proc.IDs(status); len(ids) > 0 {
+		return uint64(ids[len(ids)-1]), nil
 	}
-	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(line, "NSpid:"); ok {
-			f := strings.Fields(v)
-			if len(f) > 0 {
-				return strconv.ParseUint(f[len(f)-1], 10, 64)
-			}
-		}
-	}
-	return 0, fmt.Errorf("process %d has no id", pid)
+	return 0, cmp.Or(err, fmt.Errorf("process %d has no id", pid))
 }
 
 // send reads the pieces and sends them over all lanes.

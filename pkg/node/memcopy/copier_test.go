@@ -135,31 +135,22 @@ func (d *target) round(n uint32) *memory.Round {
 
 // The target has every page of the dump as it is in the frozen process, and most of it came before.
 func TestCopyIsTheDump(t *testing.T) {
-	path := criuPath(t)
-	for name, preload := range map[string]string{"whole": "", "hidden": criutest.BuildPreload(t)} {
+	for name, path := range builds(t) {
 		t.Run(name, func(t *testing.T) {
-			taken, all := testCopyIsTheDump(t, path, preload)
-			if preload != "" && taken > all*2/3 || preload == "" && taken < all {
+			taken, all := testCopyIsTheDump(t, path)
+			if name == "hidden" && taken > all*2/3 || name == "whole" && taken < all {
 				t.Errorf("CRIU has sent %d of %d pages", taken, all)
 			}
 		})
 	}
 }
 
-func criuPath(t *testing.T) string {
-	t.Helper()
-	path := os.Getenv("VZ_CRIU")
-	if path == "" {
-		path = "/opt/vz/criu/bin/criu"
-	}
-	if _, err := os.Stat(path); err != nil || os.Geteuid() != 0 {
-		t.Skipf("needs root and %s (make deps)", path)
-	}
-	return path
+func builds(t *testing.T) map[string]string {
+	return map[string]string{"whole": criutest.Stock(t), "hidden": criutest.Own(t)}
 }
 
 // testCopyIsTheDump returns how many pages CRIU has sent, and how many there are.
-func testCopyIsTheDump(t *testing.T, path, preload string) (taken, all uint64) {
+func testCopyIsTheDump(t *testing.T, path string) (taken, all uint64) {
 	ctx := context.Background()
 	pid := start(t)
 	d := &target{pages: map[memory.Space]map[uint64][]byte{}}
@@ -189,7 +180,7 @@ func testCopyIsTheDump(t *testing.T, path, preload string) (taken, all uint64) {
 
 	r := d.round(6)
 	images := t.TempDir()
-	taken = dump(t, criu.Config{Path: path, Pages: true, Preload: preload}, pid, images, c, r, func() {
+	taken = dump(t, criu.Config{Path: path, Pages: true}, pid, images, c, r, func() {
 		sent, err := c.End(ctx)
 		if err == nil {
 			err = d.r.End(ctx, r.End())

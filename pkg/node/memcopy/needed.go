@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // errLocked: CRIU restores locked memory before the process runs, and has to see it for that.
@@ -15,16 +16,8 @@ var errLocked = errors.New("the process has locked memory")
 
 // locked tells whether a process has locked memory.
 func locked(pid int) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return false // it has ended
-	}
-	for line := range strings.Lines(string(b)) {
-		if v, ok := strings.CutPrefix(line, "VmLck:"); ok {
-			return strings.TrimSpace(v) != "0 kB"
-		}
-	}
-	return false
+	status, _ := proc.Read(pid, "status") // empty if it has ended
+	return proc.Bytes(status, "VmLck") > 0
 }
 
 // needed are the pages of a frozen process that CRIU restores in any case before it runs: those that its threads' stacks end in.

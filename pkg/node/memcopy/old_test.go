@@ -9,25 +9,24 @@ import (
 	"testing"
 
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
-	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 )
 
 // On a kernel without PAGEMAP_SCAN neither the tracker nor CRIU can ask for it: all that the processes have is compared, and arrives just the same.
 func TestCopyIsTheDumpOfAnOldKernel(t *testing.T) {
 	const dontUsePagemapScan = 135 // of CRIU's own faults
-	path := filepath.Join(t.TempDir(), "criu")
-	if err := os.WriteFile(path, fmt.Appendf(nil, "#!/bin/sh\nCRIU_FAULT=%d exec %s \"$@\"\n", dontUsePagemapScan, criuPath(t)), 0o700); err != nil {
-		t.Fatal(err)
-	}
-	for name, preload := range map[string]string{"whole": "", "hidden": criutest.BuildPreload(t)} {
+	for name, build := range builds(t) {
 		t.Run(name, func(t *testing.T) {
+			path := filepath.Join(t.TempDir(), "criu")
+			if err := os.WriteFile(path, fmt.Appendf(nil, "#!/bin/sh\nCRIU_FAULT=%d exec %s \"$@\"\n", dontUsePagemapScan, build), 0o700); err != nil {
+				t.Fatal(err)
+			}
 			dir := t.TempDir()
 			t.Setenv(failpoint.Env, dir)
 			trap, err := failpoint.Dir(dir).Arm(failpoint.HostWatch.Before(), "", 1, failpoint.Fail)
 			if err != nil {
 				t.Fatal(err)
 			}
-			testCopyIsTheDump(t, path, preload)
+			testCopyIsTheDump(t, path)
 			if !trap.Reached() {
 				t.Error("the kernel was not an old one")
 			}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // segment is shared memory that is no file of the container's: anonymous, of System V, or a memfd. Nobody can say who writes to it, so it is compared.
@@ -55,19 +56,20 @@ func segments(pids []int, log *slog.Logger) (all []segment) {
 		}
 		all = appendSegment(all, st.Ino, nameOf(f), f)
 	}
+	init := initOf(pids)
+	own := ipcNamespace(init)
 	for _, pid := range pids {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(string(b)) {
-			f := strings.Fields(line)
-			if len(f) < 6 || !strings.HasSuffix(f[1], "s") || f[5] != anonymous && !strings.HasPrefix(f[5], "/SYSV") && !strings.HasPrefix(f[5], memfd) {
+		maps, _ := proc.Maps(pid) // none if it has ended
+		for m := range maps {
+			if name, _, _ := strings.Cut(m.Path, " "); !m.Shared() || name != anonymous && !strings.HasPrefix(name, "/SYSV") && !strings.HasPrefix(name, memfd) {
 				continue
 			}
-			if inode := f[3] + " " + f[4]; !seen[inode] {
+			if strings.HasPrefix(m.Path, "/SYSV") && ipcNamespace(pid) != own { // its number may mean another one here
+				continue
+			}
+			if inode := m.Device + " " + m.Inode; !seen[inode] {
 				seen[inode] = true
-				open(fmt.Sprintf("/proc/%d/map_files/%s", pid, f[0]))
+				open(fmt.Sprintf("/proc/%d/%s", pid, m.Link()))
 			}
 		}
 		dir := fmt.Sprintf("/proc/%d/fd/", pid)
@@ -78,7 +80,7 @@ func segments(pids []int, log *slog.Logger) (all []segment) {
 			}
 		}
 	}
-	if err := detached(pids, open); err != nil {
+	if err := detached(init, open); err != nil {
 		log.Debug("shared memory that nobody uses is left to the dump", "err", err)
 	}
 	return all

@@ -1,14 +1,13 @@
 package memtrack
 
 import (
-	"bytes"
 	"fmt"
 	"io"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"unsafe"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Before Linux 6.7 a kernel has one number to say of each page where a process may have one, and nothing of what has changed.
@@ -81,34 +80,16 @@ func inhabited(pid int, maps []mapping) ([]mapping, error) {
 	if space/8 <= resident { // the kernel would have to look at each page to tell what is where, with the process unable to map memory meanwhile
 		return maps, nil
 	}
-	if b, err = os.ReadFile(fmt.Sprintf("/proc/%d/smaps", pid)); err != nil {
+	smaps, err := proc.Smaps(pid)
+	if err != nil {
 		return nil, err
 	}
-	has := memoryOf(b)
+	has := map[uint64]uint64{}
+	for m := range smaps {
+		has[m.Start] = proc.Bytes(m.Details, "Rss", "Swap", "Private_Hugetlb", "Shared_Hugetlb")
+	}
 	return slices.DeleteFunc(maps, func(m mapping) bool {
 		bytes, known := has[m.start]
 		return known && bytes < (m.end-m.start)/emptiness
 	}), nil
-}
-
-// memoryOf reads from smaps how many bytes each mapping has, by its address.
-func memoryOf(smaps []byte) map[uint64]uint64 {
-	has := map[uint64]uint64{}
-	at := uint64(0)
-	for line := range bytes.Lines(smaps) {
-		f := strings.Fields(string(line))
-		switch f[0] {
-		case "Rss:", "Swap:", "Private_Hugetlb:", "Shared_Hugetlb:":
-			if kb, err := strconv.ParseUint(f[1], 10, 64); err == nil {
-				has[at] += kb << 10
-			}
-		default:
-			if from, _, ok := strings.Cut(f[0], "-"); ok {
-				if start, err := strconv.ParseUint(from, 16, 64); err == nil {
-					at, has[start] = start, 0
-				}
-			}
-		}
-	}
-	return has
 }

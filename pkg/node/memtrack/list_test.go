@@ -118,3 +118,13 @@ func TestListIsWhatTheScanFinds(t *testing.T) {
 		t.Error("that is too little to mean anything")
 	}
 }
+
+func readMemory(pid int, at uint64, into []byte) error {
+	f, err := os.Open(fmt.Sprintf("/proc/%d/mem", pid))
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	_, err = f.ReadAt(into, int64(at))
+	return err
+}

@@ -1,16 +1,16 @@
 package memtrack
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"os"
-	"strconv"
 	"strings"
 	"sync"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 const pageSize = 4096
@@ -140,29 +140,15 @@ type mapping struct {
 }
 
 // mappings lists the private ones that a dump has pages of.
-func mappings(pid int) ([]mapping, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/maps", pid))
-	if err != nil {
-		return nil, err
-	}
-	var all []mapping
+func mappings(pid int) (all []mapping, err error) {
+	maps, err := proc.Maps(pid)
 	next := false
-	for line := range bytes.Lines(b) {
-		f := strings.Fields(string(line))
-		if len(f) < 5 || len(f[1]) != 4 || f[1][3] != 'p' || len(f) > 5 && (strings.HasPrefix(f[5], "[v") || f[5] == "[uprobes]") {
-			next = false
-			continue
+	for m := range maps {
+		dumped := !m.Shared() && !strings.HasPrefix(m.Path, "[v") && m.Path != "[uprobes]"
+		if dumped {
+			all = append(all, mapping{m.Start, m.End, m.Inode == "0" && m.Permissions[2] != 'x', next})
 		}
-		from, to, _ := strings.Cut(f[0], "-")
-		m := mapping{watchable: f[4] == "0" && f[1][2] != 'x', next: next}
-		next = true
-		if m.start, err = strconv.ParseUint(from, 16, 64); err == nil {
-			m.end, err = strconv.ParseUint(to, 16, 64)
-		}
-		if err != nil {
-			return nil, fmt.Errorf("mappings of process %d: %w", pid, err)
-		}
-		all = append(all, m)
+		next = dumped
 	}
-	return all, nil
+	return all, err
 }

@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
 // Change is pages, by number, that may have changed since the last look. Pages that have gone are not named.
@@ -237,7 +239,7 @@ func (t *Tracker) open(pid int, w *watched) {
 		t.unable = err
 	}
 	if err == nil {
-		if err = enable(fd); err != nil {
+		if err = os.NewSyscallError("asynchronous write protection", uffd.FD(fd).Enable(uffd.AsyncWriteProtection)); err != nil {
 			unix.Close(fd)
 			t.unable = err
 		}
@@ -343,16 +345,8 @@ func appendRun(all []Run, first, pages uint64) []Run {
 
 // startOf is when a process began, in clock ticks since boot.
 func startOf(pid int) (uint64, error) {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return 0, err
-	}
-	s := string(b)
-	f := strings.Fields(s[strings.LastIndexByte(s, ')')+1:])
-	if len(f) < 20 {
-		return 0, fmt.Errorf("process %d: unreadable stat", pid)
-	}
-	return strconv.ParseUint(f[19], 10, 64)
+	s, err := proc.ReadStat(pid)
+	return s.Start, err
 }
 
 // readsDirectly tells whether the process has a file open with O_DIRECT.

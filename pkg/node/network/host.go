@@ -197,7 +197,7 @@ func (h *Host) Interfaces(ctid string, n cluster.Network) (all Interfaces, err e
 	var defaults []netip.Addr // the gateways of the default routes so far
 	for _, f := range n.All() {
 		number, _ := cluster.InterfaceNumber(f.Name)
-		c := Config{Host: HostName(ctid), MAC: f.MAC, Addresses: f.Addresses, Rate: n.Rate}
+		c := Config{Host: HostName(ctid), MAC: f.MAC, Addresses: cluster.StaticAddresses(f.Addresses), DHCP: f.DHCP(), Rate: n.Rate}
 		if number == 0 {
 			c.Bridge, c.Gateway = n.Bridge, n.Gateway
 		} else {
@@ -206,13 +206,16 @@ func (h *Host) Interfaces(ctid string, n cluster.Network) (all Interfaces, err e
 		def, s, failure := h.find(f.Network, c.Bridge)
 		err = errors.Join(err, failure)
 		c.Bridge, c.Uplink, c.Driver, c.AntiSpoofing = s.bridge, s.uplink, def.Driver, !def.AllowSpoofing
-		if number == 0 && f.Network == "" && len(f.Addresses) > 0 {
+		if number == 0 && f.Network == "" && len(c.Addresses) > 0 && (!c.DHCP || strings.Contains(h.Gateway, ":")) {
 			c.Gateway = cmp.Or(c.Gateway, h.Gateway)
 		}
 		if gw, err := netip.ParseAddr(c.Gateway); err == nil {
 			defaults = append(defaults, gw)
 		}
-		c.Routes = routesOf(def, f.Addresses, &defaults)
+		c.Routes = routesOf(def, c.Addresses, &defaults)
+		if c.DHCP && number == 0 { // its server names the gateway
+			defaults = append(defaults, netip.IPv4Unspecified())
+		}
 		all = append(all, c)
 	}
 	return all, err

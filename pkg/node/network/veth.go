@@ -32,6 +32,7 @@ type Config struct {
 	Routes       []Route               // beside Gateway
 	AntiSpoofing bool
 	Rate         uint64 // bits per second in each direction; 0: no limit
+	DHCP         bool   `json:",omitempty"` // the guest gets further addresses itself
 
 	router bool // the addresses are a gateway's, not a container's
 }

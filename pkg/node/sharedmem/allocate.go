@@ -20,6 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
 // Part is pages of a file in memory.
@@ -120,14 +121,14 @@ func Allocate() error {
 	if err != nil {
 		return fmt.Errorf("allocate memory: %w", err)
 	}
-	uffd := openUserfaultfd()
+	fd, _ := uffd.Open() // without one, the content is written
 	var g errgroup.Group
 	var taken atomic.Int64
 	for range min(runtime.NumCPU(), mostThreads) {
 		g.Go(func() (err error) {
 			for i := taken.Add(1); i <= int64(len(steps)) && err == nil; i = taken.Add(1) {
 				if s := steps[i-1]; s.From != noFile {
-					err = copyContent(uffd, s)
+					err = copyContent(fd, s)
 				} else {
 					err = unix.Fallocate(int(s.To), 0, int64(s.First*memory.PageSize), int64(s.Pages*memory.PageSize))
 				}

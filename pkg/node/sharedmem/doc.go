@@ -3,8 +3,8 @@
 //
 //	Make (the container runs) -> Complete (everything has come) -> Serve (CRIU restores, and asks for segments) -> Close
 //
-// The library that is loaded into CRIU (pkg/node/criu/preload) asks, at a socket among the images, for each segment that CRIU is about to fill. It gets the
-// one that is ready, and an image that has no page for it. Where nobody asks, or something is missing here, CRIU does all of it itself.
+// Our build of CRIU asks, at a socket among the images, for each segment that it is about to fill, and gets the one that is ready. Where nobody asks, or
+// something is missing here, CRIU does all of it itself.
 //
 // What cannot be made beforehand, a tmpfs file or a System V segment, gets its content from [Fill].
 package sharedmem

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
 func memfdWith(t testing.TB, content []byte) *os.File {
@@ -94,11 +95,11 @@ func BenchmarkFill(b *testing.B) {
 
 // Fill would hide a broken insert behind slower writes.
 func TestInsert(t *testing.T) {
-	uffd := openUserfaultfd()
-	if uffd < 0 {
+	fd, err := uffd.Open()
+	if err != nil {
 		t.Fatal("no userfaultfd: the tests need root and a kernel with CONFIG_USERFAULTFD")
 	}
-	defer unix.Close(uffd)
+	defer unix.Close(int(fd))
 	content, err := unix.Mmap(int(memfdWith(t, []byte("new")).Fd()), 0, memory.PageSize, unix.PROT_READ, unix.MAP_SHARED)
 	if err != nil {
 		t.Fatal(err)
@@ -108,7 +109,7 @@ func TestInsert(t *testing.T) {
 	if err := f.Truncate(3); err != nil {
 		t.Fatal(err)
 	}
-	if !insert(uffd, int(f.Fd()), 0, content) {
+	if !insert(fd, int(f.Fd()), 0, content) {
 		t.Fatal("the page was not inserted")
 	}
 	if _, err := f.ReadAt(got, 0); err != nil || string(got) != "new" {

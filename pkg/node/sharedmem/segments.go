@@ -15,6 +15,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 )
 
@@ -28,7 +29,7 @@ type Segments struct {
 type segment struct {
 	f     *os.File // a memfd such as CRIU would make
 	has   pagestore.Copy
-	empty *os.File // the image for CRIU; nil: the segment is not complete
+	ready bool // it is complete
 }
 
 // Make makes a copy of every segment that the store has by now, charged to a memory cgroup and owned by a user of this host. command runs [Allocate]. An
@@ -75,7 +76,7 @@ func (s *Segments) make(ctx context.Context, store *pagestore.Store, id uint64, 
 
 func space(id uint64) memory.Space { return memory.Space{Shared: true, ID: id} }
 
-// newMemfd makes one that can be sealed: where the container's could not, CRIU says so (preload/restore.c).
+// newMemfd makes one that can be sealed: where the container's could not, CRIU says so.
 func newMemfd(name string) (*os.File, error) {
 	fd, err := unix.MemfdCreate(name, unix.MFD_CLOEXEC|unix.MFD_ALLOW_SEALING)
 	if err != nil {
@@ -134,21 +135,9 @@ func (g *segment) complete(m pagemap.Map) error {
 			return err
 		}
 	}
-	f, err := newMemfd("no pages")
-	if err != nil {
-		return err
-	}
-	// By another way, so that CRIU reads from the beginning.
-	if err := (pagemap.Map{PagesID: m.PagesID}).Write(fmt.Sprintf("/proc/self/fd/%d", f.Fd())); err != nil {
-		f.Close()
-		return err
-	}
-	g.empty = f
+	g.ready = true
 	return nil
 }
-
-// socketName is also in preload/restore.c.
-const socketName = "shared-memory.socket"
 
 // Serve answers a CRIU that restores from the images in dir.
 func (s *Segments) Serve(dir string) error {
@@ -160,7 +149,7 @@ func (s *Segments) Serve(dir string) error {
 		return fmt.Errorf("serve shared memory: %w", err)
 	}
 	defer d.Close()
-	at := fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), socketName)
+	at := fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), criu.SegmentSocket)
 	if s.listen, err = net.ListenUnix("unixpacket", &net.UnixAddr{Name: at, Net: "unixpacket"}); err != nil {
 		return fmt.Errorf("serve shared memory: %w", err)
 	}
@@ -181,15 +170,15 @@ func (s *Segments) Serve(dir string) error {
 	return nil
 }
 
-// answer hands out a segment and its image, or no descriptor: then there is none.
+// answer hands out a segment, or no descriptor: then there is none.
 func (s *Segments) answer(c *net.UnixConn) {
 	var b [8]byte
 	if n, err := c.Read(b[:]); err != nil || n != len(b) {
 		return
 	}
 	var rights []byte
-	if g := s.all[binary.NativeEndian.Uint64(b[:])]; g != nil && g.empty != nil {
-		rights = unix.UnixRights(int(g.f.Fd()), int(g.empty.Fd()))
+	if g := s.all[binary.NativeEndian.Uint64(b[:])]; g != nil && g.ready {
+		rights = unix.UnixRights(int(g.f.Fd()))
 	}
 	_, _, _ = c.WriteMsgUnix([]byte{0}, rights, nil) // without an answer CRIU copies
 }
@@ -204,8 +193,5 @@ func (s *Segments) Close() {
 	}
 	for _, g := range s.all {
 		g.f.Close()
-		if g.empty != nil {
-			g.empty.Close()
-		}
 	}
 }

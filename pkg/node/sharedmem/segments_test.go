@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 )
@@ -38,6 +39,8 @@ const asCRIU = `
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "vz/segments.h"
+
 int main(int argc, char **argv)
 {
 	int images = open(argv[1], O_RDONLY | O_DIRECTORY);
@@ -46,13 +49,11 @@ int main(int argc, char **argv)
 	for (int i = 2; i < argc; i++) {
 		char name[64], byte;
 		int heap = !strcmp(argv[i], "10");
-		int f = memfd_create(heap ? "heap" : "/dev/zero", heap ? MFD_ALLOW_SEALING : 0), image;
+		int f = memfd_create(heap ? "heap" : "/dev/zero", heap ? MFD_ALLOW_SEALING : 0);
 
-		snprintf(name, sizeof(name), "pagemap-shmem-%s.img", argv[i]);
 		if (ftruncate(f, 6 * 4096))
 			return 1;
-		image = openat(images, name, O_RDONLY);
-		printf("%s: image of %ld bytes:", argv[i], (long)lseek(image, 0, SEEK_END));
+		printf("%s: taken %d:", argv[i], vz_take_segment(images, "` + criu.SegmentSocket + `", atoi(argv[i]), f));
 		for (int page = 0; pread(f, &byte, 1, page * 4096) == 1; page++)
 			printf(" %d", byte);
 		printf(", %ld data, seals %d, ", (long)lseek(f, 0, SEEK_DATA), fcntl(f, F_GET_SEALS));
@@ -63,15 +64,6 @@ int main(int argc, char **argv)
 	return 0;
 }
 `
-
-func build(t *testing.T, out string, args ...string) string {
-	t.Helper()
-	out = filepath.Join(t.TempDir(), out)
-	if b, err := exec.Command("gcc", append([]string{"-o", out}, args...)...).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, b)
-	}
-	return out
-}
 
 // CRIU finds segments as they were when the container was frozen, whatever they were when they were made, and copies those that are not ready itself.
 func TestSegments(t *testing.T) {
@@ -134,41 +126,16 @@ func TestSegments(t *testing.T) {
 	if err := s.Serve(images); err != nil {
 		t.Fatal(err)
 	}
-	source := filepath.Join(dir, "criu.c")
-	if err := os.WriteFile(source, []byte(asCRIU), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.Command(build(t, "criu", "-D_FILE_OFFSET_BITS=64", source), images, "7", "9", "10")
-	cmd.Env = append(os.Environ(), "LD_PRELOAD="+criutest.BuildPreload(t)+"/vz2.so")
+	cmd := exec.Command(criutest.BuildWith(t, "segments", asCRIU), images, "7", "9", "10")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
-	empty, full := size(t, pagemap.Map{PagesID: 3}), fileSize(t, filepath.Join(images, "pagemap-shmem-9.img"))
 	const name = "seals 1, /memfd:/dev/zero (deleted)\n"
-	want := fmt.Sprintf("7: image of %d bytes: 1 9 0 0 0 6, 0 data, %s9: image of %d bytes: 0 0 0 0 0 0, -1 data, %s"+
-		"10: image of %d bytes: 8 0 0 0 0 0, 0 data, seals 0, /memfd:heap (deleted)\n", empty, name, full, name, empty)
+	want := "7: taken 1: 1 9 0 0 0 6, 0 data, " + name + "9: taken 0: 0 0 0 0 0 0, -1 data, " + name + "10: taken 1: 8 0 0 0 0 0, 0 data, seals 0, /memfd:heap (deleted)\n"
 	if got := string(out); !strings.HasPrefix(got, want) {
 		t.Errorf("CRIU finds\n%swant\n%s", got, want)
 	}
-}
-
-func size(t *testing.T, m pagemap.Map) int64 {
-	t.Helper()
-	file := filepath.Join(t.TempDir(), "image")
-	if err := m.Write(file); err != nil {
-		t.Fatal(err)
-	}
-	return fileSize(t, file)
-}
-
-func fileSize(t *testing.T, file string) int64 {
-	t.Helper()
-	fi, err := os.Stat(file)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return fi.Size()
 }
 
 // An allocator that does not come to an end is killed with its caller's context.

@@ -41,7 +41,7 @@ func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 	in := tarfile.NewDecoder(from, &fstree.Index{Max: int(u.opt.MaxEntries)})
 	var unknown []string // names in the ACLs of the present entry
 	if u.opt.Omitted != nil {
-		opt.Unsupported, in.Unreadable = u.opt.Omitted.add, u.opt.Omitted.add
+		opt.Unsupported, in.Unreadable = u.opt.Omitted.Add, u.opt.Omitted.Add
 		in.Accounts.Guess = func(name string, _ bool) (uint32, bool) {
 			unknown = append(unknown, name)
 			return unusedID, true
@@ -64,7 +64,7 @@ func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 			return err
 		}
 		if len(unknown) > 0 {
-			u.opt.Omitted.add(&fstree.Error{Path: e.Path, Err: fmt.Errorf("its ACL names %.100q without an ID", unknown[0])})
+			u.opt.Omitted.Add(&fstree.Error{Path: e.Path, Err: fmt.Errorf("its ACL names %.100q without an ID", unknown[0])})
 			unknown = nil
 		}
 		if u.entries++; u.entries > u.opt.MaxEntries {
@@ -101,7 +101,7 @@ func (u *unpacker) admit(e *fstree.Entry) (wanted bool, err error) {
 		if where == fstree.InOwner || u.opt.Omitted == nil {
 			return 0, err
 		}
-		u.opt.Omitted.add(&fstree.Error{Path: e.Path, Err: err})
+		u.opt.Omitted.Add(&fstree.Error{Path: e.Path, Err: err})
 		return u.opt.IDBase + unusedID, nil
 	}
 	return true, fstree.Shift{From: fstree.IDRange{Count: u.opt.IDRange}, To: u.opt.IDBase, Outside: outside}.Apply(e)
@@ -113,7 +113,8 @@ type Omissions struct {
 	first []*fstree.Error
 }
 
-func (o *Omissions) add(e *fstree.Error) {
+// Add notes one.
+func (o *Omissions) Add(e *fstree.Error) {
 	const named = 3
 	if o.count++; len(o.first) < named {
 		o.first = append(o.first, e)

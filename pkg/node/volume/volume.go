@@ -182,6 +182,16 @@ func (s *Storage) stage(ctid string, epoch cluster.Epoch) string {
 	return filepath.Join(s.path, stagingDir, fmt.Sprintf("%s.%d.%s", ctid, epoch, s.node))
 }
 
+// StagedRoot is the directory that [Storage.Stage] returns.
+func (s *Storage) StagedRoot(ctid string, epoch cluster.Epoch) string {
+	return filepath.Join(s.stage(ctid, epoch), "root")
+}
+
+// IsStage tells whether dir is named as the parent of a [Storage.StagedRoot].
+func IsStage(dir string) bool {
+	return filepath.Base(filepath.Dir(dir)) == stagingDir && strings.Contains(filepath.Base(dir), ".")
+}
+
 // Unstage removes what [Storage.Stage] made, if it was not published.
 func (s *Storage) Unstage(ctid string, epoch cluster.Epoch) error {
 	return fstree.RemoveAll(s.stage(ctid, epoch))

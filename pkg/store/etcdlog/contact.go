@@ -6,6 +6,7 @@ import (
 
 	clientv3 "go.etcd.io/etcd/client/v3"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -30,7 +31,7 @@ func (l *Log) keepContact(ctx context.Context) {
 				l.contact.Store(at.UnixNano())
 			}
 		}
-		sleep(ctx, contactEvery)
+		_ = wait.Sleep(ctx, contactEvery)
 	}
 }
 

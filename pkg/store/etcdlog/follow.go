@@ -13,6 +13,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"google.golang.org/grpc/metadata"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -64,7 +65,7 @@ func (l *Log) tail(ctx context.Context, from, prefix string, apply func(store.Ba
 			l.warn("watches through another member of etcd", err) // which the balancer chooses
 		default:
 			l.warn("does not hear from etcd", err)
-			sleep(ctx, againAfter)
+			_ = wait.Sleep(ctx, againAfter)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/store/internal/term"
 )
 
@@ -61,7 +62,7 @@ func (l *Log) Lead(ctx context.Context, run func(ctx context.Context, term uint6
 			return errStopped
 		}
 		l.warn("not leading", err)
-		sleep(standing, againAfter)
+		_ = wait.Sleep(standing, againAfter)
 	}
 }
 

@@ -180,16 +180,6 @@ func (s *said) news(what, text string, now time.Time) bool {
 	return true
 }
 
-// sleep waits for d or until ctx ends.
-func sleep(ctx context.Context, d time.Duration) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-	case <-ctx.Done():
-	}
-}
-
 // Voters counts the members of the etcd that vote.
 func (l *Log) Voters(ctx context.Context) (int, error) {
 	r, err := l.client.MemberList(ctx)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/pkg/store/internal/term"
 )
@@ -112,10 +113,7 @@ func (m *Member) Lead(ctx context.Context, run func(ctx context.Context, term ui
 		}
 		if m.reign(ctx, own, changed, run) {
 			m.stand(false)
-			select {
-			case <-time.After(giveUpPause):
-			case <-ctx.Done():
-			}
+			_ = wait.Sleep(ctx, giveUpPause)
 			m.stand(true)
 		}
 	}

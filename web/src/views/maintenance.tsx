@@ -32,7 +32,7 @@ function Progress({ job }: { job: Job }) {
   const open = isOpen(job);
   return (
     <Card
-      title={job.kind === "evacuate" ? "Evacuation" : "Restore"}
+      title={{ evacuate: "Evacuation", rehearse: "Rehearsal" }[job.kind] ?? "Restore"}
       actions={
         <>
           <Badge state={open && job.paused ? "paused" : job.state} tone={open && !job.paused ? "busy" : undefined} />

@@ -28,7 +28,7 @@ export function MigrationView({ id }: { id: string }) {
           />
         )}
       </Heading>
-      <Alert error={error ?? (stats.lost || m.reason)} />
+      <Alert error={error ?? (stats.lost || (m.would_commit ? undefined : m.reason))} />
       <div class="stats">
         <Stat label="Container" value={<ContainerLink of={container ?? m} />}>
           <Path from={m.source} to={m.target} />

@@ -4,7 +4,11 @@ import { Alert, Badge, Card, ContainerLink, Heading, Pager, Path, Pending, Table
 import { bytes, duration, time } from "../format";
 import { usePoll } from "../hooks";
 
-export const outcome = (m: Migration) => (m.phase === "done" && m.stats.lost ? (m.stats.not_started ? "failed" : "lost") : m.phase);
+export function outcome(m: Migration) {
+  if (m.rehearse && m.phase === "failed")
+    return m.would_commit && m.from.step === "thawed" && !m.stats.lost ? "rehearsed" : "rehearsal-failed";
+  return m.phase === "done" && m.stats.lost ? (m.stats.not_started ? "failed" : "lost") : m.phase;
+}
 export const moved = ({ stats: s }: Migration) => s.rootfs_bytes + s.image_bytes + (s.memory_bytes ?? 0) + (s.memory_late ?? 0);
 
 export const MigrationsView = () => (

@@ -109,7 +109,7 @@ const (
 	hostSide    = "the node names its end of an interface, vzCTID; leave it out"
 	fixedMAC    = "the cluster chooses the address of eth0, which 'show' prints; further interfaces take one: --netif eth1,network=NAME,mac=MAC"
 	ownPaths    = "a container's files are in its node's data directory, or on --storage"
-	noDevices   = "host devices would tie a container to its node; reach them over the network"
+	noDevices   = "host devices tie a container to its node; vzctl-cluster set --device passes one in"
 	inGuest     = "limit it inside the container, with ulimit or sysctl"
 	fullFilter  = "a container has all of netfilter in its own network namespace; leave it out"
 	oneDump     = "the node keeps the dump; 'backup' exports a container"

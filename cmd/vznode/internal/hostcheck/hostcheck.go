@@ -57,7 +57,7 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("cgroups", cgroups(root))
 	add("seccomp", seccompSupport())
 	add("criu", criuProbe(ctx, cfg))
-	add("criu preload", criuPreload(cfg))
+	add("criu features", criuFeatures(cfg))
 	add("tar", tar(ctx))
 	add("memory tracking", memoryTracking())
 	add("data directory", dataDir(cfg.DataDir))

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"os/exec"
+	"strings"
 
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
@@ -31,11 +32,12 @@ func criuProbe(ctx context.Context, cfg container.Config) Result {
 	return ok(cfg.CRIU + " " + info.Version)
 }
 
-func criuPreload(cfg container.Config) Result {
-	if !criu.Tested(cfg.CRIUPreload, cfg.CRIU) {
-		return warn(cfg.CRIUPreload+" has no library for this build of CRIU, so downtime is longer", installCRIU)
+func criuFeatures(cfg container.Config) Result {
+	features := criu.Features(cfg.CRIU)
+	if len(features) == 0 {
+		return warn("none: with a stock build of CRIU downtime is longer, and more containers are refused", installCRIU)
 	}
-	return ok(cfg.CRIUPreload + " matches this build of CRIU")
+	return ok(strings.Join(features, " "))
 }
 
 func tar(ctx context.Context) Result {

@@ -25,6 +25,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/e2e/load"
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -203,7 +204,7 @@ func lead(ctx context.Context, keys lab.Keys, addrs []string) (vzpb.ClusterClien
 				return api, addrs[i], nil
 			}
 		}
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := wait.Sleep(ctx, 100*time.Millisecond); err != nil {
 			return nil, "", fmt.Errorf("the masters found no leader: %w", err)
 		}
 	}
@@ -215,18 +216,9 @@ func online(ctx context.Context, api vzpb.ClusterClient, n int) error {
 		if err == nil && st.Nodes[string(cluster.NodeOnline)] >= n {
 			return nil
 		}
-		if p := pause(ctx, 500*time.Millisecond); p != nil {
+		if p := wait.Sleep(ctx, 500*time.Millisecond); p != nil {
 			return fmt.Errorf("%d of %d nodes are online: %w", st.Nodes[string(cluster.NodeOnline)], n, errors.Join(p, err))
 		}
-	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 

@@ -36,10 +36,13 @@ var aboutContainers = map[string]bool{
 	vzpb.Cluster_Exec_FullMethodName:             true,
 	vzpb.Cluster_Migrate_FullMethodName:          true,
 
+	vzpb.Cluster_RehearseMigration_FullMethodName:        true,
 	vzpb.Cluster_SuspendContainer_FullMethodName:         true,
 	vzpb.Cluster_CreateContainerSnapshot_FullMethodName:  true,
 	vzpb.Cluster_RestoreContainerSnapshot_FullMethodName: true,
 	vzpb.Cluster_DeleteContainerSnapshot_FullMethodName:  true,
+	vzpb.Cluster_DeleteVolume_FullMethodName:             true,
+	vzpb.Cluster_MoveVolume_FullMethodName:               true,
 	vzpb.Cluster_BackupToRepository_FullMethodName:       true,
 	vzpb.Cluster_SetBackupSchedule_FullMethodName:        true,
 	vzpb.Cluster_CancelTask_FullMethodName:               true,

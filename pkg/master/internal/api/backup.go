@@ -28,7 +28,7 @@ const taskEndPatience = 30 * time.Second
 // Backup implements the Cluster service.
 func (s *Server) Backup(r *vzpb.TaskRequest, stream grpc.ServerStreamingServer[vzpb.TaskStatus]) error {
 	ctx := stream.Context()
-	c, err := s.openBackup(ctx, "Backup", r)
+	c, err := s.openBackup(ctx, "Backup", r, nil)
 	if err != nil {
 		return err
 	}
@@ -43,8 +43,8 @@ func (s *Server) Backup(r *vzpb.TaskRequest, stream grpc.ServerStreamingServer[v
 	return stream.Send(out)
 }
 
-// openBackup opens a backup task whose archive the caller reads.
-func (s *Server) openBackup(ctx context.Context, method string, r *vzpb.TaskRequest) (c cluster.Container, err error) {
+// openBackup opens a backup task whose archive the caller reads, or gives to clones that are placed like these.
+func (s *Server) openBackup(ctx context.Context, method string, r *vzpb.TaskRequest, clones []cluster.Container) (c cluster.Container, err error) {
 	_, _, replayed, err := s.mutate(ctx, method, r, func(tx *store.Tx, now time.Time) (string, error) {
 		var ok bool
 		if c, ok = tx.FindContainer(r.Name); !ok {
@@ -53,7 +53,11 @@ func (s *Server) openBackup(ctx context.Context, method string, r *vzpb.TaskRequ
 		if err := hostRoot(ctx, record.Label(c), c.Spec.Privileged); err != nil {
 			return "", err
 		}
-		if err := record.OpenTask(tx, &c, cluster.Task{Kind: cluster.TaskBackup}, now); err != nil {
+		task := cluster.Task{Kind: cluster.TaskBackup}
+		if len(clones) > 0 && tx.State().FormatInForce() >= cluster.Format5 {
+			task = cloneTask(c, clones)
+		}
+		if err := record.OpenTask(tx, &c, task, now); err != nil {
 			return "", err
 		}
 		c.Changed = now

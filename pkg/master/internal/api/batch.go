@@ -100,12 +100,12 @@ func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerReques
 		return req, err
 	}
 	for _, f := range req.Spec.Net.All() {
-		if f.MAC != "" || slices.ContainsFunc(f.Addresses, func(a string) bool { return !cluster.IsAuto(a) }) {
+		if f.MAC != "" || slices.ContainsFunc(f.Addresses, func(a string) bool { return !cluster.IsAuto(a) && a != cluster.AddressDHCP }) {
 			return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "use --ipadd auto, or give each its own with 'set' once they are made")
 		}
 	}
 	if err := cluster.ValidateName(cluster.Batch{Name: r.Name}.Member(int(r.Count))); err != nil {
 		return req, rpcerr.ToStatus(err)
 	}
-	return req, hostRoot(ctx, r.Name, req.Spec.Privileged)
+	return req, mayCreate(ctx, r.Name, req.Spec)
 }

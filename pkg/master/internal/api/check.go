@@ -45,7 +45,7 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 		})
 		found = append(found, refused...)
 	}
-	raw, err := record.Encode(append(cluster.Blockers{}, found...))
+	raw, err := record.Encode(append(append(cluster.Blockers{}, found...), c.Remembered()...))
 	return &vzpb.CheckContainerResponse{Json: raw}, err
 }
 
@@ -59,7 +59,7 @@ func (s *Server) checkTarget(ctx context.Context, c cluster.Container, to string
 		if _, ok := tx.Nodes().Get(to); !ok && to != "" {
 			return "", rpcerr.UnknownNode(to)
 		}
-		if found = t.Allocator.Outgrown(c); len(found) > 0 || to == "" && tx.State().Nodes().Len() < 2 {
+		if found = t.Allocator.Immovable(c); len(found) > 0 || to == "" && tx.State().Nodes().Len() < 2 {
 			return "", record.ErrDryRun
 		}
 		if _, err := t.Queue.Check(tx, c, migration.Request{Target: to}, now); err != nil && (to != "" || !rpcerr.Retryable(err)) {

@@ -127,13 +127,16 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		if c.State == cluster.ContainerDestroying {
 			return nil
 		}
+		if err := record.Unprotected(*c, "destroy it"); err != nil && c.State != cluster.ContainerFailed { // that one has no data, and takes no 'set'
+			return err
+		}
 		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {
 			if n, _ := tx.Nodes().Get(c.Node); c.Status(n.State) == cluster.ContainerUnknown {
 				return rpcerr.Refuse("container %s: it may be running, its node %s does not report; destroy it with --force", record.Label(*c), c.Node)
 			}
 			return rpcerr.Refuse("container %s: it is running; stop it first, or destroy it with --force", record.Label(*c))
 		}
-		if n, _ := tx.Nodes().Get(c.Node); c.Spec.Storage != "" && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&
+		if n, _ := tx.Nodes().Get(c.Node); c.Spec.AllShared() && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&
 			n.State == cluster.NodeOnline && s.held()[c.CTID].Node != c.Node {
 			return rpcerr.Refuse("container %s: node %s is just taking it over; try again in a moment", record.Label(*c), c.Node)
 		}
@@ -187,6 +190,7 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 		if err := add(c); err != nil {
 			return nil, err
 		}
+		page.weigh(len(c.Spec.UserData))
 	}
 	out.NextPageToken = page.next
 	return out, nil

@@ -71,7 +71,7 @@ func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerReq
 	if err != nil {
 		return nil, err
 	}
-	if err := hostRoot(ctx, r.Name, w.Spec.Privileged); err != nil {
+	if err := mayCreate(ctx, r.Name, w.Spec); err != nil {
 		return nil, err
 	}
 	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(r), Requests: []provision.Request{w}, DryRun: r.DryRun, Caller: callerOf(ctx)}

@@ -46,6 +46,9 @@ func (s *Server) networkOfNew(n cluster.Network) cluster.Network {
 	def, applies := defaultFor(st, &n)
 	foreign := slices.ContainsFunc(n.Addresses, func(a string) bool {
 		_, inside := def.SubnetOf(cluster.AddrOf(a))
+		if a == cluster.AddressDHCP {
+			return !def.AllowSpoofing || def.Driver != cluster.DriverBridged
+		}
 		return !inside && !cluster.IsAuto(a) && len(def.Subnets) > 0
 	})
 	if !applies || foreign && hasDefaultBridge(st) {

@@ -47,7 +47,6 @@ func defaultLayout(st *store.State) *vzpb.DefaultLayout {
 // changeDisk checks the disk parameters of spec against what c uses, and completes them. If c's node may fail to apply them, it notes
 // the present ones in c.
 func changeDisk(st *store.State, c *cluster.Container, spec *cluster.Spec, used *cluster.Usage) error {
-	spec.Layout = spec.Layout.Stored()
 	old, next := c.Spec.Disk(), spec.Disk()
 	if old == next {
 		return nil

@@ -18,8 +18,11 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -68,10 +71,8 @@ func (s *Server) awaitLeader(ctx context.Context, method string) (*grpc.ClientCo
 		if err == nil || method != vzpb.Cluster_Exec_FullMethodName || time.Now().After(end) {
 			return conn, err
 		}
-		select {
-		case <-ctx.Done():
+		if wait.Sleep(ctx, 100*time.Millisecond) != nil {
 			return nil, err
-		case <-time.After(100 * time.Millisecond):
 		}
 	}
 }
@@ -87,6 +88,11 @@ func (s *Server) forwardUnary(ctx context.Context, req any, info *grpc.UnaryServ
 	}
 	if conn == nil {
 		return next(ctx, req)
+	}
+	if asksForAudit(req) { // an older leader would ignore the field
+		if err := record.RequireFormat(s.store.View(), cluster.Format5, "--audit"); err != nil {
+			return nil, rpcerr.ToStatus(err)
+		}
 	}
 	_, out, err := messages(info.FullMethod)
 	if err != nil {
@@ -112,6 +118,18 @@ func (s *Server) forwardUnary(ctx context.Context, req any, info *grpc.UnaryServ
 		return nil, lostMutation(key, len(header)+len(trailer) > 0, err)
 	}
 	return out, nil
+}
+
+func asksForAudit(req any) bool {
+	switch r := req.(type) {
+	case *vzpb.MigrateRequest:
+		return r.Audit
+	case interface {
+		GetOptions() *vzpb.MaintenanceOptions
+	}:
+		return r.GetOptions().GetAudit()
+	}
+	return false
 }
 
 var errDeposed = errors.New("another master leads by now")

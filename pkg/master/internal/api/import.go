@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"strings"
 	"sync"
@@ -65,52 +64,6 @@ func (s *Server) RestoreBackup(stream grpc.ClientStreamingServer[vzpb.RestoreBac
 	return stream.SendAndClose(out)
 }
 
-// Clone implements the Cluster service: one backup of the container, imported by every clone at once.
-func (s *Server) Clone(r *vzpb.CloneRequest, stream grpc.ServerStreamingServer[vzpb.TaskStatus]) error {
-	ctx := stream.Context()
-	if len(r.Clones) == 0 || len(r.Clones) > cluster.MaxClones {
-		return rpcerr.Invalid("count", fmt.Sprint(len(r.Clones)), fmt.Sprintf("not 1 to %d", cluster.MaxClones), "make more with another command")
-	}
-	call, err := s.importCall(ctx, "Clone", r.OpKey, r, r.Clones, r.On, r.SpecJson)
-	if err != nil {
-		return err
-	}
-	if err := s.checkCloneSource(ctx, r.Name, call.Requests[0].Spec); err != nil {
-		return err
-	}
-	for i := range call.Requests {
-		call.Requests[i].Task.NewIdentity = true
-	}
-	dry := *call // the container is not touched unless all clones fit
-	dry.DryRun = true
-	if err := s.create(ctx, &dry); !errors.Is(err, record.ErrDryRun) {
-		return cmp.Or(err, errStreamReplayed)
-	}
-	source, err := s.openBackup(ctx, "Backup", &vzpb.TaskRequest{OpKey: requestHash(&vzpb.TaskRequest{Name: r.OpKey}), Name: r.Name})
-	if err != nil {
-		return err
-	}
-	made, err := s.importArchive(ctx, call, func(write func([]byte) error) error {
-		return s.readBackup(ctx, source, func(part *vzpb.TaskStatus) error {
-			if part.Progress != nil {
-				if err := stream.Send(&vzpb.TaskStatus{Progress: part.Progress}); err != nil {
-					return err
-				}
-			}
-			return write(part.Data)
-		})
-	})
-	s.endTask(source, err != nil)
-	if len(made) > 0 {
-		out, rerr := taskResult(made...)
-		if rerr == nil {
-			rerr = stream.Send(out)
-		}
-		err = cmp.Or(err, rerr)
-	}
-	return err
-}
-
 // importCall checks a request for containers whose files come from an archive.
 func (s *Server) importCall(ctx context.Context, method, key string, req proto.Message, names []string, on string, spec []byte) (call *provision.Call, err error) {
 	call = &provision.Call{Method: method, Key: key, Hash: requestHash(req), Caller: callerOf(ctx)}
@@ -122,7 +75,7 @@ func (s *Server) importCall(ctx context.Context, method, key string, req proto.M
 		w.Task.Kind = cluster.TaskImport
 		call.Requests = append(call.Requests, w)
 	}
-	if err := hostRoot(ctx, strings.Join(names, ", "), call.Requests[0].Spec.Privileged); err != nil {
+	if err := mayCreate(ctx, strings.Join(names, ", "), call.Requests[0].Spec); err != nil {
 		return nil, err
 	}
 	call.Voters, err = s.votersFor(ctx, call.Requests[0].Spec)

@@ -12,26 +12,36 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-func migrationJobs(st *store.State) (jobs []cluster.Job) {
-	for m := range st.Migrations().All() {
-		job := cluster.Job{ID: "migration/" + m.ID, Total: 1, Reason: m.Reason, Created: m.Created,
-			Summary: fmt.Sprintf("%s from %s to %s", m.CTID, m.Source, m.Target)}
-		switch {
-		case m.Phase == cluster.PhasePending:
-			job.State = cluster.JobQueued
-		case !m.Closed:
-			job.State = cluster.JobRunning
-			job.Summary += ": " + string(m.Phase)
-		case m.Phase == cluster.PhaseDone && !m.Stats.NotStarted:
-			job.State, job.Done = cluster.JobDone, 1
-		case migration.Cancelled(m):
-			job.State = cluster.JobCancelled
-		default:
-			job.State = cluster.JobFailed
+// migrationJobs lists either the rehearsals or the other migrations.
+func migrationJobs(rehearsals bool) func(*store.State) []cluster.Job {
+	return func(st *store.State) (jobs []cluster.Job) {
+		for m := range st.Migrations().Where(func(m *cluster.Migration) bool { return m.Rehearse == rehearsals }) {
+			jobs = append(jobs, migrationJob(m))
 		}
-		jobs = append(jobs, job)
+		return jobs
 	}
-	return jobs
+}
+
+func migrationJob(m cluster.Migration) cluster.Job {
+	job := cluster.Job{ID: "migration/" + m.ID, Total: 1, Reason: m.Reason, Created: m.Created,
+		Summary: fmt.Sprintf("%s from %s to %s", m.CTID, m.Source, m.Target)}
+	if m.Rehearse {
+		job.Summary = "rehearse " + job.Summary
+	}
+	switch {
+	case m.Phase == cluster.PhasePending:
+		job.State = cluster.JobQueued
+	case !m.Closed:
+		job.State = cluster.JobRunning
+		job.Summary += ": " + string(m.Phase)
+	case m.Phase == cluster.PhaseDone && !m.Stats.NotStarted, m.Rehearsed():
+		job.State, job.Done = cluster.JobDone, 1
+	case migration.Cancelled(m):
+		job.State = cluster.JobCancelled
+	default:
+		job.State = cluster.JobFailed
+	}
+	return job
 }
 
 func cancelMigration(t *Term, tx *store.Tx, id, by string, now time.Time) (func(), error) {

@@ -39,6 +39,11 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 	}
 	// Before format 5 no job makes room.
 	o.NoMakeRoom = in.GetNoMakeRoom() && st.FormatInForce() >= cluster.Format5
+	if o.Audit = in.GetAudit(); o.Audit {
+		if err := record.RequireFormat(st, cluster.Format5, "--audit"); err != nil {
+			return o, err
+		}
+	}
 	if err := o.Validate(); err != nil || len(o.Relax) == 0 {
 		return o, rpcerr.ToStatus(err)
 	}
@@ -57,6 +62,20 @@ func (s *Server) freshTerm(ctx context.Context) (*Term, *store.State, error) {
 
 // Evacuate implements the Cluster service.
 func (s *Server) Evacuate(ctx context.Context, r *vzpb.EvacuateRequest) (*vzpb.MaintenanceResponse, error) {
+	return s.evacuate(ctx, "Evacuate", r, (*maintenance.Controller).PlanEvacuation)
+}
+
+// RehearseEvacuation implements the Cluster service.
+func (s *Server) RehearseEvacuation(ctx context.Context, r *vzpb.EvacuateRequest) (*vzpb.MaintenanceResponse, error) {
+	if r.Plan {
+		return nil, rpcerr.Invalid("plan", "yes", "a rehearsal is not stored for later", "store the evacuation's plan, and rehearse that with apply")
+	}
+	return s.evacuate(ctx, "RehearseEvacuation", r, (*maintenance.Controller).PlanRehearsal)
+}
+
+type evacuationPlanner func(*maintenance.Controller, *placement.Txn, cluster.Maintenance, maintenance.Survey, time.Time) (cluster.Maintenance, error)
+
+func (s *Server) evacuate(ctx context.Context, method string, r *vzpb.EvacuateRequest, planner evacuationPlanner) (*vzpb.MaintenanceResponse, error) {
 	t, st, err := s.freshTerm(ctx)
 	if err != nil {
 		return nil, err
@@ -76,10 +95,10 @@ func (s *Server) Evacuate(ctx context.Context, r *vzpb.EvacuateRequest) (*vzpb.M
 				return req, rpcerr.Refuse("plan %s was applied or cancelled already; make a new one with '%s --plan'", req.ID, req.Summary())
 			}
 		}
-		return t.Maintenance.PlanEvacuation(tx, req, survey, now)
+		return planner(t.Maintenance, tx, req, survey, now)
 	}
 	t.Maintenance.Screen(ctx, survey, plan)
-	return s.submit(ctx, "Evacuate", r, r.Plan, plan)
+	return s.submit(ctx, method, r, r.Plan, plan)
 }
 
 // evacuation returns the stored plan, or the nodes and options, that r asks for.
@@ -225,7 +244,7 @@ func maintenanceJobs(kind cluster.MaintenanceKind) func(*store.State) []cluster.
 				m.Reason = maintenance.Waits(m)
 			}
 			jobs = append(jobs, cluster.Job{ID: maintenance.JobID(m.ID), State: m.State, Summary: m.Summary(), Reason: m.Reason,
-				Done: m.Count(cluster.MoveDone, cluster.MoveFellBack, cluster.MoveGone), Total: len(m.Moves), Created: m.Created})
+				Done: m.Count(cluster.MoveDone, cluster.MoveFellBack, cluster.MoveGone, cluster.MoveRehearsed), Total: len(m.Moves), Created: m.Created})
 		}
 		return jobs
 	}

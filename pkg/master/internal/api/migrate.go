@@ -25,6 +25,15 @@ import (
 // Migrate implements the Cluster service: it checks everything that can be checked beforehand and makes the record. The rest is the
 // migrations loop's.
 func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.MigrationResponse, error) {
+	return s.migrate(ctx, "Migrate", r, false)
+}
+
+// RehearseMigration implements the Cluster service. It is a method of its own so that an older master cannot take it for a move.
+func (s *Server) RehearseMigration(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.MigrationResponse, error) {
+	return s.migrate(ctx, "RehearseMigration", r, true)
+}
+
+func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequest, rehearse bool) (*vzpb.MigrationResponse, error) {
 	mode := r.Mode
 	if mode == "" {
 		mode = cluster.ModeAuto
@@ -35,6 +44,9 @@ func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.Mig
 	if !cluster.Live(mode) && r.MaxDowntimeNs > 0 {
 		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "how long a stop and a start take is not known", "leave it out, or move the container live")
 	}
+	if !cluster.Live(mode) && r.Audit {
+		return nil, rpcerr.Invalid("audit", "yes", "no processes move in the mode "+mode, "leave it out, or move the container live")
+	}
 	if r.MaxDowntimeNs < 0 {
 		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "less than nothing", "give a time such as 200ms, or none")
 	}
@@ -42,13 +54,13 @@ func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.Mig
 		return nil, rpcerr.Invalid("with", strconv.Itoa(len(r.With)), fmt.Sprintf("more than %d containers", migration.MaxQueued), "name fewer")
 	}
 	var planned cluster.Migration
-	st, id, _, err := s.reserve(ctx, "Migrate", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
+	st, id, _, err := s.reserve(ctx, method, r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
 		}
 		m, err := t.Queue.EnqueueWith(tx, c, r.With, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: r.Throttle,
-			CloseSessions: r.CloseSessions}, now)
+			CloseSessions: r.CloseSessions, Storage: storageOf(r), Audit: r.Audit, Rehearse: rehearse}, now)
 		if err != nil {
 			return "", err
 		}
@@ -73,6 +85,17 @@ func (s *Server) Migrate(ctx context.Context, r *vzpb.MigrateRequest) (*vzpb.Mig
 		return nil, rpcerr.NotFound("migration %s: closed long ago and forgotten", id)
 	}
 	return migrationResponse(m, session.Snapshot{})
+}
+
+// storageOf returns [cluster.Migration.Storage] for a request.
+func storageOf(r *vzpb.MigrateRequest) *string {
+	switch r.Storage {
+	case "":
+		return nil
+	case cluster.StorageLocal:
+		return new("")
+	}
+	return &r.Storage
 }
 
 func migrationResponse(m cluster.Migration, seen session.Snapshot) (*vzpb.MigrationResponse, error) {

@@ -62,7 +62,7 @@ func summarizeNodes(st *store.State) map[string]*cluster.NodeSummary {
 		if n == nil {
 			continue
 		}
-		n.Reserved = n.Reserved.Add(c.Spec.Resources)
+		n.Reserved = n.Reserved.Add(c.Spec.Need())
 		status := c.Status(n.State)
 		if status == cluster.ContainerRunning {
 			n.Running++

@@ -7,14 +7,18 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-const maxPage = 1000
+const (
+	maxPage      = 1000
+	maxPageBytes = 4 << 20 // of what is given to [pager.weigh]
+)
 
 // pager selects one page from records that are offered in the order of their IDs. The token is the last ID of the page before, so
 // records that come or go between two calls do not shift the others.
 type pager struct {
-	last string
-	left int
-	next string // token of the next page; empty: there is none
+	last  string
+	left  int
+	bytes int
+	next  string // token of the next page; empty: there is none
 }
 
 func newPager(p *vzpb.Page) *pager {
@@ -22,6 +26,13 @@ func newPager(p *vzpb.Page) *pager {
 		return &pager{left: math.MaxInt}
 	}
 	return &pager{last: p.Token, left: int(min(cmp.Or(p.Size, maxPage), maxPage))}
+}
+
+// weigh counts the large fields of a record that was taken, and ends the page before it outgrows a message.
+func (p *pager) weigh(bytes int) {
+	if p.bytes += bytes; p.bytes > maxPageBytes && p.left < maxPage {
+		p.left = 0
+	}
 }
 
 // take reports whether the record is on the page.

@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -39,6 +40,11 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		}
 		if err := s.checkGatewayRemoval(ctx, st, r.Name); err != nil {
 			return nil, err
+		}
+		for c := range st.ContainersOn(r.Name) {
+			if err := record.Unprotected(c, "forget it"); err != nil && c.State != cluster.ContainerFailed {
+				return nil, err
+			}
 		}
 		// Not in the one transaction that takes the node out: there may be more of them than it holds.
 		if out.Forgotten, err = s.forgetContainers(ctx, st, r.Name); err != nil {

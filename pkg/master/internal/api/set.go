@@ -44,11 +44,12 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err != nil {
 			return "", err
 		}
-		if err := hostRoot(ctx, record.Label(c), c.Spec.Privileged || spec.Privileged); err != nil {
+		if err := cmp.Or(hostRoot(ctx, record.Label(c), c.Spec.Privileged || spec.Privileged), mayAttach(ctx, record.Label(c), c.Spec, spec)); err != nil {
 			return "", err
 		}
+		spec = spec.WithStoredLayouts()
 		used := t.Registry.Of(c.Node).UsageOf(c)
-		if err := cmp.Or(spec.Validate(), changeDisk(tx.State(), &c, &spec, used)); err != nil {
+		if err := cmp.Or(spec.Validate(), changeFiles(tx, &c, &spec, used)); err != nil {
 			return "", err
 		}
 		if err := cmp.Or(checkChange(tx, c, spec, voters), checkShrink(c, spec, used)); err != nil {
@@ -87,6 +88,14 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	return out, err
 }
 
+// changeFiles is changeDisk and changeAttachments. One request may ask for both, and the node confirms or refuses them together.
+func changeFiles(tx *placement.Txn, c *cluster.Container, spec *cluster.Spec, used *cluster.Usage) error {
+	attached := *c
+	err := cmp.Or(changeAttachments(tx.Tx, &attached, *spec), changeDisk(tx.State(), c, spec, used))
+	c.AttachmentsBefore = attached.AttachmentsBefore
+	return err
+}
+
 // brokenRules describes the placement rules of a container that do not hold.
 func brokenRules(st *store.State, ctid string) (out []string) {
 	bound := st.Containers().Where(func(c *cluster.Container) bool { return c.CTID == ctid || !c.Spec.Rules.IsZero() })
@@ -111,8 +120,8 @@ func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, vote
 			return err
 		}
 	}
-	if spec.Resources.Sub(c.Spec.Resources) != (cluster.Resources{}) {
-		if err := tx.CheckResize(c, spec.Resources); err != nil {
+	if spec.Need().Sub(c.Spec.Need()) != (cluster.Resources{}) {
+		if err := tx.CheckResize(c, spec.Need()); err != nil {
 			return err
 		}
 	}

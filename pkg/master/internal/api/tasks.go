@@ -54,7 +54,7 @@ func (s *Server) CreateContainerSnapshot(ctx context.Context, r *vzpb.ContainerS
 	if err := cluster.ValidateSnapshot(r.Snapshot, r.Description); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return s.openTask(ctx, "CreateContainerSnapshot", r, r.Name, func(_ *store.Tx, c cluster.Container) (t cluster.Task, err error) {
+	return s.openTask(ctx, "CreateContainerSnapshot", r, r.Name, func(tx *store.Tx, c cluster.Container) (t cluster.Task, err error) {
 		switch _, exists := c.FindSnapshot(r.Snapshot); {
 		case exists:
 			err = rpcerr.Refuse("container %s: it has a snapshot %s already; choose another name, or delete that one", record.Label(c), r.Snapshot)
@@ -63,7 +63,8 @@ func (s *Server) CreateContainerSnapshot(ctx context.Context, r *vzpb.ContainerS
 		case r.Memory:
 			err = hasMemory(c)
 		}
-		return cluster.Task{Kind: cluster.TaskSnapshot, Snapshot: r.Snapshot, Description: r.Description, Memory: r.Memory}, err
+		local := tx.State().FormatInForce() >= cluster.Format5 // an earlier agent finds only archives
+		return cluster.Task{Kind: cluster.TaskSnapshot, Snapshot: r.Snapshot, Description: r.Description, Memory: r.Memory, Local: local}, err
 	})
 }
 
@@ -79,6 +80,7 @@ func findSnapshot(c cluster.Container, name string) (cluster.Snapshot, error) {
 func (s *Server) RestoreContainerSnapshot(ctx context.Context, r *vzpb.ContainerSnapshotRequest) (*vzpb.ContainerResponse, error) {
 	return s.openTask(ctx, "RestoreContainerSnapshot", r, r.Name, func(tx *store.Tx, c cluster.Container) (cluster.Task, error) {
 		snap, err := findSnapshot(c, r.Snapshot)
+		err = cmp.Or(err, record.Unprotected(c, "restore a snapshot"))
 		t := cluster.Task{Kind: cluster.TaskRestoreSnapshot, Snapshot: snap.Name, Memory: snap.Memory && !r.NoMemory}
 		if n, _ := tx.Nodes().Get(c.Node); t.Memory && n.Maintenance.State == cluster.NodeDrained {
 			err = rpcerr.Refuse("container %s: its node %s is drained and may be powered off; 'restore %[2]s' first", record.Label(c), n.Name)

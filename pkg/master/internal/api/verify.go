@@ -44,9 +44,12 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 		}
 		out.Nodes = append(out.Nodes, one)
 	}
-	out.Counters = map[string]*cluster.Counters{}
+	out.Counters, out.Guests = map[string]*cluster.Counters{}, map[string]*cluster.GuestNetwork{}
 	for c := range st.Containers().All() {
 		out.Counters[c.CTID] = p.counters(c)
+		if u := seen.UsageOf(c); u != nil && u.Network != nil && p.nodeState(c.Node).Reporting() {
+			out.Guests[c.CTID] = u.Network
+		}
 		out.Containers = append(out.Containers, c)
 	}
 	for mig := range st.Migrations().All() {

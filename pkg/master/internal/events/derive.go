@@ -77,6 +77,7 @@ var requestKinds = map[string]string{
 	"StartContainer": "container", "StopContainer": "container", "DestroyContainer": "container",
 	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
+	"RehearseMigration": "migration", "RehearseEvacuation": "maintenance",
 	"Evacuate": "maintenance", "RestoreNode": "maintenance", "ControlMaintenance": "maintenance", "StartRolling": "rolling", "ControlRolling": "rolling",
 	"SetHA": "setting", "SetDefaultLayout": "setting", "SetDefaultNetwork": "setting", "SetRebalance": "setting", "SetMigrationLimits": "setting",
 	"ImportTemplate": "template", "RemoveTemplate": "template", "StepDown": "master", "RemoveMaster": "master",
@@ -122,7 +123,7 @@ func containerStatus(c cluster.Container) status {
 }
 
 func migrationStatus(m cluster.Migration) status {
-	return status{m.ID, fmt.Sprintf("%s: %s from %s to %s", m.Phase, m.CTID, m.Source, m.Target), cmp.Or(m.Reason, m.Job), m.Changed}
+	return status{m.ID, fmt.Sprintf("%s: %s from %s to %s", m.Outcome(), m.CTID, m.Source, m.Target), cmp.Or(m.Reason, m.Job), m.Changed}
 }
 
 func planStatus(p cluster.Plan) status {

@@ -32,6 +32,11 @@ func (tx *Txn) AssignAddresses(ctid string, old, n cluster.Network) (cluster.Net
 		if i == 0 && n.Gateway != "" && def.Driver == cluster.DriverRouted {
 			return n, rpcerr.Invalid("gateway", n.Gateway, "in the routed network "+def.Name+" the node is the gateway", "give --gateway inherit")
 		}
+		if f.DHCP() {
+			if err := tx.checkDHCP(def); err != nil {
+				return n, err
+			}
+		}
 		if f.Addresses, err = r.resolve(def, f.Addresses, addressesIn(old, f.Network), i == 0 && n.Bridge != ""); err != nil {
 			return n, err
 		}
@@ -44,6 +49,22 @@ func (tx *Txn) AssignAddresses(ctid string, old, n cluster.Network) (cluster.Net
 		return n, err
 	}
 	return n, cmp.Or(tx.checkBridge(old, n), tx.checkMACs(old, n), tx.CheckAddresses(ctid, n))
+}
+
+// checkDHCP refuses a network in which a guest could not get or use a lease.
+func (tx *Txn) checkDHCP(def cluster.NetworkDef) error {
+	setting, _ := tx.State().Settings().Get(cluster.SettingDefaultNetwork)
+	switch {
+	case def.Driver == cluster.DriverRouted:
+		return rpcerr.Invalid("ipadd", cluster.AddressDHCP, "the routed network "+def.Name+" has no broadcasts", "give an address, or auto")
+	case def.Name != "" && !def.AllowSpoofing:
+		return rpcerr.Invalid("ipadd", cluster.AddressDHCP, "the anti-spoofing filter of network "+def.Name+" passes only addresses that the cluster has given",
+			"give an address or auto, or use a network that was created with --anti-spoofing no")
+	case def.Name == "" && setting.AntiSpoofing:
+		return rpcerr.Invalid("ipadd", cluster.AddressDHCP, "the anti-spoofing filter of the nodes' bridges passes only addresses that the cluster has given",
+			"give an address, or turn the filter off with 'network set default --anti-spoofing no'")
+	}
+	return nil
 }
 
 // checkBridge refuses the bridge of a created network: its filter, its pool and its list of members would not know the container.
@@ -115,7 +136,7 @@ type resolver struct {
 func (r *resolver) resolve(def cluster.NetworkDef, given, had []string, ownBridge bool) (out []string, err error) {
 	for _, text := range given {
 		switch {
-		case slices.Contains(had, text):
+		case slices.Contains(had, text), text == cluster.AddressDHCP:
 			out = append(out, text)
 		case cluster.IsAuto(text):
 			families, err := autoFamilies(def, text)

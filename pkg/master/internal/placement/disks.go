@@ -22,9 +22,12 @@ func diskFree(seen session.Snapshot, node string) uint64 {
 	return 0
 }
 
-// Outgrown returns the blocker of a container whose files, by its node's last report, no target would accept. That figure can be minutes
-// old, so a running container is left to its agent, which measures when it is asked for blockers.
-func (a *Allocator) Outgrown(c cluster.Container) cluster.Blockers {
+// Immovable returns what pins a container, or else the blocker of one whose files, by its node's last report, no target would accept.
+// That figure can be minutes old, so a running container is left to its agent, which measures when it is asked for blockers.
+func (a *Allocator) Immovable(c cluster.Container) cluster.Blockers {
+	if pins := c.Pins(); len(pins) > 0 {
+		return pins
+	}
 	if n, _ := a.at.Nodes().Get(c.Node); c.State == cluster.ContainerRunning && n.Info.Features.Format >= cluster.Format5 {
 		return nil
 	}
@@ -43,7 +46,7 @@ func (a *Allocator) measureFree() {
 func (a *Allocator) measureUsed() {
 	seen, _ := a.reports.Snapshot()
 	for c := range a.at.Containers().Where(func(c *cluster.Container) bool { return c.Spec.Storage == "" }) {
-		if had, ok := a.model.Container(c.CTID); ok && had.Node == c.Node && had.DiskUsed != diskUsed(seen, c) && !a.tentative[c.CTID] {
+		if had, ok := a.model.Container(c.CTID); ok && had.Node == c.Node && had.DiskUsed != c.Spec.LocalBytes(diskUsed(seen, c)) && !a.tentative[c.CTID] {
 			a.model.SetContainer(a.container(c))
 		}
 	}

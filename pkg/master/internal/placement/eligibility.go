@@ -39,6 +39,8 @@ type Request struct {
 	Arrival   Arrival
 	Node      string            // the node to check; empty: the scheduler chooses
 	Exclude   map[string]string // nodes that the caller rules out, each with a reason of a few words
+	// NewStorage: Container has the spec that a migration is to give it, with a storage that its present node need not reach.
+	NewStorage bool
 }
 
 // Choose returns the best eligible node, or checks r.Node. It reserves nothing: see [Txn.PutContainer] and [Txn.PutMigration].
@@ -84,27 +86,30 @@ func (tx *Txn) precheck(r Request) error {
 		return err
 	}
 	c, name := r.Container, record.Label(r.Container)
-	if found := tx.a.Outgrown(c); len(found) > 0 {
+	if found := tx.a.Immovable(c); len(found) > 0 {
 		return rpcerr.Refuse("container %s: %v", name, found)
 	}
 	source, _ := tx.State().Nodes().Get(c.Node)
-	storage := source.Info.StorageID(c.Spec.Storage)
+	shared := c.Spec.SharedStorage()
+	storage := source.Info.StorageID(shared)
 	const unreachable = "container %s: its disk is on the storage %s, which node %s does not reach; 'node show' lists what each reaches"
 	switch {
 	case r.Node == c.Node:
 		return rpcerr.Refuse("container %s: it is on node %s already", name, c.Node)
 	case source.State != cluster.NodeOnline:
 		return rpcerr.RefuseForNow("container %s: its node %s is %s", name, c.Node, source.State)
-	case c.Spec.Storage != "" && storage == "":
-		return rpcerr.Refuse(unreachable, name, c.Spec.Storage, c.Node)
+	case shared != "" && storage == "" && !r.NewStorage:
+		return rpcerr.Refuse(unreachable, name, shared, c.Node)
 	case r.Node == "":
 		return nil
 	case target.Cordoned:
 		return rpcerr.RefuseForNow("node %s is cordoned (%s); choose another or uncordon it", r.Node, cmp.Or(target.CordonReason, "no reason given"))
 	case target.State != cluster.NodeOnline:
 		return rpcerr.RefuseForNow("node %s is %s; choose another", r.Node, target.State)
-	case target.Info.StorageID(c.Spec.Storage) != storage:
-		return rpcerr.Refuse(unreachable, name, c.Spec.Storage, r.Node)
+	case r.NewStorage && shared != "" && target.Info.StorageID(shared) == "":
+		return rpcerr.Refuse("node %s does not reach the storage %s; 'node show' lists what each reaches", r.Node, shared)
+	case storage != "" && target.Info.StorageID(shared) != storage:
+		return rpcerr.Refuse(unreachable, name, shared, r.Node)
 	}
 	if why := r.Arrival.incompatible(source, target); why != "" {
 		return rpcerr.Refuse("container %s can't run on from %s to %s: %s", name, c.Node, r.Node, why)
@@ -124,7 +129,7 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	c, measured := r.Container, tx.a.container(r.Container)
 	source, _ := tx.State().Nodes().Get(c.Node)
 	q = scheduler.Request{Need: measured.Need, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
-		Requires: measured.Requires, Storage: cluster.Storage{Name: c.Spec.Storage, ID: source.Info.StorageID(c.Spec.Storage)}}
+		Requires: measured.Requires, Storage: cluster.Storage{Name: measured.Storage, ID: source.Info.StorageID(measured.Storage)}}
 	if tx.relax != nil {
 		q.Rules = tx.relax(q.Rules)
 	}

@@ -28,7 +28,7 @@ func reservation(c scheduler.Container, node string) scheduler.Container {
 // pendingMoves yields the container and the target of each move that a running job has reserved.
 func pendingMoves(st *store.State) iter.Seq2[cluster.Container, string] {
 	return func(yield func(cluster.Container, string) bool) {
-		for job := range st.Maintenance().Where(func(j *cluster.Maintenance) bool { return j.State.Open() }) {
+		for job := range st.Maintenance().Where(func(j *cluster.Maintenance) bool { return j.State.Open() && j.Kind != cluster.Rehearsal }) {
 			for _, mv := range job.Moves {
 				if c, ok := st.Containers().Get(mv.CTID); ok && mv.State == cluster.MovePending && mv.To != "" && !yield(c, mv.To) {
 					return

@@ -24,7 +24,7 @@ func (tx *Txn) Relocate(goals []scheduler.Goal, l scheduler.Latitude) scheduler.
 
 // Departure says how an evacuation with a fallback policy moves c; see [scheduler.DepartureOf].
 func (tx *Txn) Departure(c cluster.Container, policy cluster.Fallback) (how scheduler.Departure, why string) {
-	if found := tx.a.Outgrown(c); len(found) > 0 {
+	if found := tx.a.Immovable(c); len(found) > 0 {
 		return scheduler.Stays, found.Error()
 	}
 	return scheduler.DepartureOf(c, policy)

@@ -23,7 +23,8 @@ func SameContainer(a, b cluster.Container) bool {
 	return a.State == b.State && a.Want == b.Want && a.RunGen == b.RunGen && a.Epoch == b.Epoch && a.Reason == b.Reason &&
 		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
 		a.Task.ID == b.Task.ID && a.Task.Open == b.Task.Open && a.Suspended.ID == b.Suspended.ID && len(a.Snapshots) == len(b.Snapshots) &&
-		a.OOMKills == b.OOMKills && a.Omitted == b.Omitted && (a.DiskBefore == nil) == (b.DiskBefore == nil)
+		a.OOMKills == b.OOMKills && a.Omitted == b.Omitted && a.Uncarried == b.Uncarried && (a.DiskBefore == nil) == (b.DiskBefore == nil) &&
+		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil)
 }
 
 // Getter reads records: from a snapshot or inside a transaction.
@@ -39,6 +40,14 @@ func OpenMigration(migrations Getter[cluster.Migration], c cluster.Container) *c
 		return nil
 	}
 	return &m
+}
+
+// Arrive gives c the storage that its committed migration has put it on.
+func Arrive(c *cluster.Container, m cluster.Migration) {
+	if m.Storage != nil {
+		c.Spec = c.Spec.OnStorage(*m.Storage)
+		c.SpecGen++
+	}
 }
 
 // Unlocked refuses an order while a migration or task is open: one operation at a time for each container, the lock is the record.
@@ -62,10 +71,21 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 	return nil
 }
 
-// DiskSettled refuses what needs the root file system while the node converts or resizes it.
+// DiskSettled refuses what needs the root file system while the node converts or resizes it, or changes what is mounted in it.
 func DiskSettled(c cluster.Container) error {
 	if c.DiskBefore != nil {
 		return rpcerr.RefuseForNow("container %s: node %s is still changing its disk; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)
+	}
+	if c.AttachmentsBefore != nil {
+		return rpcerr.RefuseForNow("container %s: node %s is still changing its mounts or devices; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)
+	}
+	return nil
+}
+
+// Unprotected refuses an action that would delete or replace the data of a protected container.
+func Unprotected(c cluster.Container, action string) error {
+	if c.Spec.Protect {
+		return rpcerr.Refuse("container %s: it is protected; to %s, 'set %s --protect no' first", Label(c), action, c.CTID)
 	}
 	return nil
 }

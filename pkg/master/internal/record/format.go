@@ -25,6 +25,11 @@ func RequireSpecFormat(st *store.State, spec cluster.Spec) error {
 	if st.FormatInForce() >= store.Format {
 		return nil
 	}
+	if spec.Net.UsesDHCP() {
+		if err := RequireFormat(st, cluster.Format5, "--"+cluster.FlagDHCP); err != nil {
+			return err
+		}
+	}
 	for _, p := range cluster.Params() {
 		if !p.IsSet(&spec) {
 			continue

@@ -16,7 +16,7 @@ import (
 // directive works out everything that the cluster wants of one node: a pure function of the records and of what was reported. The
 // lease (ack, term, times) is the session's part.
 func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, error) {
-	d := &vzpb.Directive{Complete: true}
+	d := &vzpb.Directive{Complete: true, AgentsFormat: int32(agentsFormat(st))}
 	if n, ok := st.Nodes().Get(node); ok {
 		d.Parked = n.Parked
 	}
@@ -53,6 +53,19 @@ func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, er
 	}
 	d.Identities, err = pki.Identities(st)
 	return d, err
+}
+
+// agentsFormat is the lowest store format that any node's agent applies; 0 if there is none, or one does not tell.
+func agentsFormat(st *store.State) int {
+	lowest := -1
+	for range st.Nodes().Where(func(n *cluster.Node) bool {
+		if f := n.Info.Features.Format; lowest < 0 || f < lowest {
+			lowest = f
+		}
+		return false // keeps none, so none is copied
+	}) {
+	}
+	return max(lowest, 0)
 }
 
 // addMigrations adds every open migration that the node takes part in, and the verdict of every closed one that it still reports.
@@ -143,7 +156,7 @@ func dead(st *store.State, node string, cp CopyReport, seen Snapshot) bool {
 	if c.Node == node && cp.State != cluster.CopyRetired && cp.State != cluster.CopyStaged {
 		return false // the container itself, which has not taken its new epoch over yet
 	}
-	if c.Spec.Storage != "" && c.Node != node {
+	if c.Spec.AllShared() && c.Node != node {
 		return true // taking the copy away leaves the files, which are the new owner's
 	}
 	own, there := seen.Nodes[c.Node].Find(cp.CTID)

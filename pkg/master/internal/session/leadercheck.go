@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 // Whoever answers a report renews a lease, and the next leader has to know of it: he waits for a whole lease from his election on. So only a
@@ -53,10 +55,8 @@ func (h *Hub) checkLeadership(ctx context.Context) error {
 			return fmt.Errorf("the other masters do not confirm that this one leads: %w", err)
 		}
 		close(proven)
-		select {
-		case <-time.After(checkPause):
-		case <-ctx.Done():
-			return ctx.Err()
+		if err := wait.Sleep(ctx, checkPause); err != nil {
+			return err
 		}
 	}
 }

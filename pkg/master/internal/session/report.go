@@ -44,6 +44,8 @@ type SideReport struct {
 	Progress *vzpb.Progress
 	// Advancing: see [migrate.Seen].
 	Advancing bool
+	// Uncarried: see [migrate.Status].
+	Uncarried bool
 }
 
 // The roles in a migration, on the wire.
@@ -145,7 +147,7 @@ func decodeSide(m *vzpb.MigrationReport) (SideReport, error) {
 	if m.Role != RoleSource && m.Role != RoleTarget {
 		return SideReport{}, fmt.Errorf("role %.20q", m.Role)
 	}
-	s := SideReport{Role: m.Role, Step: m.Step, CTID: record.ClipText(m.Ctid), Epoch: cluster.Epoch(m.Epoch), Digest: record.ClipText(m.Digest), Error: record.ClipText(m.Error), Progress: m.Progress, Advancing: m.Advancing}
+	s := SideReport{Role: m.Role, Step: m.Step, CTID: record.ClipText(m.Ctid), Epoch: cluster.Epoch(m.Epoch), Digest: record.ClipText(m.Digest), Error: record.ClipText(m.Error), Progress: m.Progress, Advancing: m.Advancing, Uncarried: m.Uncarried}
 	if len(m.StatsJson) > 0 {
 		if err := json.Unmarshal(m.StatsJson, &s.Stats); err != nil {
 			return SideReport{}, fmt.Errorf("stats_json: %w", err)
@@ -248,7 +250,8 @@ func (r *Report) Seen(n cluster.Node, m cluster.Migration, role string) migrate.
 func usage(u *vzpb.Usage) cluster.Usage {
 	return cluster.Usage{CPUNanos: u.GetCpuNs(), MemoryBytes: u.GetMemoryBytes(), DiskBytes: u.GetDiskBytes(), Pids: u.GetPids(),
 		NetRxBytes: u.GetNetRxBytes(), NetTxBytes: u.GetNetTxBytes(),
-		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes(), AnonBytes: u.GetAnonBytes(), Counters: counters(u.GetCounters())}
+		ReadBytes: u.GetDiskReadBytes(), WriteBytes: u.GetDiskWriteBytes(), AnonBytes: u.GetAnonBytes(), Counters: counters(u.GetCounters()),
+		Network: guestNetwork(u.GetNetwork())}
 }
 
 // samples are the running containers' figures for the meter.

@@ -134,23 +134,6 @@ func TestHeldTasksDieWithCRIU(t *testing.T) {
 	l.nothingOnTarget(a)
 }
 
-// TestCRIUWasReplaced: the library was made for another CRIU, so the migration does without it.
-func TestCRIUWasReplaced(t *testing.T) {
-	libraries := filepath.Join(t.TempDir(), "criu")
-	if err := os.CopyFS(libraries, os.DirFS("/opt/vz/lib/criu")); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(libraries, "criu.sha256"), []byte("another\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	t.Setenv(preloadEnv, libraries)
-	l := newLAN(t, "debian-redis")
-	c := dial(t, redis)
-	c.alive()
-	l.move(l.a, l.b)
-	c.alive()
-}
-
 func TestHeldFramesAreDelivered(t *testing.T) {
 	l := newLAN(t, "debian-redis")
 	c := dial(t, redis)

@@ -101,8 +101,10 @@ func (g *Agent) do(ctx context.Context, o Order, reply *Reply) (err error) {
 		var b []byte
 		b, err = r.ConsoleTail(o.A.Container.CTID, 1<<20)
 		reply.Text = string(b)
-	case "old target":
-		r.TargetCarries(o.A, nil)
+	case "carries":
+		reply.Text = strings.Join(r.Carries(), " ")
+	case "old target", "target carries":
+		r.TargetCarries(o.A, o.Argv)
 		return nil
 	case "preflight":
 		return r.Preflight(ctx, o.A)
@@ -150,16 +152,13 @@ func (g *Agent) do(ctx context.Context, o Order, reply *Reply) (err error) {
 }
 
 // serveHost is the process of a host's agent: NAME DIR CRIU.
-// preloadEnv names the directory with other libraries for CRIU than the usual ones.
-const preloadEnv = "VZ_TEST_PRELOAD"
-
 func serveHost(args []string) error {
 	name, dir, criu := args[0], args[1], args[2]
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	cfg := container.Config{DataDir: dir + "/vz", RunDir: "/run/vzcluster", CgroupParent: cgroupParent + "/" + name, CRIU: criu, CRIUPreload: os.Getenv(preloadEnv),
+	cfg := container.Config{DataDir: dir + "/vz", RunDir: "/run/vzcluster", CgroupParent: cgroupParent + "/" + name, CRIU: criu, Audit: true,
 		Bridge: "br0", Gateway: "10.79.0.1", Log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	cfg.ConsoleKeeper = []string{self, "console-keeper", cfg.RunDir + "/console.sock", cfg.DataDir + "/log"}
 	r, err := container.New(cfg)

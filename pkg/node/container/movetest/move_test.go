@@ -4,11 +4,13 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
 )
 
 const (
@@ -27,23 +29,23 @@ type lan struct {
 
 func newLAN(t *testing.T, template string) *lan {
 	t.Helper()
-	criu := os.Getenv("VZ_CRIU")
-	if criu == "" {
-		criu = "/opt/vz/criu/bin/criu"
-	}
+	return newLANWith(t, template, criutest.Own(t), criutest.Own(t))
+}
+
+// newLANWith gives each host a CRIU.
+func newLANWith(t *testing.T, template, criuA, criuB string) *lan {
+	t.Helper()
 	templates := os.Getenv("VZ_TEMPLATES")
 	if templates == "" {
 		templates = "/var/cache/vzcluster/templates"
 	}
 	tar := filepath.Join(templates, template+".tar")
-	for _, f := range []string{criu, tar} {
-		if _, err := os.Stat(f); err != nil {
-			t.Skipf("%v: run make deps", err)
-		}
+	if _, err := os.Stat(tar); err != nil {
+		t.Skipf("%v: run make deps", err)
 	}
 	shell(t, "ip link add lan address 02:00:00:00:79:01 type bridge forward_delay 0; ip addr add 10.79.0.1/24 dev lan; ip link set lan up")
 	t.Cleanup(func() { shell(t, "ip link del lan") })
-	l := &lan{t: t, a: newHost(t, "a", criu), b: newHost(t, "b", criu)}
+	l := &lan{t: t, a: newHost(t, "a", criuA), b: newHost(t, "b", criuB)}
 	l.c = cluster.Container{CTID: "101", Node: "a", Epoch: 1, Want: cluster.WantRunning, RunGen: 1, IDBase: 1000000,
 		Spec: cluster.Spec{Template: template, Resources: cluster.Resources{MemoryBytes: 512 << 20}, NumProc: 200,
 			Net: cluster.Network{MAC: "02:76:7a:00:00:05", Addresses: []string{address + "/24", "fd79::5/64"}}}}
@@ -100,6 +102,7 @@ func (l *lan) move(from, to *host) map[string]time.Duration {
 		took[op] = h.must(op, a, more...).Took
 	}
 	step(from, "preflight")
+	step(from, "target carries", argv(strings.Fields(to.must("carries", a).Text)...))
 	l.stageTo(from, to, a)
 	step(to, "prepare")
 	step(from, "arm")

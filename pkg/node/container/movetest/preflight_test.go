@@ -13,7 +13,7 @@ func TestPreflightSaysWhatCannotBeMoved(t *testing.T) {
 	dial(t, redis).alive()
 	a := l.attempt()
 	for _, tc := range []struct{ name, do, undo, want string }{
-		{"own uts namespace", "setsid unshare -u sleep 1000 </dev/null >/dev/null 2>&1 &", "pkill sleep", "uts namespace of its own"},
+		{"own cgroup namespace", "setsid unshare -C sleep 1000 </dev/null >/dev/null 2>&1 &", "pkill sleep", "cgroup namespace of its own"},
 		{"own network device", "ip link add own0 type veth peer name own1 && ip link set own0 up", "ip link del own0", "network device of its own"},
 		{"nested pid namespace", "setsid unshare -pf sleep 1000 </dev/null >/dev/null 2>&1 &", "pkill -9 sleep", "pid namespace of its own"},
 	} {

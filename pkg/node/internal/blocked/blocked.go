@@ -6,6 +6,8 @@
 //
 //	Observe (the threads run) -> freeze or stop them -> Interrupted -> Calls.Thaw, Calls.Restart or Calls.Edits
 //
+// A call that has transferred a part of its data is completed in the same way: see partial.go.
+//
 // The time that is left is never underestimated. Where it is unknown, the whole timeout starts again. The call table is that of x86-64.
 package blocked
 
@@ -16,7 +18,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // position is where a thread is blocked, as /proc/TID/syscall tells it.
@@ -44,7 +46,7 @@ func parsePosition(line string) (p position, ok bool) {
 
 // read returns a file of a thread, empty if the thread has exited.
 func read(tid int, name string) string {
-	text, _ := carry.ReadFile(fmt.Sprintf("/proc/%d/%s", tid, name))
+	text, _ := proc.Read(tid, name)
 	return text
 }
 
@@ -71,6 +73,7 @@ type sleeper struct {
 	position
 	original uint64 // the call's number, if the thread is in restart_syscall
 	sched    schedule
+	whole    bool      // any result of the call is right
 	since    time.Time // it has been in the call since then at least; zero: unknown
 }
 
@@ -83,14 +86,18 @@ func Observe(tids []int) Sleepers {
 			continue
 		}
 		s := sleeper{position: p, original: p.nr}
+		r := restOf(tid, p)
+		if s.whole = r.goal == 0; !s.whole && !r.peeks && r.code == 0 && !Stopped(tid) {
+			makeRoom(tid)
+		}
 		if p.nr == sysRestart {
 			s.original = restarted(read(tid, "wchan"), p.args)
 		}
 		if t, ok := timeoutOf(s.original, p.args); ok && t.form != asIs {
 			s.sched = parseSchedule(read(tid, "sched"))
-			cpu := parseCPU(read(tid, "stat"))
-			if again, _ := parsePosition(read(tid, "syscall")); again == p && parseSchedule(read(tid, "sched")) == s.sched { // else it woke meanwhile
-				s.since = cpuClocks.notBefore(cpu, s.sched.ran)
+			stat, err := proc.ReadStat(tid)
+			if again, _ := parsePosition(read(tid, "syscall")); err == nil && again == p && parseSchedule(read(tid, "sched")) == s.sched { // else it woke meanwhile
+				s.since = cpuClocks.notBefore(stat.CPU, s.sched.ran)
 			}
 		}
 		all[tid] = s
@@ -105,6 +112,8 @@ type call struct {
 	position        // with the number and arguments of the new call
 	reported uint64 // the number in the thread's registers
 	id       int    // of the thread in its container
+	repeats  bool   // it may be made again
+	rest     rest
 }
 
 // Interrupted looks at the threads again, now that they are frozen or stopped. v1Freezer tells what has stopped them.
@@ -119,16 +128,19 @@ func (before Sleepers) Interrupted(tids []int, v1Freezer bool) Calls {
 		if s.position == p {
 			c.nr = s.original
 		}
+		if s.position != p || !s.whole {
+			c.rest = restOf(tid, p)
+		}
 		t, ok := timeoutOf(c.nr, c.args)
-		if !ok {
+		if c.repeats = ok || failsToRestart(tid, c.nr); !c.repeats && c.rest.goal == 0 {
 			continue
 		}
 		status := read(tid, "status")
 		if signalled(status) { // then EINTR is right
 			continue
 		}
-		if ids := strings.Fields(carry.Field(status, "NSpid")); len(ids) > 0 {
-			c.id, _ = strconv.Atoi(ids[len(ids)-1])
+		if ids := proc.IDs(status); len(ids) > 0 {
+			c.id = ids[len(ids)-1]
 		}
 		// Stopping a thread wakes it once, unless the v1 freezer takes it asleep. After one more switch it may be in another call.
 		wakes := uint64(1)
@@ -147,9 +159,6 @@ func (before Sleepers) Interrupted(tids []int, v1Freezer bool) Calls {
 
 // signalled tells whether a signal handler is about to run.
 func signalled(status string) bool {
-	mask := func(name string) uint64 {
-		m, _ := strconv.ParseUint(carry.Field(status, name), 16, 64)
-		return m
-	}
+	mask := func(name string) uint64 { return proc.Mask(status, name) }
 	return (mask("SigPnd")|mask("ShdPnd"))&^mask("SigBlk")&mask("SigCgt") != 0
 }

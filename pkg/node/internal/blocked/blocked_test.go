@@ -37,7 +37,6 @@ func FuzzProc(f *testing.F) {
 	f.Add("se.exec_start : 1.5\nSigPnd:\t01\n")
 	f.Fuzz(func(t *testing.T, text string) {
 		parseSchedule(text)
-		parseCPU(text)
 		signalled(text)
 		p, _ := parsePosition(text)
 		if to, ok := timeoutOf(p.nr, p.args); ok && to.form != asIs && p.args[to.arg] == 0 {

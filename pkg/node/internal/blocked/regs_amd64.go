@@ -6,10 +6,14 @@ import "golang.org/x/sys/unix"
 func (calls Calls) Restart(tid int) {
 	var r unix.PtraceRegs
 	c, ok := calls[tid]
-	if !ok || unix.PtraceGetRegs(tid, &r) != nil || !c.matches(r.Cs, r.Orig_rax, r.Rax, r.Rip) {
+	if !ok || unix.PtraceGetRegs(tid, &r) != nil {
 		return
 	}
-	r.Orig_rax, r.Rax = c.nr, 1<<64+restartNoHand
-	r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+	if regs := (registers{r.Cs, &r.Orig_rax, &r.Rax, &r.Rip, &r.Rcx, &r.R11}); c.startsAgain(regs) {
+		r.Orig_rax, r.Rax = c.nr, 1<<64+restartNoHand
+		r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+	} else if !c.cutShort(regs) || !c.finish(regs) {
+		return
+	}
 	_ = unix.PtraceSetRegs(tid, &r) // fails if it was killed
 }

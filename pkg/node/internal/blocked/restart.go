@@ -30,6 +30,11 @@ func (c call) matches(cs, origAx, ax, ip uint64) bool {
 	return cs == userCS && origAx == c.reported && ip == c.ip && (int64(ax) == interrupted || int64(ax) == restartBlock)
 }
 
+// startsAgain tells whether the call is to be made again from its beginning.
+func (c call) startsAgain(r registers) bool {
+	return c.repeats && c.matches(r.cs, *r.origAx, *r.ax, *r.ip) || c.rest.peeks && c.cutShort(r)
+}
+
 // Edits change CRIU's images so that the restored threads make their calls again. The keys are the images' names.
 type Edits map[string]func() error
 
@@ -71,7 +76,15 @@ func (c call) edit(image string) error {
 		return err
 	}
 	for _, core := range img.Entries {
-		if r := core.GetThreadInfo().GetGpregs(); c.matches(r.GetCs(), r.GetOrigAx(), r.GetAx(), r.GetIp()) {
+		r := core.GetThreadInfo().GetGpregs()
+		if r == nil {
+			continue
+		}
+		regs := registers{r.GetCs(), r.OrigAx, r.Ax, r.Ip, r.Cx, r.R11}
+		if c.cutShort(regs) && c.finish(regs) {
+			return img.Save()
+		}
+		if c.startsAgain(regs) {
 			*r.Ax, *r.Ip = c.nr, c.ip-syscallLength
 			*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
 			return img.Save()

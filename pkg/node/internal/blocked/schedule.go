@@ -34,17 +34,6 @@ func parseSchedule(text string) (s schedule) {
 	return s
 }
 
-// parseCPU returns from /proc/TID/stat where a thread last ran, or -1.
-func parseCPU(stat string) int {
-	const processor = 36 // counted from the field after the name
-	if f := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:]); len(f) > processor {
-		if cpu, err := strconv.Atoi(f[processor]); err == nil {
-			return cpu
-		}
-	}
-	return -1
-}
-
 // clocks converts the scheduler's times. Each CPU has a clock of its own, which may leave out interrupts and stolen time: it falls behind
 // the real time, and drifts from the other CPUs' by seconds in a few hours.
 type clocks struct {
@@ -62,7 +51,7 @@ var cpuClocks = clocks{now: schedulerClock, samples: map[int]sample{}}
 
 // notBefore returns a time that is not before a CPU's clock showed ran, zero if there is none. It counts back from a later sample.
 func (c *clocks) notBefore(cpu int, ran time.Duration) time.Time {
-	if cpu < 0 || ran <= 0 {
+	if ran <= 0 {
 		return time.Time{}
 	}
 	c.mu.Lock()

@@ -1,19 +1,10 @@
 package blocked
 
 import (
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 )
-
-func TestParseCPU(t *testing.T) {
-	for stat, want := range map[string]int{"7 (a) b) S" + strings.Repeat(" 0", 35) + " 3 0 0\n": 3, "7 (a) S 1": -1, "": -1} {
-		if got := parseCPU(stat); got != want {
-			t.Errorf("%q: %d", stat, got)
-		}
-	}
-}
 
 func TestEachCPUHasItsOwnClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"math"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"time"
 
@@ -31,7 +32,8 @@ type timeout struct {
 }
 
 const (
-	sysPoll      = 7 // these two are missing on other architectures
+	sysPoll      = 7 // these three are missing on other architectures
+	sysSelect    = 23
 	sysEpollWait = 232
 	sysRestart   = unix.SYS_RESTART_SYSCALL
 
@@ -78,6 +80,16 @@ func timeoutOf(nr uint64, args [6]uint64) (t timeout, ok bool) {
 		t.form = timespec
 	}
 	return t, true
+}
+
+// failsToRestart tells whether a thread is in select or ppoll, which the kernel does not restart under the personality STICKY_TIMEOUTS.
+func failsToRestart(tid int, nr uint64) bool {
+	const stickyTimeouts = 0x4000000
+	if runtime.GOARCH != "amd64" || nr != sysSelect && nr != unix.SYS_PSELECT6 && nr != unix.SYS_PPOLL {
+		return false
+	}
+	personality, _ := strconv.ParseUint(strings.TrimSpace(read(tid, "personality")), 16, 32)
+	return personality&stickyTimeouts != 0
 }
 
 // restarted tells by where a thread sleeps which call its restart_syscall continues.

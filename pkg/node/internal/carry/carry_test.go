@@ -167,3 +167,22 @@ func TestFreezeDrains(t *testing.T) {
 		})
 	}
 }
+
+func TestImagesNeedTheFeaturesOfTheirCRIU(t *testing.T) {
+	dir, state := t.TempDir(), "state"
+	units := func() []Unit { return []Unit{&copier{host: &state}} }
+	s, err := Arm(t.Context(), &Guest{Features: []string{"both", "source"}}, units, []string{"copier", CRIUFeature("both")})
+	if err == nil {
+		err = errors.Join(s.Save(), s.Write(dir))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := restore(dir, units()...); err == nil || !strings.Contains(err.Error(), `"both"`) {
+		t.Errorf("a stock CRIU gives %v", err)
+	}
+	target, _ := Prepare(&Guest{Features: []string{"both"}}, units())
+	if err := target.Load(dir); err != nil {
+		t.Error(err)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -53,12 +54,15 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 			return nil, err
 		}
 		lasting, err := detect(g, units)
+		if i := slices.IndexFunc(lasting, func(b cluster.Blocker) bool { return b.Code == cluster.BlockerNesting }); i >= 0 {
+			return lasting[i : i+1], nil // each nested container would add a dozen, all with the same remedy
+		}
 		return append(lasting, transient...), err
 	}
 	found, err := look()
 	deadline := time.Now().Add(patience)
 	for delay := 10 * time.Millisecond; err == nil && len(found) > 0; delay = min(2*delay, 100*time.Millisecond) {
-		if err := sleep(ctx, delay); err != nil {
+		if err := wait.Sleep(ctx, delay); err != nil {
 			return nil, err
 		}
 		var again cluster.Blockers
@@ -92,15 +96,6 @@ func intersect(a, b cluster.Blockers) (both cluster.Blockers) {
 		}
 	}
 	return both
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-time.After(d):
-		return nil
-	}
 }
 
 // Refuse turns the result of a [Detector] into an error: for a [Saver], which must not drop what has appeared since the check.

@@ -19,12 +19,19 @@ type Guest struct {
 	Pids      func() ([]int, error) // lists the container's cgroups
 	// StableInodes: the files of its root have the same inode numbers on the target.
 	StableInodes bool
+	// StableBelow says the same of its volumes and bind mounts, by mount point.
+	StableBelow map[string]bool
+	// Kept says what stays of the identity of files, by mount point; that of the root is "/". Only the source knows it.
+	Kept map[string]Kept
 	// Isolate stops frames from leaving the frozen container, earlier than the migration would.
 	Isolate func() error
 	// Patient: the freeze has only just begun, so a [Waiter] may also report what it could carry but would rather see pass.
 	Patient bool
 	// Here: it is no container but the calling thread, whose id is Init.
 	Here bool
+
+	// Features are those of this host's CRIU; once the target is known, only those that its CRIU has too.
+	Features []string
 
 	unsupported []string // units that the target lacks
 	required    cluster.Blockers
@@ -34,8 +41,18 @@ type Guest struct {
 	onClose     []func()
 }
 
+// Kept says what is the same on the target for the files of one volume or bind mount.
+type Kept struct {
+	Inodes bool // st_ino
+	Device bool // st_dev
+	Order  bool // the offsets in directories
+}
+
 // Supported tells whether the target has a unit.
 func (g *Guest) Supported(u Unit) bool { return !slices.Contains(g.unsupported, u.Name()) }
+
+// CRIUHas tells whether a feature of our build of CRIU can be relied on: see [Guest.Features].
+func (g *Guest) CRIUHas(feature string) bool { return slices.Contains(g.Features, feature) }
 
 // Require is called by a [Saver] that has found state which would be lost without it. If the target lacks the unit, the
 // migration is refused: for such a target Save also runs once before the freeze.
@@ -148,25 +165,4 @@ func (g *Guest) Socket(family, typ, proto int) (fd int, err error) {
 // Gone tells whether an error means that a process has exited or a descriptor was closed.
 func Gone(err error) bool {
 	return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) || errors.Is(err, unix.EBADF) || errors.Is(err, unix.ENOTSOCK)
-}
-
-// ReadFile reads a file of /proc, with half the system calls of [os.ReadFile].
-func ReadFile(path string) (string, error) {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return "", &os.PathError{Op: "open", Path: path, Err: err}
-	}
-	defer unix.Close(fd)
-	var buf [4096]byte
-	var all []byte
-	for {
-		n, err := unix.Read(fd, buf[:])
-		if err != nil {
-			return "", &os.PathError{Op: "read", Path: path, Err: err}
-		}
-		if n == 0 {
-			return string(all), nil
-		}
-		all = append(all, buf[:n]...)
-	}
 }

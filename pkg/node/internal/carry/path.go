@@ -9,6 +9,8 @@ import (
 
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Open opens a path as the process sees it. Symbolic links cannot lead out of its root.
@@ -82,7 +84,7 @@ func OwnPath(fd int) string { return "/proc/self/fd/" + strconv.Itoa(fd) }
 func (g *Guest) Mounts(p *Process) ([]*mountinfo.Info, error) {
 	type key int
 	return Snapshot(g, key(p.PID), func() ([]*mountinfo.Info, error) {
-		text, err := ReadFile(p.Proc("mountinfo"))
+		text, err := proc.ReadFile(p.Proc("mountinfo"))
 		if err != nil && !Gone(err) && !errors.Is(err, unix.EINVAL) {
 			return nil, err
 		}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Process is a live process of the container.
@@ -38,25 +39,15 @@ type Ref struct{ PID, FD int }
 
 func (r Ref) String() string { return fmt.Sprintf("descriptor %d of process %d", r.FD, r.PID) }
 
-// Field returns the value of a "name: value" line.
-func Field(text, name string) string {
-	for line := range strings.Lines(text) {
-		if v, ok := strings.CutPrefix(line, name); ok && strings.HasPrefix(v, ":") {
-			return strings.TrimSpace(v[1:])
-		}
-	}
-	return ""
-}
-
 // Processes is a snapshot of the processes and their descriptors, both in ascending order.
 func (g *Guest) Processes() ([]*Process, error) {
 	type key struct{}
 	return Snapshot(g, key{}, func() ([]*Process, error) {
-		status, err := ReadFile(g.Proc("status"))
+		status, err := proc.ReadFile(g.Proc("status"))
 		if err != nil {
 			return nil, err
 		}
-		depth := len(strings.Fields(Field(status, "NSpid")))
+		depth := len(proc.IDs(status))
 		pids, err := g.Pids()
 		if err != nil {
 			return nil, err
@@ -80,17 +71,15 @@ func (g *Guest) Processes() ([]*Process, error) {
 
 func readProcess(pid, depth int) (p *Process, err error) {
 	p = &Process{Host: pid}
-	if p.Status, err = ReadFile(p.Proc("status")); err != nil {
+	if p.Status, err = proc.ReadFile(p.Proc("status")); err != nil {
 		return nil, err
 	}
-	ids := strings.Fields(Field(p.Status, "NSpid"))
-	exiting := Field(p.Status, "VmSize") == "" && Field(p.Status, "Threads") == "1"
+	ids := proc.IDs(p.Status)
+	exiting := proc.Field(p.Status, "VmSize") == "" && proc.Field(p.Status, "Threads") == "1"
 	if depth == 0 || len(ids) < depth || exiting { // a restoring CRIU is in the cgroups, but not in the pid namespace
 		return nil, unix.ESRCH
 	}
-	if p.PID, err = strconv.Atoi(ids[depth-1]); err != nil {
-		return nil, err
-	}
+	p.PID = ids[depth-1]
 	dir, err := unix.Open(p.Proc("fd"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
 		return nil, err
@@ -188,7 +177,7 @@ func (p *Process) Dup(fd int) (int, error) {
 
 // Blocker attributes a blocker to the process. The reason continues the sentence "process 7 (name) ...".
 func (p *Process) Blocker(code, reason, remedy string) cluster.Blocker {
-	name := strconv.Quote(Field(p.Status, "Name")) // the guest chooses it, and it is shown on terminals
+	name := strconv.Quote(proc.Field(p.Status, "Name")) // the guest chooses it, and it is shown on terminals
 	return cluster.Blocker{Code: code, PID: p.PID, Command: name[1 : len(name)-1], Reason: reason, Remedy: remedy}
 }
 
@@ -199,7 +188,19 @@ func (f File) Ref() Ref { return Ref{f.Process.PID, f.FD} }
 func (f File) Path() string { return f.Process.Proc("fd/" + strconv.Itoa(f.FD)) }
 
 // Info reads the descriptor's fdinfo.
-func (f File) Info() (string, error) { return ReadFile(f.Process.Proc("fdinfo/" + strconv.Itoa(f.FD))) }
+func (f File) Info() (string, error) {
+	return proc.ReadFile(f.Process.Proc("fdinfo/" + strconv.Itoa(f.FD)))
+}
+
+// Compare orders descriptors by their open files. One that was closed meanwhile equals none.
+func (f File) Compare(other File) int {
+	const kcmpFile = 0
+	order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(f.Process.Host), uintptr(other.Process.Host), kcmpFile, uintptr(f.FD), uintptr(other.FD), 0)
+	if errno != 0 || order == 1 {
+		return -1
+	}
+	return int(order)
+}
 
 // With lends use a duplicate of the descriptor, which shares its offset and flags.
 func (f File) With(use func(fd int) error) error {
@@ -212,4 +213,22 @@ func (f File) With(use func(fd int) error) error {
 		return fmt.Errorf("%v: %w", f.Ref(), err)
 	}
 	return nil
+}
+
+// Descendants is [Guest.Processes] without those that were started from outside, which are blockers whatever they hold.
+func (g *Guest) Descendants() ([]*Process, error) {
+	all, err := g.Processes()
+	children := map[string][]*Process{}
+	var own []*Process
+	for _, p := range all {
+		if parent := proc.Field(p.Status, "PPid"); p.Host == g.Init {
+			own = append(own, p)
+		} else {
+			children[parent] = append(children[parent], p)
+		}
+	}
+	for i := 0; i < len(own); i++ {
+		own = append(own, children[strconv.Itoa(own[i].Host)]...)
+	}
+	return own, err
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -21,6 +22,7 @@ const Image = "vz-carry.gob"
 type header struct {
 	Units     []string
 	Inventory []string
+	Features  []string // of CRIU, on which the check has relied
 }
 
 // Source runs the units on the host that the container leaves.
@@ -39,6 +41,7 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 		}
 	}()
 	s := &Source{guest: g, units: newUnits()}
+	g.Features = slices.DeleteFunc(slices.Clone(g.Features), func(f string) bool { return !slices.Contains(peer, CRIUFeature(f)) })
 	for _, u := range s.units {
 		if slices.Contains(peer, u.Name()) {
 			s.sent = append(s.sent, u)
@@ -107,7 +110,7 @@ func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
 			if time.Since(start) > drainLimit {
 				return found
 			}
-			if err := sleep(ctx, time.Millisecond+time.Since(start)/20); err != nil {
+			if err := wait.Sleep(ctx, time.Millisecond+time.Since(start)/20); err != nil {
 				return err
 			}
 			if found, err = look(); err != nil {
@@ -115,6 +118,13 @@ func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
 			}
 		}
 	}
+}
+
+// Seized is called when CRIU holds all threads.
+func (s *Source) Seized() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return each(s.units, func(u Examiner) error { return u.Seized(s.guest) })
 }
 
 // Save reads the state of the frozen container.
@@ -149,7 +159,7 @@ func (s *Source) Write(images string) error {
 	}
 	var buf bytes.Buffer
 	enc := gob.NewEncoder(&buf)
-	if err := enc.Encode(header{Names(s.sent), s.inventory}); err != nil {
+	if err := enc.Encode(header{Names(s.sent), s.inventory, s.guest.Features}); err != nil {
 		return fmt.Errorf("%s: %w", Image, err)
 	}
 	if err := each(s.sent, func(u Restorer) error { return enc.Encode(u) }); err != nil {

@@ -39,6 +39,9 @@ func (t *Target) Load(images string) error {
 	if err := dec.Decode(&h); err != nil {
 		return fmt.Errorf("%s: %w", Image, err)
 	}
+	if i := slices.IndexFunc(h.Features, func(f string) bool { return !t.guest.CRIUHas(f) }); i >= 0 {
+		return fmt.Errorf("the processes were saved by a CRIU with the feature %q, which this host's lacks: install this release's vzcluster-criu", h.Features[i])
+	}
 	names := Names(t.known)
 	for _, name := range h.Units {
 		i := slices.Index(names, name)
@@ -53,6 +56,14 @@ func (t *Target) Load(images string) error {
 
 // Has tells whether the source has sent a unit.
 func (t *Target) Has(u Unit) bool { return slices.Contains(Names(t.units), u.Name()) }
+
+// Enter prepares [Guest.Inside] while the restored init waits. Later on CRIU has init visit the nested IPC namespaces.
+func (t *Target) Enter(init int) error {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.guest.Init = init
+	return t.guest.Inside(func() error { return nil })
+}
 
 // Restore runs one stage. After [Held] it compares the inventory with the source's.
 func (t *Target) Restore(init int, stage Stage) error {

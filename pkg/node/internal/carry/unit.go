@@ -4,7 +4,7 @@
 // themselves are in its subpackages. The steps of a migration, in order:
 //
 //	source, running:  Detect, Busy, Arm
-//	source, frozen:   Busy (thaw and retry while it reports anything), Frozen, then beside CRIU: Save, Inventory; Dumped
+//	source, frozen:   Busy (thaw and retry while it reports anything), Frozen, Seized, then beside CRIU: Save, Inventory; Dumped
 //	target:           Prepare (before the freeze), Restore at each Stage, Inventory (compared before the vote)
 package carry
 
@@ -33,6 +33,9 @@ type Freezer interface{ Frozen(*Guest) error }
 
 // Aborter undoes [Freezer] before the container is thawed. It is not called if the agent was restarted meanwhile.
 type Aborter interface{ Abort(*Guest) error }
+
+// Examiner reads the container while CRIU holds all its threads, waits, and has not touched them yet.
+type Examiner interface{ Seized(*Guest) error }
 
 // Saver reads state into the unit, and changes nothing. It runs beside the dump; see also [Guest.Require].
 type Saver interface{ Save(*Guest) error }
@@ -66,12 +69,20 @@ const (
 	Restored
 	// Held: all file content is in place. CRIU may be tracing the tasks.
 	Held
+	// Finished: every thread is as it will run, and CRIU traces it. Only an audited migration waits for this stage.
+	Finished
 	// Released: the migration is committed and the tasks run.
 	Released
 )
 
 // RestartRemedy ends the remedy of a blocker that only concerns live migration.
 const RestartRemedy = "migrate with --mode restart"
+
+// NeedsCRIU is the remedy for state that only our build of CRIU carries.
+const NeedsCRIU = "install this release's vzcluster-criu and agent on both nodes, or " + RestartRemedy
+
+// CRIUFeature is how an agent names a feature of its CRIU to another, beside the names of its units.
+func CRIUFeature(name string) string { return "criu:" + name }
 
 // Names lists the names of units.
 func Names(units []Unit) []string {

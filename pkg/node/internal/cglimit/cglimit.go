@@ -16,6 +16,19 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgstat"
 )
 
+// EffectiveCPUs lists the CPUs that a cgroup's tasks can run on; it is empty if no cpuset confines them.
+func EffectiveCPUs(d cgstat.Dirs) string {
+	if dir, v1 := d["cpuset"]; v1 {
+		return read(dir, "cpuset.effective_cpus")
+	}
+	for dir := d[""]; len(dir) > 1; dir = filepath.Dir(dir) { // the controller may be enabled only further up
+		if list := read(dir, "cpuset.cpus.effective"); list != "" {
+			return list
+		}
+	}
+	return ""
+}
+
 // CPUs confines a cgroup to a list of CPUs; an empty one gives it those of its parent.
 func CPUs(d cgstat.Dirs, list string) error {
 	dir, v1 := d["cpuset"]

@@ -82,11 +82,20 @@ func (d *Detached) Close() {
 
 // Rebind mounts what one process has at some paths at the same paths of another, as slaves with further attributes.
 func Rebind(from, to int, attributes uint64, paths ...string) error {
+	var binds []Bind
+	for _, path := range paths {
+		binds = append(binds, Bind{Source: path, Target: path})
+	}
+	return RebindAt(from, to, attributes, binds...)
+}
+
+// RebindAt is Rebind to other paths.
+func RebindAt(from, to int, attributes uint64, binds ...Bind) error {
 	d := &Detached{}
 	defer d.Close()
 	err := inMountNamespace(from, func() error {
-		for _, path := range paths {
-			if err := d.add(Bind{Source: path, Target: path}, unix.MountAttr{Attr_set: attributes, Propagation: unix.MS_SLAVE}); err != nil {
+		for _, b := range binds {
+			if err := d.add(b, unix.MountAttr{Attr_set: attributes, Propagation: unix.MS_SLAVE}); err != nil {
 				return err
 			}
 		}

@@ -25,6 +25,8 @@ const (
 type Systemd struct {
 	Version     int  // 0: unknown
 	FullSandbox bool // services keep the features that prevent a live migration
+	// NestedNamespaces: every node restores nested UTS and IPC namespaces, as far as this one can tell.
+	NestedNamespaces bool
 }
 
 // FindSystemd returns nil unless the program init in the directory root is systemd.
@@ -44,9 +46,11 @@ func (s *Systemd) RemembersPidfds() bool { return s.Version >= 257 }
 var overrides = []struct {
 	since   int
 	setting string
+	nested  bool // not with [Systemd.NestedNamespaces]
 }{
-	{0, "ProtectHostname=no"}, {0, "PrivateNetwork=no"}, {0, "PrivateUsers=no"}, {248, "PrivateIPC=no"}, {257, "PrivatePIDs=no"}, // nested namespaces
-	{254, "MemoryPressureWatch=off"}, // a PSI trigger
+	{0, "ProtectHostname=no", true}, {248, "PrivateIPC=no", true},
+	{0, "PrivateNetwork=no", false}, {0, "PrivateUsers=no", false}, {257, "PrivatePIDs=no", false}, // other namespaces
+	{254, "MemoryPressureWatch=off", false}, // a PSI trigger
 }
 
 // maskedUnits mount file systems that CRIU cannot restore. In a user namespace systemd skips them by itself.
@@ -75,7 +79,7 @@ func (s *Systemd) files() map[string]string {
 	b.WriteString("# Written by vznode at each start: these features would prevent a live migration.\n" +
 		"# To keep them: vzctl-cluster set CTID --sandbox full\n[Service]\n")
 	for _, o := range overrides {
-		if s.Version == 0 || s.Version >= o.since {
+		if (s.Version == 0 || s.Version >= o.since) && (!o.nested || !s.NestedNamespaces) {
 			b.WriteString(o.setting + "\n")
 		}
 	}
@@ -92,18 +96,9 @@ func (s *Systemd) files() map[string]string {
 // Setup fills the empty tmpfs at the container's /run, adds the mounts, and makes all mounts shared within the container, as systemd's
 // container interface asks. owner is the host id of the container's root.
 func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
-	err := inMountNamespace(pid, func() error {
-		// A tmpfs of a user namespace takes no file from the host's root. Both calls change this thread only.
-		if err := errors.Join(unix.Setfsgid(owner), unix.Setfsuid(owner)); err != nil {
-			return err
-		}
-		unix.Umask(0o022)
+	err := asRoot(pid, owner, func() error {
 		for name, text := range s.files() {
-			path, mode := filepath.Join("/run/systemd", name), os.FileMode(0o644)
-			if strings.HasPrefix(text, "#!") {
-				mode = 0o755
-			}
-			if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), mode)); err != nil {
+			if err := writeFile(filepath.Join("/run/systemd", name), text); err != nil {
 				return err
 			}
 		}
@@ -119,4 +114,28 @@ func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
 		return fmt.Errorf("set up for systemd: %w", err)
 	}
 	return nil
+}
+
+// Tmpfiles has a systemd that is yet to start carry out lines of tmpfiles.d(5).
+func Tmpfiles(pid, owner int, name, lines string) error {
+	return asRoot(pid, owner, func() error { return writeFile("/run/tmpfiles.d/"+name+".conf", lines) })
+}
+
+// asRoot runs f among the container's mounts, and as its root: a tmpfs of a user namespace takes no file from the host's.
+func asRoot(pid, owner int, f func() error) error {
+	return inMountNamespace(pid, func() error {
+		if err := errors.Join(unix.Setfsgid(owner), unix.Setfsuid(owner)); err != nil { // for this thread only
+			return err
+		}
+		unix.Umask(0o022)
+		return f()
+	})
+}
+
+func writeFile(path, text string) error {
+	mode := os.FileMode(0o644)
+	if strings.HasPrefix(text, "#!") {
+		mode = 0o755
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(text), mode))
 }

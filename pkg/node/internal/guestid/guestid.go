@@ -16,6 +16,7 @@ import (
 var secrets = []string{
 	"var/lib/systemd/random-seed", "var/lib/urandom/random-seed", "var/lib/seedrng/seed.credit", "var/lib/seedrng/seed.no-credit",
 	"etc/ssh/ssh_host_dsa_key", "etc/ssh/ssh_host_dsa_key.pub", "etc/dropbear/dropbear_dss_host_key", "etc/dropbear/dropbear_dss_host_key.pub",
+	"var/lib/cloud/seed/vzcluster-instance",
 }
 
 // root is the directory of a guest.

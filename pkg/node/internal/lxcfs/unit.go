@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Key is what a dump calls these mounts, which it has to declare as external.
@@ -29,6 +30,9 @@ type Unit struct {
 	Open bool // a process has one of the files open
 	// Services have the files over a /proc of their own, which init's mounts do not propagate to. Newer systemd does that.
 	Services []int // a process of each
+	// Copies have them over a copy of init's /proc, to which they may or may not propagate.
+	Copies []int
+	Binds  []bind // at other paths, as in the /proc of a chroot
 
 	mounted bool
 	daemon  *Daemon
@@ -49,9 +53,9 @@ func (u *Unit) Arm(g *carry.Guest) error {
 
 // Save implements [carry.Saver].
 func (u *Unit) Save(g *carry.Guest) error {
-	u.Services = nil
+	u.Services, u.Copies, u.Binds = nil, nil, nil
 	roots, err := g.Roots()
-	if err != nil || !u.mounted || len(roots) < 2 {
+	if err != nil || !u.mounted {
 		return err
 	}
 	var inits int
@@ -60,10 +64,13 @@ func (u *Unit) Save(g *carry.Guest) error {
 		if err != nil {
 			return err
 		}
+		u.Binds = append(u.Binds, bindsOf(p, mounts)...)
 		if proc := coveredProc(mounts); i == 0 {
 			inits = proc
 		} else if proc != 0 && proc != inits {
 			u.Services = append(u.Services, p.PID)
+		} else if proc != 0 {
+			u.Copies = append(u.Copies, p.PID)
 		}
 	}
 	return nil
@@ -168,25 +175,32 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 		slog.Warn("a container sees the host's figures in /proc", "ctid", g.Container.CTID, "err", err)
 		return nil
 	}
-	for _, pid := range u.Services {
+	for i, pid := range slices.Concat(u.Services, u.Copies) {
 		p, err := g.Process(pid)
-		if err == nil {
+		if err == nil && i < len(u.Services) {
 			err = guest.Rebind(g.Init, p.Host, unix.MOUNT_ATTR_NOEXEC, u.daemon.paths()...) // as its /proc
+		} else if err == nil && len(mounted(p.Host)) == 0 {
+			err = guest.Rebind(g.Init, p.Host, 0, u.daemon.paths()...)
 		}
 		if err != nil {
 			slog.Warn("a service sees the host's figures in /proc", "ctid", g.Container.CTID, "pid", pid, "err", err)
+		}
+	}
+	for _, b := range u.Binds {
+		if err := b.restore(g); err != nil {
+			return err
 		}
 	}
 	if !u.Open {
 		return nil
 	}
 	return inject.Run(g, func(s *inject.Session) error {
-		return g.EachFile("/proc/", func(f carry.File) error { return reopen(s, f) })
+		return g.EachFile("/", func(f carry.File) error { return reopen(g, s, f) })
 	})
 }
 
 // reopen moves a descriptor that CRIU has opened in /proc to the file that now covers it.
-func reopen(s *inject.Session, f carry.File) error {
+func reopen(g *carry.Guest, s *inject.Session, f carry.File) error {
 	if !isReplaced(f.Link) || !isOn(f.Path(), unix.PROC_SUPER_MAGIC) {
 		return nil
 	}
@@ -202,11 +216,21 @@ func reopen(s *inject.Session, f carry.File) error {
 	if !isOn(carry.OwnPath(fd), unix.FUSE_SUPER_MAGIC) {
 		return nil
 	}
-	position, _ := strconv.ParseInt(carry.Field(info, "pos"), 10, 64)
+	position, _ := strconv.ParseInt(proc.Field(info, "pos"), 10, 64)
 	if _, err := unix.Seek(fd, position, io.SeekStart); err != nil {
 		return err
 	}
-	return s.Replace([]carry.File{f}, fd)
+	var holders []carry.File
+	err = g.EachFile(f.Link, func(other carry.File) error {
+		if other.Compare(f) == 0 {
+			holders = append(holders, other)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return s.Replace(holders, fd)
 }
 
 func isOn(path string, fileSystem int64) bool {

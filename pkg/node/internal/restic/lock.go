@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 const (
@@ -57,10 +59,8 @@ func (r *Repository) whenUnlocked(ctx context.Context, args []string, write func
 			return nil, fmt.Errorf("restic %s: waited %v for %w", args[0], r.Patience, lock)
 		}
 		r.Waiting(lock)
-		select {
-		case <-ctx.Done():
-			return nil, ctx.Err()
-		case <-time.After(pause):
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return nil, err
 		}
 		_ = r.RemoveStaleLocks(ctx) // the next try tells
 	}

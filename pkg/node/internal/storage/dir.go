@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 // quota is a file system's way of limiting a directory tree.
@@ -27,7 +28,7 @@ var errNoQuota = errors.New("the directory has no quota")
 
 // ProbeQuota is [Store.Quota] without a store.
 func ProbeQuota(path string) string {
-	return (&Store{dirs: &dirDriver{probeQuota(path + "/.")}}).Quota()
+	return (&Store{dirs: &dirDriver{quota: probeQuota(path + "/.")}}).Quota()
 }
 
 // probeQuota returns nil if the file system enforces none.
@@ -35,7 +36,7 @@ func probeQuota(path string) (q quota) {
 	_ = withDir(path, func(dir int) error {
 		if hasProjectQuota(dir) {
 			q = projectQuota{}
-		} else if sysfs := btrfsSysfs(dir); sysfs != "" && exists(sysfs+"/qgroups") {
+		} else if sysfs := btrfsSysfs(dir); sysfs != "" && sys.Exists(sysfs+"/qgroups") {
 			q = qgroups{sysfs}
 		}
 		return nil
@@ -43,7 +44,10 @@ func probeQuota(path string) (q quota) {
 	return q
 }
 
-type dirDriver struct{ quota quota }
+type dirDriver struct {
+	local
+	quota quota
+}
 
 func (d *dirDriver) Create(ctx context.Context, path string, disk cluster.Disk) error {
 	if d.quota == nil {
@@ -96,9 +100,4 @@ func ioctl[T any](fd int, request uintptr, arg *T) error {
 		return errno
 	}
 	return nil
-}
-
-func exists(path string) bool {
-	_, err := os.Lstat(path)
-	return err == nil
 }

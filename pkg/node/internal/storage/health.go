@@ -52,7 +52,20 @@ const releaseLimit = 20 * time.Second
 
 // Remount unmounts the image of a root that nothing runs in, checks it, and mounts it again.
 func (s *Store) Remount(ctx context.Context, path string) error {
-	file, at, err := s.images.locate(path)
+	if err := s.images.unmount(ctx, path, releaseLimit); err != nil {
+		return err
+	}
+	if _, err := s.images.Mount(ctx, path); err != nil {
+		return err
+	}
+	return Writable(path)
+}
+
+var errInUse = errors.New("is still in use")
+
+// unmount waits until an image has no loop device any more.
+func (d *imageDriver) unmount(ctx context.Context, path string, limit time.Duration) error {
+	file, at, err := d.locate(path)
 	if err != nil {
 		return err
 	}
@@ -60,21 +73,17 @@ func (s *Store) Remount(ctx context.Context, path string) error {
 	if err := unix.Stat(file, &st); err != nil {
 		return &os.PathError{Op: "stat", Path: file, Err: err}
 	}
-	for deadline := time.Now().Add(releaseLimit); ; time.Sleep(20 * time.Millisecond) {
+	for deadline := time.Now().Add(limit); ; time.Sleep(20 * time.Millisecond) {
 		if err := unix.Unmount(at, unix.UMOUNT_NOFOLLOW); err != nil && err != unix.EINVAL && err != unix.ENOENT && err != unix.EBUSY {
 			return fmt.Errorf("unmount %s: %w", at, err)
 		}
 		loop := findLoop(filepath.Base(file), &st)
 		if loop == nil {
-			break
+			return nil
 		}
 		loop.Close()
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return errors.Join(fmt.Errorf("%s is still in use: end the host's processes that have files open in it ('fuser -vm %s')", at, loop.Name()), ctx.Err())
+			return errors.Join(fmt.Errorf("%s %w: end the host's processes that have files open in it ('fuser -vm %s')", at, errInUse, loop.Name()), ctx.Err())
 		}
 	}
-	if _, err := s.images.Mount(ctx, path); err != nil {
-		return err
-	}
-	return Writable(path)
 }

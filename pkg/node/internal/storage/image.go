@@ -12,10 +12,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 const (
@@ -27,9 +29,14 @@ const (
 	mountOptions = "discard,errors=remount-ro"
 
 	ext4Resize = 0x40086610 // EXT4_IOC_RESIZE_FS
+	superblock = 1024       // its offset
 )
 
-type imageDriver struct{ base string }
+type imageDriver struct {
+	local
+	base string
+	plan plan // of the volume, if the caller knows that
+}
 
 // CheckImages tells why this host cannot hold images.
 func CheckImages() error {
@@ -38,7 +45,7 @@ func CheckImages() error {
 			return fmt.Errorf("%s is missing (install e2fsprogs)", program)
 		}
 	}
-	if !exists(loopControl) {
+	if !sys.Exists(loopControl) {
 		return errors.New("it has no loop devices")
 	}
 	return nil
@@ -81,16 +88,20 @@ func (d *imageDriver) Create(ctx context.Context, path string, disk cluster.Disk
 	if err := os.Truncate(file, int64(g.Blocks*cluster.ImageBlockSize)); err != nil {
 		return err
 	}
+	extended := "nodiscard,assume_storage_prezeroed=1"
+	if d.plan != (plan{}) {
+		extended += ",hash_seed=" + d.plan.uuid()
+	}
 	out, err := exec.CommandContext(ctx, "mke2fs", "-q", "-F", "-t", "ext4", "-T", "default", "-O", features, "-m", "0", "-d", skeleton,
 		"-b", strconv.Itoa(cluster.ImageBlockSize), "-I", strconv.Itoa(cluster.ImageInodeSize), "-N", fmt.Sprint(g.Inodes()),
-		"-E", "nodiscard,assume_storage_prezeroed=1", file).CombinedOutput()
+		"-E", extended, file).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("mke2fs: %w: %s", err, bytes.TrimSpace(out))
 	}
 	if err := syncPath(d.base); err != nil {
 		return err
 	}
-	return mountImage(ctx, file, at, false)
+	return d.mount(ctx, file, at, false)
 }
 
 func (d *imageDriver) Mount(ctx context.Context, path string) (string, error) {
@@ -99,8 +110,8 @@ func (d *imageDriver) Mount(ctx context.Context, path string) (string, error) {
 		return "", err
 	}
 	root := filepath.Join(at, imageRoot)
-	if !exists(root) {
-		if err := mountImage(ctx, file, at, true); err != nil {
+	if !sys.Exists(root) {
+		if err := d.mount(ctx, file, at, true); err != nil {
 			return "", fmt.Errorf("mount %s: %w", file, err)
 		}
 	}
@@ -113,11 +124,11 @@ func (d *imageDriver) Mount(ctx context.Context, path string) (string, error) {
 	return root, nil
 }
 
-func mountImage(ctx context.Context, file, at string, check bool) error {
+func (d *imageDriver) mount(ctx context.Context, file, at string, check bool) error {
 	if err := os.MkdirAll(at, 0o700); err != nil {
 		return err
 	}
-	loop, shared, err := attachLoop(file)
+	loop, shared, err := attachLoop(file, d.plan.loop)
 	if err != nil {
 		return err
 	}
@@ -139,7 +150,7 @@ func (d *imageDriver) Resize(ctx context.Context, path string, disk cluster.Disk
 		return err
 	}
 	file := filepath.Dir(root) + ".img"
-	loop, _, err := attachLoop(file)
+	loop, _, err := attachLoop(file, d.plan.loop)
 	if err != nil {
 		return err
 	}
@@ -168,13 +179,13 @@ func (d *imageDriver) Resize(ctx context.Context, path string, disk cluster.Disk
 	if err != nil {
 		return fmt.Errorf("grow %s: %w", file, err)
 	}
-	return syncFS(root)
+	return sys.SyncFS(root)
 }
 
 // readGeometry reads the superblock: Documentation/filesystems/ext4/super.rst.
 func readGeometry(device *os.File) (cluster.Geometry, error) {
 	var super [1024]byte
-	_, err := device.ReadAt(super[:], 1024)
+	_, err := device.ReadAt(super[:], superblock)
 	field := func(offset int) uint64 { return uint64(binary.LittleEndian.Uint32(super[offset:])) }
 	return cluster.Geometry{Blocks: field(0x150)<<32 | field(0x4), InodesPerGroup: field(0x28)}, err
 }
@@ -198,6 +209,7 @@ func (d *imageDriver) Remove(path string) error {
 	if err := unix.Unmount(at, unix.MNT_DETACH|unix.UMOUNT_NOFOLLOW); err != nil && err != unix.EINVAL && err != unix.ENOENT {
 		return fmt.Errorf("unmount %s: %w", at, err)
 	}
+	time.AfterFunc(time.Second, removeIdleLoops)
 	for _, name := range []string{at, file, path} {
 		if err := os.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -214,5 +226,3 @@ func syncPath(path string) error {
 	defer f.Close()
 	return f.Sync()
 }
-
-func syncFS(dir string) error { return os.NewSyscallError("syncfs", withDir(dir, unix.Syncfs)) }

@@ -5,17 +5,20 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 const loopControl = "/dev/loop-control"
 
 // attachLoop opens a loop device for an image, which detaches itself when nobody uses it. If the image has one already, that is shared:
-// two devices would be two file systems writing to one file.
-func attachLoop(file string) (loop *os.File, shared bool, err error) {
+// two devices would be two file systems writing to one file. Else it gets the number want, if that is not 0 and free.
+func attachLoop(file string, want int) (loop *os.File, shared bool, err error) {
 	image, err := os.OpenFile(file, os.O_RDWR, 0)
 	if err != nil {
 		return nil, false, err
@@ -35,16 +38,25 @@ func attachLoop(file string) (loop *os.File, shared bool, err error) {
 	defer control.Close()
 	// Direct I/O keeps the host from caching every block a second time. The kernel drops the flag where it cannot follow it.
 	config := unix.LoopConfig{Fd: uint32(image.Fd()), Size: 4096, Info: unix.LoopInfo64{Flags: unix.LO_FLAGS_AUTOCLEAR | unix.LO_FLAGS_DIRECT_IO}}
-	for try := range 100 { // others take free devices, too
-		var n int
-		if n, err = unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE); err != nil {
+	for try := 0; try < 3 && want != 0 && loopFree(want); try++ { // it may be removed, or let go of another file, just now
+		if _, err := addLoop(control, want); err != nil && err != unix.EEXIST {
 			break
 		}
-		if loop, err = os.OpenFile(fmt.Sprint("/dev/loop", n), os.O_RDWR, 0); err == nil {
-			if err = unix.IoctlLoopConfigure(int(loop.Fd()), &config); err == nil {
-				return loop, false, nil
-			}
-			loop.Close()
+		if loop, err = configureLoop(want, &config); err == nil {
+			return loop, false, nil
+		}
+		time.Sleep(10 * time.Millisecond)
+	}
+	for try := range 100 { // others take free devices, too
+		var n int
+		if n, err = unix.IoctlRetInt(int(control.Fd()), unix.LOOP_CTL_GET_FREE); err == nil && n >= firstPlanned {
+			n, err = addLoop(control, -1)
+		}
+		if err != nil {
+			break
+		}
+		if loop, err = configureLoop(n, &config); err == nil {
+			return loop, false, nil
 		}
 		if !errors.Is(err, unix.EBUSY) && !errors.Is(err, unix.ENXIO) {
 			break
@@ -52,6 +64,45 @@ func attachLoop(file string) (loop *os.File, shared bool, err error) {
 		time.Sleep(time.Duration(try) * time.Millisecond)
 	}
 	return nil, false, fmt.Errorf("attach a loop device: %w", err)
+}
+
+// addLoop makes the device n, or with -1 the first that does not exist.
+func addLoop(control *os.File, n int) (int, error) {
+	made, _, errno := unix.Syscall(unix.SYS_IOCTL, control.Fd(), unix.LOOP_CTL_ADD, uintptr(n))
+	if errno != 0 {
+		return 0, errno
+	}
+	return int(made), nil
+}
+
+func configureLoop(n int, config *unix.LoopConfig) (*os.File, error) {
+	loop, err := os.OpenFile(fmt.Sprint("/dev/loop", n), os.O_RDWR, 0)
+	if err != nil {
+		return nil, err
+	}
+	if err := unix.IoctlLoopConfigure(int(loop.Fd()), config); err != nil {
+		loop.Close()
+		return nil, err
+	}
+	return loop, nil
+}
+
+// loopFree tells whether a device has no file, or does not exist.
+func loopFree(n int) bool { return !sys.Exists(fmt.Sprint("/sys/block/loop", n, "/loop")) }
+
+// removeIdleLoops removes the planned devices without a file, of which a host would else keep one for each image that it ever had.
+func removeIdleLoops() {
+	control, err := os.OpenFile(loopControl, os.O_RDWR, 0)
+	if err != nil {
+		return
+	}
+	defer control.Close()
+	devices, _ := filepath.Glob("/sys/block/loop*")
+	for _, dir := range devices {
+		if n, _ := strconv.Atoi(strings.TrimPrefix(dir, "/sys/block/loop")); n >= firstPlanned && loopFree(n) {
+			_ = unix.IoctlSetInt(int(control.Fd()), unix.LOOP_CTL_REMOVE, n) // refused if it is in use by now
+		}
+	}
 }
 
 // findLoop returns the device that has a file, or nil.
@@ -88,7 +139,7 @@ func Disks(path string) (disks []string) {
 	})
 	for _, link := range devices {
 		if dir, err := filepath.EvalSymlinks(link); err == nil {
-			if exists(dir + "/partition") {
+			if sys.Exists(dir + "/partition") {
 				dir = filepath.Dir(dir)
 			}
 			disks = append(disks, dir)

@@ -1,6 +1,7 @@
-// Package storage keeps the root file systems of containers on a node's own disk, in one of two layouts.
+// Package storage keeps the volumes of containers, of which the root is the first. Its drivers are a directory and an image on the node's
+// own disk, and shared storage.
 //
-// A root is one entry in the private directory or below it: a directory, or a symbolic link into a mounted image. Either can be renamed
+// A volume is one entry below the private directory: a directory, or a symbolic link into a mounted image or to shared storage. It can be renamed
 // atomically while it is in use, and its files can be reached through it. Remove it with [Store.Remove]: os.RemoveAll would leave an
 // image behind.
 //
@@ -16,10 +17,12 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 )
 
-// Driver is one layout. Calls for one root must not overlap, but for Usage.
+// Driver is one way of keeping a volume, which its methods call a root. Calls for one root must not overlap, but for Usage.
 type Driver interface {
 	// Create makes an empty, mounted root at path, which must not exist. After an error, Remove what it has made.
 	Create(ctx context.Context, path string, d cluster.Disk) error
@@ -31,6 +34,14 @@ type Driver interface {
 	Usage(path string) (u Usage, ok bool)
 	// Remove removes the root with its files.
 	Remove(path string) error
+	// Commit gives a staged volume its place at path. It may be repeated, and the new name is not durable yet.
+	Commit(ctx context.Context, staged Volume, path string) error
+	// Place is the entry that another tree has to be renamed to, to take the place of the root's files.
+	Place(path string) (string, error)
+	// Home is a directory on the file system that the root takes its space from.
+	Home() string
+	// Disks lists the block devices that I/O limits apply to: see [Disks].
+	Disks(path string) []string
 }
 
 // ErrOffline says that a root cannot be changed in place.
@@ -44,14 +55,15 @@ type Usage struct {
 
 // Store has the roots below one directory.
 type Store struct {
+	cfg       hostconfig.Config
 	dirs      *dirDriver
 	images    *imageDriver
 	templates templates
 }
 
 // Open probes the file system of the private directory.
-func Open(private string) (*Store, error) {
-	s := &Store{dirs: &dirDriver{quota: probeQuota(private)}, images: &imageDriver{base: filepath.Join(private, ".images")}}
+func Open(private string, cfg hostconfig.Config) (*Store, error) {
+	s := &Store{cfg: cfg, dirs: &dirDriver{local{private}, probeQuota(private)}, images: &imageDriver{local: local{private}, base: filepath.Join(private, ".images")}}
 	s.templates.base, s.templates.reflinks = filepath.Join(private, ".templates"), canReflink(private)
 	return s, os.MkdirAll(s.images.base, 0o700)
 }
@@ -83,10 +95,15 @@ func (s *Store) LayoutOf(path string) cluster.Layout {
 // Of returns the driver of an existing root.
 func (s *Store) Of(path string) Driver { return s.Driver(s.LayoutOf(path)) }
 
-// Remove removes a root of any layout, if it exists. Of a link to shared storage it removes only the link.
+// Remove removes a root of any layout, if it exists. Of a link to shared storage it removes only the link, unless the files were never published.
 func (s *Store) Remove(path string) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
+	}
+	if stage, ok := sharedStage(path); ok {
+		if err := fstree.RemoveAll(stage); err != nil {
+			return err
+		}
 	}
 	return s.Of(path).Remove(path)
 }

@@ -15,6 +15,8 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/treetest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 func must(t *testing.T, err error) {
@@ -50,7 +52,7 @@ func mounted(t *testing.T, mkfs string) string {
 
 func newRoot(t *testing.T, dir string, d cluster.Disk) (*Store, string) {
 	t.Helper()
-	s, err := Open(dir)
+	s, err := Open(dir, hostconfig.Config{})
 	must(t, err)
 	root := filepath.Join(dir, "101")
 	t.Cleanup(func() { must(t, s.Remove(root)) })
@@ -60,7 +62,7 @@ func newRoot(t *testing.T, dir string, d cluster.Disk) (*Store, string) {
 
 func free(t *testing.T, dir string) int64 {
 	var st unix.Statfs_t
-	must(t, errors.Join(syncFS(dir), unix.Statfs(dir, &st)))
+	must(t, errors.Join(sys.SyncFS(dir), unix.Statfs(dir, &st)))
 	return int64(st.Bavail) * st.Bsize
 }
 
@@ -152,7 +154,7 @@ func TestQgroups(t *testing.T) {
 	s, root := newRoot(t, dir, cluster.Disk{Bytes: 8 << 20})
 	write := func(name string, mib int) error { return os.WriteFile(root+"/"+name, make([]byte, mib<<20), 0o600) }
 	must(t, write("fits", 4))
-	must(t, syncFS(root))
+	must(t, sys.SyncFS(root))
 	if u, ok := s.Of(root).Usage(root); !ok || u.MaxBytes != 8<<20 || u.Bytes < 4<<20 || u.Bytes > 5<<20 {
 		t.Errorf("usage: %+v, %v", u, ok)
 	}
@@ -170,7 +172,7 @@ func TestRootsShareATemplate(t *testing.T) {
 	for _, mkfs := range []string{"mkfs.xfs", "mkfs.btrfs"} {
 		t.Run(mkfs, func(t *testing.T) {
 			dir, unpacked := mounted(t, mkfs), 0
-			s, err := Open(dir)
+			s, err := Open(dir, hostconfig.Config{})
 			must(t, err)
 			before := free(t, dir)
 			for i := range uint32(5) {

@@ -11,10 +11,11 @@ import (
 // ErrTooLarge says that an archive holds more than [Options.MaxBytes].
 var ErrTooLarge = unpack.ErrTooLarge
 
-// Extract unpacks the archive into dir, which must exist. It succeeds only if the archive is intact. Nothing is synced.
+// Extract unpacks the archive's next tree into dir, which must exist. For the last one it succeeds only if the archive is intact.
+// Nothing is synced.
 func Extract(ctx context.Context, r *backup.Reader, dir string, o Options) error {
 	ids := o.IDs()
-	from := r.Tree(o.Tree)
+	from := r.Part(o.Tree)
 	err := unpack.Entries(ctx, from, dir, unpack.Options{
 		IDBase: ids.Base, IDRange: ids.Count, Privileged: ids.Base == 0, MaxBytes: o.MaxBytes, MaxEntries: o.MaxEntries, Omitted: o.Omitted,
 	})

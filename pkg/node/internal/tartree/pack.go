@@ -35,18 +35,25 @@ func (o Options) IDs() fstree.IDRange {
 // Pack adds the tree at dir, which nobody may change meanwhile.
 func Pack(ctx context.Context, w *backup.Writer, dir string, o Options) error {
 	out := w.Tree(o.Tree)
-	unshift := fstree.Shift{From: o.IDs(), Outside: func(uint32, string) (uint32, error) { return fstree.Nobody, nil }}
-	return fstree.Walk(ctx, dir, fstree.WalkOptions{Privileged: o.IDBase == 0}, func(e *fstree.Entry) error {
+	return walk(ctx, dir, o.IDBase, 0, func(e *fstree.Entry) error {
+		e.Data = counted{ctx, e.Data, o.Progress}
+		return out.Add(e)
+	})
+}
+
+// walk visits a container's files, with their owners moved from one range of IDs to another.
+func walk(ctx context.Context, dir string, from, to uint32, visit func(*fstree.Entry) error) error {
+	shift := fstree.Shift{From: Options{IDBase: from}.IDs(), To: to, Outside: func(uint32, string) (uint32, error) { return to + fstree.Nobody, nil }}
+	return fstree.Walk(ctx, dir, fstree.WalkOptions{Privileged: from == 0}, func(e *fstree.Entry) error {
 		if e.IsDevice() {
 			if err := fstree.CheckDevice(e.Mode, e.Major, e.Minor); err != nil {
 				return err
 			}
 		}
-		if err := unshift.Apply(e); err != nil {
+		if err := shift.Apply(e); err != nil {
 			return err
 		}
-		e.Data = counted{ctx, e.Data, o.Progress}
-		return out.Add(e)
+		return visit(e)
 	})
 }
 

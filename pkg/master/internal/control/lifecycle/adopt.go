@@ -105,6 +105,9 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 	if out.m != nil && !out.m.Closed {
 		c.Migration = out.m.ID
 	}
+	if out.m != nil && h.node == out.m.Target {
+		record.Arrive(&c, *out.m)
+	}
 	switch {
 	case c.State == cluster.ContainerDestroying, h.c.State == cluster.CopyCreating, h.c.State == cluster.CopyFailed:
 		// The order stands; who has to carry it out is known now.

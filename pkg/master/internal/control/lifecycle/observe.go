@@ -63,10 +63,19 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 		return out
 	}
 	out.wake = observeCopy(&out.c, cp, now)
+	observeRestart(&out.c, cp)
 	observeDisk(&out.c, cp)
+	observeAttachments(&out.c, cp, c.SpecGen)
 	observeOOM(&out.c, owner, cp)
 	out.torn = cp.Torn && out.c.Epoch > c.Epoch
 	return out
+}
+
+// observeRestart forgets [cluster.Container.Uncarried] once the processes that it is about are gone, also by a reboot from inside.
+func observeRestart(c *cluster.Container, cp session.CopyReport) {
+	if was := c.Uncarried.Pid; len(c.Remembered()) == 0 || was != 0 && cp.Pid != 0 && cp.Pid != was {
+		c.Uncarried = cluster.Uncarried{}
+	}
 }
 
 // observeCommitted: the target owns the container, but has not been seen to run it. If its host has booted since, or if it reports a
@@ -204,6 +213,12 @@ func (ctl *Controller) Containers(st *store.State, seen session.Snapshot, now ti
 		if c.Adopt {
 			continue // nobody knows yet whose it is
 		}
+		if giverNeedsStep(st.Containers(), c) {
+			steps = append(steps, reconcile.Step{What: "volume move of container " + c.CTID, Do: func(tx *store.Tx) (func(), error) {
+				settleGiver(tx, c.CTID, now)
+				return nil, nil
+			}})
+		}
 		owner, _ := st.Nodes().Get(c.Node)
 		o := observe(c, owner, record.OpenMigration(st.Migrations(), c), seen.Nodes[c.Node], now)
 		observeOmitted(&o.c, st, seen.Nodes[c.Node])
@@ -240,6 +255,7 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 	tx.Containers().Put(o.c)
 	if c.Task.Open && !o.c.Task.Open {
 		record.NoteBackup(tx, o.c)
+		endMove(tx, o.c, now)
 	}
 	if o.torn {
 		recordLostMemory(tx, c)

@@ -24,6 +24,21 @@ func observeDisk(c *cluster.Container, cp session.CopyReport) {
 	}
 }
 
+// observeAttachments is observeDisk for volumes, bind mounts and devices. gen is the spec's generation before either has changed it.
+func observeAttachments(c *cluster.Container, cp session.CopyReport, gen uint64) {
+	if c.AttachmentsBefore == nil {
+		return
+	}
+	if why, applying := strings.CutPrefix(cp.Error, applyFailed); applying && cp.ErrorGen == gen {
+		c.RevertAttachments()
+		c.Reason = why
+	} else if cp.SpecGen >= gen {
+		if c.AttachmentsBefore = nil; !c.StartFailed() {
+			c.Reason = ""
+		}
+	}
+}
+
 // observeOmitted keeps what the node that has made a container says of attributes that were left out.
 func observeOmitted(c *cluster.Container, st *store.State, r *session.Report) {
 	if r == nil || c.Omitted != "" || st.FormatInForce() < cluster.Format5 {

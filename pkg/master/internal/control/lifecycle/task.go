@@ -12,8 +12,11 @@ import (
 // to be observed as usual meanwhile.
 func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, now time.Time) bool {
 	t := c.Task
-	// Whether a silent node has ended the container's processes only the node can tell, so these two wait for it.
-	waits := (t.Kind == cluster.TaskSuspend || t.Kind == cluster.TaskRestoreSnapshot) && !t.Cancel
+	if t.To != "" {
+		return false // it ends with its receiver's task: see endMove
+	}
+	// Whether a silent node has ended the container's processes, or has made or deleted a volume, only the node can tell, so these wait for it.
+	waits := (t.Kind == cluster.TaskSuspend || t.Kind == cluster.TaskRestoreSnapshot || t.Volume != nil) && !t.Cancel
 	switch reported := r.TaskOf(*c); {
 	case reported.Result != nil && r.BootID == owner.BootID:
 		closeTask(c, owner, *reported.Result, now)

@@ -104,9 +104,15 @@ func (r *run) dispatch() error {
 
 // begin takes the next step of a pending move: the stop that its fallback asks for, or its migration.
 func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migration, err error) {
+	if r.job.Kind == cluster.Rehearsal {
+		return r.rehearse(mv, bandwidth)
+	}
 	c, _ := r.tx.Containers().Get(mv.CTID)
 	if c.State == cluster.ContainerDestroying {
 		return m, rpcerr.RefuseForNow("it is being destroyed")
+	}
+	if found := c.Remembered(); len(found) > 0 && mv.Fallback == "" { // since the plan; without a fallback the queue refuses it
+		r.fallBack(c, mv, found.Error())
 	}
 	if mv.Fallback == cluster.FallbackStop && !stopped(c) {
 		return m, r.stop(mv, c)
@@ -123,7 +129,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 	case mv.Fallback == cluster.FallbackRestart:
 		req.Mode = cluster.ModeRestart
 	default:
-		req.MaxDowntime = o.MaxDowntime
+		req.MaxDowntime, req.Audit = o.MaxDowntime, o.Audit
 	}
 	r.tx.Unplan(c.CTID)
 	if req.Target = mv.To; r.job.Kind == cluster.Evacuation {

@@ -55,6 +55,9 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 	if changes := differences(req.Moves, job.Moves); req.ID != "" && len(changes) > 0 {
 		return job, rpcerr.Refuse("plan %s is stale: %s; make a new one with '%s --plan'", req.ID, brief(changes), job.Summary())
 	}
+	if err := checkAudit(st, job); err != nil {
+		return job, err
+	}
 	if len(moves) > 0 && job.Count(cluster.MovePending) == 0 {
 		job.Reason = nothingMoves(st, job)
 	}
@@ -64,6 +67,21 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 	job.Warnings = append(job.Warnings, cluster.FixedGatewayWarnings(nodes)...)
 	err = planGateways(st, &job, req, s)
 	return job, err
+}
+
+// checkAudit refuses a plan whose live moves are to be audited by an agent that cannot.
+func checkAudit(st *store.State, job cluster.Maintenance) error {
+	for _, mv := range job.Moves {
+		if !job.Options.Audit || mv.To == "" || !cluster.Live(mv.Mode) {
+			continue
+		}
+		for _, name := range []string{mv.From, mv.To} {
+			if n, _ := st.Nodes().Get(name); n.Info.Features.Format < cluster.Format5 {
+				return rpcerr.Refuse("node %s: its agent is too old for --audit; upgrade it", name)
+			}
+		}
+	}
+	return nil
 }
 
 // wishesOf returns the containers of req's nodes. If req is a stored plan they keep its targets and its order, and its moves that make
@@ -142,6 +160,9 @@ func Start(tx *store.Tx, job cluster.Maintenance, now time.Time) (string, error)
 	}
 	job.State, job.Started = cluster.JobRunning, now
 	id := Save(tx, job)
+	if job.Kind == cluster.Rehearsal {
+		return id, nil
+	}
 	for _, name := range job.Nodes {
 		n, _ := tx.Nodes().Get(name)
 		m := &n.Maintenance

@@ -36,7 +36,7 @@ func lookUp(st *store.State, names []string, limit int) ([]cluster.Node, error) 
 
 // idle refuses a node that another job works on, or still moves containers from or to.
 func idle(st *store.State, node string) error {
-	for job := range st.Maintenance().Where(running) {
+	for job := range st.Maintenance().Where(moving) {
 		if slices.Contains(job.Nodes, node) || slices.ContainsFunc(job.Moves, func(mv cluster.PlannedMove) bool {
 			return mv.State.Open() && (mv.From == node || mv.To == node)
 		}) {

@@ -21,6 +21,10 @@ func (r *run) observe(mv *cluster.PlannedMove) {
 	if !mv.State.Open() {
 		return
 	}
+	if r.job.Kind == cluster.Rehearsal {
+		r.observeRehearsal(mv)
+		return
+	}
 	c, exists := r.st.Containers().Get(mv.CTID)
 	if mv.State == cluster.MoveRunning {
 		r.observeMigration(mv, c)
@@ -75,12 +79,12 @@ func (r *run) stalled(m cluster.Migration) bool {
 	return target.State != cluster.NodeOnline || m.To.Error != ""
 }
 
-// retry schedules the next attempt after m has failed, falls back, or gives up.
+// retry schedules the next attempt after m has failed, falls back, or gives up. What the container's record remembers is not tried again.
 func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migration) {
 	mv.RetryAt = r.now.Add(firstBackoff << (len(mv.Tried) % maxAttempts))
 	mv.State, mv.Reason, mv.Tried = cluster.MovePending, clip(m.Reason), append(mv.Tried, m.Target)
 	switch {
-	case len(mv.Tried)%maxAttempts != 0:
+	case len(mv.Tried)%maxAttempts != 0 && (!cluster.Live(m.Mode) || len(c.Remembered()) == 0):
 	case cluster.Live(m.Mode) && r.fallBack(c, mv, m.Reason):
 		mv.RetryAt = time.Time{}
 	default:

@@ -58,7 +58,7 @@ func (ctl *Controller) PlanRestore(tx *placement.Txn, node string, wishes []Wish
 
 // unclaimed refuses containers that another job is about to move.
 func unclaimed(st *store.State, wishes []Wish) error {
-	for job := range st.Maintenance().Where(running) {
+	for job := range st.Maintenance().Where(moving) {
 		for _, mv := range job.Moves {
 			if mv.State.Open() && slices.ContainsFunc(wishes, func(w Wish) bool { return w.CTID == mv.CTID }) {
 				return rpcerr.RefuseForNow("job %s (%s) is moving container %s; wait for its end", JobID(job.ID), job.Summary(), label(mv))

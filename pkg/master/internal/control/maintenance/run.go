@@ -47,6 +47,7 @@ func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id stri
 	for i := range job.Moves {
 		r.observe(&job.Moves[i])
 	}
+	r.giveWay()
 	if d := job.Options.Deadline; d > 0 && now.Sub(job.Started) >= d {
 		abort(&job, cluster.JobFailed, fmt.Sprintf("the deadline of %v has passed", d), now)
 	}
@@ -184,6 +185,9 @@ func (r *run) end() {
 
 // unfinished lists what the job has not achieved; empty if nothing.
 func unfinished(job cluster.Maintenance) string {
+	if job.Kind == cluster.Rehearsal {
+		return unrehearsed(job)
+	}
 	items := unfinishedGateways(job)
 	for _, mv := range job.Moves {
 		switch {

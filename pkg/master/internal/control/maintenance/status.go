@@ -19,6 +19,9 @@ func Find(st *store.State, id, node string) (cluster.Maintenance, error) {
 		if !ok {
 			return cluster.Maintenance{}, rpcerr.UnknownNode(node)
 		}
+		if job, ok := rehearsalOf(st, node); ok && byNumber(job.ID, n.Maintenance.Job) > 0 && (job.State.Open() || n.Maintenance.State == "") && idle(st, node) == nil {
+			return job, nil
+		}
 		if id = n.Maintenance.Job; id == "" {
 			return cluster.Maintenance{}, rpcerr.NotFound("node %s has not been evacuated", node)
 		}
@@ -51,7 +54,7 @@ func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now
 		}
 		weight := float64(mv.Estimate.Bytes + moveOverhead)
 		total += weight
-		if mv.Committed {
+		if mv.Committed || mv.State == cluster.MoveRehearsed {
 			done, measured = done+weight, true
 		} else if m, ok := st.Migrations().Get(mv.Migration); ok && mv.State == cluster.MoveRunning {
 			p := progressOf(m, seen)

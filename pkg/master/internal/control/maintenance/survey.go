@@ -105,6 +105,9 @@ func (ctl *Controller) Screen(ctx context.Context, s Survey, plan func(*placemen
 
 // blocker says why c cannot migrate live, or "". note is about what the job expects to overcome.
 func (s Survey) blocker(c cluster.Container, keepSessions bool) (why, note string) {
+	if slices.ContainsFunc(s.Blockers[c.CTID], func(b cluster.Blocker) bool { return b.Code == cluster.BlockerNesting }) {
+		return "it runs containers itself, so it moves only by restart", "" // the other findings are about those
+	}
 	var lasting cluster.Blockers
 	for _, b := range s.Blockers[c.CTID] {
 		switch {

@@ -56,6 +56,10 @@ func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes
 			if err := migrate.Apply(m, c, ch, now); err != nil {
 				return changed, taken, now.Add(time.Second), err
 			}
+			remember(c, *m, ch, seen)
+			if ch.To == cluster.PhaseCommitted {
+				record.Arrive(c, *m)
+			}
 			if ch.To == cluster.PhaseCommitted && sourceNode.Info.Features.Format >= cluster.Format4 { // the target counts from zero
 				c.Counters = seen.Nodes[m.Source].CountersOf(m.CTID).After(c.Counters).History()
 			}
@@ -74,7 +78,7 @@ func (ctl *Controller) next(m cluster.Migration, source, target migrate.Seen, d 
 	switch {
 	case ch == nil:
 		return nil, wake
-	case ch.To == cluster.PhaseAborting:
+	case ch.To == cluster.PhaseAborting && !ch.WouldCommit:
 		return abort(m, ch.Reason, ch.Deadline), wake
 	case m.Phase == cluster.PhasePending && d.obsolete != "":
 		return abort(m, d.obsolete, now.Add(ctl.Timeouts.Finish)), wake
@@ -193,6 +197,9 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 	}
 	if tx.State().FormatInForce() < cluster.Format5 {
 		m.Stats.NotStarted = false
+		if c != nil {
+			c.Uncarried = cluster.Uncarried{}
+		}
 	}
 	tx.Migrations().Put(m)
 	if c != nil {

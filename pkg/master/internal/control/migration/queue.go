@@ -2,6 +2,7 @@ package migration
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -36,6 +37,9 @@ type Request struct {
 	Job         string // ID of the job that asks for it
 	// CloseSessions needs store format 4.
 	CloseSessions bool
+	Storage       *string // see [cluster.Migration], also for the next two
+	Audit         bool
+	Rehearse      bool
 }
 
 // Check returns the migration that r would create, with its target and estimate, or a [rpcerr.Refusal]. It writes nothing.
@@ -44,7 +48,27 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 	if err != nil {
 		return cluster.Migration{}, err
 	}
-	target, err := tx.Choose(placement.Request{Container: c, Arrival: placement.ArrivalOf(c, mode), Node: r.Target, Exclude: r.Exclude})
+	if found := c.Remembered(); len(found) > 0 && cluster.Live(mode) && (r.Plan != "" || r.Job != "") {
+		return cluster.Migration{}, rpcerr.Refuse("container %s: %v", record.Label(c), found)
+	}
+	if r.Audit = r.Audit && cluster.Live(mode); r.Audit {
+		if r.Exclude, err = requireAgents(tx.State(), c, r, "--audit"); err != nil {
+			return cluster.Migration{}, err
+		}
+	}
+	if r.Rehearse {
+		if err := checkRehearsal(tx.State(), c, mode); err != nil {
+			return cluster.Migration{}, err
+		}
+	}
+	arrived := c
+	if r.Storage != nil {
+		arrived.Spec = c.Spec.OnStorage(*r.Storage)
+		if r.Exclude, err = checkStorage(tx.State(), c, arrived.Spec, r); err != nil {
+			return cluster.Migration{}, err
+		}
+	}
+	target, err := tx.Choose(placement.Request{Container: arrived, NewStorage: r.Storage != nil, Arrival: placement.ArrivalOf(c, mode), Node: r.Target, Exclude: r.Exclude})
 	if err != nil {
 		return cluster.Migration{}, err
 	}
@@ -56,8 +80,8 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		CTID: c.CTID, Source: c.Node, Target: target.Name, Epoch: c.Epoch, SourceBoot: source.BootID, TargetBoot: target.BootID,
 		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: q.Downtime, Throttle: r.Throttle, Plan: r.Plan,
 		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
-		Phase:    cluster.PhasePending, Reserved: c.Spec.Resources, Predicted: q.Estimate(tx, c, target.Name, now),
-		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now,
+		Phase:    cluster.PhasePending, Reserved: arrived.Spec.Need(), Storage: r.Storage, Predicted: q.Estimate(tx, c, target.Name, now),
+		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now, Audit: r.Audit, Rehearse: r.Rehearse,
 	}
 	if tx.State().FormatInForce() >= cluster.Format4 {
 		m.Priority, m.Job, m.CloseSessions = r.Priority, r.Job, r.CloseSessions
@@ -119,8 +143,8 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 	switch name := record.Label(c); {
 	case c.Spec.HA && mode == cluster.ModePostCopy:
 		return "", rpcerr.Refuse("container %s: it has high availability, and during a post-copy it would depend on two nodes; choose another mode", name)
-	case c.Suspended.NeedsInodes && c.Spec.Storage == "" && !c.Spec.AllowInodeChange:
-		return "", rpcerr.Refuse("container %s: it was suspended with an SQLite database open, which would not survive new inode numbers; resume it first", name)
+	case c.Suspended.NeedsInodes && !c.Spec.AllShared() && !c.Spec.AllowInodeChange:
+		return "", rpcerr.Refuse("container %s: it was suspended with an SQLite database or other files open whose identity a move would change; resume it first", name)
 	case c.Spec.FullSandbox && running && cluster.Live(mode):
 		return "", rpcerr.Refuse("container %s: it has --sandbox full, which cannot migrate live; use --mode restart", name)
 	case mode == cluster.ModeCold && !stopped:
@@ -129,6 +153,30 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 		return "", refuse("container %s: it is %s; start it first, or move it cold: --mode cold", name, c.State)
 	}
 	return mode, nil
+}
+
+func checkRehearsal(st *store.State, c cluster.Container, mode string) error {
+	if mode == cluster.ModeRestart {
+		return rpcerr.Refuse("container %s: a move by restart cannot be rehearsed, since that would stop it; use --dry-run", record.Label(c))
+	}
+	return record.RequireFormat(st, cluster.Format5, "--rehearse")
+}
+
+// requireAgents refuses a flag that needs store format 5 of the masters and of both agents. It returns r.Exclude with the nodes that
+// cannot be the target.
+func requireAgents(st *store.State, c cluster.Container, r Request, flag string) (map[string]string, error) {
+	if err := record.RequireFormat(st, cluster.Format5, flag); err != nil {
+		return nil, err
+	}
+	exclude := map[string]string{}
+	maps.Copy(exclude, r.Exclude)
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return n.Info.Features.Format < cluster.Format5 }) {
+		if n.Name == c.Node || n.Name == r.Target {
+			return nil, rpcerr.Refuse("node %s: its agent is too old for migrate %s; upgrade it", n.Name, flag)
+		}
+		exclude[n.Name] = "its agent is too old for " + flag
+	}
+	return exclude, nil
 }
 
 // assumedTasks is the number of processes and threads of a container whose node has not reported it yet.

@@ -163,6 +163,10 @@ func SetAntiSpoofing(tx *store.Tx, on bool, now time.Time) error {
 	for n := range tx.State().Nodes().Where(func(n *cluster.Node) bool { return on && tooOldToFilter(n) }) {
 		return rpcerr.Refuse("network %s: the agent of node %s is too old for anti-spoofing; upgrade it first", cluster.DefaultNetwork, n.Name)
 	}
+	leases := func(f cluster.Interface) bool { return f.Network == "" && f.DHCP() }
+	for c := range tx.State().Containers().Where(func(c *cluster.Container) bool { return on && slices.ContainsFunc(c.Spec.Net.All(), leases) }) {
+		return rpcerr.Refuse("network %s: anti-spoofing would cut off container %s, which uses DHCP; give it a fixed address first", cluster.DefaultNetwork, record.Label(c))
+	}
 	tx.Settings().Put(cluster.Setting{Name: cluster.SettingDefaultNetwork, AntiSpoofing: on, Changed: now})
 	return nil
 }

@@ -72,13 +72,21 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 // newContainer builds and places one record.
 func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, now time.Time) (cluster.Container, error) {
 	c := cluster.Container{Name: r.Alias, Spec: r.Spec, Want: cluster.WantStopped, State: cluster.ContainerCreating, Epoch: 1, SpecGen: 1, Created: now, Changed: now}
-	if d, _ := tx.State().Settings().Get(cluster.SettingLayout); d.Layout != "" && c.Spec.Layout == "" && c.Spec.Storage == "" && !c.Spec.Unlimited.Disk {
-		c.Spec.Layout = d.Layout
+	if d, _ := tx.State().Settings().Get(cluster.SettingLayout); d.Layout != "" {
+		if c.Spec.Layout == "" && c.Spec.Storage == "" && !c.Spec.Unlimited.Disk {
+			c.Spec.Layout = d.Layout
+		}
+		for _, v := range r.Spec.Volumes {
+			if v.Layout == "" && v.Storage == "" && r.Task.Kind == "" { // a copy's volumes keep their layout
+				v.Layout = d.Layout
+				c.Spec = c.Spec.WithVolume(v)
+			}
+		}
 		if err := c.Spec.Validate(); err != nil {
 			return c, err
 		}
 	}
-	c.Spec.Layout = c.Spec.Layout.Stored()
+	c.Spec = c.Spec.WithStoredLayouts()
 	if err := record.RequireSpecFormat(tx.State(), c.Spec); err != nil {
 		return c, err
 	}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/vzcluster/vzcluster/pkg/balance"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -50,6 +51,9 @@ func (ctl *Controller) Screened(ctx context.Context, st *store.State, s *Screeni
 		s.answers = map[string]answer{}
 	}
 	maps.DeleteFunc(s.answers, func(_ string, a answer) bool { return time.Since(a.at) > recheckAfter })
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return len(c.Remembered()) > 0 }) {
+		s.answers[c.CTID] = answer{blockers: c.Remembered().Error()} // without a time: the record is read again next time
+	}
 	for round := 1; ; round++ {
 		for i, c := range v.Snapshot.Containers {
 			if c.Fixed == "" && s.answers[c.ID].blockers != "" {
@@ -76,7 +80,7 @@ func (ctl *Controller) Screened(ctx context.Context, st *store.State, s *Screeni
 func (ctl *Controller) ask(ctx context.Context, st *store.State, s *Screening, moves []scheduler.Move) {
 	var g errgroup.Group
 	g.SetLimit(16)
-	for _, m := range slices.DeleteFunc(slices.Clone(moves), func(m scheduler.Move) bool { return !s.answers[m.Container].at.IsZero() }) {
+	for _, m := range slices.DeleteFunc(slices.Clone(moves), func(m scheduler.Move) bool { return s.answers[m.Container] != answer{} }) {
 		g.Go(func() error {
 			n, _ := st.Nodes().Get(m.From)
 			found, err := ctl.Blockers(ctx, n, m.Container)

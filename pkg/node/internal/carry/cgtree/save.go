@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // UnsupportedError names a cgroup that cannot be carried.
@@ -168,11 +170,11 @@ func members(dir string) (pids []int, err error) {
 
 // containerPid translates a host pid. ok is false for a process of the host, such as CRIU, and for one that has ended.
 func containerPid(pid int) (id int, ok bool) {
-	status, _ := read("/proc/"+strconv.Itoa(pid), "status")
-	_, rest, _ := strings.Cut(status, "\nNSpid:")
-	line, _, _ := strings.Cut(rest, "\n")
-	n, _ := fmt.Sscan(line, &pid, &id)
-	return id, n == 2
+	status, _ := proc.Read(pid, "status")
+	if ids := proc.IDs(status); len(ids) > 1 {
+		return ids[1], true
+	}
+	return 0, false
 }
 
 func read(dir, name string) (string, error) {

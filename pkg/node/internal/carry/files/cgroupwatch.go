@@ -7,7 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 const cgroupMount = "/sys/fs/cgroup"
@@ -21,7 +21,7 @@ func cgroupWatches(fd int) (watched []unix.FileHandle) {
 		return nil
 	}
 	// If unreadable, it is treated like any other.
-	watches, _ := readWatches(func() (string, error) { return carry.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd)) })
+	watches, _ := readWatches(func() (string, error) { return proc.ReadFile(fmt.Sprint("/proc/self/fdinfo/", fd)) })
 	for _, w := range watches {
 		if w.mask != unix.IN_MODIFY || w.dev != unix.Major(root.Dev)<<20|unix.Minor(root.Dev) {
 			return nil

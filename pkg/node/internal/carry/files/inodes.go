@@ -2,52 +2,93 @@ package files
 
 import (
 	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
-// Inodes is the unit that refuses workloads which are known to break when their files get new inode numbers.
+// Inodes is the unit that waits for, and then refuses, programs which are known to break when their files get new inode or device numbers.
 type Inodes struct{}
 
 // Name implements [carry.Unit].
 func (*Inodes) Name() string { return "inodes" }
 
-// Detect finds SQLite databases that are open for writing. SQLite takes a new number for a replaced file, and stops writing.
-func (*Inodes) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
-	var root unix.Stat_t
-	if err := unix.Stat(g.Proc("root"), &root); err != nil || g.Container.Spec.AllowInodeChange {
-		return nil, err
+// walkers remember the directories above the one that they are in by device and inode number, or files with several names. Most use fts(3).
+var walkers = []string{"find", "du", "rm", "chmod", "chown", "chgrp", "chcon", "grep", "tar"}
+
+// Busy implements [carry.Waiter].
+func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
+	if g.Container.Spec.AllowInodeChange {
+		return nil, nil
 	}
-	err = g.EachFile("/", func(f carry.File) error {
-		return f.With(func(fd int) error {
-			var st unix.Stat_t
-			if err := unix.Fstat(fd, &st); err != nil || g.StableInodes && st.Dev == root.Dev || !isDatabase(fd, st) {
-				return err
-			}
-			found = append(found, f.Process.Blocker("inode",
-				fmt.Sprintf("has the SQLite database %q open, which becomes read-only when its inode number changes", f.Link),
-				"use `--layout image` or shared storage, "+carry.RestartRemedy+", or accept that with `set --allow-inode-change yes`"))
-			return nil
-		})
-	})
+	all, err := changing(g)
+	for _, f := range all {
+		if f.kept.Inodes && f.kept.Device {
+			continue
+		}
+		change, remedy := "inode numbers change", "use `--layout image`"
+		if f.kept.Inodes {
+			change, remedy = "device number changes", "use an image whose loop device is free on both hosts"
+		}
+		remedy += ", " + carry.RestartRemedy + ", or accept that with `set --allow-inode-change yes`"
+		var b cluster.Blocker
+		switch name := proc.Field(f.Process.Status, "Name"); {
+		case !f.kept.Inodes && isDatabase(f):
+			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has the SQLite database %q open, which becomes read-only when its inode number changes", f.Link), remedy)
+		case strings.HasPrefix(name, "smbd") && !isSambasOwn(f):
+			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has %q open for a client, and Samba loses its locks and share modes when the volume's %s", f.Link, change),
+				"have the client close it, "+remedy)
+		case f.isDir() && slices.Contains(walkers, name) && flagsOf(f)&unix.O_CLOEXEC != 0: // else it has inherited the descriptor
+			b = f.Process.Blocker(BlockerDirectory, "is walking a directory tree, and loses its way when the volume's "+change, "try again when it has ended, "+remedy)
+		default:
+			continue
+		}
+		if !slices.Contains(found, b) {
+			found = append(found, b)
+		}
+	}
 	return found, err
 }
 
-func isDatabase(fd int, st unix.Stat_t) bool {
+// flagsOf returns the flags of a descriptor; 0 if it was closed meanwhile.
+func flagsOf(f opened) int {
+	info, _ := f.Info()
+	flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 64)
+	return int(flags)
+}
+
+// isDatabase finds SQLite databases that are open for writing. SQLite takes a new inode number for a replaced file, and stops writing.
+func isDatabase(f opened) bool {
 	const magic, smallestPage = "SQLite format 3\x00", 512
-	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 || st.Blocks == 0 || st.Size%smallestPage != 0 { // files of /proc and /sys have no blocks
-		return false
-	}
-	if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0); err != nil || flags&unix.O_ACCMODE != unix.O_RDWR {
+	if f.isDir() || f.st.Blocks == 0 || f.st.Size%smallestPage != 0 { // files of /sys have no blocks
 		return false
 	}
 	var head [len(magic)]byte
-	_, _ = unix.Pread(fd, head[:], 0)
+	_ = f.With(func(fd int) error { // it may be closed by now
+		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
+		if err == nil && flags&unix.O_ACCMODE == unix.O_RDWR {
+			_, err = unix.Pread(fd, head[:], 0)
+		}
+		return err
+	})
 	return string(head[:]) == magic
 }
 
-// Save implements [carry.Saver].
-func (u *Inodes) Save(g *carry.Guest) error { return carry.Refuse(u.Detect(g)) }
+// isSambasOwn tells smbd's databases, logs and lock files from the files of its shares.
+func isSambasOwn(f opened) bool {
+	switch dir, name := path.Split(f.Link); {
+	case slices.Contains([]string{".tdb", ".ldb", ".pid"}, path.Ext(name)), path.Base(dir) == "msg.lock":
+		return true
+	case strings.HasPrefix(dir, "/var/log/"), strings.HasPrefix(dir, "/run/samba/"), strings.HasPrefix(dir, "/sys/"):
+		return true
+	default: // a log elsewhere, or what its starter has given it
+		return f.FD <= 2 || (strings.HasPrefix(name, "log.") || path.Ext(name) == ".log") && flagsOf(f)&unix.O_APPEND != 0
+	}
+}

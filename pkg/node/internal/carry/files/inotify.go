@@ -14,7 +14,10 @@ const inotifyLink = "anon_inode:inotify"
 
 // Inotify is the unit that waits for unread events, which nothing can put into a queue, and discards the events that the
 // restore has caused. It must run after every unit that touches files.
-type Inotify struct{ Used bool }
+type Inotify struct {
+	Used bool
+	Next map[carry.Ref]int // the number of each instance's next watch
+}
 
 // Name implements [carry.Unit].
 func (*Inotify) Name() string { return "inotify" }
@@ -44,6 +47,9 @@ func (u *Inotify) Restore(g *carry.Guest, stage carry.Stage) error {
 		return f.With(func(fd int) (err error) {
 			for err == nil && carry.Poll(fd, 0)&unix.POLLIN != 0 {
 				_, err = unix.Read(fd, buf)
+			}
+			if next := u.Next[f.Ref()]; next > 0 && err == nil {
+				err = unix.IoctlSetInt(fd, inotifySetNextWD, next)
 			}
 			return errors.Join(err, notifyModified(cgroupWatches(fd)))
 		})

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Locks is the unit for file locks and leases. CRIU takes POSIX locks and then closes the descriptors with which it has mapped
@@ -78,7 +79,7 @@ func (u *Locks) Save(g *carry.Guest) (err error) {
 	u.Held, err = readLocks(g, lockable)
 	for _, l := range u.Held {
 		if f, err := g.File(l.Ref); err == nil && l.Kind == "POSIX" && !g.Supported(u) {
-			if maps, _ := carry.ReadFile(f.Process.Proc("maps")); strings.Contains(maps, f.Link+"\n") {
+			if maps, _ := proc.ReadFile(f.Process.Proc("maps")); strings.Contains(maps, f.Link+"\n") {
 				g.Require(u, "locks on mapped files")
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // MappedLocks is the unit for a flock whose descriptor was closed, and that a mapping keeps alive. Every JVM has one, on its
@@ -45,7 +46,7 @@ func (*MappedLocks) Name() string { return "mapped-locks" }
 
 // withoutDescriptor returns the host's locks on files that no descriptor of the container has a lock on.
 func withoutDescriptor(g *carry.Guest) ([]lock, error) {
-	table, err := carry.ReadFile("/proc/locks")
+	table, err := proc.ReadFile("/proc/locks")
 	if err != nil {
 		return nil, err
 	}
@@ -65,17 +66,11 @@ func mappingsOf(processes []*carry.Process, locks []lock) map[string][]mapping {
 		all[l.file] = nil
 	}
 	for _, p := range processes {
-		maps, _ := carry.ReadFile(p.Proc("maps")) // none if it has exited
-		for line := range strings.Lines(maps) {
-			f := strings.Fields(line)
-			if len(f) < 6 {
-				continue
-			}
-			file := f[3] + ":" + f[4]
+		maps, _ := proc.Maps(p.Host) // none if it has exited
+		for m := range maps {
+			file := m.Device + ":" + m.Inode
 			if others, locked := all[file]; locked {
-				m := mapping{PID: p.PID, process: p, path: strings.Join(f[5:], " ")}
-				_, _ = fmt.Sscanf(line, "%x-%x %s %x", &m.Start, &m.End, &m.Permissions, &m.Offset)
-				all[file] = append(others, m)
+				all[file] = append(others, mapping{p.PID, int(m.Start), int(m.End), int(m.Offset), m.Permissions, p, m.Path})
 			}
 		}
 	}
@@ -119,8 +114,13 @@ func (u *MappedLocks) Detect(g *carry.Guest) (found []cluster.Blocker, err error
 
 // onSharedStorage tells whether the frozen source would keep the target from taking the lock.
 func onSharedStorage(g *carry.Guest, m mapping) bool {
-	var root, file unix.Stat_t
-	return g.Container.Spec.Storage != "" && unix.Stat(g.Proc("root"), &root) == nil && unix.Stat(m.link(m.process), &file) == nil && root.Dev == file.Dev
+	on := func(mountPoint string) bool {
+		var top, file unix.Stat_t
+		return unix.Stat(g.Proc("root")+mountPoint, &top) == nil && unix.Stat(m.link(m.process), &file) == nil && top.Dev == file.Dev
+	}
+	s := g.Container.Spec
+	return slices.ContainsFunc(s.AllVolumes(), func(v cluster.Volume) bool { return v.Storage != "" && v.MountPoint != "" && on(v.MountPoint) }) ||
+		slices.ContainsFunc(s.Binds, func(b cluster.Bind) bool { return b.Shared && on(b.MountPoint) })
 }
 
 // Save looks again only if there is a reason to, because /proc/locks is slow.
@@ -130,7 +130,7 @@ func (u *MappedLocks) Save(g *carry.Guest) error {
 		if u.checked[p.Host] {
 			return false
 		}
-		maps, _ := carry.ReadFile(p.Proc("maps"))
+		maps, _ := proc.ReadFile(p.Proc("maps"))
 		return strings.Contains(maps, " rw-s ")
 	}
 	if err != nil || len(u.Locks) == 0 && !slices.ContainsFunc(processes, suspect) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path"
+	"slices"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -20,21 +21,28 @@ import (
 const ghostSuffix = len(".cr.ffffffff.ghost")
 
 // whyNotRecreated says why f's former path cannot be made again; empty if it can.
-func whyNotRecreated(g *carry.Guest, f unlinkedFile) string {
+func whyNotRecreated(g *carry.Guest, f unlinkedFile, all []unlinkedFile) string {
 	p := rootFor(g, f.holder)
 	if p == nil {
 		return ""
 	}
 	isDir := f.stat.Mode&unix.S_IFMT == unix.S_IFDIR
-	if len(f.name) > maxTmpfsPath || !isDir && len(path.Base(f.name)) > unix.NAME_MAX-ghostSuffix {
+	if len(f.name) > maxTmpfsPath || len(path.Base(f.name)) > unix.NAME_MAX-ghostSuffix {
 		return "whose name is too long to be restored"
 	}
 	missing, obstacle := parents(p, f.name)
 	if obstacle != "" {
 		return fmt.Sprintf("and %s is no longer a directory", fstree.Quote(obstacle))
 	}
-	if st, err := p.Lstat(f.name); err == nil && isDir && (st.Mode&unix.S_IFMT != unix.S_IFDIR || isEmpty(p, f.name)) { // CRIU would remove an empty one
-		return "a directory whose name is in use again"
+	if isDir && !g.CRIUHas("deleted-directories") {
+		if _, err := p.Lstat(f.name); err == nil {
+			return "a directory whose name is in use again"
+		}
+		if missing > 0 || slices.ContainsFunc(all, func(o unlinkedFile) bool {
+			return o.stat.Ino != f.stat.Ino && strings.HasPrefix(o.name+"/", f.name+"/")
+		}) {
+			return "a directory in a deleted tree"
+		}
 	}
 	if f.fs.Files > 0 && f.fs.Ffree <= missing {
 		return "on a file system without a free inode"
@@ -69,17 +77,6 @@ func parents(p *carry.Process, name string) (missing uint64, obstacle string) {
 		}
 	}
 	return 0, ""
-}
-
-func isEmpty(p *carry.Process, dir string) bool {
-	fd, err := p.Open(dir, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOATIME)
-	if err != nil {
-		return false
-	}
-	f := os.NewFile(uintptr(fd), dir)
-	defer f.Close()
-	names, _ := f.Readdirnames(1) // EOF
-	return len(names) == 0
 }
 
 // deletedMounts finds bind mounts of something that was deleted, and whose path cannot be made again.

@@ -14,7 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
-// Tmpfs is the unit for what the archives of a tmpfs lack: extended attributes, ACLs and exact times.
+// Tmpfs is the unit for what the archives of a tmpfs lack: extended attributes, ACLs, exact times, and the files of closed sockets.
 type Tmpfs struct{ Mounts []tmpfsMount }
 
 type tmpfsMount struct {
@@ -27,6 +27,7 @@ type attributes struct {
 	Name         string
 	Atime, Mtime int64
 	Xattrs       map[string][]byte
+	Socket       *socketFile
 }
 
 // Name implements [carry.Unit].
@@ -125,6 +126,9 @@ func (u *Tmpfs) read(g *carry.Guest, m *tmpfsMount, device uint64) error {
 			return nil
 		}
 		a := attributes{Name: name, Atime: st.Atim.Nano(), Mtime: st.Mtim.Nano()}
+		if st.Mode&unix.S_IFMT == unix.S_IFSOCK {
+			a.Socket = &socketFile{st.Uid, st.Gid, st.Mode}
+		}
 		if a.Xattrs, err = readXattrs(carry.OwnPath(fd)); len(a.Xattrs) > 0 {
 			g.Require(u, "extended attributes in a tmpfs")
 		}
@@ -159,6 +163,18 @@ func readXattrs(file string) (map[string][]byte, error) {
 	return all, nil
 }
 
+func writeXattrs(file string, all map[string][]byte) error {
+	for name, value := range all {
+		if !guestXattr(name) {
+			continue
+		}
+		if err := unix.Setxattr(file, name, value, 0); err != nil {
+			return fmt.Errorf("set %q: %w", name, err)
+		}
+	}
+	return nil
+}
+
 // Restore implements [carry.Restorer].
 func (u *Tmpfs) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Held {
@@ -178,8 +194,24 @@ func (m *tmpfsMount) restore(g *carry.Guest) error {
 		return err
 	}
 	defer unix.Close(top)
+	if !readOnly(top) {
+		return m.restoreAt(g, top)
+	}
+	p, err := g.Process(m.PID)
+	if err != nil {
+		return err
+	}
+	return throughWritable(g, p, top, func(top int) error { return m.restoreAt(g, top) })
+}
+
+func (m *tmpfsMount) restoreAt(g *carry.Guest, top int) error {
+	for _, a := range m.Files { // first, since it changes the times of directories
+		if err := a.Socket.restore(g, top, a.Name); err != nil && !absent(err) {
+			return fmt.Errorf("%q: %w", a.Name, err)
+		}
+	}
 	for _, a := range m.Files {
-		if err := a.restore(top); err != nil && !absent(err) { // archives omit the files of sockets
+		if err := a.restore(top); err != nil && !absent(err) {
 			return fmt.Errorf("%q: %w", a.Name, err)
 		}
 	}
@@ -192,13 +224,8 @@ func (a attributes) restore(top int) error {
 		return err
 	}
 	defer unix.Close(fd)
-	for name, value := range a.Xattrs {
-		if !guestXattr(name) {
-			continue
-		}
-		if err := unix.Setxattr(carry.OwnPath(fd), name, value, 0); err != nil {
-			return fmt.Errorf("set %q: %w", name, err)
-		}
+	if err := writeXattrs(carry.OwnPath(fd), a.Xattrs); err != nil {
+		return err
 	}
 	err = unix.UtimesNanoAt(fd, "", []unix.Timespec{unix.NsecToTimespec(a.Atime), unix.NsecToTimespec(a.Mtime)}, unix.AT_EMPTY_PATH)
 	if errors.Is(err, unix.EROFS) {

@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Unlinked is the unit for files that are open or mapped under a name that was removed.
@@ -80,11 +81,10 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 			link, _ := os.Readlink(dir) // empty if it has exited
 			add(p, link, dir)
 		}
-		maps, _ := carry.ReadFile(p.Proc("maps")) // none if it has exited
-		for line := range strings.Lines(maps) {
-			if at := strings.IndexByte(line, '/'); at >= 0 {
-				from, to, _ := strings.Cut(line[:strings.IndexByte(line, ' ')], "-")
-				add(p, line[at:len(line)-1], p.Proc("map_files/"+strings.TrimLeft(from, "0")+"-"+strings.TrimLeft(to, "0")))
+		maps, _ := proc.Maps(p.Host) // none if it has exited
+		for m := range maps {
+			if strings.HasPrefix(m.Path, "/") {
+				add(p, m.Path, p.Proc(m.Link()))
 			}
 		}
 	}
@@ -115,7 +115,7 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		case f.stat.Nlink == 0 && f.isDevice() && !g.Container.Spec.Privileged:
 			block(f, "a device node, which cannot be made again in its user namespace")
 		case f.stat.Nlink == 0:
-			if why := whyNotRecreated(g, f); why != "" {
+			if why := whyNotRecreated(g, f, all); why != "" {
 				block(f, why)
 			}
 		case f.stat.Mode&unix.S_IFMT != unix.S_IFREG:

@@ -9,13 +9,14 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/conntrack"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // tracking tells whether the container may have tracked connections.
 func tracking(g *carry.Guest) bool {
 	var count string
 	err := g.Inside(func() (err error) {
-		count, err = carry.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
+		count, err = proc.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
 		return err
 	})
 	return count != "0\n" && !errors.Is(err, unix.ENOENT)

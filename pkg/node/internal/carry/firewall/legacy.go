@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 var native = binary.NativeEndian
@@ -51,7 +52,7 @@ func (f legacyFamily) info(fd int, name string) ([]byte, error) {
 
 func readLegacy(g *carry.Guest) (all []legacyTable, err error) {
 	for family := range legacyFamilies {
-		names, err := carry.ReadFile(g.Proc("net/" + family + "_names"))
+		names, err := proc.ReadFile(g.Proc("net/" + family + "_names"))
 		if err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}

@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Identity is a set of effective ids, as the container sees them.
@@ -18,7 +18,7 @@ type Identity struct {
 // Become gives the task an identity until the session ends. It keeps root's access to files.
 func (t *Task) Become(id Identity) error {
 	if t.identity == nil {
-		groups := make([]byte, 4*len(strings.Fields(carry.Field(t.Status, "Groups"))))
+		groups := make([]byte, 4*len(strings.Fields(proc.Field(t.Status, "Groups"))))
 		if len(groups) > 0 {
 			if err := t.Do(unix.SYS_GETGROUPS, len(groups)/4, groups); err != nil {
 				return err

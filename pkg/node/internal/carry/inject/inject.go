@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/ptrace"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -24,7 +25,7 @@ type Session struct {
 // Task is the stopped main thread of a process.
 type Task struct {
 	*carry.Process
-	regs               unix.PtraceRegs
+	tracee             *ptrace.Tracee
 	scratch            uintptr
 	channel            *channel
 	identity, original *Identity // nil until Become
@@ -55,11 +56,11 @@ func (s *Session) Task(pid int) (*Task, error) {
 		return nil, err
 	}
 	t := &Task{Process: p}
-	if err := t.attach(); err != nil {
+	if t.tracee, err = ptrace.Attach(p.Host); err != nil {
 		return nil, fmt.Errorf("attach to process %d: %w", pid, err)
 	}
 	s.tasks[pid] = t
-	t.scratch, err = t.syscall(unix.SYS_MMAP, [6]uintptr{0, scratchSize, unix.PROT_READ | unix.PROT_WRITE, unix.MAP_PRIVATE | unix.MAP_ANONYMOUS})
+	t.scratch, err = t.tracee.Call(unix.SYS_MMAP, 0, scratchSize, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS, 0, 0)
 	return t, err
 }
 
@@ -68,7 +69,7 @@ func (t *Task) detach() error {
 	if t.scratch != 0 {
 		err = errors.Join(err, t.Do(unix.SYS_MUNMAP, int(t.scratch), scratchSize))
 	}
-	return errors.Join(err, t.resume())
+	return errors.Join(err, t.tracee.Detach())
 }
 
 // Call makes a system call. An argument is an int, or a []byte, which is copied into the process and back.
@@ -92,7 +93,7 @@ func (t *Task) Call(number uintptr, args ...any) (int, error) {
 	var result uintptr
 	_, err := unix.ProcessVMWritev(t.Host, local, remote, 0)
 	if err == nil {
-		result, err = t.syscall(number, words)
+		result, err = t.tracee.Call(number, words[:]...)
 	}
 	if err == nil {
 		_, err = unix.ProcessVMReadv(t.Host, local, remote, 0)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // watch is a registration with an epoll instance.
@@ -75,7 +76,7 @@ func (s *Session) Replace(holders []carry.File, fd int) error {
 		if err != nil {
 			return err
 		}
-		flags, _ := strconv.ParseInt(carry.Field(info, "flags"), 8, 32)
+		flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 32)
 		dup := func() error {
 			return t.Lend(fd, func(fd int) error { return t.Do(unix.SYS_DUP3, fd, f.FD, int(flags)&unix.O_CLOEXEC) })
 		}

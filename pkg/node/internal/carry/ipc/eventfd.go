@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Modes is the unit for eventfds in semaphore mode, which CRIU restores as plain counters, and for pipes in packet mode,
@@ -30,7 +31,7 @@ func (*Modes) Name() string { return "descriptor-modes" }
 func (*Modes) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	err = g.EachFile("pipe:", func(f carry.File) error {
 		info, err := f.Info()
-		if flags, _ := strconv.ParseInt(carry.Field(info, "flags"), 8, 32); flags&unix.O_DIRECT != 0 {
+		if flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 32); flags&unix.O_DIRECT != 0 {
 			found = append(found, f.Process.Blocker("descriptor", "has a pipe in packet mode, which cannot be dumped", "end it, or "+carry.RestartRemedy))
 		}
 		return err
@@ -43,12 +44,12 @@ func (u *Modes) Save(g *carry.Guest) error {
 	u.Eventfds = map[string]eventfd{}
 	return g.EachFile("anon_inode:[eventfd]", func(f carry.File) error {
 		info, err := f.Info()
-		if carry.Field(info, "eventfd-semaphore") != "1" {
+		if proc.Field(info, "eventfd-semaphore") != "1" {
 			return err
 		}
 		g.Require(u, "eventfds in semaphore mode")
-		id := carry.Field(info, "eventfd-id")
-		count, err := strconv.ParseUint(carry.Field(info, "eventfd-count"), 16, 64)
+		id := proc.Field(info, "eventfd-id")
+		count, err := strconv.ParseUint(proc.Field(info, "eventfd-count"), 16, 64)
 		u.Eventfds[id] = eventfd{count, append(u.Eventfds[id].Holders, f.Ref())}
 		return err
 	})

@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // SemUndo is the unit for what SEM_UNDO adds to semaphores when a process exits.
@@ -31,7 +32,7 @@ func (*SemUndo) Name() string { return "sem-undo" }
 func (u *SemUndo) read(g *carry.Guest) error {
 	var table string
 	err := g.Inside(func() (err error) {
-		table, err = carry.ReadFile("/proc/sysvipc/sem")
+		table, err = proc.ReadFile("/proc/sysvipc/sem")
 		return err
 	})
 	if err != nil && !errors.Is(err, unix.ENOENT) {
@@ -61,13 +62,34 @@ func (u *SemUndo) read(g *carry.Guest) error {
 
 // Detect implements [carry.Detector].
 func (*SemUndo) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
-	if err := new(SemUndo).read(g); err != nil {
+	var u SemUndo
+	if err := u.read(g); err != nil {
 		return []cluster.Blocker{{
 			Code: "semaphore", Reason: "it has System V semaphores, whose undo lists cannot be read: " + err.Error(),
 			Remedy: "use a kernel with BPF and BTF, or " + carry.RestartRemedy,
 		}}, nil
 	}
-	return nil, nil
+	return u.sharedLists(g), nil
+}
+
+// sharedLists finds processes that were cloned with CLONE_SYSVSEM. Each would get the adjustments of all.
+func (u *SemUndo) sharedLists(g *carry.Guest) (found []cluster.Blocker) {
+	const kcmpUndoList = 6
+	last := map[adjustment]*carry.Process{} // with the same adjustment
+	for _, a := range u.Adjustments {
+		p, err := g.Process(a.PID)
+		if err != nil {
+			continue // it is new
+		}
+		a.PID = 0
+		if other := last[a]; other != nil {
+			if order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(p.Host), uintptr(other.Host), kcmpUndoList, 0, 0, 0); errno == 0 && order == 0 {
+				found = append(found, p.Blocker("semaphore", fmt.Sprintf("shares its undo list with process %d", other.PID), "end it, or "+carry.RestartRemedy))
+			}
+		}
+		last[a] = p
+	}
+	return found
 }
 
 // Save implements [carry.Saver].
@@ -79,13 +101,16 @@ func (u *SemUndo) Save(g *carry.Guest) (err error) {
 }
 
 // Restore implements [carry.Restorer].
-func (u *SemUndo) Restore(g *carry.Guest, stage carry.Stage) error {
+func (u *SemUndo) Restore(g *carry.Guest, stage carry.Stage) error { return u.restoreWith(g, stage, 1) }
+
+// restoreWith has a process of the sets' namespace mark them as used.
+func (u *SemUndo) restoreWith(g *carry.Guest, stage carry.Stage, pid int) error {
 	if stage != carry.Restored || len(u.Used)+len(u.Adjustments) == 0 {
 		return nil
 	}
 	var all []adjustment
 	for _, set := range u.Used {
-		all = append(all, adjustment{PID: 1, Set: int(set), Value: 1}, adjustment{PID: 1, Set: int(set), Value: -1})
+		all = append(all, adjustment{PID: pid, Set: int(set), Value: 1}, adjustment{PID: pid, Set: int(set), Value: -1})
 	}
 	return inject.Run(g, func(s *inject.Session) error {
 		for _, a := range append(all, u.Adjustments...) {

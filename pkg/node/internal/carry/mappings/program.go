@@ -18,6 +18,9 @@ import (
 
 // Save implements [carry.Saver]: it finds the programs that are also open.
 func (u *Unit) Save(g *carry.Guest) error {
+	if g.CRIUHas("path-descriptors") {
+		return nil
+	}
 	all, err := g.Processes()
 	if err != nil {
 		return err

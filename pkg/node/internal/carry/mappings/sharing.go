@@ -2,10 +2,8 @@
 package mappings
 
 import (
-	"fmt"
 	"os"
 	"strconv"
-	"strings"
 	"sync"
 	"unsafe"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Unit refuses a container that fits its limit only through copy-on-write sharing which a restore would lose. CRIU shares a page again
@@ -46,7 +45,7 @@ func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	var total, largest uint64
 	byPid := map[string]*carry.Process{}
 	for _, p := range all {
-		own := bytesOf(carry.Field(p.Status, "RssAnon")) + bytesOf(carry.Field(p.Status, "VmSwap"))
+		own := proc.Bytes(p.Status, "RssAnon", "VmSwap")
 		total, largest, byPid[strconv.Itoa(p.Host)] = total+own, max(largest, own), p
 	}
 	if total-largest <= room { // it fits even if nothing stays shared
@@ -56,7 +55,7 @@ func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	var growth, most uint64
 	seen := map[uint64]bool{}
 	for _, p := range all {
-		n := duplicated(p, byPid[carry.Field(p.Status, "PPid")], seen)
+		n := duplicated(p, byPid[proc.Field(p.Status, "PPid")], seen)
 		if growth += n; n > most {
 			worst, most = p, n
 		}
@@ -70,27 +69,7 @@ func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	return []cluster.Blocker{g.Stable(b)}, nil
 }
 
-// bytesOf reads a value such as "12 kB".
-func bytesOf(value string) uint64 {
-	n, _ := strconv.ParseUint(strings.TrimSuffix(strings.TrimSpace(value), " kB"), 10, 64)
-	return n << 10
-}
-
 type bounds struct{ start, end uint64 }
-
-// anonymous returns by mapping how many bytes of anonymous memory a process has.
-func anonymous(smaps string) map[bounds]uint64 {
-	all := map[bounds]uint64{}
-	var at bounds
-	for line := range strings.Lines(smaps) {
-		if name, value, _ := strings.Cut(line, " "); name == "Anonymous:" || name == "Swap:" {
-			all[at] += bytesOf(value)
-		} else if !strings.HasSuffix(name, ":") {
-			_, _ = fmt.Sscanf(name, "%x-%x", &at.start, &at.end)
-		}
-	}
-	return all
-}
 
 // Bits of an entry in /proc/PID/pagemap.
 const (
@@ -101,16 +80,18 @@ const (
 // space reads one address space. One that has gone is empty.
 type space struct {
 	pagemap  *os.File
-	mappings map[bounds]uint64
+	mappings map[bounds]uint64 // bytes of anonymous memory
 	program  string
 	buf      [4096]uint64
 }
 
 func openSpace(p *carry.Process) *space {
-	s := &space{}
+	s := &space{mappings: map[bounds]uint64{}}
 	if p != nil {
-		smaps, _ := carry.ReadFile(p.Proc("smaps"))
-		s.mappings = anonymous(smaps)
+		smaps, _ := proc.Smaps(p.Host)
+		for m := range smaps {
+			s.mappings[bounds{m.Start, m.End}] = proc.Bytes(m.Details, "Anonymous", "Swap")
+		}
 		s.pagemap, _ = os.Open(p.Proc("pagemap"))
 		s.program, _ = os.Readlink(p.Proc("exe"))
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // Unit handles the mounts of one migration.
@@ -61,7 +62,7 @@ func namespaces(g *carry.Guest) (all []namespace, err error) {
 		if err != nil || seen[id] {
 			continue
 		}
-		text, err := carry.ReadFile(p.Proc("mountinfo"))
+		text, err := proc.ReadFile(p.Proc("mountinfo"))
 		if err != nil { // it has exited
 			continue
 		}
@@ -82,6 +83,11 @@ func device(m *mountinfo.Info) uint32 { return uint32(m.Major)<<20 | uint32(m.Mi
 
 func same(a, b *mountinfo.Info) bool {
 	return a != nil && b != nil && device(a) == device(b) && a.Root == b.Root
+}
+
+// partOf tells whether m is a bind mount of a directory in a volume, or in another directory of the host.
+func partOf(m, of *mountinfo.Info) bool {
+	return of != nil && of.FSType != "cgroup2" && of.FSType != lxcfs.FSType && device(m) == device(of) && (of.Root == "/" || within(m.Root, of.Root))
 }
 
 // remade are the file systems that CRIU mounts anew.
@@ -114,7 +120,8 @@ func (u *Unit) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			if slices.Contains(external, m.Mountpoint) { // CRIU would take anything at that path for the host's mount
 				ok = same(m, init.at(m.Mountpoint))
 			} else {
-				ok = ok || device(m) == device(init.at("/")) || (slices.Contains(remade, m.FSType) || n.coversProc(m)) && whole[device(m)]
+				ok = ok || device(m) == device(init.at("/")) || (slices.Contains(remade, m.FSType) || n.coversProc(m)) && whole[device(m)] ||
+					slices.ContainsFunc(external, func(path string) bool { return partOf(m, init.at(path)) })
 			}
 			if !ok {
 				reason := fmt.Sprintf("has a file system of type %s mounted at %q", m.FSType, m.Mountpoint)
@@ -126,7 +133,13 @@ func (u *Unit) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			}
 		}
 	}
-	return found, nil
+	hosts := map[uint32]bool{device(init.at("/")): true}
+	for _, path := range external {
+		if m := init.at(path); m != nil {
+			hosts[device(m)] = true
+		}
+	}
+	return append(found, oddMounts(g, all, hosts)...), nil
 }
 
 // Save implements [carry.Saver].
@@ -163,7 +176,7 @@ func (u *Unit) Save(g *carry.Guest) error {
 func (*Unit) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Processes()
 	for _, p := range all {
-		if name := carry.Field(p.Status, "Name"); !strings.HasPrefix(name, "(") || name == "(sd-pam)" {
+		if name := proc.Field(p.Status, "Name"); !strings.HasPrefix(name, "(") || name == "(sd-pam)" {
 			continue
 		}
 		own, _ := os.Readlink(p.Proc("ns/mnt"))

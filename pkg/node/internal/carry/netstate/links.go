@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 var native = binary.NativeEndian
@@ -32,6 +33,10 @@ type link struct {
 	Name     string
 	Flags    uint32
 	Settings nlmsg.Attrs
+	Tunnel   bool        // a tun or tap device: see [Tunnels]
+	tun      nlmsg.Attrs // then its IFLA_TUN_*
+	kind     uint16      // ARPHRD_*
+	carrier  bool
 	index    uint32
 	mac      []byte
 }
@@ -46,6 +51,10 @@ func links(g *carry.Guest) ([]link, error) {
 				Settings: m.Attrs, index: native.Uint32(m.Header[4:]), mac: m.Attrs.Get(unix.IFLA_ADDRESS),
 			}
 			l.Settings = l.settings()
+			if info := m.Attrs.Get(unix.IFLA_LINKINFO); info.Text(unix.IFLA_INFO_KIND) == "tun" {
+				l.Tunnel, l.tun = true, info.Get(unix.IFLA_INFO_DATA)
+				l.kind, l.carrier = native.Uint16(m.Header[2:]), m.Attrs.BigEndian(unix.IFLA_CARRIER) != 0
+			}
 			if l.Flags&unix.IFF_UP != 0 || !slices.Contains(fallbackDevices, l.Name) {
 				all = append(all, l)
 			}
@@ -69,14 +78,6 @@ func (l link) restore(c *nlmsg.Conn) error {
 // Indexes holds the indexes of a container's Ethernet devices by their numbers; 0: it has no such device.
 type Indexes [cluster.MaxInterfaces]uint32
 
-// savedIndexes stand for them in saved state.
-var savedIndexes = func() (all Indexes) {
-	for i := range all {
-		all[i] = savedIndex + uint32(i)
-	}
-	return all
-}()
-
 // Translate returns the index that a device has in to; any other index stays.
 func (from Indexes) Translate(index uint32, to Indexes) uint32 {
 	if i := slices.Index(from[:], index); i >= 0 && index != 0 {
@@ -94,6 +95,27 @@ func DeviceIndexes(g *carry.Guest) (indexes Indexes, err error) {
 		}
 	}
 	return indexes, err
+}
+
+// routedIndexes maps the indexes of a container's devices to those that stand for them in saved objects, and back. Tunnels follow the interfaces, by name.
+func routedIndexes(g *carry.Guest) (toSaved, fromSaved map[uint32]uint32, err error) {
+	ethernet, err := DeviceIndexes(g)
+	if err != nil {
+		return nil, nil, err
+	}
+	tunnels, err := tunnelLinks(g)
+	slices.SortFunc(tunnels, func(a, b link) int { return strings.Compare(a.Name, b.Name) })
+	all := ethernet[:]
+	for _, l := range tunnels {
+		all = append(all, l.index)
+	}
+	toSaved, fromSaved = map[uint32]uint32{}, map[uint32]uint32{}
+	for i, index := range all {
+		if saved := savedIndex + uint32(i); index != 0 {
+			toSaved[index], fromSaved[saved] = saved, index
+		}
+	}
+	return toSaved, fromSaved, err
 }
 
 // Detect finds network state that no unit restores.
@@ -114,7 +136,7 @@ func (*Routing) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	for _, l := range all {
 		switch mac, given := macs[l.Name]; {
-		case l.Name == "lo":
+		case l.Name == "lo" || l.Tunnel:
 		case !given:
 			block("it has made a network device of its own, %q", l.Name)
 		case l.Flags&unix.IFF_UP == 0:
@@ -147,7 +169,7 @@ func (*Routing) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		file, what string
 		headLines  int
 	}{{"ip_vs", "IPVS services", 3}, {"ip_mr_vif", "multicast routing", 1}, {"ip6_mr_vif", "IPv6 multicast routing", 1}} {
-		if text, _ := carry.ReadFile(g.Proc("net/" + table.file)); strings.Count(text, "\n") > table.headLines {
+		if text, _ := proc.ReadFile(g.Proc("net/" + table.file)); strings.Count(text, "\n") > table.headLines {
 			block("it has set up %s", table.what)
 		}
 	}

@@ -2,6 +2,7 @@ package netstate
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net"
 
@@ -163,11 +164,11 @@ func (k kind) queries() [][]byte {
 }
 
 // reindex returns a copy of m that names another device.
-func (k kind) reindex(m nlmsg.Message, from, to Indexes) nlmsg.Message {
+func (k kind) reindex(m nlmsg.Message, to map[uint32]uint32) nlmsg.Message {
 	m.Header, m.Attrs = bytes.Clone(m.Header), bytes.Clone(m.Attrs)
 	for _, field := range k.indexes(m) {
 		if len(field) >= 4 {
-			native.PutUint32(field, from.Translate(native.Uint32(field), to))
+			native.PutUint32(field, cmp.Or(to[native.Uint32(field)], native.Uint32(field)))
 		}
 	}
 	return m

@@ -23,7 +23,7 @@ type Routing struct {
 func (*Routing) Name() string { return "routing" }
 
 func list(g *carry.Guest, kinds ...kind) (all []nlmsg.Message, err error) {
-	index, err := DeviceIndexes(g)
+	toSaved, _, err := routedIndexes(g)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +35,7 @@ func list(g *carry.Guest, kinds ...kind) (all []nlmsg.Message, err error) {
 			}
 			for _, m := range dump {
 				if m.Type = k.add; k.request(&m) {
-					all = append(all, k.reindex(m, index, savedIndexes))
+					all = append(all, k.reindex(m, toSaved))
 				}
 			}
 		}
@@ -100,6 +100,13 @@ func (u *Routing) Restore(g *carry.Guest, stage carry.Stage) error {
 			return err
 		}
 	}
+	for _, l := range u.Links {
+		if l.Tunnel {
+			if err := l.restore(c); err != nil {
+				return err
+			}
+		}
+	}
 	return u.reconcile(g, c, kinds[1:])
 }
 
@@ -112,7 +119,7 @@ func (u *Routing) restoreLink(c *nlmsg.Conn, name string) error {
 
 // reconcile deletes what the kernel has created and the source does not have, and adds the rest.
 func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
-	index, err := DeviceIndexes(g)
+	_, fromSaved, err := routedIndexes(g)
 	if err != nil {
 		return err
 	}
@@ -125,7 +132,7 @@ func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
 		step := func(m nlmsg.Message, typ, flags uint16) {
 			m.Type, m.Flags = typ, flags
 			steps = append(steps, func() error {
-				if err := c.Do(k.reindex(m, savedIndexes, index)); err != nil && !errors.Is(err, unix.EEXIST) {
+				if err := c.Do(k.reindex(m, fromSaved)); err != nil && !errors.Is(err, unix.EEXIST) {
 					return fmt.Errorf("%s: %w", k.key(m), err)
 				}
 				return nil

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
@@ -21,6 +22,7 @@ import (
 const (
 	sysctlDir  = "/proc/sys/net/"
 	pingGroups = "ipv4/ping_group_range"
+	mptcp      = "mptcp/enabled"
 )
 
 // Sysctls is the unit for /proc/sys/net. All values travel, because the hosts' defaults may differ.
@@ -144,6 +146,9 @@ func (u *Sysctls) Save(g *carry.Guest) error {
 		for i, s := range u.Values {
 			standard, known := u.defaults[s.asEth0()]
 			u.Values[i].Custom = s.Value != standard && (known || path.Base(s.Name) == "stable_secret")
+			if s.Name == mptcp && s.Value == "0\n" { // as containers start; a target without MPTCP has no such setting
+				u.Values[i].Custom = false
+			}
 			if u.Values[i].Custom {
 				g.Require(u, "the sysctl net/"+s.Name)
 			}
@@ -152,10 +157,10 @@ func (u *Sysctls) Save(g *carry.Guest) error {
 	})
 }
 
-// asEth0 returns the name of the same setting of eth0, if this is one of another interface.
+// asEth0 returns the name of the same setting of eth0, if this is one of another device.
 func (s setting) asEth0() string {
-	if before, after, ok := strings.Cut(s.Name, "/eth"); ok && len(after) > 1 && after[1] == '/' {
-		return before + "/" + device + after[1:]
+	if p := strings.Split(s.Name, "/"); len(p) == 4 && (p[1] == "conf" || p[1] == "neigh") && p[2] != "all" && p[2] != "default" && p[2] != "lo" {
+		return path.Join(p[0], p[1], device, p[3])
 	}
 	return s.Name
 }
@@ -164,6 +169,8 @@ func (s setting) asEth0() string {
 func (s setting) stage() carry.Stage {
 	switch base := path.Base(s.Name); {
 	case base == "mtu": // setting the link's resets it
+		return carry.Mounted
+	case base == "addr_gen_mode" && s.Value == "3\n": // random, as for a tun device: setting stable_secret resets it
 		return carry.Mounted
 	case s.Name == pingGroups:
 		return carry.Restored
@@ -219,7 +226,7 @@ func (s setting) write() error {
 	if !fs.ValidPath(s.Name) || slices.Contains(skipped, path.Base(s.Name)) {
 		return fmt.Errorf("invalid sysctl %q", s.Name)
 	}
-	if now, err := carry.ReadFile(sysctlDir + s.Name); err != nil && !errors.Is(err, unix.EIO) || now == s.Value {
+	if now, err := proc.ReadFile(sysctlDir + s.Name); err != nil && !errors.Is(err, unix.EIO) || now == s.Value {
 		return err
 	}
 	return os.WriteFile(sysctlDir+s.Name, []byte(s.Value), 0)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // The layout of struct group_filter, which begins with a struct group_req.
@@ -24,8 +25,8 @@ const (
 func joinedGroups(g *carry.Guest) ([]option, error) {
 	type key struct{}
 	return carry.Snapshot(g, key{}, func() ([]option, error) {
-		v4, err4 := carry.ReadFile(g.Proc("net/igmp"))
-		v6, err6 := carry.ReadFile(g.Proc("net/igmp6"))
+		v4, err4 := proc.ReadFile(g.Proc("net/igmp"))
+		v6, err6 := proc.ReadFile(g.Proc("net/igmp6"))
 		if err := errors.Join(err4, err6); err != nil && !errors.Is(err, unix.ENOENT) {
 			return nil, err
 		}

@@ -28,10 +28,13 @@ type rename struct {
 func (*Names) Name() string { return "unix-names" }
 
 // unixName returns a socket's path, its abstract name with the leading zero byte, or "".
-func unixName(fd int) string {
+func unixName(fd int) string { return unixAddress(unix.SYS_GETSOCKNAME, fd) }
+
+// unixAddress is [unixName] by getsockname or getpeername.
+func unixAddress(call uintptr, fd int) string {
 	var raw [unix.SizeofSockaddrUnix + 1]byte
 	size := uint32(len(raw))
-	_, _, errno := unix.Syscall(unix.SYS_GETSOCKNAME, uintptr(fd), uintptr(unsafe.Pointer(&raw)), uintptr(unsafe.Pointer(&size)))
+	_, _, errno := unix.Syscall(call, uintptr(fd), uintptr(unsafe.Pointer(&raw)), uintptr(unsafe.Pointer(&size)))
 	if errno != 0 || size <= 2 {
 		return ""
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // NonLocal is the unit for sockets that are bound to an IPv4 address which the container does not have, or no longer has.
@@ -44,7 +45,7 @@ func (u *NonLocal) Restore(g *carry.Guest, stage carry.Stage) error {
 		if stage == carry.Restored {
 			return os.WriteFile(sysctl, []byte(u.setting), 0)
 		}
-		if u.setting, err = carry.ReadFile(sysctl); err != nil {
+		if u.setting, err = proc.ReadFile(sysctl); err != nil {
 			return err
 		}
 		return os.WriteFile(sysctl, []byte("1"), 0)

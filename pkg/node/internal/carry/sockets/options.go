@@ -30,6 +30,7 @@ type settings struct {
 	UID, GID uint32 // SO_REUSEPORT, routing rules and firewalls look at them
 	Options  []option
 	Ping     packet.Flow
+	Raw      packet.Flow
 }
 
 type option struct {
@@ -96,6 +97,11 @@ func (u *Options) defaultsOf(g *carry.Guest, k carry.Kind) (all []option, err er
 			}
 		}
 	}
+	if k.Family == unix.AF_PACKET {
+		for _, name := range optionNames[unix.SOL_PACKET] {
+			all = append(all, option{unix.SOL_PACKET, name, make([]byte, 4)})
+		}
+	}
 	if u.defaults == nil {
 		u.defaults = map[carry.Kind][]option{}
 	}
@@ -147,10 +153,13 @@ func (u *Options) Save(g *carry.Guest) (err error) {
 		if isPing(s.Kind) && err == nil {
 			saved.Ping, err = readPing(g, s, fd)
 		}
+		if isRaw(s.Kind) && err == nil {
+			saved.Raw, err = readRaw(g, s, fd)
+		}
 		if len(saved.Options) > 0 {
 			g.Require(u, "socket options")
 		}
-		if len(saved.Options) > 0 || saved.Ping.Local.Port() != 0 || s.IP() && s.UID != g.IDBase() {
+		if len(saved.Options) > 0 || saved.Ping.Local.Port() != 0 || saved.Raw.Local.IsValid() || s.IP() && s.UID != g.IDBase() {
 			u.Sockets = append(u.Sockets, saved)
 		}
 		return err
@@ -175,7 +184,7 @@ func (u *Options) Restore(g *carry.Guest, stage carry.Stage) error {
 					return fmt.Errorf("option %d of level %d: %w", o.Name, o.Level, err)
 				}
 			}
-			return errors.Join(unix.Fchown(fd, int(s.UID), int(s.GID)), bindPing(fd, s.Ping))
+			return errors.Join(unix.Fchown(fd, int(s.UID), int(s.GID)), bindPing(fd, s.Ping), bindRaw(fd, s.Raw))
 		})
 		if err != nil {
 			return err

@@ -33,6 +33,9 @@ type end struct {
 	Peer     credentials // of a listener: what its clients get
 	Shutdown byte
 	Backlog  uint32
+	PeerName string
+	Alone    bool // a datagram socket that is no longer connected
+	Reset    bool // its peer was closed with unread data, and it has not yet been told
 }
 
 func (e end) open() bool { return e.Ref.PID != 0 }
@@ -86,7 +89,7 @@ func (u *Peers) Save(g *carry.Guest) error {
 	ends := map[uint32]end{}
 	err := g.EachSocket(isUnix, func(s *carry.Socket, fd int) error {
 		if peer, ok := peerOf(g, fd); ok {
-			ends[uint32(s.Inode)] = end{Ref: s.Ref(), Name: unixName(fd), Peer: peer}
+			ends[uint32(s.Inode)] = end{Ref: s.Ref(), Name: unixName(fd), Peer: peer, PeerName: unixAddress(unix.SYS_GETPEERNAME, fd), Reset: s.Events&unix.POLLERR != 0}
 			if peer.Identity.UID != 0 {
 				g.Require(u, "the credentials of unix sockets")
 			}
@@ -102,7 +105,7 @@ func (u *Peers) Save(g *carry.Guest) error {
 	}
 	request := make([]byte, diagRequestSize)
 	request[0] = unix.AF_UNIX
-	native.PutUint32(request[4:], 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_LISTEN)
+	native.PutUint32(request[4:], 1<<unix.BPF_TCP_ESTABLISHED|1<<unix.BPF_TCP_LISTEN|1<<unix.BPF_TCP_CLOSE)
 	native.PutUint32(request[12:], showPeer|showQueues)
 	rows, err := c.Dump(nlmsg.Message{Type: unix.SOCK_DIAG_BY_FAMILY, Header: request}, diagMessageSize)
 	u.pair(ends, rows)
@@ -119,7 +122,7 @@ func (u *Peers) pair(ends map[uint32]end, rows []nlmsg.Message) {
 			e.Backlog = native.Uint32(queues[4:])
 			u.Listeners, listening[e.Name] = append(u.Listeners, e), true
 		} else if ok {
-			e.Shutdown = byte(m.Attrs.BigEndian(diagShutdown))
+			e.Shutdown, e.Alone = byte(m.Attrs.BigEndian(diagShutdown)), m.Header[1] == unix.SOCK_DGRAM && m.Attrs.Get(diagPeer) == nil
 			ends[inode], peers[inode] = e, m.Attrs.Uint32(diagPeer)
 		}
 	}
@@ -127,11 +130,11 @@ func (u *Peers) pair(ends map[uint32]end, rows []nlmsg.Message) {
 		inode, typ := native.Uint32(m.Header[4:]), int(m.Header[1])
 		peer, ok := peers[inode]
 		a, b := ends[inode], ends[peer]
-		if !ok || peer > inode || peer != 0 && peers[peer] != inode || typ == unix.SOCK_DGRAM && (peer == 0 || a.Name+b.Name != "") {
+		if !ok || peer > inode || peer != 0 && peers[peer] != inode || typ == unix.SOCK_DGRAM && a.Name+b.Name+a.PeerName != "" {
 			continue
 		}
 		if !b.open() {
-			b.Peer = a.Peer
+			b.Peer, b.Name = a.Peer, a.PeerName
 		}
 		if a.Name == "" || listening[b.Name] {
 			a, b = b, a
@@ -144,7 +147,8 @@ func (u *Peers) pair(ends map[uint32]end, rows []nlmsg.Message) {
 func (e end) intact(g *carry.Guest) (same bool) {
 	_ = g.With(e.Ref, func(fd int) error { // a missing one is reported when it is replaced
 		now, _ := peerOf(g, fd)
-		same = now.Identity == e.Peer.Identity && cmp.Or(e.Peer.PID, now.PID) == now.PID && unixName(fd) == e.Name
+		same = now.Identity == e.Peer.Identity && cmp.Or(e.Peer.PID, now.PID) == now.PID && unixName(fd) == e.Name &&
+			!e.Reset && (e.PeerName == "" || e.PeerName == unixAddress(unix.SYS_GETPEERNAME, fd))
 		return nil
 	})
 	return same || !e.open()
@@ -156,7 +160,10 @@ func (u *Peers) Restore(g *carry.Guest, stage carry.Stage) error {
 		return nil
 	}
 	listeners := slices.DeleteFunc(slices.Clone(u.Listeners), func(e end) bool { return e.intact(g) })
-	connections := slices.DeleteFunc(slices.Clone(u.Connections), func(c connection) bool { return c.Ends[0].intact(g) && c.Ends[1].intact(g) })
+	connections := slices.DeleteFunc(slices.Clone(u.Connections), func(c connection) bool {
+		halved := c.Type == unix.SOCK_DGRAM && c.Ends[0].open() != c.Ends[1].open()
+		return !halved && c.Ends[0].intact(g) && c.Ends[1].intact(g)
+	})
 	if len(listeners)+len(connections) == 0 {
 		return nil
 	}

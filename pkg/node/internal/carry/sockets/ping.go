@@ -12,20 +12,25 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // readPing returns a ping socket's identifier, as the local port, and its peer. getpeername hides a peer with port 0.
-func readPing(g *carry.Guest, s *carry.Socket, fd int) (f packet.Flow, err error) {
+func readPing(g *carry.Guest, s *carry.Socket, fd int) (packet.Flow, error) {
+	return readFlow(g, s, fd, "net/icmp")
+}
+
+// readFlow finds the peer in a table of /proc, named as for IPv4.
+func readFlow(g *carry.Guest, s *carry.Socket, fd int, file string) (f packet.Flow, err error) {
 	local, err := unix.Getsockname(fd)
 	if err != nil {
 		return f, err
 	}
 	f.Local = packet.AddrPort(local)
-	file := "net/icmp"
 	if s.Family == unix.AF_INET6 {
 		file += "6"
 	}
-	table, err := carry.ReadFile(g.Proc(file))
+	table, err := proc.ReadFile(g.Proc(file))
 	for line := range strings.Lines(table) {
 		const peer, state, inode, connected = 2, 3, 9, "01"
 		row := strings.Fields(line)

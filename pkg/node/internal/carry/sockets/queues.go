@@ -50,7 +50,7 @@ func (*Queues) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		return isUDP(s) || s.Events&unix.POLLPRI != 0 || !s.IP() && s.Events&(unix.POLLIN|unix.POLLERR) != 0
 	}
 	err = g.EachSocket(suspect, func(s *carry.Socket, fd int) error {
-		if reason := undumpable(s, fd); reason != "" {
+		if reason := undumpable(g, s, fd); reason != "" && (!g.CRIUHas("parked-descriptor") || !parksNamespace(s, fd)) {
 			reason = fmt.Sprintf("%s (descriptor %d)", reason, s.FD)
 			found = append(found, s.Process.Blocker("socket-busy", reason, "try again when it has caught up, or "+carry.RestartRemedy))
 		}
@@ -59,29 +59,61 @@ func (*Queues) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	return found, err
 }
 
-func undumpable(s *carry.Socket, fd int) string {
+func undumpable(g *carry.Guest, s *carry.Socket, fd int) string {
 	switch {
 	case s.Family == unix.AF_NETLINK:
 		return "has unread netlink messages"
 	case s.Type == unix.SOCK_STREAM && s.Events&unix.POLLPRI != 0:
 		return "has unread urgent data"
-	case isUDP(s) && enabled(fd, unix.SOL_UDP, unix.UDP_CORK) && queued(fd, unix.SIOCOUTQ):
-		return "has a corked UDP datagram"
+	case isUDP(s) && enabled(fd, unix.SOL_UDP, unix.UDP_CORK):
+		return "has a corked UDP socket"
 	case !isUnix(s):
 	case enabled(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN):
 		return fmt.Sprintf("has not accepted a connection on the unix socket %q", unixName(fd))
 	case !queued(fd, unix.SIOCINQ):
+		if s.Type != unix.SOCK_STREAM && s.Events == unix.POLLIN && !readsEnd(fd) { // CRIU would drop it, and all that follows
+			return fmt.Sprintf("has an unread empty message on the unix socket %q", unixName(fd))
+		}
+	case s.Events&unix.POLLERR != 0 && (s.Type != unix.SOCK_STREAM || !g.CRIUHas("unix-queues")): // reading the data would fetch the error
+		return fmt.Sprintf("has unread messages and an error on the unix socket %q", unixName(fd))
 	case slices.ContainsFunc([]int{unix.SO_PASSCRED, unix.SO_PASSPIDFD, unix.SO_TIMESTAMP, unix.SO_TIMESTAMPNS}, func(name int) bool {
 		return enabled(fd, unix.SOL_SOCKET, name)
 	}):
 		return fmt.Sprintf("has unread messages with credentials or timestamps on the unix socket %q", unixName(fd))
-	case s.Type == unix.SOCK_DGRAM && s.Events&unix.POLLERR == 0:
+	case s.Type == unix.SOCK_DGRAM:
 		_, from, _ := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_DONTWAIT)
 		if sender, ok := from.(*unix.SockaddrUnix); ok && len(sender.Name) > 1 { // CRIU would drop the return address
 			return fmt.Sprintf("has an unread request on the unix socket %q", unixName(fd))
 		}
 	}
 	return ""
+}
+
+// parksNamespace tells whether a socket's first message is empty and carries a namespace. systemd keeps that of a service so.
+func parksNamespace(s *carry.Socket, fd int) bool {
+	if !isUnix(s) || s.Type != unix.SOCK_DGRAM || queued(fd, unix.SIOCINQ) {
+		return false
+	}
+	oob := make([]byte, unix.CmsgSpace(4))
+	_, n, flags, from, err := unix.Recvmsg(fd, make([]byte, 1), oob, unix.MSG_PEEK|unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
+	if err != nil {
+		return false
+	}
+	var m message
+	m.control, _ = unix.ParseSocketControlMessage(oob[:n]) // none if it is cut
+	defer m.closeRights()
+	if sender, ok := from.(*unix.SockaddrUnix); len(m.control) != 1 || flags&unix.MSG_CTRUNC != 0 || ok && len(sender.Name) > 1 {
+		return false
+	}
+	var fs unix.Statfs_t
+	rights, _ := unix.ParseUnixRights(&m.control[0])
+	return len(rights) == 1 && unix.Fstatfs(rights[0], &fs) == nil && fs.Type == unix.NSFS_MAGIC
+}
+
+// readsEnd tells whether a socket was shut down for reading.
+func readsEnd(fd int) bool {
+	n, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}, 0)
+	return err == nil && n > 0
 }
 
 // withOption runs f while a socket option has another value.

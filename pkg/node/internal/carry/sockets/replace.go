@@ -59,6 +59,14 @@ func (u users) replace(d dialer, c connection) (err error) {
 	defer unix.Close(fds[1])
 	for _, step := range []func(i, from int) error{
 		func(i, from int) error { return copyQueue(from, fds[1-i], c.Type) },
+		func(i, _ int) (err error) {
+			if c.Ends[i].Alone {
+				err = disconnect(fds[i])
+			} else if c.Ends[i].Reset && !c.Ends[1-i].open() {
+				_, err = unix.Write(fds[i], []byte{0})
+			}
+			return err
+		},
 		func(i, from int) error { return copyState(from, fds[i], c.Ends[i].Shutdown) },
 		func(i, _ int) error { return d.session.Replace(old[i].Holders, fds[i]) },
 	} {
@@ -115,7 +123,7 @@ func copyState(from, to int, shutdown byte) (err error) {
 	}
 	for _, name := range []int{
 		unix.SO_BUF_LOCK, unix.SO_SNDTIMEO, unix.SO_RCVTIMEO, unix.SO_RCVLOWAT, unix.SO_PASSCRED, unix.SO_PASSSEC, unix.SO_LINGER,
-		unix.SO_KEEPALIVE, unix.SO_REUSEADDR, unix.SO_OOBINLINE, unix.SO_MARK,
+		unix.SO_KEEPALIVE, unix.SO_REUSEADDR, unix.SO_OOBINLINE, unix.SO_MARK, unix.SO_BROADCAST, unix.SO_DONTROUTE, unix.SO_NO_CHECK,
 	} {
 		if value, unknown := carry.GetOption(from, unix.SOL_SOCKET, name, make([]byte, 16)); unknown == nil {
 			err = errors.Join(err, carry.SetOption(to, unix.SOL_SOCKET, name, value))

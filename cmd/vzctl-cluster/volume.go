@@ -1,0 +1,211 @@
+package main
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func (a *app) volumeCommand() *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "volume",
+		Short: "a container's volumes beside its root",
+		Long:  "a container's volumes beside its root. 'create --volume' and 'set --volume' add and resize them. They move with it and are destroyed with it.",
+		Args:  cobra.ArbitraryArgs,
+		RunE:  group,
+	}
+	cmd.AddCommand(a.listVolumesCommand(), a.attachVolumeCommand(), a.detachVolumeCommand(), a.moveVolumeCommand(), a.deleteVolumeCommand())
+	return cmd
+}
+
+// volumeDoc is a line of 'volume list'.
+type volumeDoc struct {
+	CTID string `json:"ctid"`
+	Node string `json:"node"`
+	cluster.Volume
+}
+
+func volumeColumns() []cli.Column[volumeDoc] {
+	type v = volumeDoc
+	return []cli.Column[v]{
+		{Name: "ctid", Title: "CTID", Help: "its container", Right: true, Value: func(r v) any { n, _ := cli.ParseCount(r.CTID); return n }},
+		{Name: "name", Title: "VOLUME", Help: "name", Value: func(r v) any { return r.Name }},
+		{Name: "node", Title: "NODE", Help: "its container's node", Value: func(r v) any { return r.Node }},
+		{Name: "mp", Title: "MOUNT_POINT", Help: "in the container; empty: it is detached", Value: func(r v) any { return r.MountPoint }},
+		{Name: "size", Title: "SIZE", Help: "its quota", Right: true, Value: func(r v) any { return r.Bytes }, Text: func(r v) string { return cli.FormatSize(r.Bytes) }},
+		{Name: "layout", Title: "LAYOUT", Help: "dir or image", Value: func(r v) any { return string(r.Layout.OrDir()) }},
+		{Name: "storage", Title: "STORAGE", Help: "a shared storage, or local", Value: func(r v) any { return cmp.Or(r.Storage, cluster.StorageLocal) }},
+		{Name: "backup", Title: "BACKUP", Help: "whether backups hold it", Value: func(r v) any { return !r.NoBackup }, Text: func(r v) string { return yesNo(!r.NoBackup) }},
+	}
+}
+
+func (a *app) listVolumesCommand() *cobra.Command {
+	const standard = "ctid,name,node,mp,size,layout,storage,backup"
+	var l listFlags
+	cmd := &cobra.Command{
+		Use:   "list [CTID]",
+		Short: "list the volumes of one container, or of all",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return nil
+			}
+			return operands("CTID")(cmd, args)
+		},
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if done, err := checkList(a, &l, volumeColumns(), standard); done || err != nil {
+				return err
+			}
+			containers, err := a.containers(cmd.Context(), cmp.Or(args...), "")
+			if err != nil {
+				return err
+			}
+			var rows []volumeDoc
+			for _, c := range containers {
+				for _, v := range c.Spec.Volumes {
+					rows = append(rows, volumeDoc{c.CTID, c.Node, v})
+				}
+			}
+			return table(a, &l, volumeColumns(), standard, rows)
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	l.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) attachVolumeCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "attach CTID NAME DIR",
+		Short: "mount a detached volume in its container, also while that runs",
+		Args:  operands("CTID", "NAME", "DIR"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if err := cluster.ValidateMountPoint(args[2]); err != nil {
+				return usage(err)
+			}
+			return a.mountVolume(cmd, &o, args[0], args[1], args[2])
+		}),
+		ValidArgsFunction: a.completeVolume,
+	}
+	o.register(cmd.Flags())
+	return cmd
+}
+
+func (a *app) detachVolumeCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "detach CTID NAME",
+		Short: "take a volume out of a stopped container's file tree; its files stay",
+		Args:  operands("CTID", "NAME"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			return a.mountVolume(cmd, &o, args[0], args[1], cluster.NoMountPoint)
+		}),
+		ValidArgsFunction: a.completeVolume,
+	}
+	o.register(cmd.Flags())
+	return cmd
+}
+
+// mountVolume sets the mount point of an existing volume.
+func (a *app) mountVolume(cmd *cobra.Command, o *order, container, name, mp string) error {
+	d, err := a.container(cmd.Context(), container)
+	if err != nil {
+		return err
+	}
+	if v, ok := d.Spec.Volume(name); !ok || v.IsRoot() {
+		return cli.Errorf(cli.NotFound, "container %s: it has no volume %q; 'volume list %s' shows them", cli.Title(&d.Container), name, d.CTID)
+	}
+	var s specFlags
+	s.attach.volumes.Add = []string{name + ",mp=" + mp}
+	return a.set(cmd, o, &s, d.CTID)
+}
+
+func (a *app) moveVolumeCommand() *cobra.Command {
+	var o order
+	req := &vzpb.MoveVolumeRequest{}
+	cmd := &cobra.Command{
+		Use:   "move CTID NAME TO",
+		Short: "give a volume of a stopped container to the container TO on the same node",
+		Long: `give a volume of a stopped container to the container TO on the same node, which may run. The files are copied, so that they have the
+same owners in TO, and the original is deleted when the copy is recorded.`,
+		Example: "  vzctl-cluster volume move db1 data db2 --mp /var/lib/postgresql",
+		Args:    operands("CTID", "NAME", "TO"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			req.OpKey, req.Name, req.Volume, req.To = o.key(), args[0], args[1], args[2]
+			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.MoveVolume, req)
+		}),
+		ValidArgsFunction: a.completeVolume,
+	}
+	cmd.Flags().StringVar(&req.Mp, "mp", "", "its mount point `DIR` in TO; none: detached (default: as it is)")
+	cmd.Flags().StringVar(&req.Rename, "rename", "", "its `NAME` in TO (default: as it is)")
+	o.registerTask(cmd.Flags())
+	return cmd
+}
+
+// finishMove waits until the original of the volume that d has received is deleted, and until d's node has mounted the copy.
+func (a *app) finishMove(ctx context.Context, o *order, d containerDoc) (containerDoc, error) {
+	giver, err := a.container(ctx, d.Task.From)
+	if err == nil && giver.Task.Kind == cluster.TaskDeleteVolume {
+		giver, err = a.awaitTask(ctx, o, giver)
+	}
+	if err != nil {
+		return d, err
+	}
+	if _, kept := giver.Spec.Volume(d.Task.FromName); kept {
+		return d, cli.Errorf(cli.Conflict, "container %s still has the original (%s); use 'volume delete'", cli.Title(&giver.Container), giver.Task.Error)
+	}
+	asked := d.Container // its node may have answered already
+	asked.Spec, asked.AttachmentsBefore = d.Spec.WithVolume(*d.Task.Volume), &cluster.Attachments{}
+	return a.awaitAttachments(ctx, o, d, asked)
+}
+
+// awaitAttachments waits until the node has given the container d the volumes, bind mounts and devices of its record asked.
+func (a *app) awaitAttachments(ctx context.Context, o *order, d containerDoc, asked cluster.Container) (containerDoc, error) {
+	if asked.AttachmentsBefore == nil {
+		return d, nil
+	}
+	done, err := a.await(ctx, o, d.CTID, "the change of the mounts and devices of "+cli.Title(&asked), func(c *cluster.Container) (bool, error) {
+		if c.SpecGen < asked.SpecGen || c.AttachmentsBefore != nil {
+			return false, nil
+		}
+		if !c.Spec.Attachments().Equal(asked.Spec.Attachments()) {
+			return false, cli.Errorf(cli.Conflict, "container %s keeps its mounts and devices as they were: %s", cli.Title(c), c.Reason)
+		}
+		return true, nil
+	})
+	done.Op = d.Op
+	return done, err
+}
+
+func (a *app) deleteVolumeCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "delete CTID NAME",
+		Short: "delete a volume of a stopped container, with all its files",
+		Args:  operands("CTID", "NAME"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if err := a.confirmed("Delete the volume %s of container %s and all its files?", args[1], args[0]); err != nil {
+				return err
+			}
+			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.DeleteVolume, &vzpb.DeleteVolumeRequest{OpKey: o.key(), Name: args[0], Volume: args[1]})
+		}),
+		ValidArgsFunction: a.completeVolume,
+	}
+	o.registerTask(cmd.Flags())
+	return cmd
+}
+
+func (a *app) completeVolume(cmd *cobra.Command, args []string, begun string) ([]string, cobra.ShellCompDirective) {
+	if len(args) != 1 {
+		return a.completeContainer(cmd, args, begun)
+	}
+	return a.suggest(cmd, func(ctx context.Context) ([]string, error) {
+		d, err := a.container(ctx, args[0])
+		return volumeNames(d.Spec), err
+	})
+}

@@ -1,0 +1,24 @@
+package generated
+
+import (
+	"flag"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/lab"
+)
+
+const trapDir = "failpoints"
+
+var (
+	c       *harness.Cluster
+	first   = flag.Int("first", 1, "the first seed")
+	seeds   = flag.Int("seeds", 12, "how many programs to try")
+	without = flag.String("without", "thread-settings,firewall", `units and patches to turn off in turn, separated by commas, or "all"`)
+)
+
+func TestMain(m *testing.M) {
+	harness.Suite{
+		Lab: lab.Config{Name: "generated", Masters: 1, Nodes: 2, SharedStorage: true}, Traps: trapDir, Built: "generated", Templates: []string{"debian-12-systemd"},
+	}.Main(m, &c)
+}

@@ -1,0 +1,5 @@
+package guests
+
+var initSystems = []published{
+	{name: "systemd-debian-13", template: debian13},
+}

@@ -1,0 +1,3 @@
+package guests
+
+var networkManagers = []published{}

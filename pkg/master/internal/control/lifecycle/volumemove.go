@@ -1,0 +1,55 @@
+package lifecycle
+
+import (
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// moving tells whether the latest tasks of two containers are the halves of one move of a volume.
+func moving(giver, receiver cluster.Container) bool {
+	return giver.Task.Open && giver.Task.To != "" && giver.Task.To == receiver.CTID && receiver.Task.From == giver.CTID
+}
+
+// endMove unlocks the giver of a volume, in the transaction that closes its receiver's task. Only a success that is recorded here
+// lets the node delete the giver's files, so a volume is complete in at least one spec at any time.
+func endMove(tx *store.Tx, receiver cluster.Container, now time.Time) {
+	if receiver.Task.From == "" {
+		return
+	}
+	giver, _ := tx.Containers().Get(receiver.Task.From)
+	if !moving(giver, receiver) {
+		return
+	}
+	if giver.CloseTask(cluster.TaskResult{Error: receiver.Task.Error}, now.UTC()); receiver.Task.Error == "" {
+		giver.OpenTask(cluster.Task{Kind: cluster.TaskDeleteVolume, Volume: giver.Task.Volume}, now.UTC())
+	}
+	giver.Changed = now
+	tx.Containers().Put(giver)
+}
+
+// giverNeedsStep tells whether c gives a volume away, and has lost its receiver or has a cancellation to pass on.
+func giverNeedsStep(containers record.Getter[cluster.Container], c cluster.Container) bool {
+	if !c.Task.Open || c.Task.To == "" {
+		return false
+	}
+	receiver, _ := containers.Get(c.Task.To)
+	return !moving(c, receiver) || !receiver.Task.Open || c.Task.Cancel && !receiver.Task.Cancel
+}
+
+func settleGiver(tx *store.Tx, ctid string, now time.Time) {
+	giver, _ := tx.Containers().Get(ctid)
+	if !giverNeedsStep(tx.Containers(), giver) {
+		return
+	}
+	if receiver, _ := tx.Containers().Get(giver.Task.To); moving(giver, receiver) && receiver.Task.Open {
+		record.CancelTask(tx.State(), &receiver, giver.Task.CancelledBy)
+		tx.Containers().Put(receiver)
+		return
+	}
+	giver.CloseTask(cluster.TaskResult{Error: "container " + giver.Task.To + " has not taken the volume over"}, now.UTC()) // as after its fail-over
+	giver.Changed = now
+	tx.Containers().Put(giver)
+}

@@ -1,0 +1,32 @@
+package migration
+
+import (
+	"cmp"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// checkStorage says why a migration cannot give c the spec arrived, which is on r.Storage. It returns r.Exclude with the nodes that
+// cannot be its target.
+func checkStorage(st *store.State, c cluster.Container, arrived cluster.Spec, r Request) (exclude map[string]string, err error) {
+	if err := record.RequireFormat(st, cluster.Format5, "migrate --storage"); err != nil {
+		return nil, err
+	}
+	switch name, to := record.Label(c), *r.Storage; {
+	case to == c.Spec.SharedStorage() && (to == "" || c.Spec.AllShared()):
+		return nil, rpcerr.Refuse("container %s: it is on the storage %s already; leave --storage out", name, cmp.Or(to, cluster.StorageLocal))
+	case to == c.Spec.SharedStorage():
+		return nil, rpcerr.Refuse("container %s: a part of it is on the storage %s already; migrate it with --storage local first", name, to)
+	case c.Spec.HA:
+		return nil, rpcerr.Refuse("container %s: it has high availability, which depends on its storage; 'set %s --ha no' first", name, c.CTID)
+	case len(c.SnapshotFiles()) > 0:
+		return nil, rpcerr.Refuse("container %s: its snapshots and saved memory cannot change their storage; delete the snapshots, and resume it if it is suspended", name)
+	}
+	if err := arrived.Validate(); err != nil {
+		return nil, err
+	}
+	return requireAgents(st, c, r, "--storage")
+}

@@ -1,0 +1,91 @@
+package container
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
+)
+
+// Remove implements [node.Runtime].
+func (r *Runtime) Remove(ctx context.Context, ctid string, epoch cluster.Epoch) error {
+	return r.remove(ctx, ctid, epoch, false)
+}
+
+// Erase implements [node.Runtime].
+func (r *Runtime) Erase(ctx context.Context, ctid string, epoch cluster.Epoch) error {
+	return r.remove(ctx, ctid, epoch, true)
+}
+
+func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch, erase bool) (err error) {
+	defer r.copies.Lock(ctid)()
+	defer func() {
+		if err != nil {
+			err = fmt.Errorf("remove %s: %w", ctid, err)
+		}
+	}()
+	rec, ok, err := r.copies.Held(ctid)
+	if err != nil {
+		return err
+	}
+	if ok && rec.Epoch != epoch {
+		return nil
+	}
+	if !ok {
+		// What a Create of this epoch or an interrupted Remove left.
+		stage := r.copies.StageDir(ctid, copies.CreateAttempt)
+		if half, err := copies.ReadRecord(copies.StageRecord(stage)); err == nil && half.Epoch == epoch {
+			if err := r.copies.RemoveStage(stage); err != nil {
+				return err
+			}
+		}
+		rec, err := copies.ReadRecord(r.copies.ConfPath(ctid))
+		if err == nil && rec.Epoch == epoch {
+			err = r.forget(ctid)
+		}
+		if errors.Is(err, fs.ErrNotExist) {
+			err = nil
+		}
+		return errors.Join(err, r.copies.Storage.Remove(r.copies.RetiredDir(ctid, epoch)))
+	}
+	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.boxes.Clean(ctid) }); err != nil {
+		return err
+	}
+	if err := r.copies.CheckUnmounted(rec.Spec); err != nil {
+		return err
+	}
+	if rec.Spec.Epoch = epoch; erase {
+		if err := r.copies.Storage.Erase(rec.Spec); err != nil {
+			return err
+		}
+	}
+	retired, err := failpoint.Get(ctx, failpoint.HostRetire, func() (string, error) { return r.copies.Retire(ctid, epoch) })
+	if err != nil {
+		return err
+	}
+	if err := r.forget(ctid); err != nil {
+		return err
+	}
+	r.log.Info("container removed", "ctid", ctid, "epoch", epoch)
+	return r.copies.Storage.Remove(retired)
+}
+
+// forget removes all else that the host has of a copy, after its root is gone.
+func (r *Runtime) forget(ctid string) error {
+	r.meters.Forget(ctid)
+	r.stoppedMeters.Delete(ctid)
+	err := errors.Join(os.RemoveAll(filepath.Dir(r.consoles.LogFile(ctid))), lazypages.Forget(r.boxes.MemoryRecord(ctid)),
+		sys.RemoveIfThere(r.boxes.StatusFile(ctid)), r.tasks.Forget(ctid))
+	if err != nil {
+		return err
+	}
+	return r.copies.Forget(ctid)
+}

@@ -1,0 +1,78 @@
+package files
+
+import (
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+)
+
+// opened is a descriptor of a regular file or a directory that has a name.
+type opened struct {
+	carry.File
+	st   unix.Statx_t
+	kept carry.Kept
+}
+
+func (o opened) isDir() bool { return o.st.Mode&unix.S_IFMT == unix.S_IFDIR }
+
+func deviceOf(st *unix.Statx_t) uint64 { return unix.Mkdev(st.Dev_major, st.Dev_minor) }
+
+// quickStat asks no file server.
+func quickStat(path string, st *unix.Statx_t) error {
+	return unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, st)
+}
+
+// changing is a snapshot of the open files that lose some of their identity in the move. Offsets in /proc are pids and descriptors, which stay.
+func changing(g *carry.Guest) ([]opened, error) {
+	type key struct{}
+	return carry.Snapshot(g, key{}, func() (all []opened, err error) {
+		err = g.EachFile("/", func(f carry.File) error {
+			if f.Link == "/dev/null" || f.Link == "/proc" || strings.HasPrefix(f.Link, "/proc/") {
+				return nil
+			}
+			o := opened{File: f}
+			if err := quickStat(f.Path(), &o.st); err != nil {
+				return err
+			}
+			if o.st.Nlink == 0 || !o.isDir() && o.st.Mode&unix.S_IFMT != unix.S_IFREG {
+				return nil
+			}
+			if o.kept = keptOf(g, f.Link, deviceOf(&o.st)); o.kept != (carry.Kept{Inodes: true, Device: true, Order: true}) {
+				all = append(all, o)
+			}
+			return nil
+		})
+		return all, err
+	})
+}
+
+// keptOf finds the volume of a file by its device. Directories of one host share that, so among those the longest mount point above the
+// path counts; if there is none, the guest has mounted it elsewhere, and only what all of them keep.
+func keptOf(g *carry.Guest, path string, device uint64) (kept carry.Kept) {
+	type key struct{}
+	mounts, _ := carry.Keep(g, key{}, func() (map[uint64][]string, error) {
+		byDevice := map[uint64][]string{}
+		for at := range g.Kept {
+			if st := new(unix.Statx_t); quickStat(g.Proc("root")+at+"/.", st) == nil {
+				byDevice[deviceOf(st)] = append(byDevice[deviceOf(st)], at)
+			}
+		}
+		return byDevice, nil
+	})
+	above := ""
+	for i, at := range mounts[device] {
+		k := g.Kept[at]
+		if i > 0 {
+			k = carry.Kept{Inodes: k.Inodes && kept.Inodes, Device: k.Device && kept.Device, Order: k.Order && kept.Order}
+		}
+		if kept = k; len(at) > len(above) && (at == "/" || strings.HasPrefix(path+"/", at+"/")) {
+			above = at
+		}
+	}
+	if above != "" {
+		return g.Kept[above]
+	}
+	return kept
+}

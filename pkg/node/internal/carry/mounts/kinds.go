@@ -1,0 +1,90 @@
+package mounts
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+)
+
+// knownFlags are the flags of a mount that are restored.
+var knownFlags = []string{"rw", "ro", "nosuid", "nodev", "noexec", "noatime", "nodiratime", "relatime", "nosymfollow"}
+
+// oddMounts finds mounts of a known file system that cannot be made again. hosts are the devices of the host's mounts.
+func oddMounts(g *carry.Guest, all []namespace, hosts map[uint32]bool) (found []cluster.Blocker) {
+	groups := map[string][]*mountinfo.Info{}
+	for _, n := range all {
+		for _, m := range n.mounts {
+			groups[peerGroup(m)] = append(groups[peerGroup(m)], m)
+		}
+	}
+	delete(groups, "")
+	for _, n := range all {
+		for _, m := range n.mounts {
+			remedy, why := "unmount it, or "+carry.RestartRemedy, n.whyOdd(m, hosts[device(m)])
+			if peers := groups[peerGroup(m)]; why == "" && len(peers) > 0 && peers[0] == m && !haveCommonRoot(peers) {
+				why = "that shares propagation only with mounts of other directories"
+			}
+			if why == "" && m.FSType == "tmpfs" && !hosts[device(m)] && slices.Contains(strings.Split(m.VFSOptions, ","), "sync") && !g.CRIUHas("mount-flags") {
+				remedy, why = carry.NeedsCRIU, "with the option sync"
+			}
+			if why != "" {
+				found = append(found, n.process.Blocker("mount", fmt.Sprintf("has a mount at %q %s", m.Mountpoint, why), remedy))
+			}
+		}
+	}
+	return found
+}
+
+func (n namespace) whyOdd(m *mountinfo.Info, ofHost bool) string {
+	for flag := range strings.SplitSeq(m.Options, ",") {
+		if !slices.Contains(knownFlags, flag) && (flag != "idmapped" || !ofHost) {
+			return "with the flag " + flag
+		}
+	}
+	for _, other := range n.mounts {
+		if other.ID == m.Parent && other.FSType == "proc" && ofProcess(other.Root+strings.TrimPrefix(m.Mountpoint, other.Mountpoint)) {
+			return "over a file of a process"
+		}
+		if other != m && other.Parent == m.Parent && other.ID != m.Parent && m.ID != m.Parent && other.Mountpoint == m.Mountpoint {
+			return "beside another one at the same place"
+		}
+	}
+	if m.FSType == "proc" && ofProcess(m.Root) {
+		return "of a file of a process"
+	}
+	if strings.HasSuffix(m.Root, "//deleted") {
+		if st, err := n.process.Lstat(m.Mountpoint); err == nil && st.Nlink == 0 && st.Mode&unix.S_IFMT != unix.S_IFDIR && st.Size > 0 {
+			return "of a deleted file, whose content would be lost"
+		}
+	}
+	return ""
+}
+
+// ofProcess tells whether a path in a proc file system belongs to a process. Those come after the mounts.
+func ofProcess(path string) bool {
+	first, _, _ := strings.Cut(strings.TrimLeft(path, "/"), "/")
+	_, err := strconv.Atoi(first)
+	return err == nil
+}
+
+func peerGroup(m *mountinfo.Info) string {
+	for field := range strings.FieldsSeq(m.Optional) {
+		if strings.HasPrefix(field, "shared:") {
+			return field
+		}
+	}
+	return ""
+}
+
+// haveCommonRoot tells whether one mount shows all that the others do. The kernel copies a peer group only from such a one.
+func haveCommonRoot(peers []*mountinfo.Info) bool {
+	widest := slices.MinFunc(peers, func(a, b *mountinfo.Info) int { return len(a.Root) - len(b.Root) })
+	return widest.Root == "/" || !slices.ContainsFunc(peers, func(m *mountinfo.Info) bool { return !within(m.Root, widest.Root) })
+}

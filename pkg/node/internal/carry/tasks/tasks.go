@@ -1,0 +1,70 @@
+// Package tasks has the units for processes and threads: the allow-list of their state, and the settings that the agent carries.
+package tasks
+
+import (
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+)
+
+const endIt = "end it, or " + carry.RestartRemedy
+
+// Kinds is the unit that refuses every state of a process or thread which is not known to be carried.
+type Kinds struct{}
+
+// Name implements [carry.Unit].
+func (*Kinds) Name() string { return "task-kinds" }
+
+// Detect implements [carry.Detector].
+func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
+	found, err := silentlyLost(g)
+	if err != nil {
+		return nil, err
+	}
+	all, err := g.Processes()
+	for _, p := range all {
+		threads := threadsOf(g, p)
+		for _, tid := range threads {
+			found = append(found, checkThread(g, p, tid)...)
+		}
+		found = append(found, checkTimers(g, p, threads)...)
+	}
+	found = append(found, checkSharing(all)...)
+	return append(found, checkSessions(g, all)...), err
+}
+
+// Busy implements [carry.Waiter]: a process that was killed just before the freeze would end during the dump.
+func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
+	all, err := g.Processes()
+	for _, p := range all {
+		if proc.Mask(p.Status, "SigPnd")&(1<<(unix.SIGKILL-1)) != 0 {
+			found = append(found, p.Blocker("process", "was killed and has not ended", "try again when it has"))
+		}
+	}
+	return found, err
+}
+
+// Save implements [carry.Saver].
+func (*Kinds) Save(g *carry.Guest) error { return carry.Refuse(silentlyLost(g)) }
+
+// silentlyLost finds what CRIU would drop without an error.
+func silentlyLost(g *carry.Guest) (found []cluster.Blocker, err error) {
+	all, err := g.Processes()
+	if err != nil {
+		return nil, err
+	}
+	spaces := newNamespaces(g)
+	for _, p := range all {
+		found = append(found, spaces.checkProcess(p, threadsOf(g, p))...)
+		found = append(found, checkExitSignal(p)...)
+	}
+	return found, nil
+}
+
+// passing marks a blocker that a process which is starting or exiting can resemble for a while.
+func passing(b cluster.Blocker) cluster.Blocker {
+	b.Transient = true
+	return b
+}

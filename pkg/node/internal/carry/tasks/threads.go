@@ -1,0 +1,166 @@
+package tasks
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+)
+
+// threadsOf is a snapshot of the threads of a process, by their ids on this host.
+func threadsOf(g *carry.Guest, p *carry.Process) []int {
+	if proc.Field(p.Status, "Threads") == "1" {
+		return []int{p.Host}
+	}
+	type key int
+	tids, _ := carry.Snapshot(g, key(p.Host), func() ([]int, error) { return blocked.Threads([]int{p.Host}), nil })
+	return tids
+}
+
+// statusOf is empty for a thread that has exited.
+func statusOf(p *carry.Process, tid int) string {
+	if tid == p.Host {
+		return p.Status
+	}
+	status, _ := proc.Read(tid, "status")
+	return status
+}
+
+// idOf is a thread's id in its container, 0 if it has exited.
+func idOf(p *carry.Process, tid int) int {
+	ids := proc.IDs(statusOf(p, tid))
+	if len(ids) == 0 {
+		return 0
+	}
+	return ids[len(ids)-1]
+}
+
+// maxGroups is how many supplementary groups fit into the page that CRIU reads them with.
+const maxGroups = 900
+
+// carriedPolicies are the scheduling policies that CRIU restores.
+var carriedPolicies = []uint32{unix.SCHED_NORMAL, unix.SCHED_FIFO, unix.SCHED_RR, unix.SCHED_BATCH, unix.SCHED_IDLE}
+
+func checkThread(g *carry.Guest, p *carry.Process, tid int) (found []cluster.Blocker) {
+	status := statusOf(p, tid)
+	if label := securityLabel(tid); label != "" {
+		found = append(found, p.Blocker("label", fmt.Sprintf("has the security label %q, which no target restores", label),
+			"have the host's AppArmor or SELinux leave it unconfined and restart it, or "+carry.RestartRemedy))
+	}
+	if tracer, _ := strconv.Atoi(proc.Field(status, "TracerPid")); tid != p.Host && tracer != 0 {
+		if by, _ := proc.Read(tracer, "status"); len(proc.IDs(by)) >= len(proc.IDs(status)) { // not the agent
+			found = append(found, p.Blocker("process", "has a thread that is being traced", "detach the debugger"))
+		}
+	}
+	if (proc.Mask(status, "SigPnd")|proc.Mask(status, "ShdPnd"))&(1<<(unix.SIGTRAP-1)) != 0 {
+		found = append(found, passing(p.Blocker("process", "has SIGTRAP pending, which CRIU needs for itself", endIt)))
+	}
+	if len(strings.Fields(proc.Field(status, "Groups"))) > maxGroups {
+		found = append(found, p.Blocker("process", fmt.Sprintf("is in more than %d groups", maxGroups), endIt))
+	}
+	if attr, err := unix.SchedGetAttr(tid, 0); err == nil && !slices.Contains(carriedPolicies, attr.Policy) {
+		found = append(found, p.Blocker("thread", fmt.Sprintf("has a thread with scheduling policy %d, which cannot be restored", attr.Policy), endIt))
+	}
+	if hasCoreCookie(tid) {
+		found = append(found, p.Blocker("thread", "has a thread that uses core scheduling", endIt))
+	}
+	if !g.CRIUHas("thread-settings") {
+		if what := innerSetting(p, tid, status); what != "" {
+			found = append(found, p.Blocker("thread", "has "+what+", which a stock CRIU drops", carry.NeedsCRIU))
+		}
+	}
+	return found
+}
+
+// securityLabel returns what AppArmor or SELinux confine a thread with, if anything.
+func securityLabel(tid int) string {
+	apparmor, _ := proc.Read(tid, "attr/apparmor/current")
+	current, _ := proc.Read(tid, "attr/current")
+	return confinement(apparmor, current)
+}
+
+func confinement(apparmor, current string) string {
+	if apparmor = strings.TrimRight(apparmor, "\x00\n"); apparmor != "" && apparmor != "unconfined" {
+		return apparmor
+	}
+	if current = strings.TrimRight(current, "\x00\n"); strings.Count(current, ":") >= 2 { // SELinux without a policy says "kernel"
+		return current
+	}
+	return ""
+}
+
+func hasCoreCookie(tid int) bool {
+	cookie := new(uint64)
+	_, _, errno := unix.Syscall6(unix.SYS_PRCTL, unix.PR_SCHED_CORE, unix.PR_SCHED_CORE_GET, uintptr(tid), unix.PR_SCHED_CORE_SCOPE_THREAD, uintptr(unsafe.Pointer(cookie)), 0)
+	return errno == 0 && *cookie != 0
+}
+
+// innerSetting names a setting that only the thread itself can make.
+func innerSetting(p *carry.Process, tid int, status string) string {
+	if personality, _ := proc.Read(tid, "personality"); strings.Trim(personality, "0\n") != "" {
+		return "a personality"
+	}
+	own, _ := proc.Read(os.Getpid(), "status")
+	for _, name := range []string{"Speculation_Store_Bypass", "SpeculationIndirectBranch"} {
+		// A host can force these on whatever has a seccomp filter.
+		if v := proc.Field(status, name); v != "" && v != proc.Field(own, name) && !strings.Contains(v, "force") {
+			return "a speculation control"
+		}
+	}
+	if policy := firstPolicy(p, tid); policy != "" && policy != "default" {
+		return "a memory policy"
+	}
+	return ""
+}
+
+// firstPolicy is the NUMA policy of a thread's first mapping, which is the thread's own unless the mapping has one.
+func firstPolicy(p *carry.Process, tid int) string {
+	f, err := os.Open(p.Proc(fmt.Sprintf("task/%d/numa_maps", tid)))
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	var address, policy string
+	var buf [32]byte // the kernel walks only the mappings that are read
+	n, _ := f.Read(buf[:])
+	_, _ = fmt.Sscan(string(buf[:n]), &address, &policy)
+	return policy
+}
+
+// checkExitSignal finds a child that tells its parent of its end by another signal than SIGCHLD.
+func checkExitSignal(p *carry.Process) []cluster.Blocker {
+	if st, ok := readStat(p.Host); ok && p.PID != 1 && st.exitSignal != int(unix.SIGCHLD) {
+		return []cluster.Blocker{passing(p.Blocker("process", "was cloned with another exit signal than SIGCHLD", endIt))}
+	}
+	return nil
+}
+
+// stat is from /proc/PID/stat. Its ids are those of this host.
+type stat struct {
+	zombie                             bool
+	parent, group, session, exitSignal int
+	exitCode                           int
+}
+
+func readStat(pid int) (stat, bool) {
+	text, _ := proc.Read(pid, "task/"+strconv.Itoa(pid)+"/stat") // the process's own adds up all threads
+	return parseStat(text)
+}
+
+func parseStat(text string) (stat, bool) {
+	f := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
+	if len(f) < 50 || f[2] == "-1" { // it is being reaped
+		return stat{}, false
+	}
+	number := func(i int) int { n, _ := strconv.Atoi(f[i]); return n }
+	return stat{f[0] == "Z", number(1), number(2), number(3), number(35), number(49)}, true
+}

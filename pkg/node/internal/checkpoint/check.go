@@ -1,0 +1,112 @@
+package checkpoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/opencontainers/runc/libcontainer"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/imagecheck"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/devdir"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
+)
+
+// How long a transient condition may last before it is reported: to somebody who asks, and before a dump.
+const (
+	CheckPatience = time.Second
+	DumpPatience  = 5 * time.Second
+)
+
+// Blockers tells why a running container cannot be dumped. newInodes: its files get other inode numbers, whatever its volumes are.
+func (e *Engine) Blockers(ctx context.Context, c cluster.Container, patience time.Duration, newInodes bool) (cluster.Blockers, error) {
+	b, g, err := e.runningGuest(c, newInodes)
+	if err != nil {
+		return nil, err
+	}
+	defer g.Close()
+	identify(ctx, g, b, anyTarget)
+	found, err := carry.Check(ctx, g, e.units(b), patience)
+	for i := range found { // such a file that is open for all of patience is likely to stay so
+		found[i].Transient = found[i].Transient && found[i].Code != cluster.BlockerInode
+	}
+	_, noCRIU := criu.Probe(ctx, e.cfg.CRIU)
+	_, noFreezer := cgroup.FreezerOf(b.Cgroups)
+	if why := cmp.Or(noCRIU, noFreezer, e.net.CheckInForce(c)); why != nil {
+		found = append(found, cluster.Blocker{Code: "host", Reason: why.Error(), Remedy: "correct that, or " + carry.RestartRemedy})
+	}
+	return found, err
+}
+
+func (e *Engine) runningGuest(c cluster.Container, newInodes bool) (*sandbox.Box, *carry.Guest, error) {
+	if _, st, _, err := e.boxes.Running(c.CTID); err != nil || st != libcontainer.Running {
+		return nil, nil, cmp.Or(err, sandbox.ErrNotRunning)
+	}
+	b, err := e.boxes.RunningBox(c)
+	if err != nil {
+		return nil, nil, err
+	}
+	return b, e.guest(b, stableUnless(newInodes)), nil
+}
+
+// AwaitComplete waits until a container that was restored lazily has all its memory.
+func (e *Engine) AwaitComplete(ctx context.Context, ctid string) error {
+	return lazypages.Await(ctx, e.boxes.MemoryRecord(ctid))
+}
+
+// UnlinkedBytes is the size of a running container's open files without a name.
+func (e *Engine) UnlinkedBytes(c cluster.Container) (uint64, error) {
+	_, g, err := e.runningGuest(c, false)
+	if err != nil {
+		return 0, err
+	}
+	defer g.Close()
+	return files.UnlinkedBytes(g)
+}
+
+// MemoryUsed is how many bytes of memory a container has here that are on no disk.
+func (e *Engine) MemoryUsed(c cluster.Container) (uint64, error) {
+	m, err := e.boxes.Cgroups().Manager(c)
+	if err != nil {
+		return 0, err
+	}
+	return cgroup.MemoryUsed(m)
+}
+
+// CheckFrozen looks again for what CRIU dumps and cannot restore: it may have appeared since [Engine.Blockers].
+func (e *Engine) CheckFrozen(c cluster.Container) error {
+	b, err := e.boxes.RunningBox(c)
+	if err != nil {
+		return err
+	}
+	g := e.guest(b, stableUnless(false))
+	defer g.Close()
+	return errors.Join(carry.Refuse(devdir.Blockers(b.DeviceDir(), b.PortableNodes())), carry.Refuse(new(files.Unlinked).Detect(g)),
+		carry.Refuse(new(files.Tmpfs).Detect(g)))
+}
+
+// TryImages takes the steps of a restore that come before CRIU's, in a scratch directory. CRIU's own cannot be tried beside the original
+// processes, which hold the locks and sockets of the same files.
+func (e *Engine) TryImages(c cluster.Container, images, scratch string) error {
+	b, err := e.boxes.Box(c, sandbox.Resume)
+	if err == nil {
+		err = errors.Join(checkImages(b, images), os.MkdirAll(scratch, 0o700), devdir.Fill(scratch, c.IDBase))
+	}
+	if err == nil {
+		_, err = unpackDevices(filepath.Join(images, devicesImage), scratch, b.PortableNodes(), nil, nil)
+	}
+	return err
+}
+
+func checkImages(b *sandbox.Box, dir string) error {
+	return imagecheck.Check(os.DirFS(dir), b.Allowed(), devicesImage, tmpfsImage, carry.Image, leftFile)
+}

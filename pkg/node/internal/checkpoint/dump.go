@@ -1,0 +1,429 @@
+package checkpoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/checkpoint-restore/go-criu/v7/rpc"
+	"github.com/opencontainers/cgroups"
+	"github.com/opencontainers/runc/libcontainer/system"
+	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/memcopy"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
+)
+
+// dump is one of a container. CRIU is told of it while the container runs, and waits.
+type dump struct {
+	worker  *criu.Worker
+	memory  *memcopy.Copier // nil: all memory is in the images
+	carry   *carry.Source
+	devices devicePacker
+	calls   blocked.Calls
+	box     *sandbox.Box
+	cgroup  cgroups.Manager
+	freezer cgroup.Freezer
+	pid     int    // of init
+	start   uint64 // its start time
+	inside  bool   // the worker is in the container's namespaces
+	images  string // directory
+	files   *imageFiles
+	opts    *rpc.CriuOpts
+	early   *criu.TaskImages
+	ready   atomic.Pointer[func(image string) error] // for early
+
+	seizing bool // CRIU takes hold of the tasks, and thaws their cgroup for that
+	begun   bool
+	ended   chan error // CRIU's result, once
+}
+
+// dumpNice is the nice value of a CRIU that dumps: the container stands still for as long as that one waits for a processor. One that
+// restores lives in the container's cgroups, where it has nobody to get ahead of.
+const dumpNice = -15
+
+// stallLimit is how long a dumping CRIU may be idle before it is killed.
+const stallLimit = 4 * time.Second
+
+// prepareDump has CRIU ready to dump.
+func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err error) {
+	ctid, m, pid, memory := b.CTID, b.Cgroups, b.Init, s.memory
+	fr, err := cgroup.FreezerOf(m)
+	if err != nil {
+		return nil, err
+	}
+	init, err := system.Stat(pid)
+	if err != nil {
+		return nil, errors.Join(err, sandbox.ErrNotRunning)
+	}
+	d := &dump{
+		memory: memory, box: b, cgroup: m, freezer: fr, pid: pid, start: init.StartTime,
+		images: cmp.Or(s.Images, filepath.Join(s.workDir(s.id, roleSource), "images")), ended: make(chan error, 1),
+	}
+	if err := criu.ProbeKernel(ctx, s.cfg.CRIU); err != nil {
+		return nil, err
+	}
+	fr.KeepFrozen()
+	defer func() {
+		if err != nil {
+			fr.DropFrozen()
+		}
+	}()
+	cfg := criu.Config{Pages: memory != nil}
+	if err := criu.MayEnter(pid); err != nil {
+		s.log.Info("the freeze takes somewhat longer", "reason", err)
+	} else {
+		d.inside, cfg.Inside = true, pid
+	}
+	if d.worker, err = s.worker(ctx, s.id, roleSource, cfg); err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			d.end()
+		}
+	}()
+	if err := unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), dumpNice); err != nil {
+		s.log.Debug("on a busy host the freeze takes longer", "err", err)
+	}
+	if err := sys.EmptyDir(d.images); err != nil {
+		return nil, err
+	}
+	if d.early, err = criu.WatchTaskImages(d.images, func(image string) error { return (*d.ready.Load())(image) }); err != nil {
+		return nil, err
+	}
+	if d.files, err = openImageFiles(d.images, s.workDir(s.id, roleSource)); err != nil {
+		return nil, err
+	}
+	d.opts = commonOpts(d.files)
+	d.opts.Pid = proto.Int32(int32(pid))
+	d.opts.Root = proto.String(s.boxes.MountPoint(ctid))
+	d.opts.LeaveRunning = proto.Bool(true)
+	// CRIU thaws the cgroup to seize the tasks, and freezes it again when it is done: so they are never free in between.
+	d.opts.FreezeCgroup = proto.String(fr.Dir)
+	for _, e := range b.External() {
+		d.opts.ExtMnt = append(d.opts.ExtMnt, &rpc.ExtMountMap{Key: proto.String(e.Destination), Val: proto.String(e.Key)})
+	}
+	return d, d.worker.PrepareDump(d.opts)
+}
+
+// seize has CRIU take hold of the tasks, which are frozen. run has to follow.
+func (d *dump) seize() error {
+	d.seizing = true
+	return d.worker.Begin()
+}
+
+// run dumps, and returns when the images are complete: CRIU still has to let go of the tasks.
+func (d *dump) run(ctx context.Context, last *memory.Round, devices string, ready func(string) error) (sent memory.Sent, err error) {
+	// A killed CRIU harms the tasks. So when ctx ends, the next hook or page fails and CRIU cleans up. It is killed only if it stalls.
+	life, kill := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
+	var stalled atomic.Bool
+	go func() {
+		stalled.Store(d.worker.AwaitStallOf(life, stallLimit, func() []int { return cgroup.Threads(d.cgroup) }))
+		kill()
+	}()
+	copying, stop := context.WithCancelCause(ctx) // ends also when CRIU has failed
+	defer stop(nil)
+	edits := d.calls.Edits(d.images)
+	d.ready.Store(new(func(image string) error {
+		if err := edits.One(filepath.Base(image)); err != nil {
+			return err
+		}
+		return ready(image)
+	}))
+	defer func() { err = errors.Join(err, d.early.Stop()) }()
+	dumped, complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
+	holds := sync.OnceFunc(func() { close(held) })
+	save := sync.OnceValue(d.carry.Save)
+	admit := sync.OnceValue(func() error { return d.admitStopped(held) })
+	go func() { _ = admit() }()                 // the PostDump hook reports its error
+	admitted := func() { holds(); _ = admit() } // CRIU goes on to read the cgroups of every thread
+	hooks := criu.Hooks{
+		criu.QueryExtFiles: func(context.Context, int) error {
+			defer admitted()
+			return errors.Join(ctx.Err(), d.carry.Seized())
+		},
+		criu.PostDump: func(context.Context, int) error {
+			close(dumped)
+			err := errors.Join(ctx.Err(), admit(), edits.All(), save())
+			if err == nil {
+				err = d.carry.Write(d.images)
+			}
+			if err == nil {
+				_ = unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), 0) // sending the images is more urgent than its cleanup
+				close(complete)
+			}
+			return err
+		},
+	}
+	d.begun = true
+	if last != nil {
+		d.memory.Begin(copying, last, d.worker)
+		hooks[criu.QueryExtFiles] = func(context.Context, int) error {
+			defer admitted()
+			if err := errors.Join(d.memory.Looked(ctx), d.carry.Seized()); err != nil {
+				return err
+			}
+			files, err := packTmpfs(filepath.Join(d.images, tmpfsImage), d.pid, devices, d.memory.File)
+			if len(files) > 0 {
+				err = d.worker.HideFiles(files)
+			}
+			return err
+		}
+	}
+	go func() {
+		defer kill()
+		defer d.files.close()
+		defer holds()
+		var err error
+		if last == nil {
+			err = d.worker.Dump(life, d.opts, hooks)
+		} else {
+			err = d.worker.DumpPages(life, d.opts, hooks, d.images, d.memory)
+		}
+		if err != nil && stalled.Load() {
+			err = fmt.Errorf("no progress for %v: %w", stallLimit, err)
+		}
+		if err != nil {
+			stop(err)
+		}
+		d.ended <- err
+	}()
+	// All only read, from tasks that stand still; and not before CRIU holds those, which waits for this process.
+	var g errgroup.Group
+	g.Go(func() error {
+		<-held
+		_ = save() // the PostDump hook reports its error
+		return nil
+	})
+	g.Go(func() error {
+		<-held
+		packer := d.devices
+		if last != nil {
+			if err := d.memory.Looked(copying); err != nil {
+				return err
+			}
+			packer.beforehand = d.memory.File
+		}
+		packer.neighbours, _ = network.Neighbours(d.pid) // without them it has to ask, and if it has no device there are none
+		return packDevices(filepath.Join(d.images, devicesImage), devices, packer)
+	})
+	g.Go(func() error {
+		<-held
+		d.showMappings(complete)
+		return nil
+	})
+	var around *criu.Namespaces
+	if d.inside {
+		g.Go(func() (err error) {
+			defer close(looked)
+			<-held
+			around, err = criu.LookAround(d.pid)
+			return err
+		})
+	} else {
+		close(looked)
+	}
+	g.Go(func() (err error) {
+		_ = d.await(dumped) // a failure is seen below
+		if last != nil {
+			sent, err = d.memory.End(copying)
+		}
+		err = errors.Join(d.await(complete), err)
+		if <-looked; err == nil && around != nil {
+			err = around.Complete(d.images)
+		}
+		return err
+	})
+	if err = g.Wait(); errors.Is(err, context.Canceled) {
+		err = cmp.Or(context.Cause(copying), err)
+	}
+	return sent, errors.Join(err, ctx.Err())
+}
+
+// await waits for a step of the dump, and fails if CRIU ends without it.
+func (d *dump) await(step <-chan struct{}) error {
+	select {
+	case <-step:
+		return nil
+	case err := <-d.ended:
+		d.ended <- err
+		select {
+		case <-step:
+			return nil
+		default:
+			return errors.Join(err, errors.New("there are no images"))
+		}
+	}
+}
+
+// showMappings reads the mappings of all processes until the dump is complete. CRIU begins with the first, this with the last.
+func (d *dump) showMappings(complete <-chan struct{}) {
+	all, _ := cgroup.Pids(d.cgroup) // CRIU reads them as well
+	slices.Sort(all)
+	for _, pid := range slices.Backward(all) {
+		select {
+		case <-complete:
+			return
+		default:
+			_ = d.worker.ShowMappings(pid)
+		}
+	}
+}
+
+// alive tells whether it is still about what runs.
+func (d *dump) alive() bool { return sys.Alive(d.pid, d.start) }
+
+// end waits for the end of what is under way, and kills what only waits.
+func (d *dump) end() {
+	defer d.freezer.DropFrozen()
+	if d.begun {
+		select {
+		case err := <-d.ended:
+			d.ended <- err
+			return
+		case <-time.After(settleLimit):
+		}
+	}
+	d.worker.Kill()
+	if d.begun {
+		return
+	}
+	if d.early != nil {
+		_ = d.early.Stop()
+	}
+	if d.files != nil {
+		d.files.close()
+	}
+}
+
+func (s *Dumper) endDump() {
+	if s.dump != nil {
+		s.dump.end()
+		s.dump = nil
+	}
+}
+
+// Dump writes the images of the frozen container into dir: see SourceEngine.Dump in package migrate for last and ready.
+func (s *Dumper) Dump(ctx context.Context, dir string, last *memory.Round, ready func(string) error) (sent memory.Sent, err error) {
+	if last != nil && s.memory == nil {
+		return sent, errors.New("its memory has not been copied")
+	}
+	if d := s.dump; d != nil && (d.begun || !d.alive() || (d.memory != nil) != (last != nil)) { // it was prepared for something else
+		s.endDump()
+	}
+	if last == nil {
+		s.memory = nil
+	}
+	if err := s.Arm(ctx); err != nil {
+		return sent, err
+	}
+	if ok, err := s.dump.freezer.Frozen(); !s.dump.seizing && (err != nil || !ok) {
+		return sent, errors.Join(err, errors.New("it is not frozen"))
+	}
+	s.dump.calls = s.calls
+	sent, err = s.dump.run(ctx, last, s.boxes.DeviceDir(s.c.CTID), ready)
+	if err == nil {
+		err = sys.EmptyDir(dir)
+	}
+	if err == nil {
+		err = os.NewSyscallError("rename", unix.Rename(s.dump.images, dir)) // os.Rename refuses an empty directory, too
+	}
+	if err == nil {
+		err = s.dump.box.SyncShared() // another host may read what this one has written
+	}
+	if err != nil {
+		s.endDump()
+		return sent, errors.Join(err, s.fence(ctx))
+	}
+	return sent, nil
+}
+
+// EndDump waits until CRIU has let go of the tasks, and they are as frozen as before.
+func (s *Dumper) EndDump(ctx context.Context) error {
+	if s.dump == nil {
+		return nil // that was in a former life of the agent
+	}
+	var err error
+	select {
+	case err = <-s.dump.ended:
+		s.dump.ended <- err
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	d := s.dump
+	s.dump = nil
+	d.freezer.DropFrozen()
+	s.logCRIUTime("dump", d.worker)
+	if err == nil {
+		var ok bool
+		if ok, err = d.freezer.Settled(ctx); err == nil && !ok {
+			err = errors.New("tasks ran while they were dumped")
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("dump %s: %w", s.c.CTID, errors.Join(err, s.fence(ctx)))
+	}
+	return nil
+}
+
+// fence freezes the tasks again: a CRIU that failed or was killed may have left them running, and they must not, before the verdict is known.
+func (s *Dumper) fence(ctx context.Context) error {
+	m, err := s.boxes.Cgroups().Manager(s.c)
+	if err != nil {
+		return err
+	}
+	fr, err := cgroup.FreezerOf(m)
+	if err != nil {
+		return err
+	}
+	return errors.Join(fr.Freeze(context.WithoutCancel(ctx)), s.endRepair())
+}
+
+// Attaching to a stopped thread waits until the thread has changed from stopped to traced, which the v1 freezer does not let it do. So
+// such a thread visits the parent cgroup, which is not frozen. It cannot reach its program there: it is stopped, and whoever could
+// continue it is frozen.
+
+// admitStopped helps CRIU past stopped threads until it holds all tasks.
+func (d *dump) admitStopped(held <-chan struct{}) error {
+	if d.freezer.V2 {
+		return nil
+	}
+	for {
+		select {
+		case <-held:
+			return nil
+		case <-time.After(2 * time.Millisecond):
+		}
+		tid := d.worker.Attaching()
+		if tid == 0 || !blocked.Stopped(tid) {
+			continue
+		}
+		if err := cgroups.WriteFile(filepath.Dir(d.freezer.Dir), "tasks", strconv.Itoa(tid)); err != nil {
+			return fmt.Errorf("stopped thread %d: %w", tid, err)
+		}
+		for end := time.Now().Add(time.Second); d.worker.Attaching() == tid && time.Now().Before(end); {
+			sys.Nap(cgroup.FreezePoll)
+		}
+		if err := cgroups.WriteFile(d.freezer.Dir, "tasks", strconv.Itoa(tid)); err != nil {
+			return fmt.Errorf("stopped thread %d: %w", tid, err)
+		}
+	}
+}

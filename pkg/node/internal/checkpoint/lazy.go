@@ -1,0 +1,148 @@
+package checkpoint
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
+)
+
+// unprivilegedUserfaultfd lets a process in a user namespace ask for a userfaultfd that also catches what the kernel misses in its memory. CRIU does
+// that as the container's root. Programs in a container can't: the call is denied to them (see seccomp.go).
+const unprivilegedUserfaultfd = "/proc/sys/vm/unprivileged_userfaultfd"
+
+// keepLazyPages starts the process that a restore of this job can leave the memory to.
+func (t *Restorer) keepLazyPages(ctx context.Context) error {
+	ctid := t.c.CTID
+	if err := lazypages.Await(ctx, t.boxes.MemoryRecord(ctid)); err != nil { // that of an earlier try is about to end
+		return err
+	}
+	b, err := os.ReadFile(unprivilegedUserfaultfd)
+	if err == nil && strings.TrimSpace(string(b)) == "0" {
+		err = os.WriteFile(unprivilegedUserfaultfd, []byte("1"), 0)
+	}
+	if err != nil {
+		return fmt.Errorf("userfaultfd: %w", err)
+	}
+	freezer := cmp.Or(t.box.Cgroups.Path("freezer"), t.box.Cgroups.Path(""))
+	cfg := lazypages.KeeperConfig{Dir: t.workDir(t.id, roleTarget), Cgroup: freezer, Record: t.boxes.MemoryRecord(ctid)}
+	if t.pages, err = lazypages.Start(cfg, t.cfg.LazyPages); err != nil {
+		return err
+	}
+	select {
+	case <-t.pages.Ready():
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	return nil
+}
+
+// pagesAtOnce is how many pages a process may have on average that CRIU is to restore all of them: it takes no longer than to arrange that they come later.
+const pagesAtOnce = 512
+
+// small tells whether a container's private memory is restored before it runs. nil: nobody knows how much it is.
+func small(memory *pagestore.Store) bool {
+	if memory == nil {
+		return false
+	}
+	processes, pages := memory.Private()
+	return pages <= uint64(processes)*pagesAtOnce
+}
+
+// beginImages makes a small container's images of pages as soon as their pagemaps come. What fails here is done later, and takes longer then.
+func (t *Restorer) beginImages() {
+	coming, err := criu.WatchTaskImages(t.ImageDir(t.id), func(image string) error {
+		if err := t.whole.Begin(image); err != nil {
+			t.log.Debug("an image of pages is made under the freeze", "image", image, "err", err)
+		}
+		return nil
+	})
+	if err != nil {
+		t.log.Debug("all images of pages are made under the freeze", "err", err)
+		return
+	}
+	t.endBegin = sync.OnceFunc(func() { _ = coming.Stop() })
+}
+
+// outgrown starts what CRIU leaves memory to if the container was small when this was prepared, and is not any more, or comes by a post-copy. Without a store all memory
+// is in the images, and CRIU restores it, however much it is.
+func (t *Restorer) outgrown(ctx context.Context, images string, memory *pagestore.Store) {
+	if _, err := os.Stat(filepath.Join(images, leftFile)); !t.small || err != nil && (memory == nil || small(memory)) {
+		return
+	}
+	t.whole.Close() // the keeper's images have the same place
+	if err := t.keepLazyPages(ctx); err != nil {
+		t.log.Warn("memory can't be restored lazily here", "err", err)
+	}
+}
+
+// withMemory returns the images to restore from. If there is a store, those in dir have the content of no page: it is there.
+// t.writePages may be left to complete them.
+func (t *Restorer) withMemory(dir string, store *pagestore.Store) (_ string, err error) {
+	if _, err := os.Stat(filepath.Join(dir, leftFile)); err == nil { // after a post-copy
+		if store == nil || t.pages == nil {
+			return "", errors.New("this node can't bring memory to a running container")
+		}
+		return t.pages.Prepare(dir, store, pagestore.LatePath(store.Path()), 0)
+	}
+	switch {
+	case t.pages == nil:
+		return t.images, t.whole.Complete(dir, store)
+	case store == nil: // it was to come beforehand, and has not
+		t.pages.Stop()
+		return dir, nil
+	}
+	t.writePages, err = t.pages.Plan(dir, store, "", spareMemory(t.memoryLimit(), store.Bytes()))
+	return t.pages.Images(), err
+}
+
+// spareMemory is by how much the container may grow when it loses memory that its processes had in common: little, and less when it is near its
+// limit, since it must not run out of memory because it was moved.
+func spareMemory(limit int64, used uint64) uint64 {
+	const most = 64 << 20
+	if limit <= 0 {
+		return most
+	}
+	return min(most, (uint64(limit)-min(uint64(limit), used))/4)
+}
+
+// endLazyPages waits until nobody keeps pages for a restore any more whose processes are dead.
+func (t *Restorer) endLazyPages() {
+	if t.pages == nil {
+		return
+	}
+	t.pages.Stop()
+	select {
+	case <-t.pages.Ended():
+	case <-time.After(settleLimit):
+	}
+}
+
+// postCopyFits checks that a held container stays within its limit when the rest of its memory has come. Pages that come after the commit
+// cannot be shared between processes. received are the images as they came, restored those that CRIU has read.
+func (t *Restorer) postCopyFits(received, restored string) error {
+	spec := t.c.Spec
+	if _, err := os.Stat(filepath.Join(received, leftFile)); err != nil || spec.Limits().MemoryBytes == 0 {
+		return nil
+	}
+	used, err := cgroup.MemoryUsed(t.box.Cgroups)
+	if err != nil {
+		return err
+	}
+	coming, err := mappings.LazyBytes(restored)
+	if err == nil && used+coming > spec.Resources.MemoryBytes+spec.SwapBytes {
+		err = fmt.Errorf("post-copy would duplicate copy-on-write memory to %d MiB, beyond the container's limit; use --mode precopy", (used+coming)>>20)
+	}
+	return err
+}

@@ -1,0 +1,61 @@
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+)
+
+// WhileFrozen runs f with the container's processes frozen, and returns for how long they were. Its network stays up: the kernel queues
+// what arrives. If the agent dies meanwhile, Thaw ends it.
+func (s *Dumper) WhileFrozen(ctx context.Context, f func() error) (time.Duration, error) {
+	m, err := s.boxes.Cgroups().Manager(s.c)
+	if err != nil {
+		return 0, err
+	}
+	fr, err := cgroup.FreezerOf(m)
+	if err != nil {
+		return 0, err
+	}
+	fr.KeepFrozen()
+	defer fr.DropFrozen()
+	before, start := blocked.Observe(cgroup.Threads(m)), time.Now()
+	if err = failpoint.Do(ctx, failpoint.HostFreeze, func() error { return fr.Freeze(ctx) }); err == nil {
+		var noted sync.WaitGroup
+		noted.Go(func() { s.calls = before.Interrupted(cgroup.Threads(m), !fr.V2) })
+		err = f()
+		noted.Wait()
+	}
+	err = errors.Join(err, s.thawTasks(fr, m))
+	return time.Since(start), err
+}
+
+// leastUse is what a container counts as using that has rested just then, in microseconds per period: it is not to be starved for that.
+const leastUse = cgroup.CPUPeriod / 10
+
+// Throttle leaves the container a share of its CPU time; 1 ends that. It goes by what the container uses, not by what it may: a single thread would not notice that it has only a sixteenth of 64 processors.
+func (s *Dumper) Throttle(ctx context.Context, share float64) error {
+	m, err := s.boxes.Cgroups().Manager(s.c)
+	if err != nil {
+		return err
+	}
+	own := cgroup.Resources(s.c.Spec).CpuQuota
+	if share >= 1 {
+		return cgroup.SetCPUQuota(m, own)
+	}
+	if s.cpuUse == 0 {
+		use, err := cgroup.CPUUse(ctx, m)
+		if err != nil {
+			return err
+		}
+		if s.cpuUse = max(use, leastUse); own > 0 {
+			s.cpuUse = min(s.cpuUse, own)
+		}
+	}
+	return cgroup.SetCPUQuota(m, max(int64(float64(s.cpuUse)*share), cgroup.MinCPUQuota))
+}

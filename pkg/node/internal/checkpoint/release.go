@@ -1,0 +1,166 @@
+package checkpoint
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+
+	"github.com/opencontainers/runc/libcontainer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
+)
+
+// plugTries is how many releases may fail for the network, in some 20 s, before the held tasks are given up: the container is locked meanwhile.
+const plugTries = 10
+
+// Release lets held tasks run, once commit has made the container this host's. After [ErrLost] it is cleaned up; after another error the
+// tasks are still held, unless [Restorer.Released].
+func (t *Restorer) Release(ctx context.Context, commit func() error, announced func()) error {
+	ctid, shared := t.c.CTID, t.c.Spec.SharedStorage() != ""
+	if err := lazypages.AllowReclaim(t.workDir(t.id, roleTarget)); err != nil { // from here on nothing is restored again
+		return err
+	}
+	n, networked := t.net.Of(t.c)
+	plug := func() error {
+		if !networked {
+			return nil
+		}
+		return failpoint.Do(ctx, failpoint.HostPlug, n.Plug)
+	}
+	var g errgroup.Group
+	if !shared { // else another host may have it by now, which only the storage can tell
+		g.Go(plug)
+	}
+	err := commit()
+	if shared && err == nil {
+		g.Go(plug)
+	}
+	unplugged := g.Wait()
+	if err == nil && unplugged != nil {
+		if t.unplugged++; t.unplugged == plugTries {
+			t.End()
+			t.Released = true
+			return errors.Join(ErrLost, unplugged, t.boxes.Clean(ctid))
+		}
+	}
+	if err := errors.Join(err, unplugged); err != nil {
+		return fmt.Errorf("its tasks are still held: %w", err)
+	}
+	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
+		t.log.Error("the container runs without a limit to its CPU time", "err", err)
+	}
+	if err := failpoint.Do(ctx, failpoint.HostRun, t.letGo); err != nil {
+		return err
+	}
+	if networked {
+		if err := hostnet.Announce(ctx, n.WithLeases(t.box.Init)); err != nil {
+			t.log.Warn("container not announced; its network learns it from its traffic", "err", err)
+		}
+		announced()
+	}
+	err = t.settle(ctx)
+	t.logCRIUTime("restore", t.worker)
+	defer t.carry.Close()
+	t.Released = true
+	if err != nil && !sys.Living(t.box.Init) {
+		return errors.Join(ErrLost, fmt.Errorf("its files are live, its tasks died: %w", err), t.boxes.Clean(ctid))
+	}
+	if err != nil {
+		t.log.Error("criu failed after the release; the container runs", "err", err)
+	}
+	if networked {
+		calm(t.box.Init, t.log)
+	}
+	if err := t.carry.Restore(t.box.Init, carry.Released); err != nil { // that cannot undo the release
+		t.log.Error("the container runs, but some of its settings were not restored", "err", err)
+	}
+	if err := failpoint.Do(ctx, failpoint.HostAdopt, t.box.Adopt); err != nil {
+		return fmt.Errorf("its files are live and its tasks run, init is %d: %w", t.box.Init, err)
+	}
+	return os.RemoveAll(t.workDir(t.id, roleTarget))
+}
+
+// calm ends the haste with which an unplugged device asks for neighbours; without it the container works as well.
+func calm(pid int, log *slog.Logger) {
+	if err := network.Calm(pid); err != nil {
+		log.Warn("cannot reset the container's ARP timers", "err", err)
+	}
+}
+
+// letGo has the held tasks run.
+func (t *Restorer) letGo() error {
+	t.worker.LetGo()
+	if !t.holds {
+		t.verdict <- nil
+	}
+	return nil
+}
+
+// settle waits for CRIU's end after the verdict.
+func (t *Restorer) settle(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleLimit)
+	defer cancel()
+	select {
+	case err := <-t.result:
+		t.kill() // nothing is left to kill: this only frees the context
+		return err
+	case <-ctx.Done():
+		// It has let go of the tasks or never will: without its answer, what counts is whether they run.
+		return errors.New("criu did not end")
+	}
+}
+
+// FinishRelease carries a release on that another agent, or another boot of this host, has begun. It restores nothing.
+func (e *Engine) FinishRelease(ctx context.Context, id string, c cluster.Container, commit func() error) error {
+	if err := lazypages.AllowReclaim(e.workDir(id, roleTarget)); err != nil {
+		return err
+	}
+	// An answered CRIU is about to end; an unanswered one kills its tasks.
+	if err := e.awaitWork(ctx, id, roleTarget); err != nil {
+		return err
+	}
+	_, st, _, err := e.boxes.Running(c.CTID)
+	if err != nil {
+		return err
+	}
+	if err := commit(); err != nil || st != libcontainer.Stopped {
+		return err
+	}
+	b, err := e.boxes.Box(c, sandbox.Resume)
+	if err != nil {
+		return err
+	}
+	all, err := cgroup.Pids(b.Cgroups)
+	if err != nil {
+		return err
+	}
+	if b.Init = sys.FindInit(all); b.Init == 0 || !sys.Living(b.Init) {
+		return errors.Join(ErrLost, e.boxes.Clean(c.CTID))
+	}
+	if err := cgroup.SetCPUQuota(b.Cgroups, cgroup.Resources(c.Spec).CpuQuota); err != nil {
+		return err
+	}
+	if n, ok := e.net.Of(c); ok {
+		if err = errors.Join(n.Plug(), hostnet.Announce(ctx, n.WithLeases(b.Init))); err == nil {
+			calm(b.Init, e.log.With("ctid", c.CTID))
+		}
+	}
+	if err == nil {
+		err = b.Adopt()
+	}
+	if err != nil {
+		return fmt.Errorf("its files are live and its tasks run, init is %d: %w", b.Init, err)
+	}
+	return nil
+}

@@ -1,0 +1,123 @@
+package checkpoint
+
+import (
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/criu"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/audit"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/cgtree"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/descriptors"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/ipc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/lastpid"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/sockets"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tasks"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
+)
+
+// units returns new units for one dump, restore or check, in the order in which they run.
+func (e *Engine) units(b *sandbox.Box) []carry.Unit {
+	return withoutTurnedOff([]carry.Unit{
+		resourceUnit{b},
+		imageCount{},
+		cgtree.NewUnit(func(cluster.Container) (string, bool) { return b.CgroupTree() }),
+		mappings.NewUnit(func(cluster.Container) (uint64, error) { return cgroup.MemoryUsed(b.Cgroups) }),
+		mounts.NewUnit(func(string) (paths []string) {
+			for _, m := range b.External() {
+				paths = append(paths, m.Destination)
+			}
+			return paths
+		}),
+		e.boxes.ProcFilesUnit(),
+		&dumpable{e.boxes.Sessions},
+		&tasks.Kinds{},
+		tasks.NewSettings(func() string { return cglimit.EffectiveCPUs(b.Cgroups.GetPaths()) }),
+		tasks.NewExitWrites(func() []string { return b.SharedMountPoints() }),
+		&mappings.Kinds{},
+		&netstate.Tunnels{}, // before the units that configure devices
+		&netstate.Sysctls{},
+		&netstate.Routing{},
+		&sockets.NonLocal{},
+		&sockets.Names{},
+		&sockets.Binds{},
+		&sockets.Peers{},
+		&sockets.Options{}, // after Peers, which replaces sockets, and before connections inherit from their listeners
+		&sockets.States{},
+		&sockets.DeadPeers{},
+		&ipc.Modes{},
+		&descriptors.Kinds{},
+		&descriptors.Owners{},
+		&descriptors.MemfdTimes{},
+		&descriptors.Epoll{},
+		&sockets.Queues{},
+		&tcp.Failed{},
+		&tcp.Unowned{},
+		&firewall.Unit{},
+		&tcp.Lock{},
+		&ipc.MessageQueues{},
+		&ipc.SemUndo{},
+		&ipc.SystemV{},
+		&ipc.Nested{},
+		&lastpid.Unit{},
+		&files.Inodes{},
+		&files.Listings{},
+		&files.MappedLocks{},
+		&files.Locks{},
+		&files.Unlinked{},
+		&files.UnnamedAttributes{},
+		&files.Tmpfs{},
+		&files.LinkWatches{},
+		&files.Inotify{},
+	})
+}
+
+// resourceUnit reports the blockers of a container's resources.
+type resourceUnit struct{ box *sandbox.Box }
+
+func (resourceUnit) Name() string { return "sandbox" }
+
+func (u resourceUnit) Detect(g *carry.Guest) ([]cluster.Blocker, error) { return u.box.Blockers(g) }
+
+// guest is a container as the units see it. stable tells whether a volume's files are to keep their inode numbers.
+func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.Guest {
+	g := &carry.Guest{Container: b.Container, Init: b.Init, Pids: func() ([]int, error) { return cgroup.Pids(b.Cgroups) }, StableBelow: map[string]bool{}}
+	g.Features = criu.Features(e.cfg.CRIU)
+	g.StableInodes = stable(b.Volumes[0])
+	for _, v := range b.Volumes[1:] {
+		if v.MountPoint != "" {
+			g.StableBelow[v.MountPoint] = stable(v)
+		}
+	}
+	for _, bind := range b.Spec.Binds {
+		g.StableBelow[bind.MountPoint] = true
+	}
+	g.Isolate = func() error {
+		n, _ := e.net.Of(b.Container)
+		return n.Close()
+	}
+	return g
+}
+
+// Carries names the kinds of state that this engine restores.
+func (e *Engine) Carries() []string {
+	kinds := append(carry.Names(e.units(nil)), extendedDevices)
+	for _, f := range criu.Features(e.cfg.CRIU) {
+		if kinds = append(kinds, carry.CRIUFeature(f)); f == criu.FeatureHold {
+			kinds = append(kinds, audit.Name)
+		}
+	}
+	return kinds
+}
+
+// stableUnless is for guest: volumes keep their inode numbers if they are images or stay where they are, unless all get new ones.
+func stableUnless(newInodes bool) func(storage.Volume) bool {
+	return func(v storage.Volume) bool { return !newInodes && (v.Shared() || v.KeepsInodes()) }
+}

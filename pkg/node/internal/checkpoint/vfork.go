@@ -1,0 +1,112 @@
+package checkpoint
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// Who starts a program by vfork or posix_spawn, as most shells do, sleeps until the child has got that far, and no signal reaches him meanwhile. If both
+// are frozen in between, CRIU can't stop him: it tries for ten seconds, and gives up.
+
+const (
+	vforkTries = 200
+	vforkPause = 200 * time.Microsecond // grows up to ten times that
+)
+
+// freezeWhole freezes a container at a moment when nobody waits for such a child, and notes the system calls that this interrupts.
+// before is from just before the call.
+func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error {
+	fr, m := s.dump.freezer, s.dump.cgroup
+	for try := 1; ; try++ {
+		if err := fr.Freeze(ctx); err != nil {
+			return err
+		}
+		all, err := cgroup.Pids(m)
+		if err != nil {
+			return err
+		}
+		var noted sync.WaitGroup
+		noted.Go(func() { s.calls = before.Interrupted(blocked.Threads(all), !fr.V2) })
+		who := vforking(all)
+		if noted.Wait(); who == 0 {
+			return nil
+		}
+		if try == vforkTries {
+			return fmt.Errorf("process %d is starting another one, and does not get on with it", who)
+		}
+		if err := s.thawTasks(fr, m); err != nil {
+			return err
+		}
+		if sys.Sleep(ctx, min(time.Duration(try), 10)*vforkPause); ctx.Err() != nil {
+			return ctx.Err()
+		}
+		before = blocked.Observe(cgroup.Threads(m))
+	}
+}
+
+// vforking returns a process with a thread that waits for a child which shares its memory, 0 if there is none.
+func vforking(pids []int) int {
+	for _, pid := range pids {
+		tasks := fmt.Sprintf("/proc/%d/task", pid)
+		threads, _ := os.ReadDir(tasks) // none if it has ended
+		for _, t := range threads {
+			if b, err := os.ReadFile(filepath.Join(tasks, t.Name(), "syscall")); err == nil && isVfork(string(b), func(addr uint64) (uint64, error) { return peek(pid, addr) }) {
+				return pid
+			}
+		}
+	}
+	return 0
+}
+
+// isVfork reads a line of /proc/PID/syscall: the call's number and its arguments. peek reads a word of the process's memory.
+func isVfork(line string, peek func(addr uint64) (uint64, error)) bool {
+	f := strings.Fields(line)
+	if len(f) < 2 {
+		return false // it runs, or is in no call
+	}
+	call, err := strconv.Atoi(f[0])
+	if err != nil {
+		return false
+	}
+	arg, err := strconv.ParseUint(f[1], 0, 64)
+	if err != nil {
+		return false
+	}
+	const vfork = 58 // of x86; others have clone alone
+	switch {
+	case call == vfork && runtime.GOARCH == "amd64":
+		return true
+	case call == unix.SYS_CLONE:
+		return arg&unix.CLONE_VFORK != 0
+	case call == unix.SYS_CLONE3:
+		flags, err := peek(arg) // the first word of its arguments
+		return err == nil && flags&unix.CLONE_VFORK != 0
+	}
+	return false
+}
+
+func peek(pid int, addr uint64) (uint64, error) {
+	var b [8]byte
+	local := []unix.Iovec{{Base: &b[0]}}
+	local[0].SetLen(len(b))
+	n, err := unix.ProcessVMReadv(pid, local, []unix.RemoteIovec{{Base: uintptr(addr), Len: len(b)}}, 0)
+	if err == nil && n < len(b) {
+		err = errors.New("half a word")
+	}
+	return binary.LittleEndian.Uint64(b[:]), err
+}

@@ -1,0 +1,40 @@
+package checkpoint
+
+import (
+	"errors"
+	"runtime"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func TestIsVfork(t *testing.T) {
+	if runtime.GOARCH != "amd64" {
+		t.Skip("the numbers are those of x86")
+	}
+	for line, want := range map[string]bool{
+		"58 0x0 0x7f00 0x0 0x0 0x0 0x0 0x7ffc 0x7f01\n":                true,
+		"56 0x4111 0x7f00 0x0 0x0 0x0 0x0 0x7ffc 0x7f01\n":             true,
+		"56 0x1200011 0x0 0x0 0x7f00 0x0 0x0 0x7ffc 0x7f01\n":          false, // fork
+		"435 0x1000 0x58 0x0 0x0 0x0 0x0 0x7ffc 0x7f01\n":              true,
+		"435 0x2000 0x58 0x0 0x0 0x0 0x0 0x7ffc 0x7f01\n":              false, // a thread
+		"435 0x3000 0x58 0x0 0x0 0x0 0x0 0x7ffc 0x7f01\n":              false, // unreadable
+		"61 0xffffffffffffffff 0x7ffc 0x0 0x0 0x0 0x0 0x7ffc 0x7f01\n": false,
+		"-1 0x7ffc 0x7f01\n": false,
+		"running\n":          false,
+		"":                   false,
+	} {
+		got := isVfork(line, func(addr uint64) (uint64, error) {
+			switch addr {
+			case 0x1000:
+				return unix.CLONE_VM | unix.CLONE_VFORK, nil
+			case 0x2000:
+				return unix.CLONE_VM | unix.CLONE_THREAD, nil
+			}
+			return 0, errors.New("not mapped")
+		})
+		if got != want {
+			t.Errorf("%q: %v", line, got)
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package copies
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strconv"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// Record is what this host durably knows of its copy of a container: for which epoch it holds it, and which orders it has carried out.
+type Record struct {
+	CTID    string            `json:"ctid"`
+	Epoch   cluster.Epoch     `json:"epoch"`
+	RunGen  uint64            `json:"run_gen"`
+	SpecGen uint64            `json:"spec_gen"`
+	Spec    cluster.Container `json:"container"` // as last ordered
+	// Omitted says what its files did not get when it was made here. The masters keep that.
+	Omitted string `json:"omitted,omitempty"`
+}
+
+// RecordOf is the record of a copy that has carried out all of c's orders.
+func RecordOf(c cluster.Container) Record {
+	return Record{CTID: c.CTID, Epoch: c.Epoch, RunGen: c.RunGen, SpecGen: c.SpecGen, Spec: c}
+}
+
+// WriteRecord replaces a record's file; when it returns the record survives a crash of the host.
+func WriteRecord(path string, rec Record) error {
+	b, err := json.MarshalIndent(rec, "", "  ")
+	if err != nil {
+		return fmt.Errorf("write record: %w", err)
+	}
+	if err := durable.WriteFile(path, append(b, '\n'), 0o600); err != nil {
+		return fmt.Errorf("write record: %w", err)
+	}
+	return nil
+}
+
+// Record replaces the record of this host's copy of a container.
+func (s *Store) Record(ctx context.Context, rec Record) error {
+	return failpoint.Do(ctx, failpoint.HostRecord, func() error { return WriteRecord(s.ConfPath(rec.CTID), rec) })
+}
+
+// ReadRecord returns os.ErrNotExist if there is none.
+func ReadRecord(path string) (Record, error) {
+	var rec Record
+	b, err := os.ReadFile(path)
+	if err != nil {
+		return rec, err
+	}
+	if err := json.Unmarshal(b, &rec); err != nil {
+		return rec, fmt.Errorf("read record %s: %w", path, err)
+	}
+	return rec, nil
+}
+
+// Held returns the record of the live copy of ctid; ok is false if this host holds none.
+func (s *Store) Held(ctid string) (rec Record, ok bool, err error) {
+	if fi, err := os.Lstat(s.RootDir(ctid)); err != nil || (!fi.IsDir() && fi.Mode()&fs.ModeSymlink == 0) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return rec, false, err
+		}
+		return rec, false, nil
+	}
+	rec, err = ReadRecord(s.ConfPath(ctid))
+	if errors.Is(err, fs.ErrNotExist) {
+		return rec, false, fmt.Errorf("%s has a root but no record", ctid)
+	}
+	return rec, err == nil, err
+}
+
+// HeldFor returns the record of the live copy if it is the one that an order is for.
+func (s *Store) HeldFor(c cluster.Container) (Record, error) {
+	rec, ok, err := s.Held(c.CTID)
+	if err != nil {
+		return rec, err
+	}
+	if !ok {
+		return rec, errors.New("this host holds no copy of it")
+	}
+	if rec.Epoch > c.Epoch {
+		return rec, fmt.Errorf("the order is of epoch %d, the copy is held for %d", c.Epoch, rec.Epoch)
+	}
+	return rec, nil
+}
+
+// Foreign reports whether a directory belongs to no container, such as lost+found where the roots have a file system of their own.
+func (s *Store) Foreign(name string) bool {
+	if cluster.ValidateCTID(name) == nil {
+		return false
+	}
+	_, err := os.Lstat(s.ConfPath(name))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// StagedCopies lists the copies that are being made.
+func (s *Store) StagedCopies() ([]node.Copy, error) {
+	es, err := os.ReadDir(s.StagingBase())
+	if err != nil {
+		return nil, err
+	}
+	var cs []node.Copy
+	for _, e := range es {
+		ctid, attempt, ok := strings.Cut(e.Name(), ".")
+		if !ok || !sys.IsCTID(ctid) {
+			continue
+		}
+		rec, err := ReadRecord(StageRecord(s.StageDir(ctid, attempt)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			s.log.Warn("a staged copy cannot be read", "ctid", ctid, "attempt", attempt, "err", err)
+		}
+		c := node.Copy{CTID: ctid, Epoch: rec.Epoch, State: cluster.CopyStaged}
+		if attempt == CreateAttempt {
+			c.State = cluster.CopyCreating
+		}
+		cs = append(cs, c)
+	}
+	return cs, nil
+}
+
+// RetiredCopies lists the dead copies that are being removed.
+func (s *Store) RetiredCopies() ([]node.Copy, error) {
+	es, err := os.ReadDir(s.RetiredBase())
+	if err != nil {
+		return nil, err
+	}
+	var cs []node.Copy
+	for _, e := range es {
+		ctid, epoch, ok := strings.Cut(e.Name(), ".")
+		n, err := strconv.ParseUint(epoch, 10, 64)
+		if !ok || err != nil || !sys.IsCTID(ctid) {
+			continue
+		}
+		cs = append(cs, node.Copy{CTID: ctid, Epoch: cluster.Epoch(n), State: cluster.CopyRetired})
+	}
+	return cs, nil
+}
+
+// CheckIDs refuses a record whose CTID or range of ids makes no sense.
+func CheckIDs(c cluster.Container) error {
+	if c.CTID == "" {
+		return errors.New("a container without a CTID")
+	}
+	for _, d := range c.CTID {
+		if d < '0' || d > '9' {
+			return fmt.Errorf("CTID %q is not a number", c.CTID)
+		}
+	}
+	if c.Spec.Privileged != (c.IDBase == 0) {
+		return fmt.Errorf("container %s: privileged is %t, but its range of ids begins at %d", c.CTID, c.Spec.Privileged, c.IDBase)
+	}
+	return nil
+}

@@ -1,0 +1,90 @@
+package copies
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// addVolume makes an empty volume of a live copy, which gets its place only when it is complete.
+func (s *Store) addVolume(ctx context.Context, c cluster.Container, v cluster.Volume) (err error) {
+	stage := s.StageDir(c.CTID, "volume")
+	if err := errors.Join(s.RemoveStage(stage), sys.MakeDirs(0o700, stage, s.volumeDir(c.CTID))); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, s.RemoveStage(stage)) }()
+	staged := s.Storage.Volume(c, v, StageRoot(stage), false)
+	if err := createFor(ctx, c, staged); err != nil {
+		return err
+	}
+	if err = sys.SyncFS(staged.Path); err == nil {
+		err = s.liveVolume(c, v).Commit(ctx, staged)
+	}
+	if err != nil {
+		return staged.Named(err)
+	}
+	return s.SyncCommit(c.CTID, stage)
+}
+
+// AddNewVolumes makes the volumes that a change in progress adds. One that the container has had before is never made anew, empty.
+func (s *Store) AddNewVolumes(ctx context.Context, c cluster.Container) error {
+	for _, v := range s.Volumes(c)[1:] {
+		var err error
+		switch {
+		case sys.Exists(v.Path):
+		case isNew(c, v.Name):
+			err = s.addVolume(ctx, c, v.Volume)
+		default:
+			err = fmt.Errorf("volume %s is missing on this node; restore %s, or delete the volume", v.Name, v.Path)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// DropNewVolumes undoes [Store.AddNewVolumes]. A volume with files in it stays.
+func (s *Store) DropNewVolumes(ctx context.Context, c cluster.Container) (err error) {
+	for _, v := range s.Volumes(c)[1:] {
+		if isNew(c, v.Name) && isEmpty(v.Path) {
+			err = errors.Join(err, s.deleteVolume(ctx, c, v.Volume))
+		}
+	}
+	return err
+}
+
+func isNew(c cluster.Container, name string) bool {
+	if c.AttachmentsBefore == nil {
+		return false
+	}
+	_, had := c.Spec.WithAttachments(*c.AttachmentsBefore).Volume(name)
+	return !had
+}
+
+func isEmpty(dir string) bool {
+	f, err := os.Open(dir)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = f.Readdirnames(1)
+	return err == io.EOF
+}
+
+// CheckListed refuses a copy with files in a volume that its record lacks, as after the cluster's state was restored: a migration would
+// leave them behind.
+func (s *Store) CheckListed(c cluster.Container) error {
+	for _, path := range entries(s.volumeDir(c.CTID), "*") {
+		if _, listed := c.Spec.Volume(filepath.Base(path)); !listed && !isEmpty(path) {
+			return fmt.Errorf("its node has a volume %[1]s of it that its parameters lack; add it with 'set %[2]s --volume %[1]s,...'", filepath.Base(path), c.CTID)
+		}
+	}
+	return nil
+}

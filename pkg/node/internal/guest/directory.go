@@ -1,0 +1,123 @@
+package guest
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// inUserNamespace calls f with a stopped process that has new user and mount namespaces. Its ids are those of a container whose root is owner.
+func inUserNamespace(owner uint32, f func(pid int) error) error {
+	ids := []syscall.SysProcIDMap{{HostID: int(owner), Size: cluster.IDRange}}
+	return thread.Do(func() error { // a traced process stops before its first instruction, and belongs to the thread that made it
+		p, err := os.StartProcess("/proc/self/exe", []string{"vz-userns"}, &os.ProcAttr{Sys: &syscall.SysProcAttr{
+			Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, UidMappings: ids, GidMappings: ids, Ptrace: true, Pdeathsig: unix.SIGKILL,
+		}})
+		if err != nil {
+			return fmt.Errorf("make a user namespace: %w", err)
+		}
+		defer func() {
+			_ = p.Kill()
+			for state, err := p.Wait(); err == nil && state.Sys().(syscall.WaitStatus).Stopped(); {
+				var status unix.WaitStatus
+				if _, err := unix.Wait4(state.Pid(), &status, 0, nil); err != unix.EINTR && (err != nil || !status.Stopped()) {
+					return
+				}
+			}
+		}()
+		return f(p.Pid)
+	})
+}
+
+// MapIDs has a detached mount show the host's ids from 0 on as those of the container whose root is owner.
+func MapIDs(tree int, owner uint32) error {
+	return inUserNamespace(owner, func(pid int) error {
+		ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/user", pid))
+		if err != nil {
+			return err
+		}
+		defer ns.Close()
+		return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(ns.Fd())})
+	})
+}
+
+// MountLocked is [Mount] for sources that are mounts, whose flags the container must not change: the kernel locks them in the copy that it
+// makes for another user namespace.
+func MountLocked(pid int, owner uint32, binds ...Bind) error {
+	var d *Detached
+	err := inUserNamespace(owner, func(helper int) error {
+		return inMountNamespace(helper, func() (err error) {
+			d, err = Detach(binds...)
+			return err
+		})
+	})
+	if err != nil {
+		return err
+	}
+	defer d.Close()
+	return d.Attach(pid)
+}
+
+// CheckMountPoint refuses a path in a container's root that is no directory, or leads through a symbolic link. It need not exist.
+func CheckMountPoint(root, path string) error {
+	return walk(root, path, func(int, string) error { return fs.SkipAll })
+}
+
+// MakeMountPoint is [CheckMountPoint], and makes the missing directories for the container's root, owner.
+func MakeMountPoint(root, path string, owner int) error {
+	return walk(root, path, func(dir int, name string) error {
+		return thread.Do(func() error {
+			if err := unix.Unshare(unix.CLONE_FS); err != nil {
+				return err
+			}
+			unix.Umask(0o022)
+			err := unix.Mkdirat(dir, name, 0o755)
+			if err == unix.EOVERFLOW { // a tmpfs of a user namespace takes no file from the host's root
+				return errors.Join(unix.Setfsgid(owner), unix.Setfsuid(owner), unix.Mkdirat(dir, name, 0o755))
+			}
+			return cmp.Or(err, unix.Fchownat(dir, name, owner, owner, unix.AT_SYMLINK_NOFOLLOW))
+		})
+	})
+}
+
+func walk(root, path string, missing func(dir int, name string) error) error {
+	dir, err := unix.Open(root, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &os.PathError{Op: "open", Path: root, Err: err}
+	}
+	defer func() { unix.Close(dir) }()
+	at := ""
+	for name := range strings.SplitSeq(path[1:], "/") {
+		at += "/" + name
+		var st unix.Stat_t
+		switch err = unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW); {
+		case err == unix.ENOENT:
+			if err = missing(dir, name); err == fs.SkipAll {
+				return nil
+			}
+		case st.Mode&unix.S_IFMT == unix.S_IFLNK:
+			return fmt.Errorf("mount point %s: %s is a symbolic link in the container; name the directory that it leads to", path, at)
+		case err == nil && st.Mode&unix.S_IFMT != unix.S_IFDIR:
+			return fmt.Errorf("mount point %s: %s is not a directory in the container; remove it, or choose another path", path, at)
+		}
+		next := -1
+		if err == nil {
+			next, err = unix.Openat(dir, name, unix.O_PATH|unix.O_DIRECTORY|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+		}
+		if err != nil {
+			return fmt.Errorf("mount point %s: %w", path, err)
+		}
+		unix.Close(dir)
+		dir = next
+	}
+	return nil
+}

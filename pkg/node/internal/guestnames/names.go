@@ -1,0 +1,276 @@
+// Package guestnames writes a container's host name, addresses and name servers into its files.
+package guestnames
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// Writer edits the files of guests.
+type Writer struct {
+	Nameservers []string // of containers that name none
+}
+
+// Differ tells whether two records give a guest different files.
+func Differ(a, b cluster.Container) bool { return !reflect.DeepEqual(namesOf(a), namesOf(b)) }
+
+// namesFile, in the guest, holds the [names] that its files were last written for. It goes wherever the root goes, so a change is
+// noticed after a migration, a restore or a copy too, and what the guest's administrator has edited stays until its parameter changes.
+const namesFile = "etc/vzcluster-names.json"
+
+// names is the part of a spec that is written to the guest's files.
+type names struct {
+	Hostname   string   `json:"hostname"`
+	Addresses  []string `json:"addresses,omitempty"`
+	Nameserver []string `json:"nameserver,omitempty"`
+	Search     []string `json:"search,omitempty"`
+}
+
+func namesOf(c cluster.Container) names {
+	n := names{Hostname: Hostname(c), Nameserver: c.Spec.Net.Nameserver, Search: c.Spec.Net.Search}
+	for _, a := range cluster.StaticAddresses(c.Spec.Net.AllAddresses()) {
+		ip, _, _ := strings.Cut(a, "/")
+		n.Addresses = append(n.Addresses, ip)
+	}
+	if len(n.Addresses) == 0 {
+		n.Addresses = []string{"127.0.1.1"}
+	}
+	return n
+}
+
+const localHosts = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\n"
+
+// Write writes /etc/hostname, /etc/hosts and /etc/resolv.conf into a new root. Paths are resolved beneath the root, whatever symlinks
+// the template has, and a symlink in the place of a file is replaced.
+func (w Writer) Write(dir string, c cluster.Container) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	n := namesOf(c)
+	files := map[string]string{
+		"etc/hostname":    n.Hostname + "\n",
+		"etc/hosts":       editHosts(localHosts, names{}, n),
+		"etc/resolv.conf": w.editResolver("", nil, n),
+	}
+	if _, err := root.Readlink("etc/resolv.conf"); err == nil && c.Spec.Net.UsesDHCP() && len(n.Nameserver)+len(n.Search) == 0 {
+		delete(files, "etc/resolv.conf") // it leads to the names of the lease
+	}
+	return writeNameFiles(root, c.IDBase, n, files)
+}
+
+// Update changes the lines of those files whose parameters have changed. before counts for a root without a [namesFile].
+func (w Writer) Update(dir string, before, c cluster.Container) error {
+	root, err := os.OpenRoot(dir)
+	if err != nil {
+		return err
+	}
+	defer root.Close()
+	var old names
+	if text, _ := readRooted(root, namesFile); json.Unmarshal([]byte(text), &old) != nil {
+		old = namesOf(before)
+	}
+	n, files := namesOf(c), map[string]string{}
+	if n.Hostname != old.Hostname {
+		files["etc/hostname"] = n.Hostname + "\n"
+	}
+	if n.Hostname != old.Hostname || !slices.Equal(n.Addresses, old.Addresses) {
+		text, err := readRooted(root, "etc/hosts")
+		if err != nil {
+			return err
+		}
+		files["etc/hosts"] = editHosts(cmp.Or(text, localHosts), old, n)
+	}
+	if !slices.Equal(n.Nameserver, old.Nameserver) || !slices.Equal(n.Search, old.Search) {
+		text, err := readRooted(root, "etc/resolv.conf")
+		if err != nil {
+			return err
+		}
+		known := &old
+		if text == "" {
+			known = nil
+		}
+		files["etc/resolv.conf"] = w.editResolver(text, known, n)
+	}
+	if len(files) == 0 {
+		return nil
+	}
+	return writeNameFiles(root, c.IDBase, n, files)
+}
+
+func writeNameFiles(root *os.Root, owner uint32, n names, files map[string]string) error {
+	if err := makeRooted(root, "etc", owner); err != nil {
+		return fmt.Errorf("write names: %w", err)
+	}
+	for name, text := range files {
+		if err := replaceRooted(root, name, text, owner); err != nil {
+			return fmt.Errorf("write /%s: %w", name, err)
+		}
+	}
+	raw, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	return replaceRooted(root, namesFile, string(raw)+"\n", owner)
+}
+
+// editHosts replaces the lines for the old addresses and name. Aliases that were added to them stay with an address that stays.
+func editHosts(text string, old, n names) string {
+	own := strings.Fields(hostNames(old.Hostname) + " " + hostNames(n.Hostname))
+	aliases := map[string]string{}
+	text = keepLines(text, func(fields []string) bool {
+		if len(fields) < 2 || !slices.Contains(own, fields[1]) || !slices.Contains(old.Addresses, fields[0]) && !slices.Contains(n.Addresses, fields[0]) {
+			return true
+		}
+		for _, alias := range fields[2:] {
+			if !slices.Contains(own, alias) {
+				aliases[fields[0]] += " " + alias
+			}
+		}
+		return false
+	})
+	for _, ip := range n.Addresses {
+		text += ip + " " + hostNames(n.Hostname) + aliases[ip] + "\n"
+	}
+	return text
+}
+
+// editResolver replaces the name servers and the search domains of resolv.conf, each only if it differs from old.
+func (w Writer) editResolver(text string, old *names, n names) string {
+	if old == nil || !slices.Equal(old.Nameserver, n.Nameserver) {
+		text = keepLines(text, func(f []string) bool { return len(f) == 0 || f[0] != "nameserver" })
+		servers := n.Nameserver
+		if len(servers) == 0 {
+			servers = w.Nameservers
+		}
+		for _, s := range servers {
+			text += "nameserver " + s + "\n"
+		}
+	}
+	if old == nil || !slices.Equal(old.Search, n.Search) {
+		text = keepLines(text, func(f []string) bool { return len(f) == 0 || f[0] != "search" && f[0] != "domain" })
+		if len(n.Search) > 0 {
+			text += "search " + strings.Join(n.Search, " ") + "\n"
+		}
+	}
+	return text
+}
+
+// keepLines filters lines by their fields. The result has no byte order mark, and ends with a newline unless it is empty.
+func keepLines(text string, keep func(fields []string) bool) string {
+	var out strings.Builder
+	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) {
+		if keep(strings.Fields(line)) {
+			out.WriteString(strings.TrimSuffix(line, "\n") + "\n")
+		}
+	}
+	return out.String()
+}
+
+// readRooted returns the text of a regular file; empty for anything else, such as a symlink or a FIFO.
+func readRooted(root *os.Root, name string) (string, error) {
+	const limit = 16 << 20
+	if fi, err := root.Lstat(name); err != nil || !fi.Mode().IsRegular() {
+		return "", nil
+	}
+	f, err := root.OpenFile(name, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
+	if err != nil {
+		return "", err
+	}
+	defer f.Close()
+	if fi, err := f.Stat(); err != nil || !fi.Mode().IsRegular() { // the guest has swapped it
+		return "", err
+	}
+	text, err := io.ReadAll(io.LimitReader(f, limit+1))
+	if len(text) > limit {
+		return "", fmt.Errorf("/%s is larger than 16 MiB; shorten it", name)
+	}
+	return string(text), err
+}
+
+// replaceRooted is writeRooted for a file that a running guest may be reading.
+func replaceRooted(root *os.Root, name, text string, owner uint32) error {
+	temporary := name + ".vzcluster-new"
+	if err := writeRooted(root, temporary, text, owner); err != nil {
+		_ = root.Remove(temporary)
+		return err
+	}
+	return root.Rename(temporary, name)
+}
+
+// SetHostname changes the host name of the running container with process pid.
+func SetHostname(pid int, name string) error {
+	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/uts", pid))
+	if err != nil {
+		return err
+	}
+	defer ns.Close()
+	return thread.Do(func() error {
+		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWUTS); err != nil {
+			return os.NewSyscallError("setns", err)
+		}
+		return os.NewSyscallError("sethostname", unix.Sethostname([]byte(name)))
+	})
+}
+
+// Hostname is the container's, or one made from its CTID.
+func Hostname(c cluster.Container) string {
+	if c.Spec.Hostname != "" {
+		return c.Spec.Hostname
+	}
+	return "ct" + c.CTID
+}
+
+// hostNames is a full name followed by its first label.
+func hostNames(host string) string {
+	if short, _, ok := strings.Cut(host, "."); ok {
+		return host + " " + short
+	}
+	return host
+}
+
+func makeRooted(root *os.Root, name string, owner uint32) error {
+	err := root.Mkdir(name, 0o755)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return root.Lchown(name, int(owner), int(owner))
+}
+
+func writeRooted(root *os.Root, name, text string, owner uint32) error {
+	if err := root.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	defer f.Close()
+	if _, err := f.WriteString(text); err != nil {
+		return err
+	}
+	if err := f.Chmod(0o644); err != nil { // past the umask
+		return err
+	}
+	if err := f.Chown(int(owner), int(owner)); err != nil {
+		return err
+	}
+	return f.Close()
+}

@@ -1,0 +1,64 @@
+package guestnames
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+func TestUpdateNames(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("the files belong to the container's root")
+	}
+	before := cluster.Container{CTID: "101", Spec: cluster.Spec{Hostname: "old", Net: cluster.Network{Addresses: []string{"10.0.0.5/24"}}}}
+	after := before
+	after.Spec.Hostname, after.Spec.Net.Nameserver = "new.example.test", []string{"10.0.0.2", "fd00::2"}
+	const servers, own = "nameserver 10.0.0.2\nnameserver fd00::2\n", "10.0.0.5 new.example.test new"
+	outside := filepath.Join(t.TempDir(), "outside")
+	text := func(s string) func(string) error {
+		return func(path string) error { return os.WriteFile(path, []byte(s), 0o644) }
+	}
+	for _, c := range []struct {
+		name, file string
+		make       func(path string) error
+		want       string
+	}{
+		{"other lines and aliases stay", "hosts", text("# mine\n10.0.0.5\told www\n10.0.0.9 old"), "# mine\n10.0.0.9 old\n" + own + " www\n"},
+		{"CRLF and a byte order mark", "hosts", text("\ufeff10.0.0.5 old\r\n10.0.0.9 db\r\n"), "10.0.0.9 db\r\n" + own + "\n"},
+		{"options and search stay", "resolv.conf", text("nameserver 10.0.0.1\nsearch mine\noptions rotate\n"), "search mine\noptions rotate\n" + servers},
+		{"a symlink is replaced", "resolv.conf", func(path string) error { return os.Symlink(outside, path) }, servers},
+		{"a FIFO is replaced", "hosts", func(path string) error { return unix.Mkfifo(path, 0o644) }, localHosts + own + "\n"},
+		{"a damaged record is ignored", "hostname", func(path string) error { return text("{")(filepath.Join(path, "../..", namesFile)) }, "new.example.test\n"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			r, root := Writer{}, t.TempDir()
+			path := filepath.Join(root, "etc", c.file)
+			for _, err := range []error{text("host's")(outside), os.Mkdir(filepath.Dir(path), 0o755), c.make(path), r.Update(root, before, after)} {
+				if err != nil {
+					t.Fatal(err)
+				}
+			}
+			holds := func(path, want string) {
+				t.Helper()
+				if got, err := os.ReadFile(path); string(got) != want {
+					t.Errorf("%s: %q, %v; want %q", path, got, err, want)
+				}
+			}
+			holds(path, c.want)
+			holds(outside, "host's")
+
+			// Without a further change, what the guest writes stays.
+			if err := text("edited")(path); err != nil {
+				t.Fatal(err)
+			}
+			if err := r.Update(root, before, after); err != nil {
+				t.Fatal(err)
+			}
+			holds(path, "edited")
+		})
+	}
+}

@@ -1,0 +1,74 @@
+package guestnet
+
+import (
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+)
+
+// cloudInit would give the other managers a configuration of its own during the boot.
+type cloudInit struct{ passive }
+
+const (
+	cloudConf = "/etc/cloud/cloud.cfg.d"
+	seedDir   = "/var/lib/cloud/seed/nocloud"
+	// instanceFile repeats the seed's ID. Package guestid removes it from a clone, which so becomes a new instance.
+	instanceFile = "/var/lib/cloud/seed/vzcluster-instance"
+	// instanceLead begins the meta data of a seed that is ours.
+	instanceLead = "instance-id: vzcluster-"
+)
+
+func (cloudInit) configure(f *files, p Plan) error {
+	var text string
+	if len(p.Links) > 0 && f.exists(cloudConf) {
+		text = "network: {config: disabled}\n"
+	}
+	return f.put(cloudConf+"/zz-vzcluster-network.cfg", headed(text), 0o644)
+}
+
+// Seed makes userData the NoCloud seed of a guest that is about to boot; with none it removes an earlier one. Other data make it a new
+// instance, for which cloud-init does all its work again.
+func Seed(dir string, owner uint32, hostname, userData string) error {
+	return within(dir, owner, func(f *files) error {
+		const source = cloudConf + "/zz-vzcluster-seed.cfg"
+		id, _, _ := strings.Cut(f.read(seedDir+"/meta-data"), "\n")
+		ours := strings.HasPrefix(id, instanceLead)
+		if userData == "" {
+			if f.remove(source); ours {
+				f.remove(seedDir + "/user-data")
+				f.remove(seedDir + "/meta-data")
+				f.remove(instanceFile)
+			}
+			return nil
+		}
+		if !ours || f.read(instanceFile) != id || f.read(seedDir+"/user-data") != userData {
+			id = instanceLead + strings.ToLower(rand.Text())
+		}
+		// The source comes first: no boot may look for another. The data come last: they tell whether the ID is theirs.
+		if err := f.put(source, "datasource_list: [ NoCloud ]\n", 0o644); err != nil {
+			return err
+		}
+		if err := f.put(seedDir+"/meta-data", fmt.Sprintf("%s\nlocal-hostname: %q\n", id, hostname), 0o644); err != nil {
+			return err
+		}
+		return errors.Join(f.put(instanceFile, id, 0o644), f.put(seedDir+"/user-data", userData, 0o600))
+	})
+}
+
+// CheckSeed refuses user data that nothing in the guest would read. A guest may drop cloud-init once that has got them.
+func CheckSeed(dir string, owner uint32, userData string) error {
+	if userData == "" {
+		return nil
+	}
+	return within(dir, owner, func(f *files) error {
+		switch {
+		case f.read(seedDir+"/user-data") == userData && f.exists("/var/lib/cloud/instances"):
+		case !hasProgram(f, "cloud-init"):
+			return errors.New("--user-data: the guest has no cloud-init; use a template that has it, or give --user-data none")
+		case f.exists("/etc/cloud/cloud-init.disabled"):
+			return errors.New("--user-data: the guest's cloud-init is turned off; remove its /etc/cloud/cloud-init.disabled, or give --user-data none")
+		}
+		return nil
+	})
+}

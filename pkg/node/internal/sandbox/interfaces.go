@@ -1,0 +1,34 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
+)
+
+// interfaces are the container's network devices. They get into its namespace as late as possible: see [Host.FinishStart].
+type interfaces struct{ base }
+
+func (r interfaces) setUp(_ context.Context, b *Box) error {
+	if err := r.net.Plan(b.Container); err != nil || b.Mode != Arrive {
+		return err
+	}
+	n, _ := r.net.Of(b.Container)
+	return errors.Join(n.Check(), n.Prepare())
+}
+
+func (r interfaces) update(ctx context.Context, b *Box, old cluster.Container) error {
+	if err := r.net.Update(ctx, old, b.Container, b.Init); err != nil {
+		return err
+	}
+	if name := guestnames.Hostname(b.Container); name != guestnames.Hostname(old) {
+		if err := guestnames.SetHostname(b.Init, name); err != nil {
+			return err
+		}
+	}
+	return r.names.Update(r.MountPoint(b.CTID), old, b.Container)
+}
+
+func (r interfaces) tearDown(ctid string) error { return r.net.Detach(ctid) }

@@ -1,0 +1,159 @@
+package sandbox
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/opencontainers/runc/libcontainer"
+	"github.com/opencontainers/runc/libcontainer/system"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
+)
+
+// Boot makes everything that a running container has, up to its running init. After an error, call [Host.Clean].
+func (h *Host) Boot(ctx context.Context, c cluster.Container) error {
+	b, err := h.Box(c, Boot)
+	if err != nil {
+		return err
+	}
+	lc, s, err := b.Assemble(ctx)
+	if err != nil {
+		return err
+	}
+	logged := sys.FileSize(h.consoles.LogFile(c.CTID))
+	if err := h.FinishStart(ctx, c, lc); err != nil {
+		return err
+	}
+	if !survivesStart(ctx, s.InitProcessPid, s.InitProcessStartTime) {
+		return h.startFailure(c.CTID, initArgs(c)[0], logged)
+	}
+	return nil
+}
+
+// Assemble makes a container without its network, whose init waits to be executed.
+func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontainer.State, error) {
+	h := b.host
+	if err := b.SetUp(ctx); err != nil {
+		return nil, nil, err
+	}
+	req := launchRequest{StateRoot: h.StateRoot(), CTID: b.CTID, Config: b.config(), Args: initArgs(b.Container), Env: initEnv(b.Container)}
+	if b.boots != nil {
+		req.Env = append(req.Env, b.boots.Env()...)
+	}
+	output, err := createInit(req, h.StatusFile(b.CTID), h.OwnTable)
+	if err != nil {
+		return nil, nil, err
+	}
+	defer output.Close()
+	lc, err := libcontainer.Load(h.StateRoot(), b.CTID)
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err := lc.State()
+	if err != nil {
+		return nil, nil, err
+	}
+	b.Init = s.InitProcessPid
+	if err := b.Attach(ctx); err != nil {
+		return nil, nil, err
+	}
+	if err := connectOutput(output); err != nil || b.Mode == Trial {
+		return lc, s, err
+	}
+	return lc, s, os.Remove(markIncomplete.path(b.DeviceDir()))
+}
+
+// OwnTable is for the thread that a container's first process comes from.
+func (h *Host) OwnTable() {
+	if err := network.OwnTable(); err != nil {
+		h.log.Debug("containers share the host's table of connections, so their moves take some milliseconds more", "err", err)
+	}
+}
+
+// FinishStart lets an init run that waits at its exec FIFO, after its network is there.
+func (h *Host) FinishStart(ctx context.Context, c cluster.Container, lc *libcontainer.Container) error {
+	if markIncomplete.isSet(h.DeviceDir(c.CTID)) {
+		return errors.New("its set-up was interrupted")
+	}
+	s, err := lc.State()
+	if err != nil {
+		return err
+	}
+	n, _ := h.net.Of(c)
+	if err := n.Attach(ctx, s.InitProcessPid, nil); err != nil {
+		return err
+	}
+	if err := h.copies.Claim(ctx, c); err != nil { // again, right before its first instruction: what came before may have taken long
+		return err
+	}
+	if err := failpoint.Do(ctx, failpoint.HostRun, lc.Exec); err != nil {
+		return fmt.Errorf("run %q: %w", initArgs(c), err)
+	}
+	h.watch.add(c.CTID, s.InitProcessPid)
+	h.closeEntrance(c.CTID)
+	if c.Spec.AllShared() || c.Spec.Net.Needs() != nil { // it, or an address from a pool, may have been elsewhere before
+		if err := hostnet.Announce(ctx, n); err != nil {
+			h.log.Warn("container not announced; its network learns it from its traffic", "ctid", c.CTID, "err", err)
+		}
+	}
+	return nil
+}
+
+const (
+	// A start succeeds once init has lived for minStartWatch and sleeps, or has lived for maxStartWatch.
+	minStartWatch = 200 * time.Millisecond
+	maxStartWatch = 2 * time.Second
+	// StatusPatience is how long a monitor may take to record the status of an init that has ended.
+	StatusPatience = 2 * time.Second
+	// lastOutput is how much of the console an error quotes, in bytes.
+	lastOutput = 600
+)
+
+// WantsReboot tells whether a stopped container ended by a reboot inside. Its last start order then counts as not carried out, so the
+// agent starts it again under the usual rules for leases and migrations.
+func (h *Host) WantsReboot(rec copies.Record, patience time.Duration) bool {
+	status, ok := monitor.Read(h.StatusFile(rec.CTID), patience)
+	return ok && status.Reboot() && rec.RunGen > 0
+}
+
+// survivesStart watches a new init for a moment.
+func survivesStart(ctx context.Context, pid int, startTime uint64) bool {
+	for begin := time.Now(); sys.Alive(pid, startTime); sys.Sleep(ctx, 20*time.Millisecond) {
+		st, _ := system.Stat(pid)
+		if age := time.Since(begin); ctx.Err() != nil || age > maxStartWatch || age > minStartWatch && st.State == system.Sleeping && sys.Living(pid) {
+			return true
+		}
+	}
+	return false
+}
+
+// startFailure describes an init that ended at once. logged is the size that the console log had before it ran.
+func (h *Host) startFailure(ctid, program string, logged int64) error {
+	how := "ended"
+	if status, ok := monitor.Read(h.StatusFile(ctid), StatusPatience); ok {
+		how = status.String()
+	}
+	_ = os.Remove(h.StatusFile(ctid)) // a reboot this early would repeat for ever
+	_ = h.consoles.Detach(ctid)       // flushes it
+	written := sys.FileSize(h.consoles.LogFile(ctid)) - logged
+	if written < 0 { // the log was rotated
+		written = lastOutput
+	}
+	out, _ := h.consoles.Tail(ctid, min(written, lastOutput))
+	text := strings.TrimFunc(strings.ReplaceAll(string(out), "\r", ""), unicode.IsSpace)
+	if text == "" {
+		return fmt.Errorf("init (%s) %s right after its start, without output; check --init and the template", program, how)
+	}
+	return fmt.Errorf("init (%s) %s right after its start; its last output: %q", program, how, text)
+}

@@ -1,0 +1,73 @@
+package task
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// job names a task's dump or restore.
+type job struct {
+	ID        string
+	Container cluster.Container
+}
+
+func jobOf(c cluster.Container, id uint64) job { return job{fmt.Sprintf("task-%s-%d", c.CTID, id), c} }
+
+func (r *Runner) logOf(j job) *slog.Logger { return r.log.With("ctid", j.Container.CTID, "task", j.ID) }
+
+func (r *Runner) dumper(j job) *checkpoint.Dumper {
+	return r.checkpoints.Dumper(j.ID, j.Container, r.logOf(j))
+}
+
+func (r *Runner) thaw(ctx context.Context, ctid string, d *checkpoint.Dumper) error {
+	defer r.copies.Lock(ctid)()
+	defer d.Abandon()
+	return d.Thaw(context.WithoutCancel(ctx))
+}
+
+// whileFrozen runs f with the container's processes frozen.
+func (t *taskRun) whileFrozen(ctx context.Context, f func() error) error {
+	j := jobOf(t.c, t.c.Task.ID)
+	end, err := t.notePause(pause{Job: j})
+	if err != nil {
+		return err
+	}
+	defer end()
+	t.result.Pause, err = t.dumper(j).WhileFrozen(ctx, f)
+	return err
+}
+
+// pause says that a task has frozen a container, or is resuming one. It is kept in the run directory, since neither outlasts a boot.
+type pause struct {
+	Job     job    `json:"Attempt"`
+	Suspend uint64 // the ID of the memory image that the processes are being saved to, and then ended
+	Resume  uint64 // the ID of the one that they are being restored from
+}
+
+func (r *Runner) pauseBase() string { return filepath.Join(r.cfg.RunDir, "paused") }
+
+func (r *Runner) notePause(p pause) (end func(), err error) {
+	file := filepath.Join(r.pauseBase(), p.Job.Container.CTID+".json")
+	return func() { _ = os.Remove(file) }, sys.WriteJSON(file, p) // a note that stays causes a thaw of what runs
+}
+
+// recoverPause ends what a dead agent has left frozen or half resumed.
+func (r *Runner) recoverPause(ctx context.Context, p pause) error {
+	j, c := p.Job, p.Job.Container
+	switch {
+	case p.Suspend != 0 && r.hasSnapshotFile(c, cluster.MemoryFile(p.Suspend)):
+		return r.endSuspended(ctx, c.CTID, r.dumper(j))
+	case p.Resume == 0:
+		return r.thaw(ctx, c.CTID, r.dumper(j))
+	case r.hasSnapshotFile(c, resumedFile(p.Resume)):
+		return r.checkpoints.FinishRelease(ctx, j.ID, c, func() error { return nil })
+	}
+	return nil // the restored processes have died with the agent, and the image is still there
+}

@@ -1,0 +1,206 @@
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/internal/durable"
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/swap"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
+	"github.com/vzcluster/vzcluster/pkg/node/volume"
+)
+
+// restoreSnapshot unpacks and verifies the snapshot beside the container, which runs on meanwhile. Only then does it end the container and
+// swap the volumes. With memory it leaves the container suspended.
+func (t *taskRun) restoreSnapshot(ctx context.Context) error {
+	c := t.c
+	snap, ok := c.FindSnapshot(c.Task.Snapshot)
+	if !ok {
+		return fmt.Errorf("there is no snapshot %s", c.Task.Snapshot)
+	}
+	if c.Task.Memory {
+		if err := t.linkMemory(ctx, snap); err != nil {
+			return err
+		}
+	}
+	set, err := t.stageSnapshot(ctx, snap)
+	if err == nil {
+		err = errors.Join(ctx.Err(), t.copies.Claim(ctx, c))
+	}
+	if err == nil {
+		err = sys.WriteJSON(t.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Result: t.result, Swap: &c})
+	}
+	if err != nil {
+		t.removeSwapDirs(c)
+		return errors.Join(err, sys.RemoveIfThere(t.journalPath(c.CTID)))
+	}
+	t.Progress("replacing its files", 0, 0)
+	switch err = t.swapVolumes(context.WithoutCancel(ctx), c, t.result); {
+	case err == nil:
+		return nil
+	case set.Done(): // only the end of the journal is missing
+		t.result.Warning = err.Error()
+		return nil
+	case set.Untouched():
+		return errors.Join(err, sys.RemoveIfThere(t.journalPath(c.CTID)))
+	}
+	t.dir = "" // the old and the new files stay
+	return fmt.Errorf("%w: %v", errSwapPending, err)
+}
+
+var errSwapPending = errors.New("its files could not be replaced; the node's agent finishes that when it is restarted")
+
+// linkMemory verifies a snapshot's memory archive, and gives it the second name under which the next start consumes it.
+func (t *taskRun) linkMemory(ctx context.Context, snap cluster.Snapshot) error {
+	name := cluster.MemoryFile(snap.ID)
+	progress := func(done, total uint64) { t.Progress("verifying memory", done, total) }
+	err := t.readSnapshotFile(t.c, name, progress, func(in *backup.Reader) error {
+		if err := t.canResume(ctx, t.c, in.Manifest); err != nil {
+			return fmt.Errorf("%w; --no-memory restores only its files", err)
+		}
+		for ctx.Err() == nil {
+			if _, err := in.Next(backup.MemoryTree); err == io.EOF {
+				return nil
+			} else if err != nil {
+				return err
+			}
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return err
+	}
+	dir, err := t.snapshotDir(t.c)
+	if err != nil {
+		return err
+	}
+	link := filepath.Join(dir, cluster.MemoryFile(t.c.Task.ID))
+	if err := os.Link(filepath.Join(dir, name), link); err != nil && !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	t.result.Bytes = uint64(sys.FileSize(link))
+	return durable.SyncDir(dir)
+}
+
+// swapDir is where a volume of a snapshot is unpacked: on the file system of the container's own.
+func (r *Runner) swapDir(c cluster.Container, v storage.Volume) (string, error) {
+	if !v.Shared() {
+		return r.scratchDir(c.CTID, c.Task.ID), nil
+	}
+	place, err := v.Place()
+	if !v.IsRoot() {
+		place = filepath.Dir(place)
+	}
+	return filepath.Join(filepath.Dir(place), "snapshots", fmt.Sprintf("%d.restore", c.Task.ID)), err
+}
+
+// swapDirs lists the one on the node's disk, and the one on shared storage if there is any.
+func (r *Runner) swapDirs(c cluster.Container) ([]string, error) {
+	dirs, all := []string{r.scratchDir(c.CTID, c.Task.ID)}, r.copies.Volumes(c)
+	i := slices.IndexFunc(all, storage.Volume.Shared)
+	if i < 0 {
+		return dirs, nil
+	}
+	shared, err := r.swapDir(c, all[i])
+	if err != nil {
+		return dirs, err
+	}
+	return append(dirs, shared), nil
+}
+
+func (r *Runner) removeSwapDirs(c cluster.Container) {
+	dirs, _ := r.swapDirs(c) // what cannot be reached now is pruned later
+	for _, dir := range dirs {
+		r.removeScratch(dir)
+	}
+}
+
+func oldRoot(stage string) string { return filepath.Join(stage, "old") }
+
+// swapSet has all volumes of the container. Those that the snapshot lacks are never staged, and so stay.
+func (r *Runner) swapSet(c cluster.Container) (set swap.Set, err error) {
+	for i, v := range r.copies.Volumes(c) {
+		stage, err := r.swapDir(c, v)
+		if err != nil {
+			return nil, err
+		}
+		one := swap.Volume{Staged: r.copies.Staged(c, stage)[i].Path, Old: oldRoot(stage)}
+		if !v.IsRoot() {
+			one.Old = one.Staged + "~old"
+		}
+		if one.Live, err = v.Place(); err != nil {
+			return nil, err
+		}
+		set = append(set, one)
+	}
+	return set, nil
+}
+
+// stageSnapshot writes the snapshot's volumes, durably, beside the container's.
+func (t *taskRun) stageSnapshot(ctx context.Context, snap cluster.Snapshot) (swap.Set, error) {
+	t.removeSwapDirs(t.c)
+	set, err := t.swapSet(t.c)
+	if err != nil {
+		return nil, err
+	}
+	var written []string
+	err = t.readSnapshot(snap, func(from capture.Source) error {
+		return t.fillVolumes(ctx, from, func(i int) (dir string, o tartree.Options, err error) {
+			v := t.copies.Staged(t.c, t.dir)[i]
+			if dir, err = set[i].Staged, os.MkdirAll(filepath.Dir(set[i].Staged), 0o700); err == nil && v.Shared() {
+				err = os.Mkdir(dir, 0o755)
+			} else if err == nil {
+				dir, err = v.Receive(ctx)
+			}
+			written = append(written, dir, filepath.Dir(set[i].Staged)) // an image is a file system of its own
+			return dir, tartree.Options{MaxEntries: math.MaxInt}, err
+		})
+	})
+	for i := 0; i < len(written) && err == nil; i++ {
+		err = sys.SyncFS(written[i])
+	}
+	return set, err
+}
+
+// swapVolumes ends the container and puts the staged volumes in the place of its own. It may be repeated after a crash at any point.
+func (r *Runner) swapVolumes(ctx context.Context, c cluster.Container, result cluster.TaskResult) error {
+	defer r.copies.Lock(c.CTID)()
+	set, err := r.swapSet(c)
+	if err != nil {
+		return err
+	}
+	if !set.Done() {
+		if err := errors.Join(r.boxes.Clean(c.CTID), sys.RemoveIfThere(r.boxes.StatusFile(c.CTID))); err != nil {
+			return err
+		}
+		if err := r.copies.Claim(ctx, c); errors.As(err, new(*volume.OwnedError)) { // the task was cancelled while this host was away
+			return sys.RemoveIfThere(r.journalPath(c.CTID))
+		} else if err != nil {
+			return err
+		}
+		if err := set.Do(ctx); err != nil {
+			return err
+		}
+	}
+	if c.IsSuspended() && r.hasSnapshotFile(c, cluster.MemoryFile(c.Suspended.ID)) { // those processes belong to the old files
+		if err := r.consume(ctx, c); err != nil {
+			return err
+		}
+	}
+	r.meters.ForgetDisk(c.CTID)
+	r.copies.Limit(c)
+	r.removeSwapDirs(c)
+	return sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
+}

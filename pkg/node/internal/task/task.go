@@ -1,0 +1,210 @@
+// Package task carries out a container's long operations: backups, imports, snapshots, rollbacks and suspensions.
+package task
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/opencontainers/runc/libcontainer"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
+)
+
+// Runner runs the tasks of one host.
+type Runner struct {
+	cfg         hostconfig.Config
+	log         *slog.Logger
+	copies      *copies.Store
+	boxes       *sandbox.Host
+	meters      *usage.Meters
+	checkpoints *checkpoint.Engine
+	shelf       capture.Shelf
+	info        func(context.Context) (cluster.NodeInfo, error)
+}
+
+// New starts nothing. info probes the host.
+func New(cfg hostconfig.Config, copies *copies.Store, boxes *sandbox.Host, meters *usage.Meters, checkpoints *checkpoint.Engine,
+	info func(context.Context) (cluster.NodeInfo, error)) *Runner {
+	return &Runner{cfg: cfg, log: cfg.Log, copies: copies, boxes: boxes, meters: meters, checkpoints: checkpoints, info: info}
+}
+
+// taskRun is one run of a container's task.
+type taskRun struct {
+	*Runner
+	node.TaskEnv
+	c      cluster.Container
+	dir    string // scratch space on the node's disk
+	result cluster.TaskResult
+}
+
+// taskJournal is what a restarted agent needs to know of a container's latest task.
+type taskJournal struct {
+	ID     uint64             `json:"id"`
+	Done   bool               `json:"done,omitempty"`
+	Result cluster.TaskResult `json:"result"`
+	// Swap: a snapshot's files are complete beside the volumes, and have to take their place whatever happens.
+	Swap *cluster.Container `json:"swap,omitempty"`
+}
+
+func (r *Runner) scratchBase() string { return filepath.Join(r.copies.PrivateDir(), ".tasks") }
+
+func (r *Runner) journalBase() string { return filepath.Join(r.cfg.DataDir, "lib", "tasks") }
+
+func (r *Runner) journalPath(ctid string) string {
+	return filepath.Join(r.journalBase(), ctid+".json")
+}
+
+func (r *Runner) scratchDir(ctid string, id uint64) string {
+	return filepath.Join(r.scratchBase(), fmt.Sprintf("%s.%d", ctid, id))
+}
+
+// RunTask implements [node.TaskRunner].
+func (r *Runner) RunTask(ctx context.Context, c cluster.Container, env node.TaskEnv) cluster.TaskResult {
+	t := &taskRun{Runner: r, TaskEnv: env, c: c, dir: r.scratchDir(c.CTID, c.Task.ID)}
+	if c.Task.Kind == cluster.TaskImport { // it needs no journal: the container is either complete or absent
+		return t.outcome(ctx, t.importArchive(ctx))
+	}
+	if _, err := r.copies.HeldFor(c); err != nil {
+		return t.outcome(ctx, err)
+	}
+	var j taskJournal
+	if sys.ReadJSON(r.journalPath(c.CTID), &j) == nil && j.ID == c.Task.ID {
+		return t.afterRestart(j)
+	}
+	// Without these two entries, as on a full disk, a restarted agent runs the task again, which is safe.
+	_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID})
+	err := t.run(ctx)
+	result := t.outcome(ctx, err)
+	if !errors.Is(err, errSwapPending) {
+		_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
+	}
+	return result
+}
+
+func (t *taskRun) run(ctx context.Context) error {
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	defer func() { t.removeScratch(t.dir) }()
+	switch t.c.Task.Kind {
+	case cluster.TaskBackup:
+		return t.backUp(ctx)
+	case cluster.TaskSnapshot:
+		return t.snapshot(ctx)
+	case cluster.TaskRestoreSnapshot:
+		return t.restoreSnapshot(ctx)
+	case cluster.TaskSuspend:
+		return t.suspend(ctx)
+	case cluster.TaskDeleteVolume:
+		return t.deleteVolume(ctx)
+	case cluster.TaskMoveVolume:
+		return t.takeVolume(ctx)
+	}
+	return fmt.Errorf("this node does not know the task %q: upgrade its agent", t.c.Task.Kind)
+}
+
+// removeScratch removes a task's directory with the roots in it.
+func (r *Runner) removeScratch(dir string) {
+	if dir == "" {
+		return
+	}
+	err := r.copies.Storage.Remove(oldRoot(dir))
+	if err == nil {
+		err = r.copies.RemoveStage(dir)
+	}
+	if err != nil {
+		r.log.Warn("scratch files stay until the agent's next start", "dir", dir, "err", err)
+	}
+}
+
+// outcome puts an error into words for the operator.
+func (t *taskRun) outcome(ctx context.Context, err error) cluster.TaskResult {
+	switch {
+	case err == nil:
+		return t.result
+	case errors.Is(context.Cause(ctx), context.Canceled):
+		err = errors.New("the agent was stopped")
+	case ctx.Err() != nil:
+		err = context.Cause(ctx)
+	case errors.Is(err, unix.ENOSPC), errors.Is(err, unix.EDQUOT):
+		err = fmt.Errorf("the disk is full; free some space and try again (%w)", err)
+	}
+	return cluster.TaskResult{Error: err.Error(), Pause: t.result.Pause}
+}
+
+// afterRestart returns the outcome of a task that a former agent has begun. [Runner.Recover] has finished or undone it.
+func (t *taskRun) afterRestart(j taskJournal) cluster.TaskResult {
+	if j.Done || t.c.Task.Kind == cluster.TaskSuspend && t.hasSnapshotFile(t.c, cluster.MemoryFile(j.ID)) {
+		return j.Result
+	}
+	if j.Swap != nil {
+		return cluster.TaskResult{Error: errSwapPending.Error()}
+	}
+	_, st, _, err := t.boxes.Running(t.c.CTID)
+	if t.c.Task.Kind != cluster.TaskSuspend || err != nil {
+		return cluster.TaskResult{Error: "the agent or its host was restarted meanwhile; try again"}
+	}
+	if st == libcontainer.Stopped { // nothing starts it while a suspension is open
+		return cluster.TaskResult{Error: "its processes ended before their memory was saved, as when the host loses its power; with --onboot it boots anew"}
+	}
+	return cluster.TaskResult{Error: "the agent was restarted meanwhile; the container runs on, try again"}
+}
+
+// Recover runs before the sweep, which would take a root that is being swapped, or resumed processes, for remains.
+// One container's trouble does not keep the agent from starting.
+func (r *Runner) Recover(ctx context.Context) error {
+	for _, dir := range []string{r.scratchBase(), r.journalBase(), r.snapshotBase(), r.pauseBase()} {
+		if err := os.MkdirAll(dir, 0o700); err != nil {
+			return err
+		}
+	}
+	pauses, _ := filepath.Glob(filepath.Join(r.pauseBase(), "*.json")) // the pattern is valid
+	for _, file := range pauses {
+		var p pause
+		err := sys.ReadJSON(file, &p)
+		if err == nil {
+			err = r.recoverPause(ctx, p)
+		}
+		if err = errors.Join(err, sys.RemoveIfThere(file)); err != nil {
+			r.log.Error("recover from an interrupted task", "file", file, "err", err)
+		}
+	}
+	journals, _ := filepath.Glob(r.journalPath("*"))
+	for _, file := range journals {
+		var j taskJournal
+		if sys.ReadJSON(file, &j) != nil || j.Swap == nil {
+			continue
+		}
+		if err := r.swapVolumes(ctx, *j.Swap, j.Result); err != nil {
+			return fmt.Errorf("finish restoring a snapshot of %s: %w", j.Swap.CTID, err) // its only files may be in the scratch space
+		}
+	}
+	return sys.Sweep(r.scratchBase(), func(dir string) error { r.removeScratch(dir); return nil }, nil)
+}
+
+// SweepSnapshots removes the snapshots of containers that are neither here nor on their way.
+func (r *Runner) SweepSnapshots(busy map[string]bool) error {
+	return sys.RemoveEntries(r.snapshotBase(), func(ctid string) bool {
+		_, err := os.Lstat(r.copies.RootDir(ctid))
+		return busy[ctid] || !errors.Is(err, fs.ErrNotExist)
+	})
+}
+
+// Forget removes what a container that has left this host had of tasks.
+func (r *Runner) Forget(ctid string) error {
+	return errors.Join(sys.RemoveIfThere(r.journalPath(ctid)), os.RemoveAll(filepath.Join(r.snapshotBase(), ctid)))
+}

@@ -1,0 +1,27 @@
+package task
+
+import (
+	"context"
+	"errors"
+)
+
+var errNoVolume = errors.New("the task names no volume beside the root")
+
+func (t *taskRun) deleteVolume(ctx context.Context) error {
+	v := t.c.Task.Volume
+	if v == nil || v.IsRoot() {
+		return errNoVolume
+	}
+	t.Progress("deleting the volume "+v.Name, 0, 0)
+	return t.copies.DeleteVolume(ctx, t.c, *v)
+}
+
+// takeVolume is the receiver's half of a move. The masters order the original's deletion when they have its result.
+func (t *taskRun) takeVolume(ctx context.Context) error {
+	task := t.c.Task
+	if task.Volume == nil || task.Volume.IsRoot() {
+		return errNoVolume
+	}
+	t.Progress("copying the volume "+task.FromName+" of container "+task.From, 0, 0)
+	return t.copies.TakeVolume(ctx, t.c, *task.Volume, task.From, task.FromName)
+}

@@ -1,0 +1,67 @@
+package node
+
+import (
+	"context"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
+)
+
+// FullRuntime is a [Runtime] with every optional interface that the agent and the migration runners look for. A missing method would
+// silently turn a feature off, so the real runtime asserts this interface. It grows with each release: do not implement it elsewhere.
+type FullRuntime interface {
+	Runtime
+	Accountant
+	BackgroundRunner
+	Checker
+	DiskMeter
+	ExitWatcher
+	FormatFollower
+	GatewayHost
+	HostMeter
+	Networker
+	NetworkWatcher
+	Pruner
+	Reprober
+	Reserver
+	Shutdowner
+	TaskRunner
+	migrate.CacheDropper
+	migrate.Carrier
+	migrate.Identifier
+	migrate.InodeKeeper
+	migrate.StartProver
+	migrate.VolumeSource
+	migrate.VolumeTarget
+}
+
+// BackgroundRunner is a runtime with work of its own, which runs from the sweep until the agent ends.
+type BackgroundRunner interface {
+	Run(ctx context.Context) error
+}
+
+// ExitWatcher is a runtime that sends the CTID of each container whose init ends.
+type ExitWatcher interface {
+	Exits() <-chan string
+}
+
+// FormatFollower is a runtime that keeps the containers which it starts movable to the oldest agent of the cluster.
+type FormatFollower interface {
+	// SetAgentsFormat gives the lowest [cluster.Features.Format] of all nodes; 0: unknown.
+	SetAgentsFormat(format int)
+}
+
+// HostMeter is a runtime that measures the host as a whole.
+type HostMeter interface {
+	HostUsage() (cluster.HostUsage, error)
+}
+
+// Reprober is a runtime that tells whether the host lacks something that a later probe may find.
+type Reprober interface {
+	Degraded(cluster.NodeInfo) bool
+}
+
+// Shutdowner is a runtime that can stop a container without recording a stop request.
+type Shutdowner interface {
+	Shutdown(ctx context.Context, ctid string) error
+}
