@@ -112,6 +112,7 @@ func TestChecks(t *testing.T) {
 			s.Guests = map[string]*cluster.GuestNetwork{"101": {Missing: []string{"address 10.0.0.5/24 on eth0"}}}
 		}, "guest-network container 101 (web)"},
 		{"it has leased another's address", func(s *Snapshot) {
+			s.Nodes[0].Info.Features.Format = cluster.Format5
 			s.Containers[0].Spec.Net.Addresses, s.Containers[1].Spec.Net.Addresses = []string{cluster.AddressDHCP}, []string{"10.9.0.5/24"}
 			s.Guests = map[string]*cluster.GuestNetwork{"101": {Leases: []cluster.GuestAddress{{Interface: "eth0", Address: "10.9.0.5/24"}}}}
 		}, "address-conflict container 101 (web)"},
