@@ -54,6 +54,7 @@ func (s *site) addMasters(t *testing.T, on ...string) {
 	hosts, err := s.Lab.Hosts()
 	check(t, err)
 	first := hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Kind == lab.RoleMaster })]
+	boots := map[string]string{}
 	for _, h := range hosts {
 		if !slices.Contains(on, h.Name) {
 			continue
@@ -66,11 +67,23 @@ func (s *site) addMasters(t *testing.T, on ...string) {
 		argv := []string{s.program("vzmaster"), "--id", "m-" + h.Name, "--data-dir", "/vz/master", "--identity-dir", "/vz/master-identity",
 			"--token-file", "/vz/master.token", "--join", fmt.Sprint(first.IP, ":", lab.MasterAPIPort),
 			"--listen", fmt.Sprint(h.IP, ":", lab.MasterAPIPort), "--raft-listen", fmt.Sprint(h.IP, ":", lab.MasterRaftPort)}
+		boots[h.Name] = s.node(t, h.Name).BootID
 		check(t, s.Lab.Poweroff(h.Name))
 		check(t, s.Lab.SetDaemons(h.Name, append(h.Daemons, lab.Daemon{Role: lab.RoleMaster, Argv: argv})...))
 		check(t, s.Lab.Start(h.Name))
 	}
 	s.awaitMasters(t)
+	for name, boot := range boots {
+		s.awaitBoot(t, name, boot)
+	}
+}
+
+// awaitBoot waits until the masters have accepted a later boot of the node. Until then its record is online or unknown by the earlier one.
+func (s *site) awaitBoot(t *testing.T, name, earlier string) {
+	s.await(t, "the boot of "+name, func() bool {
+		n := s.node(t, name)
+		return n.BootID != earlier && n.State == cluster.NodeOnline
+	})
 }
 
 func (s *site) awaitMasters(t *testing.T) {

@@ -45,7 +45,7 @@ func (s *site) restore(t *testing.T) {
 	check(t, s.Lab.Poweroff("n1"))
 	s.run(t, 0, "evacuate n1")
 	check(t, s.Lab.Start("n1"))
-	s.await(t, "the boot of n1", func() bool { return s.node(t, "n1").BootID != boot })
+	s.awaitBoot(t, "n1", boot)
 	contains(t, s.run(t, 0, "node list -o name,status,running,maintenance"), "drained")
 	s.run(t, 4, "node uncordon n1")
 	contains(t, s.run(t, 0, "restore n1 --to-origin"), "12 moved", "n1 is in service")
