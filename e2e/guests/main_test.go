@@ -35,8 +35,14 @@ var guests int
 // create starts a container that lives as long as the test.
 func create(t *testing.T, template, node string, args ...string) *guest {
 	t.Helper()
+	return createWith(t, template, node, fmt.Sprintf("10.77.1.%d/16", guests+1), args...)
+}
+
+// createWith is create with a given --ipadd.
+func createWith(t *testing.T, template, node, address string, args ...string) *guest {
+	t.Helper()
 	guests++
-	g := &guest{fmt.Sprint("guest", guests), fmt.Sprint("10.77.1.", guests), node, "n2"}
+	g := &guest{fmt.Sprint("guest", guests), strings.TrimSuffix(address, "/16"), node, "n2"}
 	t.Cleanup(func() {
 		for _, args := range [][]string{{"stop", g.name, "--fast"}, {"destroy", g.name, "--yes"}} {
 			if _, err := c.Must(context.Background(), args...); err != nil {
@@ -44,7 +50,7 @@ func create(t *testing.T, template, node string, args ...string) *guest {
 			}
 		}
 	})
-	must(t, append([]string{"create", g.name, "--ostemplate", template, "--on", node, "--ipadd", g.ip + "/16", "--start"}, args...)...)
+	must(t, append([]string{"create", g.name, "--ostemplate", template, "--on", node, "--ipadd", address, "--start"}, args...)...)
 	return g
 }
 

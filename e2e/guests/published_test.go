@@ -23,14 +23,10 @@ type template struct{ name, suite, packages string }
 const systemdPackages = "systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server"
 
 var (
-	busybox       = template{name: "busybox"}
-	debian11      = template{"debian-11", "bullseye", systemdPackages + ",ifupdown"}
-	debian12      = template{name: "debian-12-systemd"}
-	debian13      = template{name: "debian-13-systemd"}
-	debianTesting = template{"debian-testing", "forky", systemdPackages + ",iputils-ping"}
-	openRC        = template{"debian-13-openrc", "trixie", "sysvinit-core,openrc,cron,openssh-server,ifupdown"}
-	runit         = template{"debian-13-runit", "trixie", "runit-init,cron,openssh-server,ifupdown"}
-	sysvinit      = template{"debian-13-sysvinit", "trixie", "sysvinit-core,cron,openssh-server,ifupdown"}
+	busybox  = template{name: "busybox"}
+	debian12 = template{name: "debian-12-systemd"}
+	debian13 = template{name: "debian-13-systemd"}
+	sysvinit = template{"debian-13-sysvinit", "trixie", "sysvinit-core,cron,openssh-server,ifupdown"}
 )
 
 var imported = append([]string{busybox.name}, releases...)
@@ -61,6 +57,7 @@ type published struct {
 	up       string   // succeeds once the boot is over; by default that is systemd's word, and no unit may have failed
 	network  string   // restarts its network service
 	works    string   // must succeed before and after each move
+	leased   bool     // its address, gateway and name server come from a DHCP server
 	halted   string   // is on the console after a clean stop; by default systemd's words
 }
 
@@ -79,7 +76,13 @@ func TestPublished(t *testing.T) {
 }
 
 func (p published) run(t *testing.T) {
-	g := create(t, p.template.use(t), "n1", append([]string{"--gateway", gateway, "--nameserver", nameServer}, p.args...)...)
+	var g *guest
+	if p.leased {
+		serveDHCP(t)
+		g = createWith(t, p.template.use(t), "n1", "dhcp", p.args...)
+	} else {
+		g = create(t, p.template.use(t), "n1", append([]string{"--gateway", gateway, "--nameserver", nameServer}, p.args...)...)
+	}
 	defer func() {
 		if t.Failed() {
 			r, _ := c.CLI(t.Context(), "console", g.name)
@@ -99,6 +102,9 @@ func (p published) run(t *testing.T) {
 			g.booted(t)
 		} else {
 			g.until(t, p.up)
+		}
+		if p.leased {
+			g.ip = g.lease(t)
 		}
 		g.hasNetwork(t)
 		g.sh(t, p.works)
