@@ -109,11 +109,12 @@ func (s *Server) probeChange(ctx context.Context, from cluster.Spec, r *vzpb.Set
 	return c, s.probeAddresses(ctx, r.OpKey, spec.Net, 1, c.Node)
 }
 
-// awaitNetworkChange waits until a container's node has applied a change of its network parameters or host name, so that the caller's
-// next command finds them in force. The change is stored whatever happens here.
-func (s *Server) awaitNetworkChange(ctx context.Context, before cluster.Container, st *store.State) error {
+// awaitGuestChange waits until a container's node has applied a change of its network parameters or host name, so that the caller's
+// next command finds them in force, or has found that the guest can read its new user data. The change is stored whatever happens here.
+func (s *Server) awaitGuestChange(ctx context.Context, before cluster.Container, st *store.State) error {
 	c, ok := st.Containers().Get(before.CTID)
-	if !ok || c.State != cluster.ContainerRunning || c.Spec.Hostname == before.Spec.Hostname && reflect.DeepEqual(c.Spec.Net, before.Spec.Net) {
+	network := c.State == cluster.ContainerRunning && (c.Spec.Hostname != before.Spec.Hostname || !reflect.DeepEqual(c.Spec.Net, before.Spec.Net))
+	if !ok || !network && c.Spec.UserData == before.Spec.UserData {
 		return nil
 	}
 	var failure error

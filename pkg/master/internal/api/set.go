@@ -78,7 +78,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.awaitNetworkChange(ctx, before, st); err != nil {
+	if err := s.awaitGuestChange(ctx, before, st); err != nil {
 		return nil, err
 	}
 	out, err := s.containerNow(st, ctid)
