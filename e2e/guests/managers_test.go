@@ -43,7 +43,9 @@ echo 'ifup -f -a' >>/etc/init.d/rcS`
 // networkManagers has each manager twice: against a fixed address, and with --ipadd dhcp.
 var networkManagers = func() (rows []published) {
 	for _, p := range []published{
-		{name: "networkd", template: debian13, prepare: byNetworkd, network: "systemctl restart systemd-networkd", sample: true},
+		// systemd-networkd never writes resolv.conf. It lists a lease's servers for systemd-resolved, which this template lacks.
+		{name: "networkd", template: debian13, prepare: byNetworkd, network: "systemctl restart systemd-networkd", sample: true,
+			servers: "grep ^DNS= /run/systemd/netif/state"},
 		{name: "netplan-resolved", template: netplan, prepare: byNetplan, network: "systemctl restart systemd-networkd systemd-resolved"},
 		{name: "ifupdown", template: ifupdown, prepare: byIfupdown, network: "systemctl restart networking"},
 		{name: "networkmanager", template: networkManager, prepare: byProfile, network: "systemctl restart NetworkManager"},
@@ -133,7 +135,7 @@ func TestPublishedCloudInit(t *testing.T) {
 	ran := func(want string) {
 		t.Helper()
 		g.booted(t)
-		g.hasNetwork(t)
+		g.hasNetwork(t, resolverServers)
 		if got := g.sh(t, "cloud-init status --wait >/dev/null; xargs </root/ran"); got != want {
 			t.Fatalf("cloud-init has run %q, want %q", got, want)
 		}

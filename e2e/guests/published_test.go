@@ -2,6 +2,7 @@ package guests
 
 import (
 	"bufio"
+	"cmp"
 	"flag"
 	"fmt"
 	"os/exec"
@@ -58,6 +59,7 @@ type published struct {
 	network  string   // restarts its network service
 	works    string   // must succeed before and after each move
 	leased   bool     // its address, gateway and name server come from a DHCP server
+	servers  string   // prints the name servers of a lease; by default those of the resolver
 	halted   string   // is on the console after a clean stop; by default systemd's words
 }
 
@@ -103,10 +105,11 @@ func (p published) run(t *testing.T) {
 		} else {
 			g.until(t, p.up)
 		}
+		servers := resolverServers
 		if p.leased {
-			g.ip = g.lease(t)
+			g.ip, servers = g.lease(t), cmp.Or(p.servers, servers)
 		}
-		g.hasNetwork(t)
+		g.hasNetwork(t, servers)
 		g.sh(t, p.works)
 	}
 	healthy()
@@ -123,11 +126,14 @@ func (p published) run(t *testing.T) {
 	g.stopsCleanly(t, p.halted)
 }
 
-// hasNetwork checks the address, the default route and the name server, which may be behind a local resolver.
-func (g *guest) hasNetwork(t *testing.T) {
+// resolverServers prints the name servers in force, which may be behind a local resolver.
+const resolverServers = `if grep -q '^nameserver 127.0.0.53' /etc/resolv.conf; then resolvectl dns; else cat /etc/resolv.conf; fi`
+
+// hasNetwork checks the address, the default route and the name server, which the script servers must print.
+func (g *guest) hasNetwork(t *testing.T, servers string) {
 	t.Helper()
 	g.until(t, `set -x; ip -4 addr show dev eth0 | grep -F 'inet `+g.ip+`/16'; ip route | grep -F 'default via `+gateway+` '
-		if grep -q '^nameserver 127.0.0.53' /etc/resolv.conf; then resolvectl dns; else cat /etc/resolv.conf; fi | grep -Fw `+nameServer)
+		`+servers+` | grep -Fw `+nameServer)
 }
 
 // connect opens a connection from another host, and returns a check that it still carries data.
