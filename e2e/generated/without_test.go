@@ -72,7 +72,8 @@ func program(args string) probe {
 	return probe{"generated " + args, func(t *testing.T) (outcome, string) { return try(t, args, oneMove) }}
 }
 
-var probes = []probe{program("1 all"), program("2 all"), {"systemd", trySystemd}, {"a robust mutex on shared storage", tryMutex}}
+// Only one in six addresses is removed under a socket, so a program with one of each kind may have none.
+var probes = []probe{program("1 all"), program("2 all"), program("1 address"), {"systemd", trySystemd}, {"a robust mutex on shared storage", tryMutex}}
 
 func tryMutex(t *testing.T) (outcome, string) {
 	return try(t, "1 robust_mutex", journeys[1], "--storage", "shared")
