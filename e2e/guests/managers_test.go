@@ -57,7 +57,8 @@ var networkManagers = func() (rows []published) {
 		p.name, p.leased = p.name+"-dhcp", true
 		rows = append(rows, p)
 	}
-	return rows
+	return append(rows, published{name: "networkd-dhcp-nameserver", template: debian13, prepare: byNetworkd, network: "systemctl restart systemd-networkd",
+		leased: true, args: []string{"--nameserver", nameServer}})
 }()
 
 // serveDHCP runs a server in a container on n3.
