@@ -79,8 +79,9 @@ REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees vo
 SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
-# Tests of a minute or so, for make test-long: many moves, long outages, slow rebalancing, and faults with etcd in the place of Raft.
-LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestHotNode|TestThousandProcesses)$$
+# Tests of a minute or more, for make test-long: many moves, long outages, slow rebalancing, a release that does not exist yet, services under load,
+# and faults with etcd in the place of Raft.
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestLeaderPausedEtcd|TestEtcdMembersKilled|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestHotNode|TestThousandProcesses)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)

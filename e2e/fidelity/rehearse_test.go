@@ -92,7 +92,7 @@ func TestFailureOfCRIUIsRemembered(t *testing.T) {
 	breakRestore()
 	g.says(g.must("show", g.name), "failed after the freeze")
 	g.says(g.fails("evacuate", "n1", "--plan"), "failed after the freeze")
-	g.sh("setsid sh -c 'sleep 0.2; reboot' </dev/null >/dev/null 2>&1 &")
+	_, _ = c.CLI(t.Context(), "exec", g.name, "--", "reboot") // it may be killed before it returns
 	forgotten("after a reboot from inside")
 
 	breakRestore()

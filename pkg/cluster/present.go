@@ -16,6 +16,21 @@ func (c Container) StartFailed() bool {
 	return c.State == ContainerStopped && c.Want == WantRunning && c.Failed != 0 && c.Failed == c.RunGen
 }
 
+// Transition is "starting", "stopping" or "being created" while the container is on its way to the state that is wanted, and else empty.
+// A reboot from inside is a start.
+func (c Container) Transition() string {
+	switch {
+	case c.Failed != 0 && c.Failed == c.RunGen:
+	case c.State == ContainerCreating:
+		return "being created"
+	case c.State == ContainerStopped && c.Want == WantRunning:
+		return "starting"
+	case c.State == ContainerRunning && c.Want == WantStopped:
+		return "stopping"
+	}
+	return ""
+}
+
 // Status is the state to show for a container whose node is in the given state; empty: the node was not looked up. It is State, but
 // [ContainerFailed] also after a failed start, and [ContainerUnknown] if it ran or was to be started when its node fell silent.
 func (c Container) Status(node NodeState) ContainerState {

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"log/slog"
 	"net/netip"
 	"reflect"
@@ -111,24 +112,32 @@ func (s *Server) probeChange(ctx context.Context, from cluster.Spec, r *vzpb.Set
 
 // awaitGuestChange waits until a container's node has applied a change of its network parameters or host name, so that the caller's
 // next command finds them in force, or has found that the guest can read its new user data. The change is stored whatever happens here.
-func (s *Server) awaitGuestChange(ctx context.Context, before cluster.Container, st *store.State) error {
+// It warns if the node has not answered.
+func (s *Server) awaitGuestChange(ctx context.Context, before cluster.Container, st *store.State) (warnings []string, failure error) {
 	c, ok := st.Containers().Get(before.CTID)
 	network := c.State == cluster.ContainerRunning && (c.Spec.Hostname != before.Spec.Hostname || !reflect.DeepEqual(c.Spec.Net, before.Spec.Net))
 	if !ok || !network && c.Spec.UserData == before.Spec.UserData {
-		return nil
+		return nil, nil
 	}
-	var failure error
+	if n, _ := st.Nodes().Get(c.Node); !n.Info.Net.Has(cluster.DefaultNetwork) {
+		return nil, nil // an older agent applies it at the next start
+	}
+	answered := false
 	s.awaitNodes(ctx, func(t *Term, st *store.State) bool {
-		if n, _ := st.Nodes().Get(c.Node); n.State != cluster.NodeOnline || !n.Info.Net.Has(cluster.DefaultNetwork) {
+		if n, _ := st.Nodes().Get(c.Node); n.State != cluster.NodeOnline {
 			return true
 		}
 		cp, _ := t.Registry.Of(c.Node).Nodes[c.Node].Find(c.CTID)
 		if cp.SpecGen < c.SpecGen && cp.Error != "" && cp.ErrorGen == c.SpecGen {
 			failure = rpcerr.Refuse("container %s: the change is stored, but node %s could not apply it: %s; correct that and set it again", record.Label(c), c.Node, cp.Error)
 		}
-		return cp.SpecGen >= c.SpecGen || failure != nil
+		answered = cp.SpecGen >= c.SpecGen || failure != nil
+		return answered
 	})
-	return failure
+	if !answered {
+		return []string{fmt.Sprintf("node %s has not confirmed the change; if it cannot apply it, 'show %s' will say why", c.Node, c.CTID)}, nil
+	}
+	return nil, failure
 }
 
 // awaitNodes waits until done, but well within the time that a client waits for an answer.

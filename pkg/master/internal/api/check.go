@@ -27,6 +27,8 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	var found cluster.Blockers
 	if c.Migration != "" {
 		found = cluster.Blockers{{Code: "unchecked", Reason: "it is being migrated", Remedy: "wait for migration " + c.Migration, Transient: true}}
+	} else if what := c.Transition(); what != "" {
+		found = cluster.Blockers{{Code: "unchecked", Reason: "it is " + what, Remedy: "try again", Transient: true}}
 	} else if c.State == cluster.ContainerRunning {
 		found, err = s.peers.Conns.Blockers(ctx, n, c.CTID)
 	}

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -36,7 +37,7 @@ func (s *Server) Exec(stream grpc.BidiStreamingServer[vzpb.ExecRequest, vzpb.Exe
 		return err
 	}
 	if c.State != cluster.ContainerRunning {
-		return rpcerr.Refuse("container %s: it is %s; start it first", record.Label(c), c.State)
+		return cmp.Or(record.Steady(c), rpcerr.Refuse("container %s: it is %s; start it first", record.Label(c), c.State))
 	}
 	conn, err := s.peers.Conns.Ready(stream.Context(), peers.NodeAt(n))
 	if err != nil {

@@ -78,12 +78,16 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := s.awaitGuestChange(ctx, before, st); err != nil {
+	warnings, err := s.awaitGuestChange(ctx, before, st)
+	if err != nil {
 		return nil, err
 	}
+	if slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
+		warnings = append(warnings, brokenRules(st, ctid)...)
+	}
 	out, err := s.containerNow(st, ctid)
-	if err == nil && slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
-		out.Warnings = brokenRules(st, ctid)
+	if err == nil {
+		out.Warnings = warnings
 	}
 	return out, err
 }

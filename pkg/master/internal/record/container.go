@@ -100,3 +100,11 @@ func Usable(c cluster.Container) error {
 	}
 	return nil
 }
+
+// Steady refuses, for now, a container that is in a [cluster.Container.Transition].
+func Steady(c cluster.Container) error {
+	if what := c.Transition(); what != "" {
+		return rpcerr.RefuseForNow("container %s: it is %s; try again", Label(c), what)
+	}
+	return nil
+}

@@ -136,10 +136,6 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 			return "", err
 		}
 	}
-	refuse := rpcerr.Refuse
-	if !stopped && !running && (c.Failed == 0 || c.Failed != c.RunGen) {
-		refuse = rpcerr.RefuseForNow // it is being created, started or stopped
-	}
 	switch name := record.Label(c); {
 	case c.Spec.HA && mode == cluster.ModePostCopy:
 		return "", rpcerr.Refuse("container %s: it has high availability, and during a post-copy it would depend on two nodes; choose another mode", name)
@@ -147,10 +143,12 @@ func effectiveMode(tx *store.Tx, c cluster.Container, mode string) (string, erro
 		return "", rpcerr.Refuse("container %s: it was suspended with an SQLite database or other files open whose identity a move would change; resume it first", name)
 	case c.Spec.FullSandbox && running && cluster.Live(mode):
 		return "", rpcerr.Refuse("container %s: it has --sandbox full, which cannot migrate live; use --mode restart", name)
+	case c.Transition() != "":
+		return "", record.Steady(c)
 	case mode == cluster.ModeCold && !stopped:
-		return "", refuse("container %s: it is %s; only a stopped one moves cold: stop it first, or choose another mode", name, c.State)
+		return "", rpcerr.Refuse("container %s: it is %s; only a stopped one moves cold: stop it first, or choose another mode", name, c.State)
 	case mode != cluster.ModeCold && !running:
-		return "", refuse("container %s: it is %s; start it first, or move it cold: --mode cold", name, c.State)
+		return "", rpcerr.Refuse("container %s: it is %s; start it first, or move it cold: --mode cold", name, c.State)
 	}
 	return mode, nil
 }
