@@ -1656,7 +1656,7 @@ type ContainerResponse struct {
 	NodeState     string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"` // cluster.NodeState of its node: unless online, the record says what was last known
 	Frozen        bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                       // a migration has frozen it; presumed during a switchover if its node cannot be asked
 	Status        string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                        // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
-	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                    // only of SetContainer: placement rules of the container that do not hold now
+	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                    // only of SetContainer: a change that its node has not confirmed, and placement rules that do not hold now
 	LoadJson      []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`   // cluster.Load over the last minutes; empty if it is not known yet
 	WhyJson       []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`      // cluster.Placement: only of a dry run of CreateContainer
 	unknownFields protoimpl.UnknownFields
