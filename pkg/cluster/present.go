@@ -20,9 +20,9 @@ func (c Container) StartFailed() bool {
 // A reboot from inside is a start.
 func (c Container) Transition() string {
 	switch {
-	case c.Failed != 0 && c.Failed == c.RunGen:
 	case c.State == ContainerCreating:
 		return "being created"
+	case c.Failed != 0 && c.Failed == c.RunGen: // nothing is under way
 	case c.State == ContainerStopped && c.Want == WantRunning:
 		return "starting"
 	case c.State == ContainerRunning && c.Want == WantStopped:

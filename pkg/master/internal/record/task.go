@@ -25,17 +25,13 @@ func CanOpenTask(st *store.State, migrations Getter[cluster.Migration], c cluste
 	if err := cmp.Or(RequireFormat(st, cluster.Format4, string(kind)), unlocked(migrations, c), Usable(c), DiskSettled(c)); err != nil {
 		return err
 	}
-	running := c.State == cluster.ContainerRunning
-	settled := c.State != cluster.ContainerCreating && (running == (c.Want == cluster.WantRunning) || c.Failed == c.RunGen)
 	switch {
 	case n.State != cluster.NodeOnline:
 		return rpcerr.RefuseForNow("container %s: its node %s is %s; retry when the node is online", Label(c), c.Node, n.State)
 	case !n.Info.Tasks:
 		return rpcerr.Refuse("container %s: the agent of its node %s is too old for a %s; upgrade it", Label(c), c.Node, kind)
-	case !settled:
-		return rpcerr.RefuseForNow("container %s: it is being created, started or stopped; try again in a moment", Label(c))
 	}
-	return nil
+	return Steady(c)
 }
 
 // CancelTask asks c's node to end its open task. The caller stores c.
