@@ -58,6 +58,8 @@ func reference() string {
 	fields(&b, tokenColumns())
 	b.WriteString("## Fields of `template list`\n\n")
 	fields(&b, templateColumns())
+	b.WriteString("## Fields of `template search`\n\n")
+	fields(&b, searchColumns())
 	b.WriteString("## Fields of `user list`\n\n")
 	fields(&b, userColumns())
 	b.WriteString("## Fields of `context list`\n\n")

@@ -21,7 +21,7 @@ const templateStandard = "name,size,digest,created"
 
 func (a *app) templateCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "template", Short: "what containers are made from", Args: cobra.ArbitraryArgs, RunE: group}
-	cmd.AddCommand(a.templateListCommand(), a.templateImportCommand(), a.templateBuildCommand(), a.templateRemoveCommand())
+	cmd.AddCommand(a.templateListCommand(), a.templateSearchCommand(), a.templatePullCommand(), a.templateImportCommand(), a.templateBuildCommand(), a.templateRemoveCommand())
 	return cmd
 }
 

@@ -5,11 +5,8 @@ import (
 	"errors"
 	"io"
 	"os"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/vbauerster/mpb/v8"
-	"github.com/vbauerster/mpb/v8/decor"
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
@@ -45,19 +42,25 @@ The root may be in a folder or an archive inside. - reads standard input. It may
 }
 
 func (a *app) templateImport(ctx context.Context, o *order, name, source string) error {
-	root, err := a.openRoot(ctx, source, maxTemplate)
+	d, err := a.storeTemplate(ctx, o, name, source)
 	if err != nil {
 		return err
+	}
+	return a.result(d, "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+}
+
+// storeTemplate makes a template of the root in a file or directory.
+func (a *app) storeTemplate(ctx context.Context, o *order, name, source string) (templateDoc, error) {
+	root, err := a.openRoot(ctx, source, maxTemplate)
+	if err != nil {
+		return templateDoc{}, err
 	}
 	defer root.Close()
 	d, err := a.uploadRoot(ctx, o, name, root)
-	if err != nil {
-		return err
-	}
-	if !root.HasInit() {
+	if err == nil && !root.HasInit() {
 		a.warn("template %s has no /sbin/init; create its containers with --init", name)
 	}
-	return a.result(d, "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+	return d, err
 }
 
 // openRoot finds the root file system in what the user has named.
@@ -115,7 +118,7 @@ func (a *app) upload(ctx context.Context, stub vzpb.ClusterClient, opts []grpc.C
 		return nil, err
 	}
 	err = st.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: h}})
-	r, done := a.uploadBar(io.NewSectionReader(f, 0, int64(h.Size)), int64(h.Size))
+	r, bar, sent := io.NewSectionReader(f, 0, int64(h.Size)), a.transferBar(int64(h.Size)), int64(0)
 	buf := make([]byte, importChunk)
 	for err == nil {
 		var n int
@@ -124,27 +127,13 @@ func (a *app) upload(ctx context.Context, stub vzpb.ClusterClient, opts []grpc.C
 			if e := st.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: buf[:n]}}); e != nil {
 				err = e
 			}
+			sent += int64(n)
+			bar.update(sent, int64(n))
 		}
 	}
-	done()
+	bar.close()
 	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
 		return nil, cli.Errorf(cli.Internal, "read template: %v", err)
 	}
 	return st.CloseAndRecv() // also when the master ended the stream early: then it says why
-}
-
-// uploadBar shows on a terminal how much of r was read.
-func (a *app) uploadBar(r io.Reader, size int64) (io.Reader, func()) {
-	if !isTerminal(a.err) || size == 0 {
-		return r, func() {}
-	}
-	p := mpb.New(mpb.WithOutput(a.err), mpb.WithWidth(40), mpb.WithRefreshRate(150*time.Millisecond))
-	b := p.AddBar(size,
-		mpb.PrependDecorators(decor.CountersKibiByte("% .1f / % .1f ")),
-		mpb.AppendDecorators(decor.AverageSpeed(decor.SizeB1024(0), " % .1f"), decor.AverageETA(decor.ET_STYLE_GO, decor.WCSyncSpace)))
-	pr, err := b.ProxyReader(r)
-	if err != nil {
-		pr = io.NopCloser(r)
-	}
-	return pr, func() { b.Abort(false); p.Wait() }
 }

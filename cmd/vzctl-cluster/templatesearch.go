@@ -1,0 +1,62 @@
+package main
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/imageserver"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+)
+
+const searchStandard = "source,os,release,variant,version,size"
+
+func (a *app) templateSearchCommand() *cobra.Command {
+	var l listFlags
+	var f serverFlags
+	cmd := &cobra.Command{
+		Use:   "search [SERVER] [WORD...]",
+		Short: "list the images that 'template pull' can fetch from a server",
+		Long: `list the images for amd64 containers on a simplestreams server (by default images:), the repositories of an OCI registry, or the tags of one
+repository. Only those are shown whose names contain every WORD. SERVER is written as for 'template pull'. It needs no cluster.`,
+		Example: "  vzctl-cluster template search debian cloud\n  vzctl-cluster template search ubuntu:\n  vzctl-cluster template search docker:debian slim",
+		Args:    cobra.ArbitraryArgs,
+		RunE: runE(func(cmd *cobra.Command, words []string) error {
+			if done, err := checkList(a, &l, searchColumns(), searchStandard); done || err != nil {
+				return err
+			}
+			server := imageserver.DefaultRemote + ":"
+			if len(words) > 0 && imageserver.NamesServer(words[0]) {
+				server, words = words[0], words[1:]
+			}
+			source, options, err := a.imageSource(server, f)
+			if err != nil {
+				return err
+			}
+			entries, err := imageserver.Search(cmd.Context(), source, words, options)
+			if err != nil {
+				return interruption(cmd.Context(), err)
+			}
+			if source.IsRegistry() {
+				return table(a, &l, searchColumns(), "source", entries)
+			}
+			return table(a, &l, searchColumns(), searchStandard, entries)
+		}),
+	}
+	l.register(cmd.Flags())
+	f.register(cmd.Flags())
+	return cmd
+}
+
+func searchColumns() []cli.Column[imageserver.Entry] {
+	type e = imageserver.Entry
+	return []cli.Column[e]{
+		{Name: "source", Title: "SOURCE", Help: "what to give to 'template pull'; a registry tells nothing else", Value: func(r e) any { return r.Source }},
+		{Name: "aliases", Title: "ALIASES", Help: "all of its names on the server", Value: func(r e) any { return strings.Join(r.Aliases, ",") }},
+		{Name: "os", Title: "OS", Help: "distribution", Value: func(r e) any { return r.OS }},
+		{Name: "release", Title: "RELEASE", Help: "release", Value: func(r e) any { return r.Release }},
+		{Name: "variant", Title: "VARIANT", Help: "such as default or cloud", Value: func(r e) any { return r.Variant }},
+		{Name: "version", Title: "VERSION", Help: "serial of the newest build", Value: func(r e) any { return r.Version }},
+		{Name: "size", Title: "SIZE", Help: "size of the download", Right: true, Value: func(r e) any { return r.Size }, Text: func(r e) string { return cli.HumanSize(uint64(r.Size)) }},
+	}
+}
