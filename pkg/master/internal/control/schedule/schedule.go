@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	_ "time/tzdata" // every master reads a zone in the same way
@@ -30,7 +32,7 @@ func Next(expression string, now time.Time) (time.Time, error) {
 	if len(expression) > maxExpression || strings.Contains(expression, "TZ=") && !strings.Contains(expression, " ") { // the parser would panic
 		return time.Time{}, errors.New("not a cron expression")
 	}
-	s, err := cron.ParseStandard(expression)
+	s, err := cron.ParseStandard(sundayAsZero(expression))
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -44,6 +46,36 @@ func Next(expression string, now time.Time) (time.Time, error) {
 		return next, errors.New("that time never comes")
 	}
 	return next, nil
+}
+
+// endsOnSevenRE matches 7 and FIRST-7, each perhaps with a step.
+var endsOnSevenRE = regexp.MustCompile(`^(?:(\w+)-)?0*7(?:/([1-9][0-9]?))?$`)
+
+// sundayAsZero rewrites the day of the week 7, which cron knows and the parser does not.
+func sundayAsZero(expression string) string {
+	fields := strings.Fields(expression)
+	if len(fields) < 5 {
+		return expression
+	}
+	days := strings.Split(fields[len(fields)-1], ",")
+	for i, day := range days {
+		m := endsOnSevenRE.FindStringSubmatch(day)
+		if m == nil {
+			continue
+		}
+		first, err := strconv.Atoi(cmp.Or(m[1], "7"))
+		if err != nil {
+			first = slices.Index([]string{"sun", "mon", "tue", "wed", "thu", "fri", "sat"}, strings.ToLower(m[1]))
+		}
+		step, _ := strconv.Atoi(cmp.Or(m[2], "1")) // the pattern has checked it
+		var listed []string
+		for d := first; d >= 0 && d <= 7; d += step {
+			listed = append(listed, strconv.Itoa(d%7))
+		}
+		days[i] = cmp.Or(strings.Join(listed, ","), day) // the parser says what is wrong
+	}
+	fields[len(fields)-1] = strings.Join(days, ",")
+	return strings.Join(fields, " ")
 }
 
 // Due is a scheduled backup whose time has come.
