@@ -8,6 +8,7 @@ import (
 	"errors"
 	"io"
 	"maps"
+	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -147,12 +148,40 @@ func decodeBody(b []byte, reg huma.Registry, schema *huma.Schema, v any) error {
 	if len(result.Errors) > 0 {
 		return invalid("%s; see /openapi.json", strings.Join(faults, "; "))
 	}
-	dec := json.NewDecoder(bytes.NewReader(b))
-	dec.UseNumber()
-	if err := dec.Decode(v); err != nil {
+	err := decodeExactly(b, &parsed)
+	if err == nil {
+		b, err = json.Marshal(plainIntegers(parsed))
+	}
+	if err = cmp.Or(err, decodeExactly(b, v)); err != nil {
 		return invalid("body: %v", err)
 	}
 	return nil
+}
+
+// decodeExactly keeps numbers as they are written.
+func decodeExactly(b []byte, v any) error {
+	dec := json.NewDecoder(bytes.NewReader(b))
+	dec.UseNumber()
+	return dec.Decode(v)
+}
+
+// plainIntegers rewrites numbers such as 8.0 and 2e9, which are integers to the schema but not to encoding/json.
+func plainIntegers(v any) any {
+	switch v := v.(type) {
+	case map[string]any:
+		for name, member := range v {
+			v[name] = plainIntegers(member)
+		}
+	case []any:
+		for i, element := range v {
+			v[i] = plainIntegers(element)
+		}
+	case json.Number:
+		if f, err := v.Float64(); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 { // beyond that, it may have been rounded
+			return int64(f)
+		}
+	}
+	return v
 }
 
 // message makes a request of its members in JSON.

@@ -42,6 +42,8 @@ func TestBadRequests(t *testing.T) {
 		{"POST /v1/containers", `{"name": "web", "spec": {"resources": {"memory_bytes": "1G"}}}`, 400, "body.spec.resources.memory_bytes"},
 		{"POST /v1/containers", "\uFEFF{\r\n\"name\": \"web\", \"spec\": {\"template\": \"t\"}}\r\n", 404, "template"},
 		{"POST /v1/containers", `{"name": "` + strings.Repeat("x", 1<<20) + `"}`, 413, "larger"},
+		{"POST /v1/containers", `{"name": "web", "spec": {"template": "t", "resources": {"memory_bytes": 134217728.0, "disk_bytes": 2e9}}}`, 404, `"t"`},
+		{"POST /v1/containers", `{"name": "web", "spec": {"template": "t", "resources": {"memory_bytes": 134217728.5}}}`, 400, "body.spec.resources.memory_bytes"},
 		{"PATCH /v1/rebalance", "", 400, "none given"},
 		{"GET /v1/containers/web/terminal", "", 426, "WebSocket"},
 	} {
