@@ -3,6 +3,7 @@ package backup
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -56,7 +57,10 @@ func testSnapshots(s site, layout []string) {
 	s.run(3, "snapshot restore web nothing")
 	for _, step := range [][2]string{{"memory", "one"}, {"files", "none"}, {"memory", "one"}, {"memory --no-memory", "none"}} {
 		s.sh("web", "echo two >/data; echo two >/dev/shm/data; touch /new")
+		name := "after-" + strings.ReplaceAll(step[0], " ", "")
+		s.run(0, "set web --hostname", name)
 		s.run(0, "snapshot restore web "+step[0])
+		s.equal("its names", s.sh("web", "echo $(hostname) $(cat /etc/hostname) $(hostname -i)"), name+" "+name+" 10.77.1.2")
 		s.holds("web", "one", step[1])
 		s.sh("web", "[ ! -e /new ]")
 	}
