@@ -119,7 +119,7 @@ func explain(what string, err error) error {
 		wrap   *url.Error
 	)
 	fail := func(code cli.Code, format string, args ...any) error {
-		return &cli.Error{Code: code, Message: what + ": " + fmt.Sprintf(format, args...), Retryable: code == cli.Unreachable}
+		return &cli.Error{Code: code, Message: strings.TrimSuffix(what, ":") + ": " + fmt.Sprintf(format, args...), Retryable: code == cli.Unreachable}
 	}
 	switch {
 	case errors.As(err, &cert):
