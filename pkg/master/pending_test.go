@@ -60,3 +60,29 @@ func TestUnconfirmedChangeWarns(t *testing.T) {
 		}
 	})
 }
+
+// A plan says which of its live moves rest on no check.
+func TestPlanNamesUncheckedContainers(t *testing.T) {
+	withClient(t, 1, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {
+		a := w.agents["n1"]
+		ctid := w.running(c, "web", "n1")
+		planned := func() cluster.PlannedMove {
+			r, err := c.Evacuate(w.ctx, &vzpb.EvacuateRequest{OpKey: w.opKey(), Nodes: []string{"n1"}, DryRun: true})
+			if err != nil {
+				w.t.Fatal(err)
+			}
+			return decodeJSON[cluster.MaintenanceStatus](w.t, r.Json).Moves[0]
+		}
+		if mv := planned(); mv.Reason != "not checked: the agent of n1 is too old" { // these agents have no Check
+			w.t.Errorf("while it runs: %+v", mv)
+		}
+		a.do(func() {
+			cp := a.copy(ctid, cluster.CopyRunning)
+			cp.State, cp.RunGen, a.slow = string(cluster.CopyStopped), cp.RunGen-1, true
+		})
+		w.settle(2 * time.Second)
+		if mv := planned(); mv.To != "n2" || mv.Mode != cluster.ModeAuto || mv.Reason != "not checked: it is starting" {
+			w.t.Errorf("while it starts: %+v", mv)
+		}
+	})
+}

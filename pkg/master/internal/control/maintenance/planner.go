@@ -158,6 +158,9 @@ func (p *planner) assign(mv *cluster.PlannedMove, c cluster.Container, s schedul
 		}
 	case mv.Fallback == "":
 		mv.Reason = cmp.Or(purpose(p.job.Kind, *mv), mv.Reason)
+		if why := p.survey.Unchecked[c.CTID]; why != "" && cluster.Live(mv.Mode) {
+			mv.Reason = clip(strings.TrimPrefix(mv.Reason+"; not checked: "+why, "; "))
+		}
 	}
 	p.tx.Plan(c, s.To)
 }

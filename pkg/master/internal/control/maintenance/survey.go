@@ -20,6 +20,7 @@ import (
 // Survey is what agents and masters have said. It is collected before a plan's transaction, which must not wait for the network.
 type Survey struct {
 	Blockers    map[string]cluster.Blockers // by CTID
+	Unchecked   map[string]string           // by CTID: why its blockers are not known
 	Masters     []cluster.MasterInfo
 	Connections map[string]*cluster.GatewaySurvey // by network; nil: its gateway has not told
 }
@@ -33,25 +34,30 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 		return Survey{}, rpcerr.Refuse("%d containers would move, and one job takes at most %d; name fewer nodes, or migrate some first",
 			len(containers), cluster.MaxMaintenanceMoves)
 	}
-	s := Survey{Blockers: map[string]cluster.Blockers{}, Masters: ctl.Masters.List(ctx, st)}
+	s := Survey{Blockers: map[string]cluster.Blockers{}, Unchecked: map[string]string{}, Masters: ctl.Masters.List(ctx, st)}
 	s.Connections = ctl.countConnections(ctx, st)
 	return s, ctl.ask(ctx, st, s, containers)
 }
 
 // ask adds the containers' blockers to s. One whose agent does not answer gets a blocker, and the error names the first.
 func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, containers []cluster.Container) error {
-	found := make([]cluster.Blockers, len(containers))
+	found, unchecked := make([]cluster.Blockers, len(containers)), make([]string, len(containers))
 	g, ctx := errgroup.WithContext(ctx)
 	g.SetLimit(checksAtOnce)
 	for i, c := range containers {
 		n, _ := st.Nodes().Get(c.Node)
-		if c.State != cluster.ContainerRunning || c.Migration != "" || n.State != cluster.NodeOnline {
+		if unchecked[i] = uncheckable(c, n); unchecked[i] != "" {
 			continue
 		}
 		g.Go(func() (err error) {
 			found[i], err = ctl.Blockers(ctx, n, c.CTID)
-			// An older agent cannot check, and the container may have stopped or left just now.
-			if !slices.Contains([]codes.Code{codes.OK, codes.Unimplemented, codes.FailedPrecondition, codes.NotFound}, status.Code(err)) {
+			switch status.Code(err) {
+			case codes.OK:
+			case codes.Unimplemented:
+				unchecked[i] = "the agent of " + n.Name + " is too old"
+			case codes.FailedPrecondition, codes.NotFound:
+				unchecked[i] = "it has just stopped or left"
+			default:
 				found[i] = cluster.Blockers{{Code: "unchecked", Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
 				return rpcerr.RefuseForNow("node %s could not check container %s (%s); try again", n.Name, record.Label(c), rpcerr.Message(err))
 			}
@@ -60,9 +66,22 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 	}
 	err := g.Wait()
 	for i, c := range containers {
-		s.Blockers[c.CTID] = found[i]
+		s.Blockers[c.CTID], s.Unchecked[c.CTID] = found[i], unchecked[i]
 	}
 	return err
+}
+
+// uncheckable says why n cannot be asked about c's processes, or "".
+func uncheckable(c cluster.Container, n cluster.Node) string {
+	switch {
+	case c.Migration != "":
+		return "it is being migrated"
+	case n.State != cluster.NodeOnline:
+		return "its node is " + string(n.State)
+	case c.State != cluster.ContainerRunning:
+		return "it is " + cmp.Or(c.Transition(), string(c.State))
+	}
+	return ""
 }
 
 // Bounds of [Controller.Screen].
