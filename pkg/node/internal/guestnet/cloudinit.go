@@ -21,10 +21,10 @@ const (
 
 func (cloudInit) configure(f *files, p Plan) error {
 	var text string
-	if len(p.Links) > 0 && f.exists(cloudConf) {
+	if len(p.Links) > 0 && f.Exists(cloudConf) {
 		text = "network: {config: disabled}\n"
 	}
-	return f.put(cloudConf+"/zz-vzcluster-network.cfg", headed(text), 0o644)
+	return f.Put(cloudConf+"/zz-vzcluster-network.cfg", headed(text), 0o644)
 }
 
 // Seed makes userData the NoCloud seed of a guest that is about to boot; with none it removes an earlier one. Other data make it a new
@@ -32,27 +32,27 @@ func (cloudInit) configure(f *files, p Plan) error {
 func Seed(dir string, owner uint32, hostname, userData string) error {
 	return within(dir, owner, func(f *files) error {
 		const source = cloudConf + "/zz-vzcluster-seed.cfg"
-		id, _, _ := strings.Cut(f.read(seedDir+"/meta-data"), "\n")
+		id, _, _ := strings.Cut(f.Read(seedDir+"/meta-data"), "\n")
 		ours := strings.HasPrefix(id, instanceLead)
 		if userData == "" {
-			if f.remove(source); ours {
-				f.remove(seedDir + "/user-data")
-				f.remove(seedDir + "/meta-data")
-				f.remove(instanceFile)
+			if f.Remove(source); ours {
+				f.Remove(seedDir + "/user-data")
+				f.Remove(seedDir + "/meta-data")
+				f.Remove(instanceFile)
 			}
 			return nil
 		}
-		if !ours || f.read(instanceFile) != id || f.read(seedDir+"/user-data") != userData {
+		if !ours || f.Read(instanceFile) != id || f.Read(seedDir+"/user-data") != userData {
 			id = instanceLead + strings.ToLower(rand.Text())
 		}
 		// The source comes first: no boot may look for another. The data come last: they tell whether the ID is theirs.
-		if err := f.put(source, "datasource_list: [ NoCloud ]\n", 0o644); err != nil {
+		if err := f.Put(source, "datasource_list: [ NoCloud ]\n", 0o644); err != nil {
 			return err
 		}
-		if err := f.put(seedDir+"/meta-data", fmt.Sprintf("%s\nlocal-hostname: %q\n", id, hostname), 0o644); err != nil {
+		if err := f.Put(seedDir+"/meta-data", fmt.Sprintf("%s\nlocal-hostname: %q\n", id, hostname), 0o644); err != nil {
 			return err
 		}
-		return errors.Join(f.put(instanceFile, id, 0o644), f.put(seedDir+"/user-data", userData, 0o600))
+		return errors.Join(f.Put(instanceFile, id, 0o644), f.Put(seedDir+"/user-data", userData, 0o600))
 	})
 }
 
@@ -63,10 +63,10 @@ func CheckSeed(dir string, owner uint32, userData string) error {
 	}
 	return within(dir, owner, func(f *files) error {
 		switch {
-		case f.read(seedDir+"/user-data") == userData && f.exists("/var/lib/cloud/instances"):
+		case f.Read(seedDir+"/user-data") == userData && f.Exists("/var/lib/cloud/instances"):
 		case !hasProgram(f, "cloud-init"):
 			return errors.New("--user-data: the guest has no cloud-init; use a template that has it, or give --user-data none")
-		case f.exists("/etc/cloud/cloud-init.disabled"):
+		case f.Exists("/etc/cloud/cloud-init.disabled"):
 			return errors.New("--user-data: the guest's cloud-init is turned off; remove its /etc/cloud/cloud-init.disabled, or give --user-data none")
 		}
 		return nil

@@ -51,11 +51,11 @@ type dhclient struct{ passive }
 
 func (dhclient) configure(f *files, p Plan) error {
 	const hooks = "/etc/dhcp/dhclient-enter-hooks.d"
-	if !f.exists(hooks) {
+	if !f.Exists(hooks) {
 		return nil
 	}
 	code := scriptGuard(p, "exit 0", []string{"new_domain_name_servers", "new_dhcp6_name_servers"}, []string{"new_domain_search"})
-	return f.put(hooks+"/00-vzcluster", headed(code), 0o644)
+	return f.Put(hooks+"/00-vzcluster", headed(code), 0o644)
 }
 
 // udhcpc begins by having its script flush the interface, and would keep a boot script waiting for a lease. So the script ends it.
@@ -64,8 +64,8 @@ type udhcpc struct{ passive }
 // scripts lists the default ones, and those that the usual boot files name.
 func (udhcpc) scripts(f *files) []string {
 	all := []string{"/etc/udhcpc/default.script", "/usr/share/udhcpc/default.script", "/etc/udhcpc.script"}
-	for _, name := range f.glob("/etc/inittab", "/etc/rc.local", "/etc/init.d/*", "/etc/local.d/*", "/etc/sv/*dhcp*/run", "/etc/systemd/system/*dhcp*.service") {
-		for line := range strings.Lines(f.read(name)) {
+	for _, name := range f.Glob("/etc/inittab", "/etc/rc.local", "/etc/init.d/*", "/etc/local.d/*", "/etc/sv/*dhcp*/run", "/etc/systemd/system/*dhcp*.service") {
+		for line := range strings.Lines(f.Read(name)) {
 			_, arguments, found := strings.Cut(line, "udhcpc ")
 			if !found {
 				continue

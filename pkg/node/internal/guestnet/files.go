@@ -1,233 +1,34 @@
 package guestnet
 
 import (
-	"errors"
-	"fmt"
-	"io"
-	"os"
 	"path"
-	"slices"
-	"strings"
 
-	"golang.org/x/sys/unix"
-
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 )
 
-// Bounds of what is read of a guest.
-const (
-	maxFile    = 1 << 20
-	maxEntries = 1024 // of a directory, or of a pattern's matches
-)
+// files are those of a guest.
+type files struct{ *guestfs.Root }
 
-// files are those of a guest. Paths are absolute, and resolve as they do in the guest: no symbolic link leads out of its root.
-type files struct {
-	root    int
-	changed bool // something was written or removed
-}
-
-// within runs do with the rights of the guest's root user, who also owns the new files.
 func within(dir string, owner uint32, do func(*files) error) error {
-	root, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return &os.PathError{Op: "open", Path: dir, Err: err}
-	}
-	defer unix.Close(root)
-	return thread.Do(func() error {
-		if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setfsgid(int(owner)), unix.Setfsuid(int(owner))); err != nil {
-			return err
-		}
-		unix.Umask(0)
-		return do(&files{root: root})
-	})
-}
-
-func (f *files) open(name string, flags int) (*os.File, error) {
-	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
-	for tries := 100; ; tries-- {
-		fd, err := unix.Openat2(f.root, name, &how)
-		if err == nil {
-			return os.NewFile(uintptr(fd), name), nil
-		}
-		if err != unix.EINTR && err != unix.EAGAIN || tries == 0 { // EAGAIN: a rename anywhere on the host, while it resolved ".."
-			return nil, &os.PathError{Op: "open", Path: name, Err: err}
-		}
-	}
-}
-
-// stat follows symbolic links. It returns nil if there is no such file.
-func (f *files) stat(name string) os.FileInfo {
-	file, err := f.open(name, unix.O_PATH)
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	info, _ := file.Stat()
-	return info
-}
-
-func (f *files) exists(name string) bool { return f.stat(name) != nil }
-
-// inParent calls do with the directory of a file, and the file's name there.
-func (f *files) inParent(name string, do func(dir int, base string) error) error {
-	dir, err := f.open(path.Dir(name), unix.O_PATH|unix.O_DIRECTORY)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return do(int(dir.Fd()), path.Base(name))
-}
-
-// link returns the target of a symbolic link; empty for anything else.
-func (f *files) link(name string) (target string) {
-	_ = f.inParent(name, func(dir int, base string) error {
-		buf := make([]byte, unix.PathMax)
-		n, err := unix.Readlinkat(dir, base, buf)
-		target = string(buf[:max(n, 0)])
-		return err
-	})
-	return target
-}
-
-// load returns the text of a regular file; ok is false for anything else.
-func (f *files) load(name string) (text string, ok bool) {
-	if info := f.stat(name); info == nil || !info.Mode().IsRegular() || info.Size() > maxFile {
-		return "", false
-	} else if info.Size() == 0 { // as the files of /proc are, some of which block
-		return "", true
-	}
-	file, err := f.open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY)
-	if err != nil {
-		return "", false
-	}
-	defer file.Close()
-	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() { // the guest has swapped it
-		return "", false
-	}
-	raw, err := io.ReadAll(io.LimitReader(file, maxFile+1))
-	return string(raw), err == nil && len(raw) <= maxFile
-}
-
-func (f *files) read(name string) string {
-	text, _ := f.load(name)
-	return text
-}
-
-// glob returns the paths that match absolute patterns, those of each in order.
-func (f *files) glob(patterns ...string) (found []string) {
-	for _, pattern := range patterns {
-		level := []string{"/"}
-		for part := range strings.SplitSeq(strings.Trim(path.Clean(pattern), "/"), "/") {
-			var next []string
-			for _, dir := range level {
-				for _, name := range f.list(dir) {
-					if ok, _ := path.Match(part, name); ok && len(next) < maxEntries && (name[0] != '.' || part[0] == '.') {
-						next = append(next, path.Join(dir, name))
-					}
-				}
-			}
-			level = next
-		}
-		found = append(found, level...)
-	}
-	return found
-}
-
-func (f *files) list(dir string) []string {
-	file, err := f.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
-	if err != nil {
-		return nil
-	}
-	defer file.Close()
-	names, _ := file.Readdirnames(maxEntries)
-	slices.Sort(names)
-	return names
-}
-
-func (f *files) mkdirAll(dir string) error {
-	if dir == "/" || f.exists(dir) {
-		return nil
-	}
-	if err := f.mkdirAll(path.Dir(dir)); err != nil {
-		return err
-	}
-	return f.inParent(dir, func(parent int, base string) error { return unix.Mkdirat(parent, base, 0o755) })
-}
-
-// put gives a file a text. With an empty one it removes the file.
-func (f *files) put(name, text string, mode os.FileMode) error {
-	if text == "" {
-		f.remove(name)
-		return nil
-	}
-	if f.link(name) == "" && f.read(name) == text {
-		return nil
-	}
-	return f.replace(name, text, mode)
-}
-
-func (f *files) remove(name string) {
-	if f.inParent(name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) }) == nil {
-		f.changed = true
-	}
-}
-
-// replace is atomic, also in a crash.
-func (f *files) replace(name, text string, mode os.FileMode) error {
-	err := f.mkdirAll(path.Dir(name))
-	if err == nil {
-		err = f.inParent(name, func(dir int, base string) error {
-			temporary := "." + base + ".vzcluster-new"
-			_ = unix.Unlinkat(dir, temporary, 0)
-			fd, err := unix.Openat(dir, temporary, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, uint32(mode))
-			if err != nil {
-				return err
-			}
-			file := os.NewFile(uintptr(fd), name)
-			_, err = file.WriteString(text)
-			if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
-				err = unix.Renameat(dir, temporary, dir, base)
-			}
-			if err != nil {
-				_ = unix.Unlinkat(dir, temporary, 0)
-			}
-			return err
-		})
-	}
-	if err != nil {
-		return fmt.Errorf("write %s: %w", name, err)
-	}
-	f.changed = true
-	return nil
-}
-
-func (f *files) symlink(target, name string) error {
-	if f.link(name) == target {
-		return nil
-	}
-	if err := f.mkdirAll(path.Dir(name)); err != nil {
-		return err
-	}
-	f.changed = true
-	return f.inParent(name, func(dir int, base string) error { return unix.Symlinkat(target, dir, base) })
+	return guestfs.Within(dir, owner, func(root *guestfs.Root) error { return do(&files{root}) })
 }
 
 // edit changes a file of the guest's, if it is there. change gets the text without earlier edits.
 func (f *files) edit(name string, change func(original string) string) error {
 	for range 8 { // a symbolic link stays
-		if target := f.link(name); path.IsAbs(target) {
+		if target := f.Link(name); path.IsAbs(target) {
 			name = target
 		} else if target != "" {
 			name = path.Join(path.Dir(name), target)
 		}
 	}
-	info := f.stat(name)
-	old, ok := f.load(name)
+	info := f.Stat(name)
+	old, ok := f.Load(name)
 	if !ok || info == nil {
 		return nil
 	}
 	if text := change(original(old)); text != old {
-		return f.replace(name, text, info.Mode().Perm())
+		return f.Replace(name, text, info.Mode().Perm())
 	}
 	return nil
 }

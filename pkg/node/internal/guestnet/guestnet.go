@@ -80,13 +80,13 @@ const optOut = "/etc/vzcluster-own-network"
 // returns the shell commands that bring the changes into force in a guest that runs.
 func Configure(dir string, owner uint32, p Plan) (reloads []string, err error) {
 	err = within(dir, owner, func(f *files) (err error) {
-		if f.exists(optOut) {
+		if f.Exists(optOut) {
 			p = Plan{Systemd: p.Systemd}
 		}
 		for i, own := range assignClients(f, p) {
-			f.changed = false
+			f.Changed = false
 			err = errors.Join(err, managers[i].configure(f, own))
-			if command := managers[i].reload(f); f.changed && command != "" {
+			if command := managers[i].reload(f); f.Changed && command != "" {
 				reloads = append(reloads, command)
 			}
 		}
@@ -120,11 +120,11 @@ func assignClients(f *files, p Plan) []Plan {
 
 // unitEnabled tells whether systemd starts a service at boot.
 func unitEnabled(f *files, unit string) bool {
-	return !masked(f, unit) && len(f.glob("/etc/systemd/system/*.wants/"+unit+".service")) > 0
+	return !masked(f, unit) && len(f.Glob("/etc/systemd/system/*.wants/"+unit+".service")) > 0
 }
 
 func masked(f *files, unit string) bool {
-	return f.link("/etc/systemd/system/"+unit+".service") == "/dev/null"
+	return f.Link("/etc/systemd/system/"+unit+".service") == "/dev/null"
 }
 
 // serviceEnabled is [unitEnabled] for any init.
@@ -133,7 +133,7 @@ func serviceEnabled(f *files, p Plan, names ...string) bool {
 		if p.Systemd {
 			return unitEnabled(f, name)
 		}
-		return len(f.glob("/etc/runlevels/*/"+name, "/etc/runit/runsvdir/default/"+name, "/etc/rc[2-5S].d/S??"+name)) > 0
+		return len(f.Glob("/etc/runlevels/*/"+name, "/etc/runit/runsvdir/default/"+name, "/etc/rc[2-5S].d/S??"+name)) > 0
 	})
 }
 
@@ -141,7 +141,7 @@ func serviceEnabled(f *files, p Plan, names ...string) bool {
 func hasProgram(f *files, names ...string) bool {
 	for _, name := range names {
 		for _, dir := range []string{"/sbin/", "/usr/sbin/", "/bin/", "/usr/bin/", "/usr/local/bin/"} {
-			if f.exists(dir + name) {
+			if f.Exists(dir + name) {
 				return true
 			}
 		}

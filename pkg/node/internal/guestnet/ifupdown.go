@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 )
 
 // ifupdown stands for all that read /etc/network/interfaces: also BusyBox's ifup, ifupdown-ng and ifupdown2. The stanzas of our
@@ -22,9 +24,9 @@ func upScript(link string) string { return "/dev/.vzcluster-" + link }
 // sources lists the main file and those that it includes.
 func (ifupdown) sources(f *files) []string {
 	all := []string{interfacesFile}
-	for i := 0; i < len(all) && len(all) < maxEntries; i++ {
+	for i := 0; i < len(all) && len(all) < guestfs.MaxEntries; i++ {
 		patterns := 0
-		for line := range strings.Lines(f.read(all[i])) {
+		for line := range strings.Lines(f.Read(all[i])) {
 			words := strings.Fields(line)
 			if len(words) < 2 || !strings.HasPrefix(words[0], "source") {
 				continue
@@ -39,7 +41,7 @@ func (ifupdown) sources(f *files) []string {
 			if words[0] != "source" {
 				pattern += "/*"
 			}
-			for _, name := range f.glob(pattern) {
+			for _, name := range f.Glob(pattern) {
 				if !slices.Contains(all, name) {
 					all = append(all, name)
 				}
@@ -53,7 +55,7 @@ func (ifupdown) sources(f *files) []string {
 func (m ifupdown) survey(f *files, link string) (auto, inet, dhcp bool) {
 	for _, name := range m.sources(f) {
 		inside := false
-		for line := range strings.Lines(original(f.read(name))) {
+		for line := range strings.Lines(original(f.Read(name))) {
 			switch words := strings.Fields(line); {
 			case len(words) < 2:
 			case words[0] == "auto" || words[0] == "allow-auto":
@@ -70,7 +72,7 @@ func (m ifupdown) survey(f *files, link string) (auto, inet, dhcp bool) {
 }
 
 func (m ifupdown) readiness(f *files, p Plan, link string) readiness {
-	if !f.exists(interfacesFile) || !hasProgram(f, "ifup") || !hasProgram(f, "dhclient", "dhcpcd", "udhcpc") || p.Systemd && !unitEnabled(f, "networking") {
+	if !f.Exists(interfacesFile) || !hasProgram(f, "ifup") || !hasProgram(f, "dhclient", "dhcpcd", "udhcpc") || p.Systemd && !unitEnabled(f, "networking") {
 		return unable
 	}
 	if _, _, dhcp := m.survey(f, link); dhcp {
@@ -80,7 +82,7 @@ func (m ifupdown) readiness(f *files, p Plan, link string) readiness {
 }
 
 func (m ifupdown) configure(f *files, p Plan) (err error) {
-	if !f.exists(interfacesFile) {
+	if !f.Exists(interfacesFile) {
 		return nil
 	}
 	var additions string
@@ -97,7 +99,7 @@ func (m ifupdown) configure(f *files, p Plan) (err error) {
 	}
 	for number := range cluster.MaxInterfaces {
 		name := cluster.InterfaceName(number)
-		err = errors.Join(err, f.put(upScript(name), headed(scripts[name]), 0o644))
+		err = errors.Join(err, f.Put(upScript(name), headed(scripts[name]), 0o644))
 	}
 	for _, name := range m.sources(f) {
 		err = errors.Join(err, f.edit(name, func(text string) string {

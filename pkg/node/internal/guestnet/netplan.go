@@ -15,7 +15,7 @@ func (netplan) readiness(f *files, p Plan, link string) (r readiness) {
 	if !p.Systemd || !hasProgram(f, "netplan") {
 		return unable
 	}
-	for _, name := range f.glob("/etc/netplan/*.yaml") { // later files override
+	for _, name := range f.Glob("/etc/netplan/*.yaml") { // later files override
 		var file struct {
 			Network struct {
 				Ethernets map[string]struct {
@@ -24,7 +24,7 @@ func (netplan) readiness(f *files, p Plan, link string) (r readiness) {
 				}
 			}
 		}
-		_ = yaml.Unmarshal([]byte(f.read(name)), &file) // what cannot be read asks for no lease
+		_ = yaml.Unmarshal([]byte(f.Read(name)), &file) // what cannot be read asks for no lease
 		for id, e := range file.Network.Ethernets {
 			if e.DHCP4 != nil && e.Match.MACAddress == "" && matches(cmp.Or(e.Match.Name, id), link) {
 				if r = unable; *e.DHCP4 {

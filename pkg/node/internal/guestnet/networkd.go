@@ -18,7 +18,7 @@ const networkdUnit = "systemd-networkd"
 
 func (networkd) unitFile(f *files) string {
 	for _, dir := range []string{"/usr/lib", "/lib"} {
-		if name := dir + "/systemd/system/" + networkdUnit + ".service"; f.exists(name) {
+		if name := dir + "/systemd/system/" + networkdUnit + ".service"; f.Exists(name) {
 			return name
 		}
 	}
@@ -27,10 +27,10 @@ func (networkd) unitFile(f *files) string {
 
 // guestFile returns the guest's configuration of an interface, with its drop-ins.
 func (networkd) guestFile(f *files, link string) string {
-	for _, name := range f.glob("/etc/systemd/network/*.network") {
-		text := f.read(name)
-		for _, dropIn := range f.glob(name + ".d/*.conf") {
-			text += "\n" + f.read(dropIn)
+	for _, name := range f.Glob("/etc/systemd/network/*.network") {
+		text := f.Read(name)
+		for _, dropIn := range f.Glob(name + ".d/*.conf") {
+			text += "\n" + f.Read(dropIn)
 		}
 		names := setting(text, "Match", "Name")
 		if slices.ContainsFunc(names, func(pattern string) bool { return matches(pattern, link) }) || names == nil && slices.Contains(setting(text, "Match", "Type"), "ether") {
@@ -75,12 +75,12 @@ func (m networkd) configure(f *files, p Plan) (err error) {
 			texts[l.Name] = match + m.network(l)
 		}
 		if l.client && !unitEnabled(f, networkdUnit) {
-			err = errors.Join(err, f.symlink(m.unitFile(f), m.wanted()))
+			err = errors.Join(err, f.Symlink(m.unitFile(f), m.wanted()))
 		}
 	}
 	for number := range cluster.MaxInterfaces {
 		name := cluster.InterfaceName(number)
-		err = errors.Join(err, f.put("/run/systemd/network/00-00-vzcluster-"+name+".network", headed(texts[name]), 0o644))
+		err = errors.Join(err, f.Put("/run/systemd/network/00-00-vzcluster-"+name+".network", headed(texts[name]), 0o644))
 	}
 	return err
 }
@@ -106,9 +106,9 @@ func (networkd) network(l Link) string {
 
 func (m networkd) reload(f *files) string {
 	switch {
-	case f.exists("/run/systemd/netif/state"):
+	case f.Exists("/run/systemd/netif/state"):
 		return "networkctl reload"
-	case f.link(m.wanted()) != "":
+	case f.Link(m.wanted()) != "":
 		return "systemctl start " + networkdUnit
 	}
 	return ""

@@ -16,8 +16,8 @@ func (networkManager) readiness(f *files, p Plan, link string) readiness {
 	if !hasProgram(f, "NetworkManager") || !serviceEnabled(f, p, "NetworkManager", "networkmanager", "network-manager") {
 		return unable
 	}
-	for _, name := range f.glob("/etc/NetworkManager/system-connections/*") {
-		text := f.read(name)
+	for _, name := range f.Glob("/etc/NetworkManager/system-connections/*") {
+		text := f.Read(name)
 		if slices.Contains(setting(text, "connection", "interface-name"), link) && slices.Contains(setting(text, "ipv4", "method"), "auto") {
 			return configured
 		}
@@ -28,7 +28,7 @@ func (networkManager) readiness(f *files, p Plan, link string) readiness {
 func (m networkManager) configure(f *files, p Plan) (err error) {
 	dir := "/run/NetworkManager"
 	if !p.Systemd { // the guest mounts its /run later
-		if dir = "/etc/NetworkManager"; !f.exists(dir) {
+		if dir = "/etc/NetworkManager"; !f.Exists(dir) {
 			return nil
 		}
 	}
@@ -50,9 +50,9 @@ func (m networkManager) configure(f *files, p Plan) (err error) {
 	}
 	for number := range cluster.MaxInterfaces {
 		name := cluster.InterfaceName(number)
-		err = errors.Join(err, f.put(dir+"/system-connections/vzcluster-"+name+".nmconnection", headed(profiles[name]), 0o600))
+		err = errors.Join(err, f.Put(dir+"/system-connections/vzcluster-"+name+".nmconnection", headed(profiles[name]), 0o600))
 	}
-	return errors.Join(err, f.put(dir+"/conf.d/zz-vzcluster.conf", headed(conf), 0o644))
+	return errors.Join(err, f.Put(dir+"/conf.d/zz-vzcluster.conf", headed(conf), 0o644))
 }
 
 // profile is for a link with DHCP, whose fixed addresses are all IPv6.
@@ -70,7 +70,7 @@ func (networkManager) profile(l Link) string {
 }
 
 func (networkManager) reload(f *files) string {
-	if !f.exists("/run/NetworkManager/devices") {
+	if !f.Exists("/run/NetworkManager/devices") {
 		return ""
 	}
 	return "nmcli general reload conf; nmcli connection reload"

@@ -24,11 +24,11 @@ func (resolved) configure(f *files, p Plan) error {
 	if text != "" {
 		text = "[Resolve]\n" + text
 	}
-	return f.put("/run/systemd/resolved.conf.d/00-vzcluster.conf", headed(text), 0o644)
+	return f.Put("/run/systemd/resolved.conf.d/00-vzcluster.conf", headed(text), 0o644)
 }
 
 func (resolved) reload(f *files) string {
-	if !f.exists(resolvedConf) {
+	if !f.Exists(resolvedConf) {
 		return ""
 	}
 	return "systemctl try-restart systemd-resolved"
@@ -69,7 +69,7 @@ func (resolvconf) configure(f *files, p Plan) error {
 }
 
 func (resolvconf) reload(f *files) string {
-	if !f.exists("/run/resolvconf") {
+	if !f.Exists("/run/resolvconf") {
 		return ""
 	}
 	return "resolvconf -u"
@@ -79,12 +79,12 @@ func (resolvconf) reload(f *files) string {
 type resolverFile struct{ passive }
 
 func (resolverFile) configure(f *files, p Plan) error {
-	target, text := f.link(resolverConf), f.read(resolverConf)
+	target, text := f.Link(resolverConf), f.Read(resolverConf)
 	stub := strings.Contains(target, "systemd/resolv") || usesStub(text)
 	switch {
 	case stub && p.Systemd && unitEnabled(f, "systemd-resolved"):
 		return nil
-	case strings.Contains(target, "resolvconf/") && f.exists(resolvconfParts+"head"):
+	case strings.Contains(target, "resolvconf/") && f.Exists(resolvconfParts+"head"):
 		return nil
 	case strings.Contains(target, "run/"): // what is there now will be gone or hidden
 		text = ""
@@ -102,7 +102,7 @@ func (resolverFile) configure(f *files, p Plan) error {
 	} else if head == "" {
 		return nil
 	}
-	return f.replace(resolverConf, head+text, 0o644)
+	return f.Replace(resolverConf, head+text, 0o644)
 }
 
 // resolverOf reads resolv.conf(5).
@@ -144,13 +144,13 @@ func lacking(want, have []string) (missing []string) {
 // While it is booting, a resolver that has yet to start is not held against it.
 func MissingNames(dir string, owner uint32, servers, search []string, booting bool) (missing []string, err error) {
 	err = within(dir, owner, func(f *files) error {
-		text := f.read(resolverConf)
-		if booting && (usesStub(text) || f.link(resolverConf) != "") {
+		text := f.Read(resolverConf)
+		if booting && (usesStub(text) || f.Link(resolverConf) != "") {
 			return nil
 		}
 		haveServers, haveSearch := resolverOf(text)
 		if usesStub(text) {
-			more, _ := resolverOf(f.read(resolvedConf))
+			more, _ := resolverOf(f.Read(resolvedConf))
 			haveServers = append(haveServers, more...)
 		}
 		for _, s := range lacking(servers, haveServers) {

@@ -1,0 +1,221 @@
+// Package guestfs reads and writes the files of a guest, which may be anything and may change meanwhile.
+package guestfs
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// Bounds of what is read of a guest.
+const (
+	maxFile    = 1 << 20
+	MaxEntries = 1024 // of a directory, or of a pattern's matches
+)
+
+// Root is the root directory of a guest. Paths are absolute, and resolve as they do in the guest: no symbolic link leads out of its root.
+type Root struct {
+	root    int
+	Changed bool // something was written or removed
+}
+
+// Within runs do with the rights of the guest's root user, who also owns the new files.
+func Within(dir string, owner uint32, do func(*Root) error) error {
+	root, err := unix.Open(dir, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return &os.PathError{Op: "open", Path: dir, Err: err}
+	}
+	defer unix.Close(root)
+	return thread.Do(func() error {
+		if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setfsgid(int(owner)), unix.Setfsuid(int(owner))); err != nil {
+			return err
+		}
+		unix.Umask(0)
+		return do(&Root{root: root})
+	})
+}
+
+func (f *Root) open(name string, flags int) (*os.File, error) {
+	how := unix.OpenHow{Flags: uint64(flags | unix.O_CLOEXEC), Resolve: unix.RESOLVE_IN_ROOT | unix.RESOLVE_NO_MAGICLINKS}
+	for tries := 100; ; tries-- {
+		fd, err := unix.Openat2(f.root, name, &how)
+		if err == nil {
+			return os.NewFile(uintptr(fd), name), nil
+		}
+		if err != unix.EINTR && err != unix.EAGAIN || tries == 0 { // EAGAIN: a rename anywhere on the host, while it resolved ".."
+			return nil, &os.PathError{Op: "open", Path: name, Err: err}
+		}
+	}
+}
+
+// Stat follows symbolic links. It returns nil if there is no such file.
+func (f *Root) Stat(name string) os.FileInfo {
+	file, err := f.open(name, unix.O_PATH)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	info, _ := file.Stat()
+	return info
+}
+
+// Exists follows symbolic links.
+func (f *Root) Exists(name string) bool { return f.Stat(name) != nil }
+
+// inParent calls do with the directory of a file, and the file's name there.
+func (f *Root) inParent(name string, do func(dir int, base string) error) error {
+	dir, err := f.open(path.Dir(name), unix.O_PATH|unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer dir.Close()
+	return do(int(dir.Fd()), path.Base(name))
+}
+
+// Link returns the target of a symbolic link; empty for anything else.
+func (f *Root) Link(name string) (target string) {
+	_ = f.inParent(name, func(dir int, base string) error {
+		buf := make([]byte, unix.PathMax)
+		n, err := unix.Readlinkat(dir, base, buf)
+		target = string(buf[:max(n, 0)])
+		return err
+	})
+	return target
+}
+
+// Load returns the text of a regular file; ok is false for anything else.
+func (f *Root) Load(name string) (text string, ok bool) { return f.LoadUpTo(name, maxFile) }
+
+// LoadUpTo is [Root.Load] for a file of at most limit bytes.
+func (f *Root) LoadUpTo(name string, limit int64) (text string, ok bool) {
+	if info := f.Stat(name); info == nil || !info.Mode().IsRegular() || info.Size() > limit {
+		return "", false
+	} else if info.Size() == 0 { // as the files of /proc are, some of which block
+		return "", true
+	}
+	file, err := f.open(name, unix.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY)
+	if err != nil {
+		return "", false
+	}
+	defer file.Close()
+	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() { // the guest has swapped it
+		return "", false
+	}
+	raw, err := io.ReadAll(io.LimitReader(file, limit+1))
+	return string(raw), err == nil && int64(len(raw)) <= limit
+}
+
+// Read is [Root.Load] where a missing file counts as empty.
+func (f *Root) Read(name string) string {
+	text, _ := f.Load(name)
+	return text
+}
+
+// Glob returns the paths that match absolute patterns, those of each in order.
+func (f *Root) Glob(patterns ...string) (found []string) {
+	for _, pattern := range patterns {
+		level := []string{"/"}
+		for part := range strings.SplitSeq(strings.Trim(path.Clean(pattern), "/"), "/") {
+			var next []string
+			for _, dir := range level {
+				for _, name := range f.list(dir) {
+					if ok, _ := path.Match(part, name); ok && len(next) < MaxEntries && (name[0] != '.' || part[0] == '.') {
+						next = append(next, path.Join(dir, name))
+					}
+				}
+			}
+			level = next
+		}
+		found = append(found, level...)
+	}
+	return found
+}
+
+func (f *Root) list(dir string) []string {
+	file, err := f.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return nil
+	}
+	defer file.Close()
+	names, _ := file.Readdirnames(MaxEntries)
+	slices.Sort(names)
+	return names
+}
+
+func (f *Root) mkdirAll(dir string) error {
+	if dir == "/" || f.Exists(dir) {
+		return nil
+	}
+	if err := f.mkdirAll(path.Dir(dir)); err != nil {
+		return err
+	}
+	return f.inParent(dir, func(parent int, base string) error { return unix.Mkdirat(parent, base, 0o755) })
+}
+
+// Put gives a file a text. With an empty one it removes the file.
+func (f *Root) Put(name, text string, mode os.FileMode) error {
+	if text == "" {
+		f.Remove(name)
+		return nil
+	}
+	if f.Link(name) == "" && f.Read(name) == text {
+		return nil
+	}
+	return f.Replace(name, text, mode)
+}
+
+// Remove removes a file if it can.
+func (f *Root) Remove(name string) {
+	if f.inParent(name, func(dir int, base string) error { return unix.Unlinkat(dir, base, 0) }) == nil {
+		f.Changed = true
+	}
+}
+
+// Replace is atomic, also in a crash.
+func (f *Root) Replace(name, text string, mode os.FileMode) error {
+	err := f.mkdirAll(path.Dir(name))
+	if err == nil {
+		err = f.inParent(name, func(dir int, base string) error {
+			temporary := "." + base + ".vzcluster-new"
+			_ = unix.Unlinkat(dir, temporary, 0)
+			fd, err := unix.Openat(dir, temporary, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_CLOEXEC, uint32(mode))
+			if err != nil {
+				return err
+			}
+			file := os.NewFile(uintptr(fd), name)
+			_, err = file.WriteString(text)
+			if err = errors.Join(err, file.Sync(), file.Close()); err == nil {
+				err = unix.Renameat(dir, temporary, dir, base)
+			}
+			if err != nil {
+				_ = unix.Unlinkat(dir, temporary, 0)
+			}
+			return err
+		})
+	}
+	if err != nil {
+		return fmt.Errorf("write %s: %w", name, err)
+	}
+	f.Changed = true
+	return nil
+}
+
+// Symlink makes name a symbolic link.
+func (f *Root) Symlink(target, name string) error {
+	if f.Link(name) == target {
+		return nil
+	}
+	if err := f.mkdirAll(path.Dir(name)); err != nil {
+		return err
+	}
+	f.Changed = true
+	return f.inParent(name, func(dir int, base string) error { return unix.Symlinkat(target, dir, base) })
+}
