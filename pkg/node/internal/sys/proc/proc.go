@@ -81,6 +81,8 @@ type Stat struct {
 	Parent, Session int
 	Start           uint64 // in clock ticks since boot
 	CPU             int    // where it last ran
+	// Group is its process group, and Foreground that of its controlling terminal.
+	Group, Foreground int
 }
 
 // ReadStat reads the stat of a process or thread.
@@ -98,5 +100,5 @@ func parseStat(text string) (Stat, error) {
 		return Stat{}, fmt.Errorf("unreadable stat %q", text)
 	}
 	number := func(i int) int { n, _ := strconv.Atoi(f[i]); return n }
-	return Stat{f[0], number(1), number(3), uint64(number(19)), number(36)}, nil
+	return Stat{f[0], number(1), number(3), uint64(number(19)), number(36), number(2), number(5)}, nil
 }
