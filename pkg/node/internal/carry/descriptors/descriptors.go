@@ -4,6 +4,7 @@ package descriptors
 import (
 	"fmt"
 	"os"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -186,6 +187,8 @@ func (v *view) named(o *open) objection {
 	switch {
 	case no.reason != "":
 		return no
+	case v.mayBeTrigger(o):
+		return objection{"descriptor", fmt.Sprintf("has a pressure trigger (PSI) on %s, which cannot be read back", fstree.Quote(o.Link)), closeIt}
 	case o.is(unix.S_IFCHR):
 		return v.device(o)
 	case o.is(unix.S_IFIFO) && o.flags&unix.O_DIRECT != 0:
@@ -196,6 +199,20 @@ func (v *view) named(o *open) objection {
 		return needsCRIU("has the O_TMPFILE file %s open", fstree.Quote(o.Link))
 	}
 	return objection{}
+}
+
+// mayBeTrigger tells whether a pressure file is open for writing. The kernel shows nowhere what was written, and without its trigger the
+// restored file would report an error to every poll.
+func (v *view) mayBeTrigger(o *open) bool {
+	m := v.mounts[o.stat.Mnt_id]
+	if m == nil || o.flags&unix.O_ACCMODE == unix.O_RDONLY {
+		return false
+	}
+	name := path.Join(m.Root, strings.TrimPrefix(o.Link, m.Mountpoint))
+	if m.FSType == "cgroup2" {
+		return path.Ext(name) == ".pressure" && path.Base(name) != "cgroup.pressure" // that one is a switch
+	}
+	return m.FSType == "proc" && strings.HasPrefix(name, "/pressure/")
 }
 
 const mqueueMagic = 0x19800202
