@@ -20,6 +20,7 @@ var elsewhere = map[string]string{
 	"mappings":        "it edits images only for a stock CRIU",
 	"exit-writes":     "it only refuses",
 	"listings":        "the end of a directory has another offset only on unlike file systems",
+	"service-dirs":    "it needs runit: see TestPublished",
 	"tcp-lock":        "it closes a race between two ends of a connection",
 	"inotify-handles": "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }

@@ -69,6 +69,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&lastpid.Unit{},
 		&files.Inodes{},
 		&files.Listings{},
+		&files.ServiceDirs{},
 		&files.MappedLocks{},
 		&files.Locks{},
 		&files.Unlinked{},
