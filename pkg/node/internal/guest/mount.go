@@ -80,8 +80,8 @@ func (d *Detached) Close() {
 	}
 }
 
-// Rebind mounts what one process has at some paths at the same paths of another, as slaves with further attributes.
-func Rebind(from, to int, attributes uint64, paths ...string) error {
+// Rebind mounts what one process has at some paths at the same paths of another, with further attributes and a propagation type.
+func Rebind(from, to int, attributes unix.MountAttr, paths ...string) error {
 	var binds []Bind
 	for _, path := range paths {
 		binds = append(binds, Bind{Source: path, Target: path})
@@ -90,12 +90,12 @@ func Rebind(from, to int, attributes uint64, paths ...string) error {
 }
 
 // RebindAt is Rebind to other paths.
-func RebindAt(from, to int, attributes uint64, binds ...Bind) error {
+func RebindAt(from, to int, attributes unix.MountAttr, binds ...Bind) error {
 	d := &Detached{}
 	defer d.Close()
 	err := inMountNamespace(from, func() error {
 		for _, b := range binds {
-			if err := d.add(b, unix.MountAttr{Attr_set: attributes, Propagation: unix.MS_SLAVE}); err != nil {
+			if err := d.add(b, attributes); err != nil {
 				return err
 			}
 		}

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/moby/sys/mountinfo"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
@@ -38,5 +39,5 @@ func (b bind) restore(g *carry.Guest) error {
 	if err != nil || slices.ContainsFunc(mounts, func(m *mountinfo.Info) bool { return m.FSType == FSType && m.Mountpoint == b.Point }) {
 		return err // it has propagated
 	}
-	return guest.RebindAt(g.Init, p.Host, 0, guest.Bind{Source: b.File, Target: b.Point})
+	return guest.RebindAt(g.Init, p.Host, unix.MountAttr{Propagation: unix.MS_SLAVE}, guest.Bind{Source: b.File, Target: b.Point})
 }

@@ -32,7 +32,9 @@ type Unit struct {
 	Services []int // a process of each
 	// Copies have them over a copy of init's /proc, to which they may or may not propagate.
 	Copies []int
-	Binds  []bind // at other paths, as in the /proc of a chroot
+	// Private are those of both whose mounts are no slaves, as systemd 262 makes them.
+	Private []int
+	Binds   []bind // at other paths, as in the /proc of a chroot
 
 	mounted bool
 	daemon  *Daemon
@@ -53,7 +55,7 @@ func (u *Unit) Arm(g *carry.Guest) error {
 
 // Save implements [carry.Saver].
 func (u *Unit) Save(g *carry.Guest) error {
-	u.Services, u.Copies, u.Binds = nil, nil, nil
+	u.Services, u.Copies, u.Private, u.Binds = nil, nil, nil, nil
 	roots, err := g.Roots()
 	if err != nil || !u.mounted {
 		return err
@@ -71,6 +73,9 @@ func (u *Unit) Save(g *carry.Guest) error {
 			u.Services = append(u.Services, p.PID)
 		} else if proc != 0 {
 			u.Copies = append(u.Copies, p.PID)
+		}
+		if at := slices.IndexFunc(mounts, isOurs); i > 0 && at >= 0 && !strings.Contains(mounts[at].Optional, "master:") {
+			u.Private = append(u.Private, p.PID)
 		}
 	}
 	return nil
@@ -177,10 +182,15 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	}
 	for i, pid := range slices.Concat(u.Services, u.Copies) {
 		p, err := g.Process(pid)
+		attr := unix.MountAttr{Propagation: unix.MS_SLAVE}
+		if slices.Contains(u.Private, pid) {
+			attr.Propagation = unix.MS_PRIVATE
+		}
 		if err == nil && i < len(u.Services) {
-			err = guest.Rebind(g.Init, p.Host, unix.MOUNT_ATTR_NOEXEC, u.daemon.paths()...) // as its /proc
+			attr.Attr_set = unix.MOUNT_ATTR_NOEXEC // as its /proc
+			err = guest.Rebind(g.Init, p.Host, attr, u.daemon.paths()...)
 		} else if err == nil && len(mounted(p.Host)) == 0 {
-			err = guest.Rebind(g.Init, p.Host, 0, u.daemon.paths()...)
+			err = guest.Rebind(g.Init, p.Host, attr, u.daemon.paths()...)
 		}
 		if err != nil {
 			slog.Warn("a service sees the host's figures in /proc", "ctid", g.Container.CTID, "pid", pid, "err", err)
