@@ -98,7 +98,7 @@ RELEASE ?= debian-12
 test-corpus: deps build ## Debian's services in a systemd guest migrate under client load; prints a table (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run Corpus -services $(SERVICES) -release $(RELEASE)
 
-test-published: deps build ## guests with each network manager boot, migrate and stop; builds their templates (root)
+test-published: deps build ## guests with each init system and network manager boot, migrate and stop; builds their templates (root)
 	go test -tags $(TESTTAGS) -timeout 2h -count=1 -v ./e2e/guests -run Published -published $(GOTEST_ARGS)
 
 # make test-generated SEEDS=100 FIRST=501

@@ -41,11 +41,13 @@ func (a *app) restart(ctx context.Context, o *order, s stopFlags, name string) e
 			return a.done(o, d, "restart", "")
 		}
 	}
+	ofStop := d.Warnings
 	if d, err = a.start(ctx, o, d.CTID); err != nil {
 		if stopping {
 			return partly(err, fmt.Sprintf("container %s was stopped but not started", name), o.key())
 		}
 		return err
 	}
+	d.Warnings = append(ofStop, d.Warnings...)
 	return a.done(o, d, "start", fmt.Sprintf("runs on %s (restarted)", cli.Line(d.Node)))
 }

@@ -55,7 +55,7 @@ func (a *app) show(ctx context.Context, name string) error {
 	}
 	rows := [][2]string{
 		{"ctid", d.CTID}, {"name", d.Name}, {"node", d.Node}, {"status", status}, {"wanted", string(d.Want)},
-		{"reason", d.Reason}, {"migration", d.Migration}, {"epoch", fmt.Sprint(d.Epoch)},
+		{"reason", d.Reason}, {"warning", d.CurrentWarning()}, {"migration", d.Migration}, {"epoch", fmt.Sprint(d.Epoch)},
 		{"ostemplate", s.Template}, {"hostname", s.Hostname},
 	}
 	rows = append(append(rows, limitRows(d)...), [][2]string{

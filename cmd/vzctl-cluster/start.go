@@ -39,6 +39,16 @@ func (a *app) start(ctx context.Context, o *order, name string) (containerDoc, e
 	if err != nil || o.dryRun || o.detach {
 		return d, err
 	}
-	goal := cli.RunGoal{Want: cluster.WantRunning, Gen: d.RunGen}
-	return a.await(ctx, o, d.CTID, "the start of "+cli.Title(&d.Container), goal.Reached)
+	return a.awaitRun(ctx, o, d, cluster.WantRunning, "start")
+}
+
+// awaitRun waits for the start or stop that d has been ordered, and passes on its node's warning.
+func (a *app) awaitRun(ctx context.Context, o *order, d containerDoc, want cluster.RunState, what string) (containerDoc, error) {
+	goal := cli.RunGoal{Want: want, Gen: d.RunGen}
+	d, err := a.await(ctx, o, d.CTID, "the "+what+" of "+cli.Title(&d.Container), goal.Reached)
+	if text := d.CurrentWarning(); err == nil && text != "" {
+		a.warn("container %s: %s", cli.Title(&d.Container), text)
+		d.Warnings = append(d.Warnings, text)
+	}
+	return d, err
 }

@@ -8,7 +8,6 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
-	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -56,6 +55,5 @@ func (a *app) stop(ctx context.Context, o *order, s stopFlags, name string) (con
 	if err != nil || o.dryRun || o.detach {
 		return d, err
 	}
-	goal := cli.RunGoal{Want: cluster.WantStopped, Gen: d.RunGen}
-	return a.await(ctx, o, d.CTID, "the stop of "+cli.Title(&d.Container), goal.Reached)
+	return a.awaitRun(ctx, o, d, cluster.WantStopped, "stop")
 }

@@ -55,12 +55,17 @@ type published struct {
 	sample   bool     // make test runs it
 	args     []string // for create
 	prepare  string   // makes it like the published image; the guest is restarted afterwards
+	init     string   // its --init from that restart on
 	up       string   // succeeds once the boot is over; by default that is systemd's word, and no unit may have failed
 	network  string   // restarts its network service
 	works    string   // must succeed before and after each move
 	leased   bool     // its address, gateway and name server come from a DHCP server
 	servers  string   // prints the name servers of a lease; by default those of the resolver
 	halted   string   // is on the console after a clean stop; by default systemd's words
+	// stopsEarly: it is stopped once more, right after a start.
+	stopsEarly bool
+	// thorough: an ssh session stays open too, and a third move is a post-copy.
+	thorough bool
 }
 
 const (
@@ -96,6 +101,11 @@ func (p published) run(t *testing.T) {
 			g.until(t, "systemctl is-system-running --wait | grep -E 'running|degraded'")
 		}
 		g.sh(t, p.prepare)
+	}
+	if p.init != "" {
+		must(t, "set", g.name, "--init", p.init)
+		must(t, "restart", g.name, "--fast") // the files are no longer those of the running init
+	} else if p.prepare != "" {
 		must(t, "restart", g.name)
 	}
 	healthy := func() {
@@ -118,12 +128,23 @@ func (p published) run(t *testing.T) {
 		healthy()
 	}
 	echoes := g.connect(t)
-	for range 2 {
-		t.Log("downtime", g.migrate(t))
+	moves, answers := [][]string{nil, nil}, func() {}
+	if p.thorough {
+		must(t, "set", g.name, "--postcopy", "allow")
+		moves, answers = append(moves, []string{"--mode", "postcopy"}), openShell(t, g.login(t))
+		answers()
+	}
+	for _, args := range moves {
+		t.Log("downtime", g.migrate(t, args...))
 		echoes()
+		answers()
 		healthy()
 	}
 	g.stopsCleanly(t, p.halted)
+	if p.stopsEarly {
+		must(t, "start", g.name)
+		g.stopsCleanly(t, p.halted)
+	}
 }
 
 // resolverServers prints the name servers in force, which may be behind a local resolver.

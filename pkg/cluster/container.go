@@ -141,6 +141,8 @@ type Container struct {
 	Omitted string `json:"omitted,omitempty"`
 	// Uncarried keeps unattended moves from freezing it again. Store format 5.
 	Uncarried Uncarried `json:"uncarried,omitzero"`
+	// Warning is its node's, about a start or stop that has succeeded. Store format 5.
+	Warning Warning `json:"warning,omitzero"`
 }
 
 // IDRange is how many user and group ids each container has.

@@ -358,7 +358,7 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 		for _, c := range list {
 			cr := &vzpb.CopyReport{
 				Ctid: ctid, Epoch: uint64(c.Epoch), State: string(c.State), RunGen: c.RunGen, SpecGen: c.SpecGen, Pid: int32(c.Pid), Usage: c.usage,
-				Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn, Omitted: c.Omitted,
+				Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn, Omitted: c.Omitted, Warning: c.Warning.Text, WarningGen: c.Warning.RunGen,
 			}
 			if c.State != cluster.CopyRetired && c.State != cluster.CopyStaged {
 				cr.ExecSessions = int32(min(len(a.sessions[ctid]), math.MaxInt32))

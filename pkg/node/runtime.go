@@ -21,6 +21,8 @@ type Copy struct {
 	Torn    bool // that was since its memory could not be completed after a migration
 	// Omitted says which attributes its files did not get when it was made here.
 	Omitted string
+	// Warning is about its last start or stop.
+	Warning cluster.Warning
 }
 
 // Runtime is what the agent needs of the container runtime. Implemented by pkg/node/container; a fake implements it in tests.

@@ -210,6 +210,8 @@ type CopyReport struct {
 	Fenced        bool                   `protobuf:"varint,41,opt,name=fenced,proto3" json:"fenced,omitempty"`                  // it did not end by itself: its host had to kill it
 	Torn          bool                   `protobuf:"varint,42,opt,name=torn,proto3" json:"torn,omitempty"`                      // that was since its memory could not be completed after a migration
 	Omitted       string                 `protobuf:"bytes,60,opt,name=omitted,proto3" json:"omitted,omitempty"`                 // which attributes its files did not get when it was made here
+	Warning       string                 `protobuf:"bytes,61,opt,name=warning,proto3" json:"warning,omitempty"`                 // about the start or stop order warning_gen
+	WarningGen    uint64                 `protobuf:"varint,62,opt,name=warning_gen,json=warningGen,proto3" json:"warning_gen,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -340,6 +342,20 @@ func (x *CopyReport) GetOmitted() string {
 		return x.Omitted
 	}
 	return ""
+}
+
+func (x *CopyReport) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
+}
+
+func (x *CopyReport) GetWarningGen() uint64 {
+	if x != nil {
+		return x.WarningGen
+	}
+	return 0
 }
 
 // MigrationReport is one side's part of a migration's record. Steps only go forward within one attempt.
@@ -1108,7 +1124,7 @@ const file_session_proto_rawDesc = "" +
 	"\rgateways_json\x18# \x01(\fR\fgatewaysJson\x12\x16\n" +
 	"\x06parked\x18( \x01(\bR\x06parked\x12\x1a\n" +
 	"\breleased\x18) \x01(\bR\breleased\x12$\n" +
-	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xee\x02\n" +
+	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xa9\x03\n" +
 	"\n" +
 	"CopyReport\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1125,7 +1141,10 @@ const file_session_proto_rawDesc = "" +
 	"\aguarded\x18( \x01(\bR\aguarded\x12\x16\n" +
 	"\x06fenced\x18) \x01(\bR\x06fenced\x12\x12\n" +
 	"\x04torn\x18* \x01(\bR\x04torn\x12\x18\n" +
-	"\aomitted\x18< \x01(\tR\aomitted\"\xd3\x02\n" +
+	"\aomitted\x18< \x01(\tR\aomitted\x12\x18\n" +
+	"\awarning\x18= \x01(\tR\awarning\x12\x1f\n" +
+	"\vwarning_gen\x18> \x01(\x04R\n" +
+	"warningGen\"\xd3\x02\n" +
 	"\x0fMigrationReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +

@@ -91,6 +91,9 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	case libcontainer.Paused:
 		c.State, c.Pid = cluster.CopyFrozen, pid
 	}
+	if now, ok, _ := r.copies.Held(ctid); ok { // a warning is recorded before the state that it is about
+		c.Warning = now.Warning
+	}
 	c.Torn = c.State == cluster.CopyStopped && lazypages.Lost(r.boxes.MemoryRecord(ctid))
 	c.Fenced = c.Torn
 	r.addGuard(&c, rec)

@@ -45,6 +45,9 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 	// The epoch is durable before anything of the container is touched (R8), the order only when it was carried out: if the agent dies in between,
 	// the next one carries it out.
 	rec.Epoch, rec.Spec = c.Epoch, c
+	if st != libcontainer.Running {
+		rec.Warning = cluster.Warning{RunGen: c.RunGen}
+	}
 	if c.DiskBefore == nil && c.AttachmentsBefore == nil { // else only Apply can tell that it is done
 		rec.SpecGen = c.SpecGen
 	}
@@ -61,7 +64,7 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 			err = errors.Join(err, r.boxes.Clean(c.CTID))
 		}
 	default:
-		err = r.startAnew(ctx, c)
+		err = r.startAnew(ctx, c, &rec)
 	}
 	if err != nil && ctx.Err() != nil {
 		return err // it was the agent that ended, not the order
@@ -70,7 +73,7 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 	return errors.Join(err, r.copies.Record(ctx, rec))
 }
 
-func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
+func (r *Runtime) startAnew(ctx context.Context, c cluster.Container, rec *Record) error {
 	r.starting.Store(c.CTID, true)
 	defer r.starting.Delete(c.CTID)
 	if err := sys.RemoveIfThere(r.boxes.StatusFile(c.CTID)); err != nil {
@@ -85,11 +88,23 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container) error {
 	if err := cmp.Or(r.copies.AddNewVolumes(ctx, c), r.copies.Repair(ctx, c)); err != nil {
 		return err
 	}
-	if err := r.tasks.BootOrResume(ctx, c); err != nil {
+	warning, err := r.tasks.BootOrResume(ctx, c)
+	if err != nil {
 		return errors.Join(err, r.boxes.Clean(c.CTID))
 	}
+	r.warn(ctx, rec, c.RunGen, warning)
 	r.log.Info("container started", "ctid", c.CTID, "epoch", c.Epoch, "run_gen", c.RunGen)
 	return nil
+}
+
+// warn records a warning about an order. That must come before the order's effect shows, since nobody waits any longer than for that.
+func (r *Runtime) warn(ctx context.Context, rec *Record, gen uint64, text string) {
+	if text == "" {
+		return
+	}
+	r.log.Warn(text, "ctid", rec.CTID)
+	rec.Warning = cluster.Warning{RunGen: gen, Text: text}
+	_ = r.copies.Record(ctx, *rec) // the order goes on, and records it again at its end
 }
 
 // Stop implements [node.Runtime]. The generation is recorded when the container is gone: a crash in between repeats the order.
@@ -114,9 +129,11 @@ func (r *Runtime) stop(ctx context.Context, c cluster.Container) error {
 		return errors.New("it is frozen: stop it with force")
 	}
 	if st == libcontainer.Running && !c.Force {
-		if err := r.boxes.AskToHalt(ctx, c, pid); err != nil {
+		warning, err := r.boxes.AskToHalt(ctx, c, pid)
+		if err != nil {
 			return err
 		}
+		r.warn(ctx, &rec, c.RunGen, warning)
 	}
 	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.boxes.Clean(c.CTID) }); err != nil {
 		return err

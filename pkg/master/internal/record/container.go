@@ -24,7 +24,7 @@ func SameContainer(a, b cluster.Container) bool {
 		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
 		a.Task.ID == b.Task.ID && a.Task.Open == b.Task.Open && a.Suspended.ID == b.Suspended.ID && len(a.Snapshots) == len(b.Snapshots) &&
 		a.OOMKills == b.OOMKills && a.Omitted == b.Omitted && a.Uncarried == b.Uncarried && (a.DiskBefore == nil) == (b.DiskBefore == nil) &&
-		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil)
+		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil) && a.Warning == b.Warning
 }
 
 // Getter reads records: from a snapshot or inside a transaction.

@@ -29,6 +29,7 @@ type CopyReport struct {
 	Fenced   bool   // it did not end by itself: its host had to kill it
 	Torn     bool   // that was since its memory could not be completed after a migration
 	Omitted  string // see [cluster.Container.Omitted]
+	Warning  cluster.Warning
 }
 
 // SideReport is one side of a migration as an agent reports it.
@@ -112,7 +113,7 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		out.Copies = append(out.Copies, CopyReport{
 			CopyInfo: cluster.CopyInfo{CTID: c.Ctid, Epoch: cluster.Epoch(c.Epoch), State: cluster.CopyState(c.State), Pid: int(c.Pid), Error: record.ClipText(c.Error)},
 			RunGen:   c.RunGen, SpecGen: c.SpecGen, ErrorGen: c.ErrorGen, Usage: usage(c.Usage), Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn,
-			Omitted: record.ClipText(c.Omitted),
+			Omitted: record.ClipText(c.Omitted), Warning: cluster.Warning{RunGen: c.WarningGen, Text: record.ClipText(c.Warning)},
 		})
 	}
 	out.Index()

@@ -26,6 +26,8 @@ type Record struct {
 	Spec    cluster.Container `json:"container"` // as last ordered
 	// Omitted says what its files did not get when it was made here. The masters keep that.
 	Omitted string `json:"omitted,omitempty"`
+	// Warning is about the last start or stop. The masters keep that too.
+	Warning cluster.Warning `json:"warning,omitzero"`
 }
 
 // RecordOf is the record of a copy that has carried out all of c's orders.

@@ -1,15 +1,19 @@
 package guest
 
 import (
+	"context"
 	_ "embed"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
-	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 const (
@@ -29,18 +33,36 @@ type Systemd struct {
 	NestedNamespaces bool
 }
 
-// FindSystemd returns nil unless the program init in the directory root is systemd.
-func FindSystemd(root, init string) *Systemd {
-	path, err := securejoin.SecureJoin(root, init)
-	if err != nil || filepath.Base(path) != "systemd" {
-		return nil
+// Versions of systemd. docs/guests.md names them.
+const (
+	oldestSystemd = 232 // earlier ones need cgroup v1, and freeze without it
+	newestTested  = 262
+)
+
+// Examine implements [Init].
+func (s *Systemd) Examine(*guestfs.Root, []string) (Needs, error) {
+	needs := Needs{Terminal: true}
+	switch {
+	case s.Version != 0 && s.Version < oldestSystemd:
+		return needs, fmt.Errorf("its systemd %d is too old for this host: it needs cgroup v1, and containers get only cgroup v2. Upgrade the guest to "+
+			"a release with systemd %d or later; to do that here, start it with --init '/bin/sleep infinity' and use exec", s.Version, oldestSystemd)
+	case s.Version > newestTested:
+		needs.Warning = fmt.Sprintf("its systemd %d is newer than %d, the newest that this release was tested with; "+
+			"try a live migration on a clone first", s.Version, newestTested)
 	}
-	return &Systemd{Version: systemdVersion(root)}
+	return needs, nil
 }
 
-// RemembersPidfds tells whether systemd identifies processes by the inode numbers of their pidfds, which a restore cannot keep. After
-// a migration it would ignore its services' notifications, and its watchdog would kill them.
-func (s *Systemd) RemembersPidfds() bool { return s.Version >= 257 }
+// Configure implements [Init]. All that systemd needs is in /run: see [Systemd.Setup].
+func (*Systemd) Configure(*guestfs.Root) error { return nil }
+
+// Halt implements [Init].
+func (*Systemd) Halt(ctx context.Context, p Process) bool {
+	const halt = unix.Signal(37) // SIGRTMIN+3 as the C library counts
+	// Early in its boot the signal would be dropped.
+	p.await(ctx, 10*time.Millisecond, func() bool { return sys.Catches(p.Pid, halt) })
+	return p.signal(halt)
+}
 
 // overrides are the service settings that CRIU cannot restore, with the version of systemd that introduced each. docs/guests.md lists them.
 var overrides = []struct {
@@ -50,8 +72,18 @@ var overrides = []struct {
 }{
 	{0, "ProtectHostname=no", true}, {248, "PrivateIPC=no", true},
 	{0, "PrivateNetwork=no", false}, {0, "PrivateUsers=no", false}, {257, "PrivatePIDs=no", false}, // other namespaces
-	{254, "MemoryPressureWatch=off", false}, // a PSI trigger
 }
+
+// pressures are what systemd sets PSI triggers for, which a restore loses, with the version that began to.
+var pressures = []struct {
+	since int
+	name  string
+}{{254, "Memory"}, {261, "CPU"}, {261, "IO"}}
+
+// promptingUnits would keep the boot waiting for an answer on the console, which takes no input. Without the emergency shell the boot
+// goes on after a mount of /etc/fstab has failed.
+var promptingUnits = []string{"systemd-firstboot.service", "systemd-homed-firstboot.service", "systemd-cryptenroll-firstboot.service",
+	"emergency.target", "emergency.service"}
 
 // maskedUnits mount file systems that CRIU cannot restore. In a user namespace systemd skips them by itself.
 var maskedUnits = []string{"dev-hugepages.mount", "sys-fs-fuse-connections.mount"}
@@ -59,31 +91,43 @@ var maskedUnits = []string{"dev-hugepages.mount", "sys-fs-fuse-connections.mount
 //go:embed private-tmp.sh
 var privateTmpGenerator string
 
-// noPressureWatch stops a service manager from setting a PSI trigger for itself.
-const noPressureWatch = "MEMORY_PRESSURE_WATCH=/dev/null"
-
-// Env is what init gets in addition to its usual environment.
-func (s *Systemd) Env() []string {
+// Env is what init gets in addition to its usual environment: it is to set no PSI trigger for itself, also after an upgrade.
+func (s *Systemd) Env() (env []string) {
 	if s.FullSandbox {
 		return nil
 	}
-	return []string{noPressureWatch}
+	for _, p := range pressures {
+		env = append(env, strings.ToUpper(p.name)+"_PRESSURE_WATCH=/dev/null")
+	}
+	return env
 }
+
+func (s *Systemd) knows(since int) bool { return s.Version == 0 || s.Version >= since }
 
 // files returns the configuration for /run/systemd, by relative path. An empty unit file masks the unit.
 func (s *Systemd) files() map[string]string {
+	files := map[string]string{}
+	for _, unit := range promptingUnits {
+		files["system/"+unit] = ""
+	}
 	if s.FullSandbox {
-		return nil
+		return files
 	}
 	var b strings.Builder
 	b.WriteString("# Written by vznode at each start: these features would prevent a live migration.\n" +
 		"# To keep them: vzctl-cluster set CTID --sandbox full\n[Service]\n")
+	for _, p := range pressures {
+		if s.knows(p.since) {
+			b.WriteString(p.name + "PressureWatch=off\n")
+		}
+	}
+	files["user/service.d/zz-vzcluster.conf"] = b.String()
 	for _, o := range overrides {
-		if (s.Version == 0 || s.Version >= o.since) && (!o.nested || !s.NestedNamespaces) {
+		if s.knows(o.since) && (!o.nested || !s.NestedNamespaces) {
 			b.WriteString(o.setting + "\n")
 		}
 	}
-	files := map[string]string{"system/service.d/zz-vzcluster.conf": b.String()}
+	files["system/service.d/zz-vzcluster.conf"] = b.String()
 	for _, unit := range maskedUnits {
 		files["system/"+unit] = ""
 	}
@@ -99,6 +143,11 @@ func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
 	err := asRoot(pid, owner, func() error {
 		for name, text := range s.files() {
 			if err := writeFile(filepath.Join("/run/systemd", name), text); err != nil {
+				return err
+			}
+		}
+		if s.Pidfds() == WholePidfds {
+			if err := writeFile(PidfdIDsMark, ""); err != nil {
 				return err
 			}
 		}

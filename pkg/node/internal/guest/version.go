@@ -1,18 +1,56 @@
 package guest
 
 import (
-	"fmt"
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
-// maxNames bounds what is read of one directory of a guest.
-const maxNames = 20000
+// Bounds of what is read of a guest.
+const (
+	maxNames   = 20000 // of one directory
+	maxProgram = 16 << 20
+)
 
-// systemdVersion reads the version from the name of systemd's library; 0 if it finds none.
-func systemdVersion(dir string) (version int) {
+// systemdVersion tells the version of the program init in the directory dir; 0 if it cannot.
+func systemdVersion(dir, init string) int {
+	version := libraryVersion(dir)
+	if version == 0 { // before version 231 there was no library
+		_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
+			code, _ := root.LoadUpTo(init, maxProgram)
+			version = firstNumber(greeting, code)
+			return nil
+		})
+	}
+	return version
+}
+
+var (
+	greeting = regexp.MustCompile(`systemd (\d{1,4}) running in `) // its first line in the log
+	library  = regexp.MustCompile(`libsystemd-shared-(\d{1,4})`)
+)
+
+func firstNumber(pattern *regexp.Regexp, text string) (n int) {
+	if m := pattern.FindStringSubmatch(text); m != nil {
+		n, _ = strconv.Atoi(m[1]) // four digits
+	}
+	return n
+}
+
+// runningVersion tells the version of the library that a process has mapped; 0 if it has none.
+func runningVersion(pid int) int {
+	maps, _ := proc.Read(pid, "maps") // it has ended
+	return firstNumber(library, maps)
+}
+
+// libraryVersion reads the version from the name of systemd's library; 0 if it finds none.
+func libraryVersion(dir string) (version int) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return 0
@@ -38,10 +76,7 @@ func systemdVersion(dir string) (version int) {
 	}
 	for _, lib := range libs {
 		for _, name := range list(lib + "/systemd") {
-			var v int
-			if _, err := fmt.Sscanf(name, "libsystemd-shared-%d", &v); err == nil {
-				version = max(version, v)
-			}
+			version = max(version, firstNumber(library, name))
 		}
 	}
 	return version

@@ -41,8 +41,12 @@ func (b *Box) config() *configs.Config {
 		cfg.Namespaces = append(cfg.Namespaces, configs.Namespace{Type: configs.NEWUSER})
 		cfg.UIDMappings, cfg.GIDMappings = ids, ids
 	}
+	cfg.Sysctl = map[string]string{}
+	if b.host.agentsAreCurrent() { // ping needs no capability then; the first release would refuse the setting
+		cfg.Sysctl["net.ipv4.ping_group_range"] = "0 " + strconv.Itoa(cluster.IDRange-1)
+	}
 	if !c.Spec.FullSandbox && sys.Exists("/proc/sys/net/mptcp/enabled") { // CRIU lacks MPTCP; programs that prefer it, as Go's do, fall back to TCP
-		cfg.Sysctl = map[string]string{"net.mptcp.enabled": "0"}
+		cfg.Sysctl["net.mptcp.enabled"] = "0"
 	}
 	for _, m := range b.mounts() {
 		if m.Type == "" {

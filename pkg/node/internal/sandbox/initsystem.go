@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/cgtree"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 )
 
 // initSystem is what the guest's init expects of its machine: clocks that start at zero, and for systemd a cgroup tree and a /run.
@@ -23,11 +24,19 @@ func (r initSystem) setUp(_ context.Context, b *Box) error {
 	if b.restored() {
 		return nil
 	}
-	if b.boots = guest.FindSystemd(r.MountPoint(b.CTID), initArgs(b.Container)[0]); b.boots != nil {
-		b.systemd, b.boots.FullSandbox = true, b.Spec.FullSandbox
-		b.boots.NestedNamespaces = r.agentsFormat.Load() >= cluster.Format5 && slices.Contains(criu.Features(r.cfg.CRIU), "nested-namespaces")
+	root, args := r.MountPoint(b.CTID), initArgs(b.Container)
+	b.kind = guest.FindInit(root, args[0])
+	if b.boots, b.systemd = b.kind.(*guest.Systemd); b.systemd {
+		b.boots.FullSandbox = b.Spec.FullSandbox
+		b.boots.NestedNamespaces = r.agentsAreCurrent() && slices.Contains(criu.Features(r.cfg.CRIU), "nested-namespaces")
 	}
-	return nil
+	if b.Mode != Boot {
+		return nil
+	}
+	return guestfs.Within(root, 0, func(root *guestfs.Root) (err error) {
+		b.needs, err = b.kind.Examine(root, args)
+		return err
+	})
 }
 
 func (initSystem) configure(b *Box, cfg *configs.Config) {
@@ -37,8 +46,8 @@ func (initSystem) configure(b *Box, cfg *configs.Config) {
 	if cfg.TimeOffsets = guest.ClockOffsets(); cfg.TimeOffsets != nil {
 		cfg.Namespaces = append(cfg.Namespaces, configs.Namespace{Type: configs.NEWTIME})
 	}
-	if b.boots != nil && b.boots.RemembersPidfds() && !b.Spec.FullSandbox {
-		withoutPidfds(cfg.Seccomp)
+	if b.boots != nil {
+		limitPidfds(cfg.Seccomp, b.boots.Pidfds())
 	}
 }
 
@@ -53,7 +62,12 @@ func (initSystem) mounts(b *Box) []mount {
 	}
 }
 
-func (initSystem) attach(_ context.Context, b *Box) error {
+func (r initSystem) attach(_ context.Context, b *Box) error {
+	if b.Mode == Boot {
+		if err := guestfs.Within(b.rootInside(), b.IDBase, b.kind.Configure); err != nil { // a full disk must not keep it from starting
+			b.needs.Warning = "its init system is not set up for a container: " + err.Error()
+		}
+	}
 	dev := b.DeviceDir()
 	if b.Spec.FullSandbox && !b.restored() {
 		if err := markFullSandbox.set(dev); err != nil {
@@ -78,13 +92,27 @@ func (initSystem) attach(_ context.Context, b *Box) error {
 	return markSystemd.set(dev)
 }
 
-// blockers refuses a container that was started with full sandboxing: some of that cannot even be detected.
-func (initSystem) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
-	if !markFullSandbox.isSet(b.DeviceDir()) {
+// blockers refuses a container that was started with full sandboxing, some of which cannot even be detected, or for another systemd or kernel.
+func (initSystem) blockers(b *Box, g *carry.Guest) ([]cluster.Blocker, error) {
+	if markFullSandbox.isSet(b.DeviceDir()) {
+		return []cluster.Blocker{{Code: "sandbox", Reason: "it was started with --sandbox full", Remedy: carry.RestartRemedy}}, nil
+	}
+	if !b.systemd || !guest.UsesPidfdIDs(b.Init) {
 		return nil, nil
 	}
-	return []cluster.Blocker{{Code: "sandbox", Reason: "it was started with --sandbox full", Remedy: carry.RestartRemedy}}, nil
+	init, err := g.Process(1)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := init.Lstat(guest.PidfdIDsMark); err != nil {
+		return nil, nil
+	}
+	return []cluster.Blocker{{Code: "sandbox", Remedy: "restart it, or " + carry.RestartRemedy,
+		Reason: "its systemd or its kernel is newer than at its start, and systemd now knows processes by IDs that a move would change"}}, nil
 }
+
+// agentsAreCurrent tells whether every agent of the cluster restores what those before store format 5 could not.
+func (h *Host) agentsAreCurrent() bool { return h.agentsFormat.Load() >= cluster.Format5 }
 
 // SetAgentsFormat notes the lowest store format among the cluster's agents. Guests that start from now on do without what those cannot restore.
 func (h *Host) SetAgentsFormat(format int) { h.agentsFormat.Store(int64(format)) }

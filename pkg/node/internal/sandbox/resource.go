@@ -124,6 +124,8 @@ type Box struct {
 	standIn string          // the root of a trial without the container's files
 	systemd bool            // its init is systemd
 	boots   *guest.Systemd  // the same, while it is started
+	kind    guest.Init      // its init, while it is started
+	needs   guest.Needs     // what that asks for
 	mounted map[string]bool // the mount points that Init had before attach or update
 }
 

@@ -5,6 +5,8 @@ import (
 
 	"github.com/opencontainers/runc/libcontainer/configs"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 )
 
 // deniedSyscalls fail with EPERM in every container. A system container runs a whole distribution, so this is a list of what must not
@@ -63,13 +65,22 @@ func seccompArchs() []string {
 	return []string{runtime.GOARCH}
 }
 
-// withoutPidfds makes the kernel look like one that cannot give a pidfd for an existing process.
-func withoutPidfds(f *configs.Seccomp) {
+// limitPidfds takes from a filter what the guest is not to have of pidfds. It gets none from sockets, whose peers a restore does not keep.
+func limitPidfds(f *configs.Seccomp, allowed guest.Pidfds) {
+	switch allowed {
+	case guest.WholePidfds:
+		return
+	case guest.NoPidfds:
+		f.Syscalls = append(f.Syscalls, &configs.Syscall{Name: "pidfd_open", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOSYS))})
+	case guest.PidfdsWithoutIDs:
+		// To systemd ENOMEDIUM means a process without an ID; after the usual errors it would try fstat. For files it passes other flags.
+		f.Syscalls = append(f.Syscalls, &configs.Syscall{Name: "name_to_handle_at", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOMEDIUM)),
+			Args: []*configs.Arg{{Index: 4, Op: configs.EqualTo, Value: unix.AT_EMPTY_PATH}}})
+	}
 	option := func(name uint64) []*configs.Arg {
 		return []*configs.Arg{{Index: 1, Op: configs.EqualTo, Value: unix.SOL_SOCKET}, {Index: 2, Op: configs.EqualTo, Value: name}}
 	}
 	f.Syscalls = append(f.Syscalls,
-		&configs.Syscall{Name: "pidfd_open", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOSYS))},
 		&configs.Syscall{Name: "setsockopt", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOPROTOOPT)), Args: option(unix.SO_PASSPIDFD)},
 		&configs.Syscall{Name: "getsockopt", Action: configs.Errno, ErrnoRet: new(uint(unix.ENOPROTOOPT)), Args: option(unix.SO_PEERPIDFD)})
 }

@@ -22,23 +22,23 @@ import (
 )
 
 // Boot makes everything that a running container has, up to its running init. After an error, call [Host.Clean].
-func (h *Host) Boot(ctx context.Context, c cluster.Container) error {
+func (h *Host) Boot(ctx context.Context, c cluster.Container) (warning string, err error) {
 	b, err := h.Box(c, Boot)
 	if err != nil {
-		return err
+		return "", err
 	}
 	lc, s, err := b.Assemble(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	logged := sys.FileSize(h.consoles.LogFile(c.CTID))
 	if err := h.FinishStart(ctx, c, lc); err != nil {
-		return err
+		return "", err
 	}
 	if !survivesStart(ctx, s.InitProcessPid, s.InitProcessStartTime) {
-		return h.startFailure(c.CTID, initArgs(c)[0], logged)
+		return "", h.startFailure(c.CTID, initArgs(c)[0], logged)
 	}
-	return nil
+	return b.needs.Warning, nil
 }
 
 // Assemble makes a container without its network, whose init waits to be executed.

@@ -4,18 +4,26 @@ import (
 	"context"
 	"errors"
 	"io/fs"
+	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/devdir"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
-// terminal is the console: a FIFO, or under systemd a pseudo terminal.
+// terminal is the console: a FIFO, or for systemd and for a getty a pseudo terminal.
 type terminal struct{ base }
 
+// wanted goes by /dev/console for a container that has been started: it is a link to the terminal.
+func (r terminal) wanted(b *Box) bool {
+	link, _ := os.Readlink(filepath.Join(b.DeviceDir(), devdir.Console))
+	return b.systemd || b.needs.Terminal && r.agentsAreCurrent() || strings.HasPrefix(link, "pts/")
+}
+
 func (r terminal) setUp(ctx context.Context, b *Box) error {
-	if b.systemd {
+	if r.wanted(b) {
 		return nil
 	}
 	return r.consoles.AttachFIFO(ctx, b.CTID, filepath.Join(b.DeviceDir(), devdir.Console))
@@ -23,7 +31,7 @@ func (r terminal) setUp(ctx context.Context, b *Box) error {
 
 // attach also replaces a terminal that a dead keeper held, which is hung up.
 func (r terminal) attach(ctx context.Context, b *Box) error {
-	if !b.systemd {
+	if !r.wanted(b) {
 		return nil
 	}
 	return r.consoles.AttachTerminal(ctx, b.Container, b.DeviceDir(), b.Init, b.Master)

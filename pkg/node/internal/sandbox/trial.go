@@ -73,7 +73,7 @@ func usableRoot(ctx context.Context, c cluster.Container, v storage.Volume) (boo
 		}
 		return false, nil
 	}
-	if guest.FindSystemd(root, init) != nil {
+	if _, systemd := guest.FindInit(root, init).(*guest.Systemd); systemd {
 		mountPoints = append(mountPoints, "run")
 	}
 	return !slices.ContainsFunc(mountPoints, func(dir string) bool { return !sys.IsDir(filepath.Join(root, dir)) }), nil // a start makes them

@@ -20,7 +20,7 @@ import (
 func resumedFile(id uint64) string { return fmt.Sprintf("%d.resumed", id) }
 
 // BootOrResume makes the container's processes: those that it was suspended with, or a new init.
-func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) error {
+func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) (warning string, err error) {
 	if !c.IsSuspended() {
 		return r.boxes.Boot(ctx, c)
 	}
@@ -29,9 +29,9 @@ func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) error {
 		return r.boxes.Boot(ctx, c)
 	}
 	if err := r.resumeSuspended(ctx, c); err != nil {
-		return fmt.Errorf("resume: %w; to give up its memory and boot it instead, run 'stop --force %s' and start it", err, c.CTID)
+		return "", fmt.Errorf("resume: %w; to give up its memory and boot it instead, run 'stop --force %s' and start it", err, c.CTID)
 	}
-	return nil
+	return "", nil
 }
 
 func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) error {

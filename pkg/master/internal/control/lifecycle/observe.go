@@ -221,7 +221,7 @@ func (ctl *Controller) Containers(st *store.State, seen session.Snapshot, now ti
 		}
 		owner, _ := st.Nodes().Get(c.Node)
 		o := observe(c, owner, record.OpenMigration(st.Migrations(), c), seen.Nodes[c.Node], now)
-		observeOmitted(&o.c, st, seen.Nodes[c.Node])
+		observeRemarks(&o.c, st, seen.Nodes[c.Node])
 		wake = reconcile.Soonest(wake, o.wake)
 		if !o.gone && record.SameContainer(c, o.c) {
 			continue
@@ -240,7 +240,7 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 	}
 	owner, _ := tx.Nodes().Get(c.Node)
 	o := observe(c, owner, record.OpenMigration(tx.Migrations(), c), seen.Nodes[c.Node], now)
-	observeOmitted(&o.c, tx.State(), seen.Nodes[c.Node])
+	observeRemarks(&o.c, tx.State(), seen.Nodes[c.Node])
 	if o.gone {
 		tx.Containers().Delete(c.CTID)
 		tx.Gone().Put(cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now})

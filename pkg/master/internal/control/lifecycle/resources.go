@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -39,13 +40,21 @@ func observeAttachments(c *cluster.Container, cp session.CopyReport, gen uint64)
 	}
 }
 
-// observeOmitted keeps what the node that has made a container says of attributes that were left out.
-func observeOmitted(c *cluster.Container, st *store.State, r *session.Report) {
-	if r == nil || c.Omitted != "" || st.FormatInForce() < cluster.Format5 {
+// observeRemarks keeps what the node that has made a container says of attributes that were left out, and its warning about the last order.
+func observeRemarks(c *cluster.Container, st *store.State, r *session.Report) {
+	if r == nil || st.FormatInForce() < cluster.Format5 {
 		return
 	}
-	if cp, there := r.Find(c.CTID); there {
-		c.Omitted = cp.Omitted
+	cp, there := r.Find(c.CTID)
+	if !there {
+		return
+	}
+	c.Omitted = cmp.Or(c.Omitted, cp.Omitted)
+	if cp.Warning.RunGen == c.RunGen {
+		c.Warning = cp.Warning
+	}
+	if c.CurrentWarning() == "" {
+		c.Warning = cluster.Warning{}
 	}
 }
 

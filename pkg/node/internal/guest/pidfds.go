@@ -1,0 +1,57 @@
+package guest
+
+import (
+	"os"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// Since version 257 systemd identifies a process by the ID of its pidfd, an inode number that the kernel counts up and no restore can set.
+// After a migration it would ignore its services' notifications, and its watchdog would kill them. So it must not learn these IDs.
+
+// Pidfds is what a guest gets of pidfds.
+type Pidfds int
+
+const (
+	// WholePidfds are as the kernel has them.
+	WholePidfds Pidfds = iota
+	// NoPidfds: pidfd_open fails. That is for version 257, which reads the ID with fstat and can do without pidfds.
+	NoPidfds
+	// PidfdsWithoutIDs: name_to_handle_at fails for a descriptor. Later versions need pidfds, but ask for the ID with that call.
+	PidfdsWithoutIDs
+)
+
+const (
+	usesPidfdIDs     = 257 // versions of systemd
+	readsPidfdHandle = 258
+	// PidfdIDsMark is in a guest that was started with [WholePidfds]. It migrates with /run.
+	PidfdIDsMark = "/run/host/vzcluster/pidfd-ids"
+)
+
+// Pidfds tells what it may have.
+func (s *Systemd) Pidfds() Pidfds {
+	switch {
+	case s.FullSandbox || s.Version < usesPidfdIDs:
+		return WholePidfds
+	case s.Version < readsPidfdHandle:
+		return NoPidfds
+	case !pidfdsHaveIDs(): // on such a kernel systemd needs the call to compare files. No live migration leads to an older kernel.
+		return WholePidfds
+	}
+	return PidfdsWithoutIDs
+}
+
+// UsesPidfdIDs tells whether a process has the library of a systemd that remembers the IDs, if it can get them.
+func UsesPidfdIDs(pid int) bool { return pidfdsHaveIDs() && runningVersion(pid) >= usesPidfdIDs }
+
+// pidfdsHaveIDs is true since Linux 6.9.
+var pidfdsHaveIDs = sync.OnceValue(func() bool {
+	fd, err := unix.PidfdOpen(os.Getpid(), 0)
+	if err != nil {
+		return true
+	}
+	defer unix.Close(fd)
+	var fs unix.Statfs_t
+	return unix.Fstatfs(fd, &fs) != nil || fs.Type == unix.PID_FS_MAGIC
+})
