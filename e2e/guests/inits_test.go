@@ -27,7 +27,8 @@ const (
 			[Install] WantedBy=default.target >/etc/systemd/user/mine.service; systemctl --global enable mine`
 	systemdWorks = `set -x; run() { timeout 30 "$@"; }
 		anna() { run setpriv --reuid 1000 --regid 1000 --clear-groups env XDG_RUNTIME_DIR=/run/user/1000 "$@"; }
-		run systemctl start user@1000; run systemctl restart cron; run systemd-run --wait true
+		run systemctl start user@1000; run systemctl restart cron
+		run systemd-run --wait true 2>/root/said; if grep -E 'run-p[0-9]+-i[0-9]' /root/said >&2; then false; fi # it has no ID of a pidfd
 		if [ $(systemctl show -P Type systemd-logind) = notify-reload ]; then run systemctl reload systemd-logind; fi
 		run systemctl daemon-reexec; anna systemctl --user restart mine; anna systemctl --user is-active mine; run su anna -c true
 		ticks() { awk '{print $14 + $15}' /proc/1/stat; }

@@ -1,10 +1,13 @@
 package guest
 
 import (
+	"fmt"
 	"os"
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestfs"
 )
 
 // Since version 257 systemd identifies a process by the ID of its pidfd, an inode number that the kernel counts up and no restore can set.
@@ -25,8 +28,8 @@ const (
 const (
 	usesPidfdIDs     = 257 // versions of systemd
 	readsPidfdHandle = 258
-	// PidfdIDsMark is in a guest that was started with [WholePidfds]. It migrates with /run.
-	PidfdIDsMark = "/run/host/vzcluster/pidfd-ids"
+	// wholePidfdsMark is in a guest that was started with [WholePidfds]. It migrates with /run.
+	wholePidfdsMark = "/run/host/vzcluster/pidfd-ids"
 )
 
 // Pidfds tells what it may have.
@@ -42,8 +45,21 @@ func (s *Systemd) Pidfds() Pidfds {
 	return PidfdsWithoutIDs
 }
 
-// UsesPidfdIDs tells whether a process has the library of a systemd that remembers the IDs, if it can get them.
-func UsesPidfdIDs(pid int) bool { return pidfdsHaveIDs() && runningVersion(pid) >= usesPidfdIDs }
+// RunningPidfds tells what a guest with this init has got at its start, and what it would get now. They differ if its systemd or its
+// kernel has become newer since.
+func RunningPidfds(pid int) (got, due Pidfds) {
+	if due = (&Systemd{Version: runningVersion(pid)}).Pidfds(); due == WholePidfds {
+		return due, due
+	}
+	got = due
+	_ = guestfs.Within(fmt.Sprintf("/proc/%d/root", pid), 0, func(root *guestfs.Root) error { // it has ended
+		if root.Exists(wholePidfdsMark) {
+			got = WholePidfds
+		}
+		return nil
+	})
+	return got, due
+}
 
 // pidfdsHaveIDs is true since Linux 6.9.
 var pidfdsHaveIDs = sync.OnceValue(func() bool {

@@ -147,7 +147,7 @@ func (s *Systemd) Setup(pid, owner int, binds []Bind) error {
 			}
 		}
 		if s.Pidfds() == WholePidfds {
-			if err := writeFile(PidfdIDsMark, ""); err != nil {
+			if err := writeFile(wholePidfdsMark, ""); err != nil {
 				return err
 			}
 		}

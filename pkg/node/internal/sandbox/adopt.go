@@ -14,6 +14,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer/system"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 )
 
@@ -34,6 +35,10 @@ func (b *Box) adopt() error {
 		return err
 	}
 	c := *b.config()
+	if markSystemd.isSet(b.DeviceDir()) { // what exec starts must see of pidfds what systemd sees
+		got, _ := guest.RunningPidfds(pid)
+		limitPidfds(c.Seccomp, got)
+	}
 	// CRIU restores into a new time namespace; exec must join it.
 	ours, _ := os.Readlink("/proc/self/ns/time")
 	theirs, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/time", pid))

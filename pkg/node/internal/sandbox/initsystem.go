@@ -93,18 +93,14 @@ func (r initSystem) attach(_ context.Context, b *Box) error {
 }
 
 // blockers refuses a container that was started with full sandboxing, some of which cannot even be detected, or for another systemd or kernel.
-func (initSystem) blockers(b *Box, g *carry.Guest) ([]cluster.Blocker, error) {
+func (initSystem) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
 	if markFullSandbox.isSet(b.DeviceDir()) {
 		return []cluster.Blocker{{Code: "sandbox", Reason: "it was started with --sandbox full", Remedy: carry.RestartRemedy}}, nil
 	}
-	if !b.systemd || !guest.UsesPidfdIDs(b.Init) {
+	if !b.systemd {
 		return nil, nil
 	}
-	init, err := g.Process(1)
-	if err != nil {
-		return nil, err
-	}
-	if _, err := init.Lstat(guest.PidfdIDsMark); err != nil {
+	if got, due := guest.RunningPidfds(b.Init); got == due {
 		return nil, nil
 	}
 	return []cluster.Blocker{{Code: "sandbox", Remedy: "restart it, or " + carry.RestartRemedy,
