@@ -75,13 +75,13 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes faults backup fidelity generated maintenance web network balance openvz pull gossip lab demo bench/migrate faultfs)
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes faults backup fidelity generated maintenance web network balance switching pull gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 # Tests of a minute or more, for make test-long: many moves, long outages, slow rebalancing, a release that does not exist yet, services under load,
 # and faults with etcd in the place of Raft.
-LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestHotNode|TestRealImageServers|TestThousandProcesses)$$
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestHotNode|TestRealImageServers|TestThousandProcesses|TestImportFromRealIncus|TestImportOverSilentConnection)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)
@@ -90,7 +90,8 @@ test: deps build build-failpoints test-unit ## the tests that a change must pass
 
 test-long: deps build build-failpoints ## the long tests that make test leaves out (root)
 	@scripts/image-servers.sh
-	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/pull ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests
+	@scripts/incus.sh
+	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/pull ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests ./e2e/switching
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all
@@ -164,7 +165,6 @@ bench-network: deps build ## the network drivers: gap of a migration, throughput
 	bin/vzbenchnetwork
 
 bench-containers: deps build ## a full node: the idle agent, 200 creations beside LXC, work in a container beside the host (root)
-	@scripts/lxc.sh
 	go run -tags $(GOTAGS) ./e2e/bench/containers
 
 bench-rootfs: deps build ## copying root file systems between agents, beside rsync (root)

@@ -55,6 +55,7 @@ fi
 
 "$here/criu.sh"
 "$here/restic.sh"
+"$here/lxc.sh"
 "$here/template-debian.sh"
 "$here/template-postgres.sh"
 "$here/template-busybox.sh"

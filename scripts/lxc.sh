@@ -1,5 +1,5 @@
 #!/bin/bash
-# Unpacks Debian's LXC into the cache, for the benchmark. It is not installed: its package would start a bridge and a DHCP server.
+# Unpacks Debian's LXC into the cache, for tests of import and the benchmark. It is not installed: its package would start a bridge and a DHCP server.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 # shellcheck source=common.sh

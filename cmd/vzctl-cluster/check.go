@@ -54,15 +54,7 @@ func (a *app) check(ctx context.Context, name, node, to string) error {
 	}
 	docs, blocked := []checkDoc{}, 0
 	for _, c := range containers {
-		var resp *vzpb.CheckContainerResponse
-		err := a.read(ctx, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
-			resp, err = stub.CheckContainer(ctx, &vzpb.CheckContainerRequest{Name: c.CTID, To: to}, opts...)
-			return err
-		})
-		d := checkDoc{CTID: c.CTID, Name: c.Name, Node: c.Node}
-		if err == nil {
-			err = decode(resp.GetJson(), &d.Blockers)
-		}
+		d, err := a.checkOne(ctx, c.Container, to)
 		if err == nil && !a.json {
 			_, err = fmt.Fprint(a.out, d.text())
 		}
@@ -80,6 +72,19 @@ func (a *app) check(ctx context.Context, name, node, to string) error {
 		return cli.Errorf(cli.Findings, "%d of %d container(s) cannot be moved live", blocked, len(docs))
 	}
 	return err
+}
+
+func (a *app) checkOne(ctx context.Context, c cluster.Container, to string) (checkDoc, error) {
+	var resp *vzpb.CheckContainerResponse
+	err := a.read(ctx, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
+		resp, err = stub.CheckContainer(ctx, &vzpb.CheckContainerRequest{Name: c.CTID, To: to}, opts...)
+		return err
+	})
+	d := checkDoc{CTID: c.CTID, Name: c.Name, Node: c.Node}
+	if err == nil {
+		err = decode(resp.GetJson(), &d.Blockers)
+	}
+	return d, err
 }
 
 func (d checkDoc) text() string {

@@ -5,12 +5,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
-	"io"
 	"io/fs"
-	"path/filepath"
-	"regexp"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -32,9 +27,6 @@ type openVZImport struct {
 	stopped, dryRun   bool
 	given             *pflag.FlagSet
 }
-
-// vzdumpDir is where a vzdump archive has the container's configuration.
-const vzdumpDir = "etc/vzdump"
 
 func (a *app) importOpenVZCommand() *cobra.Command {
 	var m openVZImport
@@ -99,9 +91,7 @@ func (a *app) importOpenVZ(ctx context.Context, m *openVZImport) error {
 		NoEquivalent []openvz.Setting `json:"no_equivalent"`
 	}{containerDoc{DryRun: m.dryRun}, differences}
 	for _, s := range differences {
-		if !a.json {
-			fmt.Fprintln(a.out, cli.Line(fmt.Sprintf("no equivalent: %s=%q: %s", s.Parameter, s.Value, s.Reason)))
-		}
+		a.noEquivalent(s.Parameter, s.Value, s.Reason)
 	}
 	if m.dryRun {
 		if err := decode(h.SpecJson, &doc.Spec); err != nil {
@@ -109,8 +99,9 @@ func (a *app) importOpenVZ(ctx context.Context, m *openVZImport) error {
 		}
 		return a.result(doc, "container %s would be imported; nothing was changed", cmp.Or(h.Ctid, h.Name))
 	}
-	if doc.containerDoc, err = a.sendRoot(ctx, h, root); err == nil {
-		m.start = !m.stopped
+	files := func(add func(*fstree.Entry) error) error { return walkRoot(root, nil, add) }
+	if doc.containerDoc, err = a.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), files); err == nil {
+		m.start = !m.stopped && !conf.Disabled()
 		doc.containerDoc, err = a.finishCopy(ctx, &m.copyFlags, doc.containerDoc)
 	}
 	if err != nil {
@@ -122,7 +113,7 @@ func (a *app) importOpenVZ(ctx context.Context, m *openVZImport) error {
 func vzdumpConfig(root *rootfs.Root) (openvz.Config, error) {
 	text, err := root.ReadFile(vzdumpDir+"/vps.conf", openvz.MaxConfig)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("it has no " + vzdumpDir + "/vps.conf, so it is no vzdump archive of OpenVZ; give --conf, or use 'template import'")
+		return nil, errors.New("it has no " + vzdumpDir + "/vps.conf, so it is no vzdump archive of OpenVZ; give --conf, or use 'import' or 'template import'")
 	}
 	if err != nil {
 		return nil, err
@@ -161,16 +152,8 @@ func (m *openVZImport) translate(conf openvz.Config, size uint64) (*specFlags, [
 	return saved, differences, nil
 }
 
-// ctidRE finds the CTID in 101.conf and in vzdump-openvz-101-DATE.tar.
-var ctidRE = regexp.MustCompile(`^(?:vzdump-(?:openvz-)?)?([0-9]+)(?:[.-]|$)`)
-
 func (m *openVZImport) header(saved *specFlags) (*vzpb.RestoreBackupRequest_Header, error) {
-	id, name := m.as, cmp.Or(m.name, saved.name)
-	for _, file := range []string{m.conf, m.private} {
-		if found := ctidRE.FindStringSubmatch(filepath.Base(file)); found != nil && id == "" {
-			id = found[1]
-		}
-	}
+	id, name := cmp.Or(m.as, ctidOfFiles(m.conf, m.private)), cmp.Or(m.name, saved.name)
 	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(id, name), On: m.on}
 	switch {
 	case h.Name == "":
@@ -183,39 +166,4 @@ func (m *openVZImport) header(saved *specFlags) (*vzpb.RestoreBackupRequest_Head
 	var err error
 	h.SpecJson, err = m.apply(saved.spec, h.Name)
 	return h, err
-}
-
-// sendRoot creates a container from a root, which travels as a backup archive.
-func (a *app) sendRoot(ctx context.Context, h *vzpb.RestoreBackupRequest_Header, root *rootfs.Root) (containerDoc, error) {
-	r, w := io.Pipe()
-	written := make(chan struct{})
-	go func() {
-		defer close(written)
-		w.CloseWithError(writeBackup(w, root))
-	}()
-	resp, err := a.sendBackup(ctx, h, r, 0)
-	r.Close()
-	<-written
-	if err != nil {
-		return containerDoc{}, err
-	}
-	return containerOf(resp)
-}
-
-func writeBackup(out io.Writer, root *rootfs.Root) error {
-	w, err := backup.NewWriter(out, backup.ManifestOf(cluster.Container{}), true)
-	if err != nil {
-		return err
-	}
-	tree := w.Tree(backup.RootTree)
-	err = root.Walk(func(e *fstree.Entry) error {
-		if e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
-			return nil
-		}
-		return tree.Add(e)
-	})
-	if err != nil {
-		return err
-	}
-	return w.Finish()
 }

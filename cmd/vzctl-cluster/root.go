@@ -54,7 +54,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.statusCommand(), a.verifyCommand(), a.masterCommand(), a.nodeCommand(), a.templateCommand(),
 		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(),
 		a.startCommand(), a.stopCommand(), a.restartCommand(), a.destroyCommand(),
-		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(), a.importOpenVZCommand(),
+		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(), a.importCommand(), a.importOpenVZCommand(),
 		a.networkCommand(),
 		a.suspendCommand(), a.resumeCommand(), a.snapshotCommand(), a.volumeCommand(), a.cloneCommand(),
 		a.backupCommand(), a.restoreBackupCommand(), a.backupScheduleCommand(), a.cancelCommand(),

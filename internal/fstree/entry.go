@@ -15,6 +15,8 @@ type Entry struct {
 	Path *Path
 	// Link is an earlier name of the same file. That has the content and the attributes.
 	Link *Path
+	// Removed says that an earlier entry of this name is gone, with all below it. No other field counts.
+	Removed bool
 
 	Mode         uint32 // as in st_mode, with the type
 	UID, GID     uint32

@@ -90,6 +90,8 @@ func capsRoot(v []byte) (uint32, error) {
 type Shift struct {
 	From IDRange
 	To   uint32
+	// Map, if not nil, takes the place of From and To.
+	Map func(id uint32, group bool) uint32
 	// Outside decides on an ID that is not in From; where tells what has it. nil keeps the ID.
 	Outside func(id uint32, where string) (uint32, error)
 }
@@ -101,8 +103,10 @@ const (
 	InCapabilities = "root of its capabilities"
 )
 
-func (s Shift) id(id uint32, where string) (uint32, error) {
+func (s Shift) id(id uint32, group bool, where string) (uint32, error) {
 	switch {
+	case s.Map != nil:
+		return s.Map(id, group), nil
 	case s.From.Has(id):
 		return id - s.From.Base + s.To, nil
 	case s.Outside == nil:
@@ -113,8 +117,8 @@ func (s Shift) id(id uint32, where string) (uint32, error) {
 
 // Apply changes the IDs of an entry.
 func (s Shift) Apply(e *Entry) (err error) {
-	if e.UID, err = s.id(e.UID, InOwner); err == nil {
-		e.GID, err = s.id(e.GID, InOwner)
+	if e.UID, err = s.id(e.UID, false, InOwner); err == nil {
+		e.GID, err = s.id(e.GID, true, InOwner)
 	}
 	for i := 0; err == nil && i < len(e.Xattrs); i++ {
 		switch x := &e.Xattrs[i]; x.Name {
@@ -131,7 +135,7 @@ func (s Shift) acl(v []byte) ([]byte, error) {
 	acl, err := ParseACL(v)
 	for i := 0; err == nil && i < len(acl); i++ {
 		if acl[i].named() {
-			acl[i].ID, err = s.id(acl[i].ID, InACL)
+			acl[i].ID, err = s.id(acl[i].ID, acl[i].Tag == ACLGroup, InACL)
 		}
 	}
 	return EncodeACL(acl), err
@@ -144,7 +148,7 @@ func (s Shift) capabilities(v []byte) ([]byte, error) {
 	}
 	if root == 0 {
 		root = s.To // those of the host's root count in every namespace
-	} else if root, err = s.id(root, InCapabilities); err != nil {
+	} else if root, err = s.id(root, false, InCapabilities); err != nil {
 		return nil, err
 	}
 	out := slices.Clone(v[:capsV2])

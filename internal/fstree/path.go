@@ -177,3 +177,27 @@ func (s Shortcuts) Add(p *Path, define func(dir *Path) error) error {
 	}
 	return nil
 }
+
+// Below returns a function that makes paths relative to the directory with that text, and tells whether they are in it or are it.
+func Below(dir string) func(p *Path, isDir bool) (out *Path, inside bool) {
+	depth := strings.Count(dir, "/") + 1
+	dirs := map[*Path]*Path{} // those in it that were seen
+	return func(p *Path, isDir bool) (out *Path, inside bool) {
+		if dir == "" {
+			return p, true
+		}
+		var way []*Path
+		for out, inside = dirs[p]; !inside && p.Depth() > depth; out, inside = dirs[p] {
+			way, p = append(way, p), p.Parent()
+		}
+		if !inside && p.Text() != dir {
+			return nil, false
+		}
+		for i, p := range slices.Backward(way) {
+			if out = out.Join(p.Name()); i > 0 || isDir {
+				dirs[p] = out
+			}
+		}
+		return out, true
+	}
+}

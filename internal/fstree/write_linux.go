@@ -63,6 +63,9 @@ func (w *Writer) Add(e *Entry) error {
 	if e.Path == nil && !e.IsDir() {
 		return errors.New("the root must be a directory")
 	}
+	if e.Removed {
+		return w.remove(e.Path)
+	}
 	dir, p, err := w.parent(w.cursor, e.Path, true)
 	if err != nil {
 		return err
@@ -81,6 +84,19 @@ func (w *Writer) Add(e *Entry) error {
 		err = w.meta(f, p, e)
 	}
 	return errors.Join(err, unix.Close(f.FD)) // NFS reports failed writes here
+}
+
+// remove follows no symbolic link above the entry.
+func (w *Writer) remove(p *Path) error {
+	dir, err := w.cursor.To(p.Parent())
+	if Gone(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	w.links.Close() // it may be in there
+	return RemoveAt(dir, p.Name())
 }
 
 func (w *Writer) create(dir int, name string, e *Entry) (f File, err error) {
@@ -314,9 +330,16 @@ func (w *Writer) goesWithout(p *Path, err error) bool {
 	return true
 }
 
-// Finish completes the directories.
+// Finish completes the directories. Of several entries for one, the last counts.
 func (w *Writer) Finish() error {
-	for _, d := range w.dirs {
+	last := make(map[*Path]int, len(w.dirs))
+	for i, d := range w.dirs {
+		last[d.path] = i
+	}
+	for i, d := range w.dirs {
+		if last[d.path] != i {
+			continue
+		}
 		fd, err := w.cursor.To(d.path)
 		if Gone(err) {
 			continue // a later entry has taken its place

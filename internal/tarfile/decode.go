@@ -39,6 +39,8 @@ func (e *EntryError) Unwrap() error { return e.Err }
 type Decoder struct {
 	// Absolute has absolute names read as relative ones, and not refused.
 	Absolute bool
+	// Removals has those read as such, and not as empty files.
+	Removals bool
 	// Accounts resolves the names in ACLs. It is told the owners of the entries as they are read.
 	Accounts *Accounts
 	// Unreadable, if not nil, is told of an ACL that cannot be read. The entry comes without it, and for its owner alone. If nil, that is an error.
@@ -94,6 +96,9 @@ func (d *Decoder) entry(h *tar.Header) (e *fstree.Entry, err error) {
 	e = &fstree.Entry{}
 	if e.Path, err = d.path(&d.paths, h.Name, h.Typeflag == tar.TypeDir); err != nil {
 		return nil, err
+	}
+	if e.Removed = d.Removals && h.PAXRecords[paxComment] == removalComment; e.Removed {
+		return e, nil
 	}
 	if h.Typeflag == tar.TypeLink {
 		if e.Link, err = d.path(&d.links, h.Linkname, false); err == nil && e.Link == nil {

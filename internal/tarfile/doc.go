@@ -6,6 +6,7 @@
 //   - Holes, in time that follows the data: all four of GNU tar's formats are read, and 1.0 is written.
 //   - Extended attributes and ACLs in each dialect. They are written as SCHILY.xattr records.
 //   - Sockets. Tar has no type for them, so they are empty files with the comment "vzcluster socket".
+//   - Removals of earlier entries, as empty files with the comment "vzcluster removal".
 //   - Paths of any length. A directory about 4000 bytes deep gets a symbolic link at the top of the archive, with the comment
 //     "vzcluster shortcut", and what is below it is named through that link. No name is then longer than PATH_MAX, and the archive grows with the
 //     number of entries alone. Other programs extract the files to the right place, and the links besides.
@@ -16,6 +17,7 @@ const (
 
 	paxComment      = "comment"
 	socketComment   = "vzcluster socket"
+	removalComment  = "vzcluster removal"
 	shortcutComment = "vzcluster shortcut"
 	// ShortcutPrefix begins the name of each shortcut. The rest is random, so that no entry of the tree has the same.
 	ShortcutPrefix = ".deep-"

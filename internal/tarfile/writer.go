@@ -115,6 +115,10 @@ func (c *Encoder) Add(e *fstree.Entry) error {
 		}
 	}
 	h := &tar.Header{Name: c.name(e.Path), Mode: int64(e.Mode & 0o7777), Uid: int(e.UID), Gid: int(e.GID), ModTime: e.Mtime, Format: tar.FormatPAX}
+	if e.Removed {
+		h.Typeflag, h.PAXRecords = tar.TypeReg, map[string]string{paxComment: removalComment}
+		return c.to.Add(h, nil)
+	}
 	if e.Link != nil {
 		h.Typeflag, h.Linkname = tar.TypeLink, c.name(e.Link)
 		return c.to.Add(h, nil)

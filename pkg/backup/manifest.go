@@ -10,8 +10,12 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// Format is the latest version of the archive's layout. That of a container without volumes has format 1, which earlier releases read.
+// Format is the latest version of a backup's layout. That of a container without volumes has format 1, which earlier releases read.
 const Format = 2
+
+// FormatMerged is the layout in which imports travel. The root's tree holds the files of the volumes too, at their mount points, and later
+// entries may replace or remove earlier ones.
+const FormatMerged = 3
 
 // The trees of an archive.
 const (
@@ -65,8 +69,8 @@ func decodeManifest(raw []byte) (m Manifest, err error) {
 	if err := json.Unmarshal(raw, &head); err != nil || head.Format < 1 {
 		return m, fmt.Errorf("%w: its %s cannot be read", ErrDamaged, manifestName)
 	}
-	if head.Format > Format {
-		return m, fmt.Errorf("the backup has format %d, written by version %.40q; this release reads up to %d: upgrade first", head.Format, head.Version, Format)
+	if head.Format > FormatMerged {
+		return m, fmt.Errorf("the backup has format %d, written by version %.40q; this release reads up to %d: upgrade first", head.Format, head.Version, FormatMerged)
 	}
 	dec := json.NewDecoder(bytes.NewReader(raw))
 	dec.DisallowUnknownFields() // a parameter of a newer release must not be dropped silently

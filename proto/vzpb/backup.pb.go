@@ -1056,6 +1056,7 @@ type RestoreBackupRequest_Header struct {
 	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`
 	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"` // cluster.Spec
 	Ctid          string                 `protobuf:"bytes,5,opt,name=ctid,proto3" json:"ctid,omitempty"`                         // with a name: the CTID to give it; empty: a free one
+	Yielding      []string               `protobuf:"bytes,6,rep,name=yielding,proto3" json:"yielding,omitempty"`                 // MAC addresses of its original, which may still answer for its IP addresses
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1123,6 +1124,13 @@ func (x *RestoreBackupRequest_Header) GetCtid() string {
 		return x.Ctid
 	}
 	return ""
+}
+
+func (x *RestoreBackupRequest_Header) GetYielding() []string {
+	if x != nil {
+		return x.Yielding
+	}
+	return nil
 }
 
 type PutSnapshotRequest_Header struct {
@@ -1222,16 +1230,17 @@ const file_backup_proto_rawDesc = "" +
 	"TaskStatus\x12+\n" +
 	"\bprogress\x18\x01 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12'\n" +
-	"\x0fcontainers_json\x18\x03 \x03(\fR\x0econtainersJson\"\xe8\x01\n" +
+	"\x0fcontainers_json\x18\x03 \x03(\fR\x0econtainersJson\"\x85\x02\n" +
 	"\x14RestoreBackupRequest\x12<\n" +
 	"\x06header\x18\x01 \x01(\v2\".vz.v1.RestoreBackupRequest.HeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1at\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1a\x90\x01\n" +
 	"\x06Header\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02on\x18\x03 \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x12\n" +
-	"\x04ctid\x18\x05 \x01(\tR\x04ctidB\x06\n" +
+	"\x04ctid\x18\x05 \x01(\tR\x04ctid\x12\x1a\n" +
+	"\byielding\x18\x06 \x03(\tR\byieldingB\x06\n" +
 	"\x04part\"~\n" +
 	"\fCloneRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +

@@ -1560,12 +1560,14 @@ func (*ImportTemplateRequest_Data) isImportTemplateRequest_Part() {}
 type CreateContainerRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                         // CTID (digits) or a name, for which the cluster picks a free CTID
-	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`                             // node; empty: the scheduler places it
-	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"` // cluster.Spec
-	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`      // place and check, change nothing
-	Count         uint32                 `protobuf:"varint,60,opt,name=count,proto3" json:"count,omitempty"`                     // CreateContainers: how many
-	Alias         string                 `protobuf:"bytes,61,opt,name=alias,proto3" json:"alias,omitempty"`                      // CreateContainer with a CTID in `name`: its name
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                    // CTID (digits) or a name, for which the cluster picks a free CTID
+	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`                                        // node; empty: the scheduler places it
+	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`            // cluster.Spec
+	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                 // place and check, change nothing
+	Count         uint32                 `protobuf:"varint,60,opt,name=count,proto3" json:"count,omitempty"`                                // CreateContainers: how many
+	Alias         string                 `protobuf:"bytes,61,opt,name=alias,proto3" json:"alias,omitempty"`                                 // CreateContainer with a CTID in `name`: its name
+	FromArchive   bool                   `protobuf:"varint,62,opt,name=from_archive,json=fromArchive,proto3" json:"from_archive,omitempty"` // CreateContainer with dry_run: ask about a RestoreBackup, which needs no template
+	Yielding      []string               `protobuf:"bytes,63,rep,name=yielding,proto3" json:"yielding,omitempty"`                           // with from_archive: as in RestoreBackupRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1647,6 +1649,20 @@ func (x *CreateContainerRequest) GetAlias() string {
 		return x.Alias
 	}
 	return ""
+}
+
+func (x *CreateContainerRequest) GetFromArchive() bool {
+	if x != nil {
+		return x.FromArchive
+	}
+	return false
+}
+
+func (x *CreateContainerRequest) GetYielding() []string {
+	if x != nil {
+		return x.Yielding
+	}
+	return nil
 }
 
 type ContainerResponse struct {
@@ -5570,7 +5586,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
-	"\x04part\"\xb5\x01\n" +
+	"\x04part\"\xf4\x01\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5578,7 +5594,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x14\n" +
 	"\x05count\x18< \x01(\rR\x05count\x12\x14\n" +
-	"\x05alias\x18= \x01(\tR\x05alias\"\xe9\x01\n" +
+	"\x05alias\x18= \x01(\tR\x05alias\x12!\n" +
+	"\ffrom_archive\x18> \x01(\bR\vfromArchive\x12\x1a\n" +
+	"\byielding\x18? \x03(\tR\byielding\"\xe9\x01\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +

@@ -32,13 +32,12 @@ const unusedID = 65535
 type unpacker struct {
 	opt      Options
 	template bool
-	entries  uint64
-	bytes    uint64
 }
 
 func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 	opt := fstree.WriteOptions{Owner: u.opt.IDBase}
 	in := tarfile.NewDecoder(from, &fstree.Index{Max: int(u.opt.MaxEntries)})
+	in.Removals = u.opt.Merged
 	var unknown []string // names in the ACLs of the present entry
 	if u.opt.Omitted != nil {
 		opt.Unsupported, in.Unreadable = u.opt.Omitted.Add, u.opt.Omitted.Add
@@ -47,15 +46,15 @@ func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 			return unusedID, true
 		}
 	}
-	w, err := fstree.NewWriter(ctx, dir, opt)
+	trees, err := openTrees(ctx, dir, u.opt, opt)
 	if err != nil {
 		return err
 	}
-	defer w.Close()
+	defer trees.close()
 	for ctx.Err() == nil {
 		e, err := in.Next()
 		if err == io.EOF {
-			return w.Finish()
+			return trees.finish()
 		}
 		if refused := new(tarfile.EntryError); errors.As(err, &refused) {
 			return &EntryError{refused.Name, refused.Err}
@@ -67,12 +66,12 @@ func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 			u.opt.Omitted.Add(&fstree.Error{Path: e.Path, Err: fmt.Errorf("its ACL names %.100q without an ID", unknown[0])})
 			unknown = nil
 		}
-		if u.entries++; u.entries > u.opt.MaxEntries {
-			return fmt.Errorf("%w: more than %d", ErrTooManyEntries, u.opt.MaxEntries)
-		}
 		wanted, err := u.admit(e)
 		if err == nil && wanted {
-			err = w.Add(e)
+			err = trees.add(ctx, e)
+		}
+		if errors.Is(err, ErrTooManyEntries) {
+			return err
 		}
 		if err != nil {
 			return &EntryError{cmp.Or(e.Path.Text(), "."), err}
@@ -91,9 +90,6 @@ func (u *unpacker) admit(e *fstree.Entry) (wanted bool, err error) {
 		if err != nil {
 			return false, err
 		}
-	}
-	if u.bytes += uint64(e.DataSize()); u.opt.MaxBytes > 0 && u.bytes > u.opt.MaxBytes {
-		return false, fmt.Errorf("%w of %d bytes", ErrTooLarge, u.opt.MaxBytes)
 	}
 	e.Xattrs = slices.DeleteFunc(e.Xattrs, func(x fstree.Xattr) bool { return !fstree.Carried(x.Name, u.opt.Privileged) })
 	outside := func(id uint32, where string) (uint32, error) {

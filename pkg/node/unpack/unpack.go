@@ -47,6 +47,17 @@ type Options struct {
 	// Omitted, if not nil, collects attributes that cannot be read or stored, or that name an ID outside of the range, and unpacking goes on.
 	// A file that loses its ACL gets a mode that gives nobody more. If nil, these are errors.
 	Omitted *Omissions
+	// Merged is for an archive whose entries may replace and remove earlier ones. The limits are then for what remains.
+	Merged bool
+	// Mounts take the entries below their mount points.
+	Mounts []Mount
+}
+
+// Mount is a volume that is filled together with the root.
+type Mount struct {
+	Point    string // in the container
+	Dir      string // must exist
+	MaxBytes uint64 // as in [Options]
 }
 
 // File unpacks the archive in file into dir, which must exist and should be empty. On an error dir is left as far as it got.

@@ -48,6 +48,9 @@ func (c Config) Settings() []Setting {
 	return all
 }
 
+// Disabled tells whether vzctl refuses to start the container.
+func (c Config) Disabled() bool { return strings.EqualFold(strings.TrimSpace(c["DISABLED"]), "yes") }
+
 // vswap tells whether the memory limit is PHYSPAGES. Before VSwap it was PRIVVMPAGES.
 func (c Config) vswap() bool { return c["PHYSPAGES"] != "" && limitOf(c["PHYSPAGES"]) != "unlimited" }
 
@@ -73,6 +76,8 @@ func (c Config) translate(name, v string) ([]string, error) {
 		return nil, unsupported("it only tells what the container was made from")
 	case name == "LOCAL_UID":
 		return nil, unsupported("the cluster gives each container its own ids; for none, give --privileged")
+	case name == "DISABLED" && c.Disabled():
+		return nil, unsupported("it is left stopped, but nothing prevents a start")
 	case name == "ONBOOT":
 		return []string{"--onboot=" + strings.ToLower(v)}, nil
 	case name == "HOSTNAME":

@@ -266,8 +266,8 @@ func (x *call) set() error {
 	return x.do("set", "CT configuration saved")
 }
 
-// bootScript waits for systemd's or sysvinit's boot to end, for five minutes at most.
-const bootScript = `for i in $(seq 1500); do
+// BootScript waits for systemd's or sysvinit's boot to end, for five minutes at most.
+const BootScript = `for i in $(seq 1500); do
 	if [ "$(cat /proc/1/comm)" = systemd ]; then
 		case $(systemctl is-system-running 2>/dev/null) in running | degraded) exit 0 ;; esac
 	elif [ -x /sbin/runlevel ] && [ -x /etc/init.d/rc ]; then
@@ -288,7 +288,7 @@ func (x *call) start() error {
 	if err := x.do(x.verb, "Container start in progress..."); err != nil || !wait {
 		return err
 	}
-	if err := x.Native(io.Discard, "exec", "-n", x.name, "--", "/bin/sh", "-c", bootScript); err != nil {
+	if err := x.Native(io.Discard, "exec", "-n", x.name, "--", "/bin/sh", "-c", BootScript); err != nil {
 		return failf(exitWait, "Container wait failed: %v", err)
 	}
 	_, err := fmt.Fprintln(x.messages, "Container started successfully")

@@ -12,6 +12,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path"
 	"slices"
 	"strings"
 
@@ -41,6 +42,7 @@ type Root struct {
 	survey  *survey
 	guesses []string // see guessAccounts
 	prefix  string   // of the root's entries: empty, or a directory and a slash
+	ids     func(id uint32, group bool) uint32
 }
 
 // Open finds the root in a file, a directory or a pipe; "-" is stdin. limit bounds its size in bytes.
@@ -156,8 +158,27 @@ func (r *Root) visit(name string, f func(io.Reader) error) error {
 }
 
 // ReadFile returns a small file of the root. Links are not followed.
-func (r *Root) ReadFile(name string, limit int64) (data []byte, err error) {
-	err = r.visit(r.prefix+name, func(content io.Reader) (err error) {
+func (r *Root) ReadFile(name string, limit int64) ([]byte, error) {
+	return r.read(r.prefix+name, limit)
+}
+
+// ReadBeside is [Root.ReadFile] for a file beside a root that is a directory called rootfs.
+func (r *Root) ReadBeside(name string, limit int64) ([]byte, error) {
+	above, dir := path.Split(strings.TrimSuffix(r.prefix, "/"))
+	if dir != "rootfs" {
+		return nil, fs.ErrNotExist
+	}
+	return r.read(above+name, limit)
+}
+
+// Owner is the user who owns the root's programs, as the source has it.
+func (r *Root) Owner() uint32 { return r.survey.owners[r.prefix] }
+
+// MapIDs has [Root.Walk] translate IDs with f, and not guess how they were shifted.
+func (r *Root) MapIDs(f func(id uint32, group bool) uint32) { r.ids = f }
+
+func (r *Root) read(name string, limit int64) (data []byte, err error) {
+	err = r.visit(name, func(content io.Reader) (err error) {
 		if data, err = io.ReadAll(io.LimitReader(content, limit+1)); int64(len(data)) > limit {
 			return fmt.Errorf("%s is larger than %d bytes", name, limit)
 		}
@@ -186,7 +207,7 @@ func (r *Root) Warnings() []string {
 // Walk visits the root's entries, with paths relative to it. Device nodes in /dev are left out, since the host provides them, and so are those
 // of [Root.Warnings]. IDs are shifted back if the root is that of a container with a user namespace.
 func (r *Root) Walk(visit func(*fstree.Entry) error) error {
-	relative, unshift := r.relative(), fstree.Shift{From: fstree.IDRange{Base: r.survey.shift(r.prefix)}}
+	relative, unshift := r.relative(), fstree.Shift{From: fstree.IDRange{Base: r.survey.shift(r.prefix)}, Map: r.ids}
 	devices := map[fstree.Path]fstree.Entry{} // that were left out
 	return r.walk(func(e *fstree.Entry) error {
 		var inside bool
@@ -217,26 +238,8 @@ func inDev(p *fstree.Path) bool { return strings.HasPrefix(shallow(p), "dev/") }
 
 // relative returns a function that takes the prefix off a path, if it has it.
 func (r *Root) relative() func(*fstree.Path) (*fstree.Path, bool) {
-	depth := strings.Count(r.prefix, "/")
-	dirs := map[*fstree.Path]*fstree.Path{} // those in the root that were seen
-	return func(p *fstree.Path) (out *fstree.Path, inside bool) {
-		if depth == 0 {
-			return p, true
-		}
-		var way []*fstree.Path
-		for out, inside = dirs[p]; !inside && p.Depth() > depth; out, inside = dirs[p] {
-			way, p = append(way, p), p.Parent()
-		}
-		if !inside && p.Text()+"/" != r.prefix {
-			return nil, false
-		}
-		for i, p := range slices.Backward(way) {
-			if out = out.Join(p.Name()); i > 0 {
-				dirs[p] = out
-			}
-		}
-		return out, true
-	}
+	below := fstree.Below(strings.TrimSuffix(r.prefix, "/"))
+	return func(p *fstree.Path) (*fstree.Path, bool) { return below(p, false) }
 }
 
 // Template returns a file that nodes can unpack. That is the source itself if possible, so that its digest stays the same.

@@ -23,7 +23,8 @@ const probeRounds = 8
 
 // probeAddresses has a node ask the network for the addresses that count containers are about to get. It refuses a given address
 // that answers, and makes the pools skip the others that do. on is the preferred node. A node that cannot be asked refuses nothing.
-func (s *Server) probeAddresses(ctx context.Context, opKey string, n cluster.Network, count int, on string) error {
+// Answers from the yielding MAC addresses do not count: those are of an original that stops before its import starts.
+func (s *Server) probeAddresses(ctx context.Context, opKey string, n cluster.Network, count int, on string, yielding ...string) error {
 	st := s.store.View()
 	if _, repeated := st.Operations().Get(opKey); repeated || len(n.AllAddresses()) == 0 {
 		return nil
@@ -48,7 +49,7 @@ func (s *Server) probeAddresses(ctx context.Context, opKey string, n cluster.Net
 		}
 		foreign = nil
 		for _, p := range probes {
-			found, err := s.probe(ctx, st, p, on)
+			found, err := s.probe(ctx, st, p, on, yielding)
 			if err != nil {
 				return err
 			}
@@ -59,7 +60,7 @@ func (s *Server) probeAddresses(ctx context.Context, opKey string, n cluster.Net
 }
 
 // probe returns the addresses of the pool that answer.
-func (s *Server) probe(ctx context.Context, st *store.State, p placement.Probe, on string) (foreign []netip.Addr, err error) {
+func (s *Server) probe(ctx context.Context, st *store.State, p placement.Probe, on string, yielding []string) (foreign []netip.Addr, err error) {
 	network := cmp.Or(p.Network, cluster.DefaultNetwork)
 	node, ok := prober(st, network, on)
 	if !ok {
@@ -72,6 +73,9 @@ func (s *Server) probe(ctx context.Context, st *store.State, p placement.Probe, 
 	for _, ip := range p.Addresses {
 		mac, ok := answered[ip.String()]
 		if ok && slices.Contains(p.Given, ip) {
+			if slices.Contains(yielding, mac) {
+				continue
+			}
 			return nil, rpcerr.Refuse("ipadd %s: it is in use in network %s: %s answers node %s for it; choose another", ip, network, record.ClipText(mac), node.Name)
 		}
 		if ok {

@@ -65,17 +65,34 @@ func createRequest(r *vzpb.CreateContainerRequest, network networkDefault) (prov
 	return w, rpcerr.ToStatus(w.Spec.Validate())
 }
 
-// CreateContainer implements the Cluster service.
-func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerRequest) (*vzpb.ContainerResponse, error) {
-	w, err := createRequest(r, s.networkOfNew)
+func (s *Server) createCall(ctx context.Context, r *vzpb.CreateContainerRequest) (*provision.Call, error) {
+	if r.FromArchive && !r.DryRun {
+		return nil, rpcerr.Invalid("from_archive", "true", "this call brings no archive", "set dry_run, or call RestoreBackup")
+	}
+	network := s.networkOfNew
+	if r.FromArchive {
+		network = s.networkOfCopy
+	}
+	w, err := createRequest(r, network)
 	if err != nil {
 		return nil, err
 	}
 	if err := mayCreate(ctx, r.Name, w.Spec); err != nil {
 		return nil, err
 	}
-	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(r), Requests: []provision.Request{w}, DryRun: r.DryRun, Caller: callerOf(ctx)}
-	if c.Voters, err = s.votersFor(ctx, w.Spec); err != nil {
+	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(r), DryRun: r.DryRun, Caller: callerOf(ctx)}
+	if r.FromArchive {
+		w.Task.Kind, c.Yielding = cluster.TaskImport, r.Yielding
+	}
+	c.Requests = []provision.Request{w}
+	c.Voters, err = s.votersFor(ctx, w.Spec)
+	return c, err
+}
+
+// CreateContainer implements the Cluster service.
+func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerRequest) (*vzpb.ContainerResponse, error) {
+	c, err := s.createCall(ctx, r)
+	if err != nil {
 		return nil, err
 	}
 	err = s.create(ctx, c)
@@ -111,7 +128,7 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	if err != nil {
 		return err
 	}
-	if err := s.probeAddresses(ctx, c.Key, c.Requests[0].Spec.Net, len(c.Requests), c.Requests[0].On); err != nil {
+	if err := s.probeAddresses(ctx, c.Key, c.Requests[0].Spec.Net, len(c.Requests), c.Requests[0].On, c.Yielding...); err != nil {
 		return err
 	}
 	return t.Provision.Create(ctx, c)

@@ -22,13 +22,14 @@ const (
 	maxSlots = (1<<32 - 1 - firstID) / cluster.IDRange // also fits the two bytes of a MAC address
 )
 
-// slotOf is the inverse of idBase and of macAddr: every container has a slot, the privileged ones for their MAC address only.
+// slotOf is the inverse of idBase and of macAddr: every container has a slot, the privileged ones for their MAC address only,
+// and so none if they brought their own.
 func slotOf(c cluster.Container) (int, bool) {
 	if c.IDBase >= firstID {
 		return int(c.IDBase-firstID) / cluster.IDRange, true
 	}
-	var a, b, d, e, hi, lo int
-	if n, err := fmt.Sscanf(c.Spec.Net.MAC, "%02x:%02x:%02x:%02x:%02x:%02x", &a, &b, &d, &e, &hi, &lo); n == 6 && err == nil {
+	var hash, hi, lo int
+	if n, err := fmt.Sscanf(c.Spec.Net.MAC, "02:76:7a:%02x:%02x:%02x", &hash, &hi, &lo); n == 3 && err == nil {
 		return hi<<8 | lo, true
 	}
 	return 0, false

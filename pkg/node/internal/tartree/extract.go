@@ -18,6 +18,7 @@ func Extract(ctx context.Context, r *backup.Reader, dir string, o Options) error
 	from := r.Part(o.Tree)
 	err := unpack.Entries(ctx, from, dir, unpack.Options{
 		IDBase: ids.Base, IDRange: ids.Count, Privileged: ids.Base == 0, MaxBytes: o.MaxBytes, MaxEntries: o.MaxEntries, Omitted: o.Omitted,
+		Merged: r.Manifest.Format == backup.FormatMerged, Mounts: o.Mounts,
 	})
 	switch {
 	case from.Err != nil:

@@ -22,6 +22,7 @@ type Options struct {
 	// These are for extracting, as in [unpack.Options].
 	MaxBytes, MaxEntries uint64
 	Omitted              *unpack.Omissions
+	Mounts               []unpack.Mount
 }
 
 // IDs are the container's.

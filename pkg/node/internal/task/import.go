@@ -81,27 +81,66 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 		if i < 0 {
 			return fmt.Errorf("the copy has a volume %.80q, and the container has none of this name", name)
 		}
-		dir, opt, err := into(i)
-		if err == nil {
-			err = t.fillVolume(ctx, from, volumes[i], dir, opt)
+		together := []int{i}
+		for j, v := range volumes {
+			if from.Manifest.Format == backup.FormatMerged && j != i && v.MountPoint != "" {
+				together = append(together, j)
+			}
 		}
-		if err != nil {
-			return volumes[i].Named(err)
+		var targets []fillTarget
+		for _, i := range together {
+			target, err := newFillTarget(volumes[i], func() (string, tartree.Options, error) { return into(i) })
+			if err != nil {
+				return volumes[i].Named(err)
+			}
+			targets = append(targets, target)
 		}
-		root = cmp.Or(root, dir)
+		if err := t.fill(ctx, from, targets); err != nil {
+			return err
+		}
+		root = cmp.Or(root, targets[0].dir)
 	}
 	return guestnames.Writer{Nameservers: t.cfg.Nameservers}.Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c)
 }
 
-// fillVolume writes one volume. opt has the limits, besides that of the disk.
-func (t *taskRun) fillVolume(ctx context.Context, from capture.Source, v storage.Volume, dir string, opt tartree.Options) error {
-	disk := v.Home() // an image or a quota shows its own size
-	room, err := storage.CheckRoom(disk, 1)
-	if err != nil {
-		return err
+// fillTarget is a volume that is about to be written.
+type fillTarget struct {
+	volume storage.Volume
+	dir    string
+	opt    tartree.Options
+	room   uint64 // on its disk
+}
+
+func newFillTarget(v storage.Volume, open func() (string, tartree.Options, error)) (f fillTarget, err error) {
+	f.volume = v
+	if f.dir, f.opt, err = open(); err == nil {
+		f.room, err = storage.CheckRoom(v.Home(), 1) // an image or a quota shows its own size
 	}
-	opt.IDBase, opt.MaxBytes = t.c.IDBase, min(room, cmp.Or(opt.MaxBytes, room))
-	err = from.Fill(ctx, v.Name, dir, opt)
+	f.opt.MaxBytes = min(f.room, cmp.Or(f.opt.MaxBytes, f.room))
+	return f, err
+}
+
+// fill writes the tree of the first target. The others are mounted in it.
+func (t *taskRun) fill(ctx context.Context, from capture.Source, targets []fillTarget) error {
+	first, opt := targets[0], targets[0].opt
+	opt.IDBase = t.c.IDBase
+	for _, m := range targets[1:] {
+		opt.Mounts = append(opt.Mounts, unpack.Mount{Point: m.volume.MountPoint, Dir: m.dir, MaxBytes: m.opt.MaxBytes})
+	}
+	err := from.Fill(ctx, first.volume.Name, first.dir, opt)
+	if err == nil {
+		return nil
+	}
+	failed := first
+	if in, ok := errors.AsType[*unpack.MountError](err); ok {
+		failed = targets[1+slices.IndexFunc(opt.Mounts, func(m unpack.Mount) bool { return m.Point == in.Point })]
+	}
+	return failed.volume.Named(failed.explain(err))
+}
+
+// explain says which limit a failed write has met.
+func (f fillTarget) explain(err error) error {
+	v, disk, opt, room := f.volume, f.volume.Home(), f.opt, f.room
 	tooLarge := errors.Is(err, tartree.ErrTooLarge)
 	_, full := storage.CheckRoom(disk, 1)
 	overQuota := tooLarge || full == nil && (errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EDQUOT))

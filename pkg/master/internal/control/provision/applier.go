@@ -38,7 +38,8 @@ type Call struct {
 	Method, Key, Hash string
 	Requests          []Request
 	DryRun            bool
-	Voters            int // masters that vote, if high availability is asked for
+	Yielding          []string // MAC addresses that may answer for the new addresses
+	Voters            int      // masters that vote, if high availability is asked for
 	Caller            record.Caller
 	done              chan struct{} // closed when what follows is final
 

@@ -1,9 +1,10 @@
-package openvz
+package switching
 
 import (
 	"context"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -16,10 +17,11 @@ import (
 // env points the programs at the lab.
 var env []string
 
+var c *harness.Cluster
+
 func TestMain(m *testing.M) {
-	var c *harness.Cluster
 	harness.Suite{
-		Lab:       lab.Config{Name: "openvz", Masters: 1, Nodes: 2},
+		Lab:       lab.Config{Name: "switching", Masters: 1, Nodes: 2},
 		Templates: []string{"busybox", "debian-12-systemd"},
 		Run: func() (int, error) {
 			bin, err := harness.BinDir()
@@ -29,7 +31,11 @@ func TestMain(m *testing.M) {
 			if err != nil {
 				return 1, err
 			}
-			env = append(env, "PATH="+bin+":"+os.Getenv("PATH"), "TEMPLATES="+harness.TemplateDir(), "VZ_OPENVZ_DIR=etc")
+			data, err := filepath.Abs("testdata")
+			if err != nil {
+				return 1, err
+			}
+			env = append(env, "PATH="+bin+":"+data+"/bin:"+os.Getenv("PATH"), "DATA="+data, "TEMPLATES="+harness.TemplateDir(), "VZ_OPENVZ_DIR=etc")
 			return m.Run(), nil
 		},
 	}.Main(m, &c)
@@ -43,17 +49,21 @@ type step struct {
 }
 
 // play runs steps in one directory.
-func play(t *testing.T, steps []step) {
-	dir := t.TempDir()
+func play(t *testing.T, steps []step) { playIn(t.Context(), t, t.TempDir(), steps) }
+
+func playIn(ctx context.Context, t *testing.T, dir string, steps []step) {
 	for _, s := range steps {
 		line, patient := strings.CutPrefix(s.line, "... ")
 		for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
-			ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+			ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 			cmd := exec.CommandContext(ctx, "bash", "-o", "pipefail", "-c", line)
 			cmd.Dir, cmd.Env, cmd.WaitDelay = dir, append(os.Environ(), env...), time.Second
 			out, _ := cmd.CombinedOutput()
 			cancel()
 			code := cmd.ProcessState.ExitCode()
+			if strings.Contains(string(out), " s of downtime") {
+				t.Logf("%s", out)
+			}
 			if code == s.code && regexp.MustCompile("(?s)"+s.want).MatchString(strings.TrimRight(string(out), "\n")) {
 				break
 			}

@@ -1,4 +1,4 @@
-package openvz
+package switching
 
 import "testing"
 
@@ -34,6 +34,7 @@ func TestImportOpenVZ(t *testing.T) {
 		{`vzctl-cluster import-openvz $TEMPLATES/busybox.tar --as 303`, 2, `no vzdump archive`},
 		{`echo DISKSPACE=lots >303.conf; vzctl-cluster import-openvz --conf 303.conf --private private/301`, 2, `DISKSPACE="lots".*--diskspace`},
 		{`vzctl-cluster destroy 302 --force`, 0, `gone`},
+		{`echo DISABLED=yes >304.conf; vzctl-cluster import-openvz --conf 304.conf --private private/301 && vzctl-cluster destroy 304`, 0, `imported and is stopped.*gone`},
 	})
 }
 

@@ -1,4 +1,4 @@
-package openvz
+package switching
 
 import "testing"
 

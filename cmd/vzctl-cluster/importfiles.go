@@ -1,0 +1,193 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// vzdumpDir is where a vzdump archive has the container's configuration.
+const vzdumpDir = "etc/vzdump"
+
+// ctidRE finds the CTID in 101.conf, and in vzdump-lxc-101-DATE.tar and its like.
+var ctidRE = regexp.MustCompile(`^(?:vzdump-(?:openvz-|lxc-)?)?([0-9]+)(?:[.-]|$)`)
+
+// ctidOfFiles returns the first CTID that the names of some files tell.
+func ctidOfFiles(files ...string) string {
+	for _, file := range files {
+		if found := ctidRE.FindStringSubmatch(filepath.Base(file)); found != nil {
+			return found[1]
+		}
+	}
+	return ""
+}
+
+// openFiles reads an archive or a directory to its end, so that damage shows before anything is made.
+func (a *app) openFiles(ctx context.Context, m *importFlags, source string, conf []byte) (*importSource, error) {
+	root, err := a.openRoot(ctx, source, cluster.MaxBytes)
+	if err != nil {
+		return nil, err
+	}
+	from, err := describeFiles(m, root, conf)
+	if err != nil {
+		root.Close()
+		return nil, cli.Errorf(cli.Usage, "%s: %v", source, err)
+	}
+	if from.Format == foreign.Proxmox {
+		from.ctid = ctidOfFiles(m.conf, source)
+	}
+	if dir, err := filepath.Abs(source); from.Name == "" && from.Format == foreign.LXC && err == nil && source != "-" {
+		from.SetName(foreign.Setting{Parameter: "directory", Value: filepath.Base(strings.TrimSuffix(dir, "/rootfs"))})
+	}
+	return from, nil
+}
+
+// ownConfig returns the configuration that came with a root.
+func ownConfig(root *rootfs.Root) (text []byte, err error) {
+	for _, read := range []func() ([]byte, error){
+		func() ([]byte, error) { return root.ReadBeside("backup.yaml", foreign.MaxConfig) },
+		func() ([]byte, error) { return root.ReadBeside("config", foreign.MaxConfig) },
+		func() ([]byte, error) { return root.ReadFile(vzdumpDir+"/pct.conf", foreign.MaxConfig) },
+	} {
+		if text, err = read(); !errors.Is(err, fs.ErrNotExist) {
+			return text, err
+		}
+	}
+	return nil, errors.New("it is a root without the configuration of a Proxmox, Incus or LXC container; give --conf. " +
+		"For OpenVZ use 'import-openvz', for a backup 'restore-backup', and for an image 'template import'")
+}
+
+func describeFiles(m *importFlags, root *rootfs.Root, conf []byte) (_ *importSource, err error) {
+	own := conf == nil
+	if own {
+		if conf, err = ownConfig(root); err != nil {
+			return nil, err
+		}
+	}
+	c, err := foreign.Parse(conf)
+	if err != nil {
+		return nil, fmt.Errorf("its configuration: %w", err)
+	}
+	if owner := root.Owner(); owner != 0 && c.IDs.Guest(owner, false) == 0 { // else they are as the container sees them, or shifted as a whole
+		root.MapIDs(c.IDs.Guest)
+	}
+	var skip []string
+	if c.Format == foreign.Proxmox {
+		skip = c.Foreign // 'pct mount' mounts them
+	}
+	if err := checkVolumes(m, root, c, own); err != nil {
+		return nil, err
+	}
+	return &importSource{Container: c, size: uint64(root.Size()), close: root.Close,
+		files: func(_ context.Context, add func(*fstree.Entry) error, _ func() error) error {
+			return walkRoot(root, skip, add)
+		}}, nil
+}
+
+// checkVolumes refuses a source that lacks the files of a volume. An empty directory may be a volume that is not mounted.
+func checkVolumes(m *importFlags, root *rootfs.Root, c *foreign.Container, own bool) error {
+	var missing []foreign.Disk
+	for _, d := range c.Disks {
+		if !own || !d.Backup {
+			missing = append(missing, d)
+		}
+	}
+	if c.Format == foreign.Proxmox && len(missing) > 0 { // the others never hold a volume's files
+		err := root.Walk(func(e *fstree.Entry) error {
+			missing = slices.DeleteFunc(missing, func(d foreign.Disk) bool {
+				return e.Path.Depth() == strings.Count(d.MountPoint, "/")+1 && "/"+e.Path.Parent().Text() == d.MountPoint
+			})
+			return nil
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, d := range missing {
+		if !slices.ContainsFunc(m.empty, func(dir string) bool { return path.Clean(dir) == d.MountPoint }) {
+			return fmt.Errorf("it lacks the files of the volume at %s (%s); import with --from, which copies all volumes, or give --allow-empty %[1]s", d.MountPoint, d.Parameter)
+		}
+		c.Note(d.Setting, "the source lacks its files")
+	}
+	return nil
+}
+
+// walkRoot visits the entries of a root, but for vzdump's own and what is in the directories skip.
+func walkRoot(root *rootfs.Root, skip []string, visit func(*fstree.Entry) error) error {
+	var skipped []func(*fstree.Path, bool) (*fstree.Path, bool)
+	for _, dir := range skip {
+		skipped = append(skipped, fstree.Below(dir[1:]))
+	}
+	return root.Walk(func(e *fstree.Entry) error {
+		if e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
+			return nil
+		}
+		for _, below := range skipped {
+			if p, inside := below(e.Path, e.IsDir()); inside && p != nil {
+				return nil
+			}
+		}
+		return visit(e)
+	})
+}
+
+// errNotReceived ends a walk whose files the node has stopped taking.
+var errNotReceived = cli.Errorf(cli.Conflict, "its node has ended the import")
+
+// sendFiles creates a container from the entries that walk yields, which travel as a backup archive.
+func (a *app) sendFiles(ctx context.Context, h *vzpb.RestoreBackupRequest_Header, m backup.Manifest, walk func(add func(*fstree.Entry) error) error) (containerDoc, error) {
+	r, w := io.Pipe()
+	walked := make(chan error, 1)
+	go func() {
+		out, err := backup.NewWriter(w, m, true)
+		if err == nil {
+			err = walk(out.Tree(backup.RootTree).Add)
+		}
+		if err == nil {
+			err = out.Finish()
+		}
+		if errors.Is(err, errNotReceived) {
+			err = nil // the answer to the end of the stream says why
+		}
+		walked <- err
+		w.CloseWithError(errSource(err))
+	}()
+	resp, err := a.sendBackup(ctx, h, r, 0)
+	var first error
+	select {
+	case first = <-walked:
+	default:
+		r.Close()
+		<-walked
+	}
+	if e, ok := errors.AsType[*cli.Error](first); ok && err != nil {
+		return containerDoc{}, e
+	}
+	if err != nil {
+		return containerDoc{}, err
+	}
+	return containerOf(resp)
+}
+
+// errSource keeps the text of an error, so that no reader takes it for the end of its input.
+func errSource(err error) error {
+	if err == nil {
+		return nil
+	}
+	return errors.New(err.Error())
+}

@@ -1,0 +1,117 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/origin"
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+)
+
+// The original is stopped after a round of at most smallRound bytes, after one that was no shorter than the one before, or after maxRounds.
+const (
+	smallRound = 4 << 20
+	maxRounds  = 8
+)
+
+// liveImport is an original that runs on another host.
+type liveImport struct {
+	*origin.Original
+	halted   time.Time
+	downtime time.Duration
+}
+
+func (a *app) openRemote(ctx context.Context, m *importFlags, conf []byte) (*importSource, error) {
+	address, err := origin.ParseAddress(m.from)
+	if err != nil {
+		return nil, cli.Errorf(cli.Usage, "--from: %v", err)
+	}
+	o, err := origin.Dial(ctx, address, conf)
+	var size uint64
+	if err == nil {
+		o.Warn = a.warn
+		if size, err = o.Open(ctx); err != nil {
+			o.Close()
+		}
+	}
+	if err != nil && ctx.Err() != nil {
+		return nil, cli.Errorf(cli.Interrupted, "interrupted; nothing was changed")
+	}
+	if err != nil {
+		return nil, originError(address, fmt.Errorf("%w; nothing was changed", err))
+	}
+	live := &liveImport{Original: o}
+	from := &importSource{Container: o.Container, size: size, live: live, close: o.Close}
+	if from.Format == foreign.Proxmox {
+		from.ctid = ctidOfFiles(address.Name)
+	}
+	from.files = func(ctx context.Context, add func(*fstree.Entry) error, ready func() error) error {
+		return live.failed(a.copyRounds(ctx, live, m.grace, add, ready))
+	}
+	return from, nil
+}
+
+func originError(at origin.Address, err error) error {
+	if errors.Is(err, origin.ErrLost) {
+		return cli.Errorf(cli.Unreachable, "%s: %v", at.Host, err)
+	}
+	return cli.Errorf(cli.Conflict, "%s: %v", at.Host, err)
+}
+
+// failed says where an error comes from.
+func (l *liveImport) failed(err error) error {
+	if _, known := errors.AsType[*cli.Error](err); err == nil || known {
+		return err
+	}
+	return originError(l.Address, err)
+}
+
+// noteStart ends the downtime, if there is an original.
+func (l *liveImport) noteStart() {
+	if l != nil {
+		l.downtime = time.Since(l.halted)
+	}
+}
+
+func (a *app) copyRounds(ctx context.Context, live *liveImport, grace time.Duration, add func(*fstree.Entry) error, ready func() error) error {
+	for round, before := 1, uint64(0); ; round++ {
+		bytes, err := live.Copy(ctx, add)
+		if err != nil {
+			return err
+		}
+		a.stage("round %d: %s copied while the original runs", round, cli.HumanSize(bytes))
+		if bytes <= smallRound || round > 1 && bytes >= before || round == maxRounds {
+			break
+		}
+		before = bytes
+	}
+	if err := ready(); err != nil {
+		return err
+	}
+	a.stage("stopping the original on %s", live.Host)
+	live.halted = time.Now()
+	killed, err := live.Halt(ctx, grace)
+	if err != nil {
+		return err
+	}
+	if killed {
+		a.warn("the original did not shut down within %v, and was killed: its files are as after a loss of power", grace)
+	}
+	bytes, err := live.Copy(ctx, add)
+	if err == nil {
+		a.stage("last round: %s copied", cli.HumanSize(bytes))
+	}
+	return err
+}
+
+// stage prints a line of progress, in the place of a meter's.
+func (a *app) stage(format string, args ...any) {
+	if isTerminal(a.err) {
+		fmt.Fprint(a.err, "\r\x1b[K")
+	}
+	fmt.Fprintln(a.err, cli.Line(fmt.Sprintf(format, args...)))
+}

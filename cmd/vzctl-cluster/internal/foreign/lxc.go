@@ -1,0 +1,239 @@
+package foreign
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"path"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// oldKeys are the names before LXC 3.
+var oldKeys = map[string]string{"lxc.utsname": "lxc.uts.name", "lxc.id_map": "lxc.idmap", "lxc.rootfs": "lxc.rootfs.path", "lxc.init_cmd": "lxc.init.cmd"}
+
+var netKeyRE = regexp.MustCompile(`^lxc\.net(?:work)?(?:\.([0-9]+))?\.([a-z].*)$`)
+
+// parseLXC reads the file that lxc.container.conf(5) describes.
+func (c *Container) parseLXC(text string) error {
+	var settings []Setting
+	number := 0
+	for line := range strings.Lines(text) {
+		if line, number = strings.TrimSpace(line), number+1; line == "" || line[0] == '#' {
+			continue
+		}
+		key, value, ok := strings.Cut(line, "=")
+		if !ok {
+			return fmt.Errorf("line %d: %.40q is not KEY = VALUE; remove it, or put # before it", number, line)
+		}
+		if value = strings.TrimSpace(value); len(value) > 1 && strings.ContainsAny(value[:1], `"'`) && value[0] == value[len(value)-1] {
+			value = value[1 : len(value)-1]
+		}
+		s := Setting{strings.TrimSpace(key), value, number}
+		if value == "" { // it clears the earlier ones
+			settings = slices.DeleteFunc(settings, func(o Setting) bool {
+				return o.Parameter == s.Parameter || strings.HasPrefix(o.Parameter, s.Parameter+".")
+			})
+		} else if settings = append(settings, s); len(settings) > maxSettings {
+			return errTooManySettings
+		}
+	}
+	c.Spec.Privileged = true
+	slices.SortStableFunc(settings, func(a, b Setting) int { return rank(a, "lxc.idmap", "lxc.id_map") - rank(b, "lxc.idmap", "lxc.id_map") })
+	var numbers []string // of c.NICs
+	for _, s := range settings {
+		var err error
+		if m := netKeyRE.FindStringSubmatch(s.Parameter); m != nil {
+			at := slices.Index(numbers, m[1])
+			if m[1] == "" && m[2] != "type" { // before LXC 3, each type began an interface
+				at = len(numbers) - 1
+			}
+			if at < 0 || m[1] == "" && m[2] == "type" {
+				at, numbers = len(numbers), append(numbers, m[1])
+				name := cmp.Or(m[1], strconv.Itoa(at))
+				c.NICs = append(c.NICs, NIC{Setting: Setting{Parameter: "lxc.net." + name}, Name: "eth" + name})
+			}
+			err = c.lxcInterface(&c.NICs[at], m[2], s)
+		} else {
+			err = c.lxcSetting(s)
+		}
+		if err != nil {
+			return s.invalid(err)
+		}
+	}
+	c.NICs = slices.DeleteFunc(c.NICs, func(n NIC) bool { return n.Value == "empty" || n.Value == "none" })
+	return nil
+}
+
+func (c *Container) lxcInterface(n *NIC, key string, s Setting) error {
+	switch key {
+	case "type":
+		if n.Value = s.Value; s.Value != "veth" && s.Value != "empty" {
+			c.Note(s, "every interface is a veth here")
+		}
+	case "name":
+		n.Name = s.Value
+	case "link":
+		n.Bridge = s.Value
+	case "hwaddr":
+		if !strings.ContainsAny(s.Value, "xX") { // else LXC draws one at each start
+			return n.setMAC(s.Value)
+		}
+	case "vlan.id", "veth.vlan.id":
+		return n.setVLAN(s.Value)
+	case "ipv4", "ipv6", "ipv4.address", "ipv6.address":
+		fields := append(strings.Fields(s.Value), "", "") // the second is the broadcast address
+		if strings.HasPrefix(fields[1], "255.") && !strings.Contains(fields[0], "/") {
+			fields[0] += "/" + fields[1]
+		}
+		return n.addAddress(fields[0])
+	case "ipv4.gateway", "ipv6.gateway":
+		if s.Value != "auto" && s.Value != "dev" {
+			return n.addGateway(s.Value)
+		}
+		c.Note(s, "it gets the gateway of its network")
+	case "flags":
+	default:
+		c.Note(s, unknown)
+	}
+	return nil
+}
+
+// limit reads a limit of a cgroup; 0: none.
+func limit(parse func(string) (uint64, error)) func(string) (uint64, error) {
+	return func(v string) (uint64, error) {
+		if v == "max" || v == "-1" {
+			return 0, nil
+		}
+		return parse(v)
+	}
+}
+
+func bytesOf(v string) (uint64, error) { return cluster.ParseSize(v, cli.Byte) }
+
+// percentOfCPU reads cpu.max: QUOTA [PERIOD].
+func percentOfCPU(v string) (uint64, error) {
+	fields := append(strings.Fields(v), "100000", "")
+	quota, err := limit(cli.ParseCount)(fields[0])
+	period, periodErr := cli.ParseCount(fields[1])
+	if err != nil || periodErr != nil || period == 0 || max(quota, period) > 1<<40 {
+		return 0, errors.New("not a quota and a period")
+	}
+	return (100*quota + period - 1) / period, nil
+}
+
+var stockIncludeRE = regexp.MustCompile(`^/usr/share/lxc/config/([a-z]+\.)?(common|userns|nesting)\.conf$`)
+
+func (c *Container) lxcSetting(s Setting) error {
+	switch key := cmp.Or(oldKeys[s.Parameter], s.Parameter); key {
+	case "lxc.arch":
+		return c.setArchitecture(s)
+	case "lxc.uts.name":
+		c.SetName(s)
+		c.setHostname(s)
+	case "lxc.idmap":
+		c.Spec.Privileged = false
+		return c.IDs.add(s.Value)
+	case "lxc.include":
+		if m := stockIncludeRE.FindStringSubmatch(s.Value); m == nil {
+			c.Note(s, "included files are not read; give their settings as parameters")
+		} else if m[2] == "nesting" {
+			c.set(s, func(spec *cluster.Spec) { spec.Nesting = true })
+		}
+	case "lxc.init.cmd":
+		c.setInit(s)
+	case "lxc.start.auto":
+		c.Autostart = isTrue(s.Value)
+		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.OnBoot = on })
+	case "lxc.ephemeral":
+		c.Ephemeral = isTrue(s.Value)
+	case "lxc.mount.entry":
+		return c.lxcMount(s)
+	case "lxc.cgroup2.memory.max", "lxc.cgroup.memory.limit_in_bytes":
+		return c.setNumber(s, limit(bytesOf), setMemory)
+	case "lxc.cgroup2.memory.swap.max":
+		if s.Value == "max" {
+			s.Value = strconv.Itoa(cluster.MaxBytes)
+		}
+		return c.setNumber(s, bytesOf, func(spec *cluster.Spec, n uint64) { spec.SwapBytes = n })
+	case "lxc.cgroup2.cpu.max":
+		return c.setNumber(s, percentOfCPU, func(spec *cluster.Spec, n uint64) { spec.CPULimit = n })
+	case "lxc.cgroup2.cpu.weight":
+		return c.setNumber(s, cli.ParseCount, setWeight)
+	case "lxc.cgroup.cpu.shares":
+		return c.setNumber(s, cli.ParseCount, func(spec *cluster.Spec, n uint64) { spec.CPUUnits = min(n, 1<<18) * 1000 / 1024 })
+	case "lxc.cgroup2.pids.max", "lxc.cgroup.pids.max":
+		return c.setNumber(s, limit(cli.ParseCount), func(spec *cluster.Spec, n uint64) { spec.NumProc = cmp.Or(n, cluster.MaxNumProc) })
+	case "lxc.cgroup2.cpuset.cpus", "lxc.cgroup.cpuset.cpus":
+		return c.setCPUSet(s)
+	case "lxc.rootfs.path", "lxc.rootfs.backend", "lxc.mount.auto": // the node provides these
+	default:
+		if strings.HasPrefix(key, "lxc.hook.") {
+			c.Note(s, "hooks are not run")
+		} else {
+			c.Note(s, unknown)
+		}
+	}
+	return nil
+}
+
+func (c *Container) setInit(s Setting) {
+	if strings.ContainsAny(s.Value, `"'\`) {
+		c.Note(s, "--init is split at blanks, and has no quoting")
+	} else {
+		c.set(s, func(spec *cluster.Spec) { spec.Init = strings.Fields(s.Value) })
+	}
+}
+
+// setCPUSet takes the number of CPUs in a list: their numbers mean nothing on another host.
+func (c *Container) setCPUSet(s Setting) error {
+	var count uint64
+	for part := range strings.SplitSeq(s.Value, ",") {
+		from, to, _ := strings.Cut(strings.TrimSpace(part), "-")
+		low, err := strconv.ParseUint(from, 10, 16)
+		high, highErr := strconv.ParseUint(cmp.Or(to, from), 10, 16)
+		if err != nil || highErr != nil || high < low {
+			return errors.New("not a list of CPUs such as 0-3,8")
+		}
+		count += high - low + 1
+	}
+	if c.set(s, func(spec *cluster.Spec) { setCPUs(spec, 1000*count) }) {
+		c.Note(s, "taken as --cpus %d; --cpumask pins it to CPUs of its node", count)
+	}
+	return nil
+}
+
+// UnescapeMount decodes a field of fstab or mountinfo.
+var UnescapeMount = strings.NewReplacer(`\040`, " ", `\011`, "\t", `\012`, "\n", `\134`, `\`).Replace
+
+// lxcMount reads a line of fstab. Its mount point is relative to the root, or has the root's path before it.
+func (c *Container) lxcMount(s Setting) error {
+	fields := strings.Fields(s.Value)
+	if len(fields) < 4 {
+		return errors.New("not SOURCE TARGET TYPE OPTIONS")
+	}
+	source, target, options := UnescapeMount(fields[0]), UnescapeMount(fields[1]), strings.Split(fields[3], ",")
+	if _, rest, ok := strings.Cut(target, "/rootfs/"); ok && path.IsAbs(target) {
+		target = rest
+	}
+	target = path.Clean("/" + target)
+	switch {
+	case source == "/dev/net" && target == source: // the usual way to give it tun
+		c.addDevice(s, "/dev/net/tun", "/dev/net/tun")
+	case target == "/", Within(target, "/dev") && slices.Contains(options, "create=dir"):
+		c.Note(s, unknown)
+	case slices.Contains(options, "bind") || slices.Contains(options, "rbind"):
+		c.addBind(s, cluster.Bind{Source: path.Clean(source), MountPoint: target, ReadOnly: slices.Contains(options, "ro")})
+	case strings.HasPrefix(source, "/dev/"):
+		c.Disks = append(c.Disks, Disk{Setting: s, Name: target, MountPoint: target})
+	default:
+		c.Foreign = append(c.Foreign, target)
+		c.Note(s, "only bind mounts and volumes are taken over; put it into the guest's /etc/fstab")
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+package origin
+
+import (
+	"context"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+)
+
+// mount is a line of mountinfo.
+type mount struct{ id, device, root, point, kind string }
+
+func (o *Original) mounts() (all []mount, _ error) {
+	reply, err := o.session.call(1, "mounts")
+	if err != nil {
+		return nil, err
+	}
+	for line := range strings.Lines(reply[0]) {
+		before, after, _ := strings.Cut(line, " - ")
+		kind, _, _ := strings.Cut(after, " ")
+		if f := strings.Split(before, " "); len(f) > 4 {
+			all = append(all, mount{f[0], f[2], foreign.UnescapeMount(f[3]), foreign.UnescapeMount(f[4]), kind})
+		}
+	}
+	return all, nil
+}
+
+// virtual are the directories whose content the node provides.
+var virtual = []string{"/proc", "/sys", "/dev"}
+
+// Open takes hold of the container's root and volumes, and returns the size of their files. It notes the mounts that are not copied.
+func (o *Original) Open(ctx context.Context) (size uint64, _ error) {
+	defer o.session.interruptBy(ctx)()
+	mounts, err := o.mounts()
+	if err != nil {
+		return 0, err
+	}
+	c, points := o.Container, []string{"/"}
+	for _, d := range c.Disks {
+		points = append(points, d.MountPoint)
+	}
+	slices.Sort(points)
+	for i, point := range slices.Compact(points) {
+		at := slices.IndexFunc(mounts, func(m mount) bool { return m.point == point })
+		if at >= 0 {
+			reply, err := o.session.call(1, "hold", point)
+			if err != nil {
+				return 0, err
+			}
+			at = slices.IndexFunc(mounts, func(m mount) bool { return m.point == point && m.id == strings.TrimSpace(reply[0]) })
+		}
+		if at < 0 {
+			return 0, fmt.Errorf("its configuration has a volume at %s, but nothing is mounted there; restart it, or correct the configuration", point)
+		}
+		o.trees = append(o.trees, &tree{number: i, mount: mounts[at], have: map[string]file{}})
+	}
+	for _, m := range mounts {
+		within := func(dir string) bool { return foreign.Within(m.point, dir) }
+		copied := slices.ContainsFunc(o.trees, func(t *tree) bool { return t.device == m.device && foreign.Within(m.root, t.root) })
+		if !copied && !slices.ContainsFunc(slices.Concat(virtual, c.Foreign, []string{"/run"}), within) && !slices.Contains([]string{"tmpfs", "ramfs", "overlay", "nsfs"}, m.kind) {
+			c.Note(foreign.Setting{Parameter: "mount", Value: m.point}, "the configuration does not have this %s mount; its files are not copied", m.kind)
+		}
+	}
+	for _, t := range o.trees {
+		files, err := o.list(t, mounts)
+		if err != nil {
+			return 0, err
+		}
+		for _, f := range files {
+			size += f.size
+		}
+	}
+	return size, nil
+}
+
+var escapePattern = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace
+
+// excluded returns the tests of find for what is in a tree's place without being a part of it. Of a container that has stopped there are no
+// mounts, and the files that they hid are copied.
+func (o *Original) excluded(t *tree, mounts []mount) (tests []string) {
+	exclude := func(dir, suffix string) {
+		if dir != t.point && foreign.Within(dir, t.point) {
+			tests = append(tests, "-o", "-path", "./"+escapePattern(strings.TrimPrefix(dir[len(t.point):], "/"))+suffix)
+		}
+	}
+	for _, dir := range virtual {
+		exclude(dir, "/*")
+	}
+	for _, dir := range o.Container.Foreign {
+		exclude(dir, "")
+	}
+	for _, other := range o.trees {
+		exclude(other.point, "")
+	}
+	for _, m := range mounts {
+		onItself := m.device == t.device && m.root == path.Join(t.root, strings.TrimPrefix(m.point, t.point))
+		if !onItself && !slices.ContainsFunc(virtual, func(dir string) bool { return strings.HasPrefix(m.point, dir+"/") }) {
+			exclude(m.point, "")
+		}
+	}
+	return tests
+}

@@ -1,0 +1,203 @@
+// Package origin copies a running container out of a Proxmox, Incus or LXC host, over ssh.
+//
+//	Dial -> Open -> Copy ... -> Halt -> Copy -> Retire
+//
+// From Halt until Retire the host starts the container again if the connection ends. So a copy may be started only after Retire has succeeded,
+// and after that only Revive starts the original.
+package origin
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Original is a container on another host.
+type Original struct {
+	Address
+	// Container is its configuration, completed by what it has while it runs.
+	Container *foreign.Container
+	// Warn is told of files that are left out.
+	Warn func(format string, args ...any)
+
+	session  *session
+	platform string
+	trees    []*tree
+	stage    stage
+}
+
+type stage int
+
+const (
+	running stage = iota
+	halted        // or about to be
+	retired       // or about to be
+)
+
+// Dial connects, and reads the configuration. conf, unless nil, takes the place of the host's. Call Close.
+func Dial(ctx context.Context, to Address, conf []byte) (*Original, error) {
+	return dialWith(ctx, to, conf, Silence)
+}
+
+func dialWith(ctx context.Context, to Address, conf []byte, silence time.Duration) (*Original, error) {
+	s, err := dial(ctx, to, "", silence)
+	if err != nil {
+		return nil, err
+	}
+	defer s.interruptBy(ctx)()
+	o := &Original{Address: to, session: s}
+	if err := o.describe(conf); err != nil {
+		return nil, s.abort(err)
+	}
+	return o, nil
+}
+
+// Close ends the connection.
+func (o *Original) Close() { _ = o.session.close() } // the reason is this call
+
+func (o *Original) describe(conf []byte) error {
+	reply, err := o.session.call(7, "describe")
+	if err != nil {
+		return err
+	}
+	platform, own, idMap, hostname := reply[0], []byte(reply[1]), strings.Fields(reply[2]), strings.TrimSpace(reply[3])
+	c, ownErr := foreign.Parse(own)
+	if conf != nil {
+		onHost := c
+		if c, err = foreign.Parse(conf); err == nil && ownErr == nil {
+			c.Autostart, c.Ephemeral = onHost.Autostart, onHost.Ephemeral
+		}
+	} else {
+		err = ownErr
+	}
+	if err != nil {
+		return fmt.Errorf("its configuration: %w", err)
+	}
+	if c.Ephemeral {
+		return fmt.Errorf("container %s is ephemeral, so stopping it would delete it; turn that off, or import an archive", o.Name)
+	}
+	if c.Format != foreign.Proxmox {
+		c.SetName(foreign.Setting{Parameter: "name", Value: o.Name})
+	}
+	c.Spec.Privileged = slices.Equal(idMap, []string{"0", "0", "4294967295"}) // an included file may hold its map
+	if named := (cluster.Spec{Template: c.Spec.Template, Hostname: hostname}); c.Spec.Hostname == "" && named.WithDefaults().Validate() == nil {
+		c.Spec.Hostname = hostname
+	}
+	nics, err := parseInterfaces(reply[4], reply[5], reply[6])
+	if err != nil {
+		return fmt.Errorf("its interfaces: %w", err)
+	}
+	c.Observe(nics)
+	o.platform, o.Container = platform, c
+	return nil
+}
+
+// parseInterfaces reads the JSON of 'ip address' and 'ip route'.
+func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, _ error) {
+	var links []struct {
+		Ifname, Address string
+		LinkType        string `json:"link_type"`
+		AddrInfo        []struct {
+			Local     netip.Addr
+			Prefixlen int
+			Scope     string
+			Dynamic   bool
+		} `json:"addr_info"`
+	}
+	if err := json.Unmarshal([]byte(addresses), &links); err != nil {
+		return nil, err
+	}
+	gateways := map[string][]string{}
+	for _, text := range routes {
+		var list []struct{ Gateway, Dev, Protocol string }
+		if err := json.Unmarshal([]byte(cmp.Or(strings.TrimSpace(text), "[]")), &list); err != nil {
+			return nil, err
+		}
+		for _, r := range list {
+			if r.Gateway != "" && r.Protocol != "ra" {
+				gateways[r.Dev] = append(gateways[r.Dev], r.Gateway)
+			}
+		}
+	}
+	for _, l := range links {
+		n := foreign.NIC{Name: l.Ifname, MAC: l.Address, Gateways: gateways[l.Ifname]}
+		for _, a := range l.AddrInfo {
+			switch {
+			case a.Scope != "global", a.Dynamic && a.Local.Is6():
+			case !a.Dynamic:
+				n.Addresses = append(n.Addresses, netip.PrefixFrom(a.Local, a.Prefixlen).String())
+			case !slices.Contains(n.Addresses, cluster.AddressDHCP):
+				n.Addresses = append(n.Addresses, cluster.AddressDHCP)
+			}
+		}
+		if l.LinkType == "ether" {
+			all = append(all, n)
+		}
+	}
+	return all, nil
+}
+
+// Halt stops the container. killed: its init had not done so in time.
+func (o *Original) Halt(ctx context.Context, timeout time.Duration) (killed bool, err error) {
+	defer o.session.interruptBy(ctx)()
+	o.stage = halted
+	reply, err := o.session.call(1, "halt", strconv.Itoa(max(1, int(timeout.Seconds()))))
+	return err == nil && reply[0] != "", err
+}
+
+// Retire keeps the container stopped, also when its host boots.
+func (o *Original) Retire(ctx context.Context) error {
+	defer o.session.interruptBy(ctx)()
+	o.stage = retired
+	_, err := o.session.call(0, "retire", flag(o.Container.Autostart))
+	return err
+}
+
+func flag(on bool) string {
+	if on {
+		return "1"
+	}
+	return "0"
+}
+
+// Revive has the container run as before, and says how that went. No copy of it may be running.
+func (o *Original) Revive(ctx context.Context) string {
+	if o.stage == running {
+		return "the original was not stopped"
+	}
+	revive := func() error {
+		defer o.session.interruptBy(ctx)()
+		_, err := o.session.call(0, "revive", flag(o.stage == retired && o.Container.Autostart))
+		return err
+	}
+	err := ErrLost
+	if !o.session.isClosed() {
+		err = revive()
+	}
+	if err != nil && o.session.cmd.ProcessState.ExitCode() == exitRevived && o.stage == halted {
+		err = nil
+	}
+	if err != nil && o.stage == halted { // a second session must not start it while the first may hold its file systems
+		return fmt.Sprintf("%s starts the original again, at the latest %v after the connection's end; check that it runs", o.Host, Silence)
+	}
+	if err != nil {
+		var again *session
+		if again, err = dial(ctx, o.Address, o.platform, Silence); err == nil {
+			o.session = again
+			err = revive()
+		}
+	}
+	if err != nil {
+		return fmt.Sprintf("the original may be stopped, with its autostart off (%v); start it on %s", err, o.Host)
+	}
+	return "the original runs again"
+}
