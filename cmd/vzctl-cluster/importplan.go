@@ -117,7 +117,7 @@ func (m *importFlags) networkFor(c *foreign.Container, n, first foreign.NIC, net
 		func(d cluster.NetworkDef) bool { return n.VLAN != 0 && d.VLAN == n.VLAN },
 	} {
 		for _, d := range networks {
-			if fits(d.NetworkDef) {
+			if fits(d.NetworkDef) && (n.VLAN == 0 || d.Name != cluster.DefaultNetwork) {
 				found[d.Name] = true
 			}
 		}
@@ -125,18 +125,18 @@ func (m *importFlags) networkFor(c *foreign.Container, n, first foreign.NIC, net
 			break
 		}
 	}
-	link := foreign.Setting{Parameter: n.Name + " bridge", Value: n.Link()}
-	switch names := slices.Sorted(maps.Keys(found)); {
+	names := slices.Collect(maps.Keys(found))
+	switch {
 	case len(names) == 1:
-		if names[0] != n.Link() {
-			c.Note(link, "it joins the network %s; --bridge-map chooses another", names[0])
-		}
-		return stored(names[0])
 	case len(names) == 0 && n.VLAN == 0 && n.Link() == first.Link() && !m.given.Changed("bridge"):
-		c.Note(link, "it joins the nodes' default bridge; --bridge-map chooses a network")
-		return "", nil
+		names = []string{cluster.DefaultNetwork}
+	default:
+		return "", cli.Errorf(cli.Usage, "interface %s is on %q, and no one network here is known to be the same; give --bridge-map %[2]s=NETWORK ('network list' shows them)", n.Name, n.Link())
 	}
-	return "", cli.Errorf(cli.Usage, "interface %s is on %q, and no one network here is known to be the same; give --bridge-map %[2]s=NETWORK ('network list' shows them)", n.Name, n.Link())
+	if names[0] != n.Link() {
+		c.Note(foreign.Setting{Parameter: n.Name + " bridge", Value: n.Link()}, "it joins the network %q; --bridge-map chooses another", names[0])
+	}
+	return stored(names[0])
 }
 
 // rehearseImport asks whether the cluster would take the container, before a file is sent.

@@ -58,7 +58,7 @@ func TestImportDatabaseOverSSH(t *testing.T) {
 		{`vzctl exec db 'ip addr show eth0'; vzlist -H -o physpages.l db`, 0, `00:16:3e:00:00:50.*10.77.1.50/16.* 102400$`},
 		{`... ./sql 'psql -Atc "select count(*) from pgbench_accounts"'`, 0, `^200000$`},
 		{`./sql 'pgbench -n -c 2 -T 8' >bench 2>&1 & until ./sql 'psql -Atc "select 1 from pgbench_history"' | grep 1 >/dev/null; do :; done
-			vzctl-cluster migrate db --to n2 --mode live && kill -0 $! && wait $! && cat bench`, 0, `number of failed transactions: 0 `},
+			vzctl-cluster migrate db --to n2 --mode precopy && kill -0 $! && wait $! && cat bench`, 0, `number of failed transactions: 0 `},
 		{`... ./sql 'sh -c "touch /stop; ls /stopped"'`, 0, `stopped`},
 		{`./sql 'psql -Atc "select n from t"' | sort >stored; ./sql 'cat /confirmed' | sort | comm -23 - stored`, 0, `^$`},
 		{`vzctl-cluster destroy db --force`, 0, `gone`},
@@ -126,13 +126,43 @@ func TestFailedImportLeavesTheOriginalRunning(t *testing.T) {
 		{`old 'touch /vz/old/lxc/web/rootfs/secret; chmod 600 /vz/old/lxc/web/rootfs/secret' && ` + from + `web`, 4, `secret.*Permission denied.*nothing was imported; the original was not stopped$`},
 		{`old 'rm /vz/old/lxc/web/rootfs/secret' && ` + from + `web --diskspace 1M`, 4, `do not fit.*nothing was imported; the original (was not stopped|runs again)$`},
 		{from + `web --init /nothing`, 4, `/nothing.*nothing was imported; the original runs again$`},
+		{from + `web --init '/bin/sleep 0'`, 4, `nothing was imported; the original runs again$`},
+		{from + `web --bind /vz/absent:/mnt`, 4, `/vz/absent.*(nothing was changed|the original was not stopped)$`},
 		{webRuns, 0, wantWeb},
 
 		{`old 'touch /vz/old/signals/hold'; ` + lose(killSSH), 5, `ssh connection failed.*nothing was imported; the original was not stopped$`},
 		{holdLast + ` && ` + letGo, 0, `^$`},
 		{lose(killSSH), 5, `stopping the original.*ssh connection failed.*nothing was imported; n2 starts the original again`},
 		{webRuns, 0, wantWeb},
+		{letGo + `; set -m; ` + lose(`kill -INT -- -$!`), 130, `interrupted; nothing was imported`},
+		{webRuns, 0, wantWeb},
 		{letGo + `; ` + lose(`kill -9 $!`), 137, `stopping the original`},
+		{webRuns, 0, wantWeb},
+		{`... ` + empty, 0, `^$`},
+	})
+}
+
+// It does not heed the order to stop, has a bind mount, and a device node that no container here may have.
+func TestImportPrivilegedOverSSH(t *testing.T) {
+	oldHost(t, "lxc")
+	play(t, []step{
+		{`old 'mkdir /vz/old/media && echo film >/vz/old/media/a && mkct raw busybox 55 "lxc.signal.halt = SIGWINCH" "lxc.mount.entry = /vz/old/media media none bind,ro,create=dir 0 0" &&
+			cd /vz/old/lxc/raw && sed -i /idmap/d config && chown -hR 0:0 rootfs && mknod rootfs/disk b 8 0 && ln rootfs/disk rootfs/disk2 &&
+			setfattr -n user.note -v kept rootfs/www && setfacl -m u:77:r rootfs/www/index.html && lxc-start -d -n raw'`, 0, `^$`},
+		{from + `raw --on n2 --stop-timeout 1s`, 0, `is privileged.*own /vz/old/media is mounted.*device node "/disk2?" is left out.*was killed.*is running on n2.*bind`},
+		{`vzctl exec raw 'cat /proc/self/uid_map /media/a; ls /disk* 2>&1'; true`, 0, `^ +0 +0 +4294967295\nfilm\nls: .*No such`},
+		{`vzctl-cluster backup raw -o raw.tar.zst && tar -tvv --xattrs --xattrs-include='*' -f raw.tar.zst rootfs/www rootfs/media`, 0, `user.note.*system.posix_acl_access`},
+		{`vzctl-cluster destroy raw --force`, 0, `gone`},
+	})
+}
+
+// The connection ends when the host has been told to keep the original stopped, and before it has confirmed that.
+func TestImportLosesItsLastAnswer(t *testing.T) {
+	oldHost(t, "lxc")
+	const sed = `#!/bin/sh\n/bin/sed "$@"\ncase $* in *" 0/"*) touch /vz/old/signals/held; sleep 2 ;; esac\n`
+	play(t, []step{
+		{startsWeb + ` && printf '` + sed + `' | old 'cat >/vz/old/bin/sed; chmod 755 /vz/old/bin/sed'`, 0, `^$`},
+		{lose(killSSH), 5, `last round.*nothing was imported; the original runs again$`},
 		{webRuns, 0, wantWeb},
 		{`... ` + empty, 0, `^$`},
 	})

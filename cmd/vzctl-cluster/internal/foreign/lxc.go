@@ -232,7 +232,6 @@ func (c *Container) lxcMount(s Setting) error {
 	case strings.HasPrefix(source, "/dev/"):
 		c.Disks = append(c.Disks, Disk{Setting: s, Name: target, MountPoint: target})
 	default:
-		c.Foreign = append(c.Foreign, target)
 		c.Note(s, "only bind mounts and volumes are taken over; put it into the guest's /etc/fstab")
 	}
 	return nil

@@ -45,11 +45,7 @@ const (
 
 // Dial connects, and reads the configuration. conf, unless nil, takes the place of the host's. Call Close.
 func Dial(ctx context.Context, to Address, conf []byte) (*Original, error) {
-	return dialWith(ctx, to, conf, Silence)
-}
-
-func dialWith(ctx context.Context, to Address, conf []byte, silence time.Duration) (*Original, error) {
-	s, err := dial(ctx, to, "", silence)
+	s, err := dial(ctx, to, "")
 	if err != nil {
 		return nil, err
 	}
@@ -191,7 +187,7 @@ func (o *Original) Revive(ctx context.Context) string {
 	}
 	if err != nil {
 		var again *session
-		if again, err = dial(ctx, o.Address, o.platform, Silence); err == nil {
+		if again, err = dial(ctx, o.Address, o.platform); err == nil {
 			o.session = again
 			err = revive()
 		}

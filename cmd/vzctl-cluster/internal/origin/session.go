@@ -73,7 +73,7 @@ func (t *tail) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func dial(ctx context.Context, to Address, platform string, silence time.Duration) (_ *session, err error) {
+func dial(ctx context.Context, to Address, platform string) (_ *session, err error) {
 	args := []string{"-T", "-o", "ConnectTimeout=30", "-o", "ServerAliveInterval=10", "-o", "ServerAliveCountMax=3"}
 	if to.User != "" {
 		args = append(args, "-l", to.User)
@@ -96,16 +96,16 @@ func dial(ctx context.Context, to Address, platform string, silence time.Duratio
 	}
 	s.out = bufio.NewReaderSize(out, maxRecord)
 	defer s.interruptBy(ctx)()
-	s.write(script + "\n" + words("serve", s.token, to.Name, strconv.Itoa(int(silence.Seconds())), platform))
+	s.write(script + "\n" + words("serve", s.token, to.Name, strconv.Itoa(int(Silence.Seconds())), platform))
 	if err := s.each(func(string) error { return nil }); err != nil { // what the login prints
 		return nil, err
 	}
-	go s.keepAlive(silence / 6)
+	go s.keepAlive()
 	return s, nil
 }
 
-func (s *session) keepAlive(period time.Duration) {
-	for tick := time.Tick(period); ; {
+func (s *session) keepAlive() {
+	for tick := time.Tick(Silence / 6); ; {
 		select {
 		case <-tick:
 			s.write(words())

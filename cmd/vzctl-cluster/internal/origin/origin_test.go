@@ -1,0 +1,73 @@
+package origin
+
+import (
+	"os/exec"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestParseAddress(t *testing.T) {
+	for text, want := range map[string]Address{
+		"ssh://pve1/101":                    {Host: "pve1", Name: "101"},
+		"ssh://root@[2001:db8::1]:22/web1/": {"root", "2001:db8::1", "22", "web1"},
+		"pve1:101":                          {},
+		"ssh://pve1":                        {},
+		"ssh://-V/101":                      {},
+		"ssh://pve1/-a":                     {},
+		"ssh://pve1/a/../b":                 {},
+		"ssh://root:secret@pve1/101":        {},
+	} {
+		if got, err := ParseAddress(text); got != want || (err == nil) == (want == Address{}) {
+			t.Errorf("%s: %+v, %v", text, got, err)
+		}
+	}
+}
+
+func TestWordsStayText(t *testing.T) {
+	const text = "it's $(echo no) `echo no` \\ \"\n*"
+	out, err := exec.Command("bash", "-c", strings.TrimSuffix(words("printf", "%s", text), "\x00")).Output()
+	if err != nil || string(out) != text {
+		t.Errorf("%q, %v", out, err)
+	}
+}
+
+func TestLeasesAreNoFixedAddresses(t *testing.T) {
+	nics, err := parseInterfaces(`[{"ifname":"lo","link_type":"loopback"},{"ifname":"eth0","link_type":"ether","address":"00:16:3e:00:00:01","addr_info":[
+		{"local":"10.0.0.5","prefixlen":24,"scope":"global","dynamic":true},{"local":"2001:db8::5","prefixlen":64,"scope":"global"},
+		{"local":"2001:db8::abc","prefixlen":64,"scope":"global","dynamic":true},{"local":"fe80::1","prefixlen":64,"scope":"link"}]}]`,
+		"", `[{"gateway":"fe80::2","dev":"eth0","protocol":"ra"}]`)
+	if err != nil || len(nics) != 1 || !slices.Equal(nics[0].Addresses, []string{"dhcp", "2001:db8::5/64"}) || nics[0].Gateways != nil {
+		t.Errorf("%+v, %v", nics, err)
+	}
+}
+
+func TestRecentFilesAreFetchedAgain(t *testing.T) {
+	tr := &tree{have: map[string]file{}}
+	listing := func() (files []file) {
+		for _, record := range []string{"f 1:1 1 5 10.5 10.5 old", "f 1:2 1 5 99.9 10.5 recent"} {
+			f, err := parseFile(record, 100)
+			if err != nil {
+				t.Fatal(err)
+			}
+			files = append(files, f)
+		}
+		return files
+	}
+	for _, f := range listing() {
+		tr.have[f.name] = f
+	}
+	if again := tr.changed(listing()); len(again) != 1 || again[0].name != "recent" {
+		t.Errorf("%+v", again)
+	}
+}
+
+func FuzzListing(f *testing.F) {
+	f.Add("f 2049:12 2 5 1700000000.5 1700000000.5 etc/a b")
+	f.Add("d 2049:2 9 4096 1700000000.5 1700000000.5 ")
+	f.Fuzz(func(t *testing.T, record string) {
+		if got, err := parseFile(record, 1); err == nil && (strings.HasPrefix(got.name, "/") || slices.Contains(strings.Split(got.name, "/"), "..")) {
+			t.Errorf("%q leaves its tree", got.name)
+		}
+	})
+}
