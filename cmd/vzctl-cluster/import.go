@@ -13,7 +13,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/openvz"
-	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -35,10 +34,9 @@ type importFlags struct {
 // importSource is a container that can be read.
 type importSource struct {
 	*foreign.Container
-	ctid string // as its host calls it, if that is a number
-	size uint64 // of its files
-	// files yields them. ready fails if they are no longer being received.
-	files func(ctx context.Context, add func(*fstree.Entry) error, ready func() error) error
+	ctid  string // as its host calls it, if that is a number
+	size  uint64 // of its files
+	files importFiles
 	live  *liveImport // nil: the original does not run
 	close func()
 }
@@ -153,18 +151,11 @@ func (a *app) noEquivalent(parameter, value, reason string) {
 
 // bring makes the container and boots it, or leaves things as they were.
 func (a *app) bring(ctx context.Context, m *importFlags, from *importSource, plan importPlan) (d containerDoc, err error) {
-	ready := func() error {
-		now, err := a.container(ctx, plan.header.Name)
-		if err == nil && !now.Task.Open || err != nil && cli.AsError(err).Code == cli.NotFound {
-			return errNotReceived
-		}
-		return err
-	}
 	manifest := backup.ManifestOf(cluster.Container{})
 	if from.live != nil || plan.volumes {
 		manifest.Format = backup.FormatMerged
 	}
-	d, err = a.sendFiles(ctx, plan.header, manifest, func(add func(*fstree.Entry) error) error { return from.files(ctx, add, ready) })
+	d, err = a.sendFiles(ctx, plan.header, manifest, from.files)
 	if err != nil {
 		return d, a.undoImport(ctx, from, plan.header, "", err)
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path"
 	"path/filepath"
@@ -15,10 +14,8 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
 	"github.com/vzcluster/vzcluster/internal/fstree"
-	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // vzdumpDir is where a vzdump archive has the container's configuration.
@@ -93,10 +90,7 @@ func describeFiles(m *importFlags, root *rootfs.Root, conf []byte) (_ *importSou
 	if err := checkVolumes(m, root, c, own); err != nil {
 		return nil, err
 	}
-	return &importSource{Container: c, size: uint64(root.Size()), close: root.Close,
-		files: func(_ context.Context, add func(*fstree.Entry) error, _ func() error) error {
-			return walkRoot(root, skip, add)
-		}}, nil
+	return &importSource{Container: c, size: uint64(root.Size()), close: root.Close, files: filesOf(root, skip)}, nil
 }
 
 // checkVolumes refuses a source that lacks the files of a volume. An empty directory may be a volume that is not mounted.
@@ -127,67 +121,23 @@ func checkVolumes(m *importFlags, root *rootfs.Root, c *foreign.Container, own b
 	return nil
 }
 
-// walkRoot visits the entries of a root, but for vzdump's own and what is in the directories skip.
-func walkRoot(root *rootfs.Root, skip []string, visit func(*fstree.Entry) error) error {
+// filesOf yields the entries of a root, but for vzdump's own and what is in the directories skip.
+func filesOf(root *rootfs.Root, skip []string) importFiles {
 	var skipped []func(*fstree.Path, bool) (*fstree.Path, bool)
 	for _, dir := range skip {
 		skipped = append(skipped, fstree.Below(dir[1:]))
 	}
-	return root.Walk(func(e *fstree.Entry) error {
-		if e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
-			return nil
-		}
-		for _, below := range skipped {
-			if p, inside := below(e.Path, e.IsDir()); inside && p != nil {
+	return func(_ context.Context, add func(*fstree.Entry) error, _ func() error) error {
+		return root.Walk(func(e *fstree.Entry) error {
+			if e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
 				return nil
 			}
-		}
-		return visit(e)
-	})
-}
-
-// errNotReceived ends a walk whose files the node has stopped taking.
-var errNotReceived = cli.Errorf(cli.Conflict, "its node has ended the import")
-
-// sendFiles creates a container from the entries that walk yields, which travel as a backup archive.
-func (a *app) sendFiles(ctx context.Context, h *vzpb.RestoreBackupRequest_Header, m backup.Manifest, walk func(add func(*fstree.Entry) error) error) (containerDoc, error) {
-	r, w := io.Pipe()
-	walked := make(chan error, 1)
-	go func() {
-		out, err := backup.NewWriter(w, m, true)
-		if err == nil {
-			err = walk(out.Tree(backup.RootTree).Add)
-		}
-		if err == nil {
-			err = out.Finish()
-		}
-		if errors.Is(err, errNotReceived) {
-			err = nil // the answer to the end of the stream says why
-		}
-		walked <- err
-		w.CloseWithError(errSource(err))
-	}()
-	resp, err := a.sendBackup(ctx, h, r, 0)
-	var first error
-	select {
-	case first = <-walked:
-	default:
-		r.Close()
-		<-walked
+			for _, below := range skipped {
+				if p, inside := below(e.Path, e.IsDir()); inside && p != nil {
+					return nil
+				}
+			}
+			return add(e)
+		})
 	}
-	if e, ok := errors.AsType[*cli.Error](first); ok && err != nil {
-		return containerDoc{}, e
-	}
-	if err != nil {
-		return containerDoc{}, err
-	}
-	return containerOf(resp)
-}
-
-// errSource keeps the text of an error, so that no reader takes it for the end of its input.
-func errSource(err error) error {
-	if err == nil {
-		return nil
-	}
-	return errors.New(err.Error())
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/openvz"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
-	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -99,8 +98,7 @@ func (a *app) importOpenVZ(ctx context.Context, m *openVZImport) error {
 		}
 		return a.result(doc, "container %s would be imported; nothing was changed", cmp.Or(h.Ctid, h.Name))
 	}
-	files := func(add func(*fstree.Entry) error) error { return walkRoot(root, nil, add) }
-	if doc.containerDoc, err = a.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), files); err == nil {
+	if doc.containerDoc, err = a.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), filesOf(root, nil)); err == nil {
 		m.start = !m.stopped && !conf.Disabled()
 		doc.containerDoc, err = a.finishCopy(ctx, &m.copyFlags, doc.containerDoc)
 	}

@@ -49,8 +49,8 @@ func (a *app) openRemote(ctx context.Context, m *importFlags, conf []byte) (*imp
 	if from.Format == foreign.Proxmox {
 		from.ctid = ctidOfFiles(address.Name)
 	}
-	from.files = func(ctx context.Context, add func(*fstree.Entry) error, ready func() error) error {
-		return live.failed(a.copyRounds(ctx, live, m.grace, add, ready))
+	from.files = func(ctx context.Context, add func(*fstree.Entry) error, accepted func() error) error {
+		return live.failed(a.copyRounds(ctx, live, m.grace, add, accepted))
 	}
 	return from, nil
 }
@@ -77,7 +77,7 @@ func (l *liveImport) noteStart() {
 	}
 }
 
-func (a *app) copyRounds(ctx context.Context, live *liveImport, grace time.Duration, add func(*fstree.Entry) error, ready func() error) error {
+func (a *app) copyRounds(ctx context.Context, live *liveImport, grace time.Duration, add func(*fstree.Entry) error, accepted func() error) error {
 	for round, before := 1, uint64(0); ; round++ {
 		bytes, err := live.Copy(ctx, add)
 		if err != nil {
@@ -89,7 +89,7 @@ func (a *app) copyRounds(ctx context.Context, live *liveImport, grace time.Durat
 		}
 		before = bytes
 	}
-	if err := ready(); err != nil {
+	if err := accepted(); err != nil {
 		return err
 	}
 	a.stage("stopping the original on %s", live.Host)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -197,11 +196,11 @@ func (a *app) sendBackup(ctx context.Context, h *vzpb.RestoreBackupRequest_Heade
 	next := &vzpb.RestoreBackupRequest{Part: &vzpb.RestoreBackupRequest_Header_{Header: h}}
 	for stream.Send(next) == nil { // else CloseAndRecv says why
 		buf := make([]byte, 256<<10)
-		n, err := io.ReadFull(in, buf)
+		n, err := io.ReadAtLeast(in, buf, 1)
 		if err == io.EOF {
 			break
 		}
-		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) {
+		if err != nil {
 			return nil, cli.Errorf(cli.Conflict, "nothing was restored: %v", err)
 		}
 		progress.DoneBytes += uint64(n)

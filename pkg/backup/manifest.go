@@ -17,6 +17,10 @@ const Format = 2
 // entries may replace or remove earlier ones.
 const FormatMerged = 3
 
+// StageAccepted is the progress that a node reports for such an archive once it has found nothing against the container. Only then is an
+// original stopped.
+const StageAccepted = "receiving files"
+
 // The trees of an archive.
 const (
 	RootTree   = "rootfs"

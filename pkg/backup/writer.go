@@ -68,6 +68,14 @@ func (w *Writer) AddSparse(h *tar.Header, content io.ReaderAt, extents []Extent)
 	return w.tar.AddExtents(h, list, io.MultiReader(data...))
 }
 
+// Flush writes what is buffered.
+func (w *Writer) Flush() error {
+	if err := errors.Join(w.tar.Flush(), w.raw.Flush()); err != nil || w.zstd == nil {
+		return err
+	}
+	return w.zstd.Flush()
+}
+
 // Finish writes the checksum and the end of the archive.
 func (w *Writer) Finish() error {
 	if err := errors.Join(w.tar.Flush(), w.raw.Flush()); err != nil {

@@ -39,7 +39,7 @@ func ExitCodes() []ExitCode {
 		{2, Usage, "wrong usage or an invalid value: nothing was changed"},
 		{3, NotFound, "no such container, node, template, migration or operation"},
 		{4, Conflict, "conflict or unmet precondition: nothing was changed (an aborted migration: the container runs on where it was)"},
-		{5, Unreachable, "no master can be reached, or the masters have no quorum; for 'template pull' and 'search' also the image server"},
+		{5, Unreachable, "no master can be reached, or the masters have no quorum; for 'template pull' and 'search' also the image server, and for 'import' the ssh connection"},
 		{6, Denied, "not allowed"},
 		{7, UnknownOutcome, "the outcome is not known: the text has the operation's key; see 'job show KEY', 'job wait KEY'"},
 		{8, Partial, "partly done: the text says what was and what was not (a migration: the container was moved, but had to be started anew)"},

@@ -50,8 +50,10 @@ func hostNode(device string) (devdir.Node, error) {
 	return n, nil
 }
 
-func (extraDevices) check(_ context.Context, b *Box, _ string) (err error) {
-	for _, device := range b.Spec.Devices {
+func (extraDevices) check(_ context.Context, b *Box, _ string) error { return checkDevices(b.Spec) }
+
+func checkDevices(spec cluster.Spec) (err error) {
+	for _, device := range spec.Devices {
 		_, missing := hostNode(device)
 		err = cmp.Or(err, missing)
 	}

@@ -80,6 +80,20 @@ func (d directory) open(ctx context.Context, idBase uint32) (_ *os.File, err err
 	return tree, nil
 }
 
+// CheckHost tells whether this host has the directories and devices that a container needs to start.
+func CheckHost(ctx context.Context, c cluster.Container) error {
+	for _, bind := range c.Spec.Binds {
+		d := directory{bind: bind}
+		d.Destination = bind.MountPoint
+		tree, err := d.open(ctx, c.IDBase)
+		if err != nil {
+			return err
+		}
+		tree.Close()
+	}
+	return checkDevices(c.Spec)
+}
+
 func (d directory) prepare(ctx context.Context, idBase uint32) error {
 	tree, err := d.open(ctx, idBase)
 	if err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
@@ -63,11 +64,19 @@ func (t *taskRun) readImport(ctx context.Context, read func(capture.Source) erro
 		t.Progress("copying files", 0, 0)
 		return t.shelf.Use(t.c.Task.From, read)
 	}
-	in, err := backup.NewReader(&progressReader{Reader: stream, tell: func(done uint64) { t.Progress("unpacking", done, 0) }})
+	what := "unpacking"
+	in, err := backup.NewReader(&progressReader{Reader: stream, tell: func(done uint64) { t.Progress(what, done, 0) }})
 	if err != nil {
 		return err
 	}
 	defer in.Close()
+	if in.Manifest.Format == backup.FormatMerged {
+		if err := sandbox.CheckHost(ctx, t.c); err != nil {
+			return err
+		}
+		what = backup.StageAccepted
+		t.Progress(what, 0, 0)
+	}
 	return read(capture.FromArchive(in))
 }
 
