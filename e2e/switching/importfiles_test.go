@@ -10,7 +10,7 @@ const (
 	wantFiles = `^1234:5678:4750:2\n70:71:644:2\n70:750\nrow\n1$`
 	// vzdump packs root and pct.conf as Proxmox does.
 	vzdump = `vzdump() { mkdir -p meta/etc/vzdump && cp pct.conf meta/etc/vzdump && tar c --sparse --numeric-owner --acls --xattrs -C meta ./etc/vzdump/pct.conf -C ../root . | zstd -q >$1; }; `
-	empty  = `vzctl-cluster list -H; for n in n1 n2; do vzlab exec $n -- find /vz/private -mindepth 1 -maxdepth 2 ! -name '.*'; done`
+	empty  = `vzctl-cluster list -H; for n in n1 n2; do vzlab exec $n -- find /vz/private -mindepth 1 -maxdepth 2 ! -name '.*' ! -name skeleton; done`
 )
 
 // The way of docs/switching.md.

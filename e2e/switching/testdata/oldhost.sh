@@ -32,7 +32,7 @@ else
 	ln -s "$cache/templates" $dir/templates
 fi
 echo root:900000:65536 | tee /etc/subuid >/etc/subgid
-mkdir -p -m 700 /root/.ssh /etc/dropbear
+install -d -m 700 /root/.ssh /etc/dropbear
 echo "$key" >/root/.ssh/authorized_keys
 printf '%s\n' 'echo Welcome to the old host' "PATH=$dir/bin:\$PATH" >/root/.bashrc
 if [[ $kind == incus ]]; then

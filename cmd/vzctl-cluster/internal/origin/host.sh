@@ -122,7 +122,7 @@ pack() {
 background() {
 	wait
 	set -m
-	( ("$@") && end || kill $$) </dev/null &
+	(if ("$@"); then end; else kill $$; fi) </dev/null &
 	job=$!
 	set +m
 }
