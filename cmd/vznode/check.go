@@ -5,19 +5,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"io/fs"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"github.com/vzcluster/vzcluster/cmd/vznode/internal/hostcheck"
 )
-
-// agentConfig is the EnvironmentFile of vznode.service.
-const agentConfig = "/etc/vzcluster/vznode.conf"
 
 func checkCommand() *cobra.Command {
 	var f flags
@@ -26,48 +20,26 @@ func checkCommand() *cobra.Command {
 		Use:   "check [agent flags]",
 		Short: "Test whether this host can run and migrate containers, and name each remedy",
 		Long: "Tests the kernel, cgroups, CRIU, directories, bridge, firewall and sysctls without changing any setting. The agent's flags are read from\n" +
-			agentConfig + "; those on the command line win. Exits with 1 if a check fails, but not for warnings.",
+			agentConfig + " as its unit reads them; those on the command line win. Exits with 1 if a check fails, but not for warnings.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if os.Geteuid() != 0 {
 				return errors.New("the checks need root")
 			}
-			if err := readAgentConfig(agentConfig, cmd.Flags()); err != nil {
+			configuration, err := readAgentConfig(cmd.Context(), agentConfig, cmd.Flags())
+			if err != nil {
 				return fmt.Errorf("%s: %w", agentConfig, err)
 			}
 			cfg, err := f.runtimeConfig().Resolved()
 			if err != nil {
 				return err
 			}
-			return report(cmd.OutOrStdout(), hostcheck.Run(cmd.Context(), cfg), asJSON)
+			return report(cmd.OutOrStdout(), append(hostcheck.Run(cmd.Context(), cfg), configuration), asJSON)
 		},
 	}
 	f.register(cmd.Flags())
 	cmd.Flags().BoolVarP(&asJSON, "json", "j", false, "print the results as JSON")
 	return cmd
-}
-
-// readAgentConfig sets the flags that were not given from VZNODE_OPTS in a file, if that exists.
-func readAgentConfig(path string, set *pflag.FlagSet) error {
-	b, err := os.ReadFile(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	var args []string
-	for line := range strings.Lines(strings.ReplaceAll(string(b), "\\\n", "")) {
-		if opts, ok := strings.CutPrefix(strings.TrimSpace(line), "VZNODE_OPTS="); ok {
-			args = strings.Fields(strings.Trim(opts, `"'`))
-		}
-	}
-	return set.ParseAll(args, func(flag *pflag.Flag, value string) error {
-		if flag.Changed {
-			return nil
-		}
-		return flag.Value.Set(value)
-	})
 }
 
 // report prints the results, and returns an error if a check failed.
