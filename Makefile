@@ -118,7 +118,7 @@ test-unit: TEST_TIMEOUT = 25m
 test-unit: ## the tests without real hosts
 	@unit=$$($(PACKAGES) ./... | grep -vxF "$$($(PACKAGES) $(REAL))") && set -x; $(GOTEST) $$unit
 
-VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 120m $(GOTEST_ARGS)
+VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 240m $(GOTEST_ARGS)
 test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
 	@scripts/vm-images.sh debian-12 debian-13
 	@scripts/template-samba.sh

@@ -14,6 +14,8 @@ Usage:
                                               node and a master; one that is a node already becomes a master too
   vzcluster-setup convert [--nat-address IP]  replace the multicast network of an earlier release by a vxlan network;
                                               run it on the first host, then on each other one
+  vzcluster-setup limits                      raise the kernel limits that containers share, as the next boot would. It
+                                              lowers none. The package, init and join run this
   vzcluster-setup network | keep-nat          create that multicast network, and keep its NAT rule
                                               (vzcluster-network.service runs these)
 
@@ -156,6 +158,23 @@ keep_nat() {
 	done
 }
 
+# limits: systemd-sysctl sets the values, so that the administrator's files win as they do at a boot.
+limits() {
+	local dir name want file before
+	for dir in /etc /usr/local/lib /usr/lib ''; do
+		[[ ! -e $dir/sysctl.d/00-vzcluster.conf ]] || break
+	done
+	[[ -n $dir ]] || die 'there is no /etc/sysctl.d/00-vzcluster.conf; copy it from packaging/sysctl in the source, or install the package again with dpkg --force-confmiss'
+	while IFS=$'= \t\r' read -r name want _ || [[ -n $name ]]; do
+		file=/proc/sys/${name//.//}
+		[[ $want =~ ^[0-9]+$ && -f $file ]] || continue
+		before=$(<"$file")
+		((before < want)) || continue
+		/usr/lib/systemd/systemd-sysctl --prefix "$name"
+		(($(<"$file") >= before)) || echo "$before" >"$file"
+	done <"$dir/sysctl.d/00-vzcluster.conf"
+}
+
 # start_node: exchanges the token for a certificate first, so that a bad token leaves nothing behind.
 start_node() {
 	local dns bridge=(--bridge none) flags=(--name "${opt[name]}" --masters "$(masters)" --listen "${opt[address]}:7710")
@@ -169,6 +188,7 @@ start_node() {
 		! multicast || systemctl --quiet enable --now vzcluster-network
 		echo "VZNODE_OPTS=${flags[*]} ${bridge[*]}${dns:+ --nameserver $dns}" >"$etc/vznode.conf"
 	fi
+	(limits) || true # the check reports what stays low
 	systemctl --quiet enable --now vznode
 	vznode check || echo "The node is set up all the same. Run 'vznode check' again after applying the remedies." >&2
 }
@@ -347,7 +367,7 @@ fi
 parse "${@:2}"
 [[ $EUID == 0 ]] || die 'run this as root'
 case $1 in
-init | join | convert) "$1" ;;
+init | join | convert | limits) "$1" ;;
 join-command | network | keep-nat)
 	load
 	"${1/-/_}"

@@ -54,6 +54,7 @@ for part; do
 		for unit in packaging/systemd/*; do
 			sed -E "s|^(Exec[A-Za-z]+=)vz|\1$prefix/sbin/vz|" "$unit" | put "lib/systemd/system/${unit##*/}"
 		done
+		install -D -m 0644 -t "$to/lib/sysctl.d" packaging/sysctl/*
 		install -D -m 0644 -t "$to/share/vzcluster" packaging/monitoring/{alerts.yml,dashboard.json}
 		install -D -m 0644 -t "$to/share/doc/vzcluster" docs/*.md docs/*.png
 		install -D -m 0644 -t "$to/share/doc/vzcluster/design" docs/design/*.md

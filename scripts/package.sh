@@ -64,6 +64,7 @@ glibc_of() { readelf -V "$@" | grep -oP 'GLIBC_\K[0-9.]+' | sort -V | tail -n 1;
 rm -rf "$stage" dist/vzcluster*.deb
 trap 'rm -rf "$stage"' EXIT
 DESTDIR=$stage/vzcluster PREFIX=/usr scripts/install.sh daemons
+rm -r "$stage/vzcluster/usr/lib/sysctl.d" # the package has it in /etc
 DESTDIR=$stage/vzcluster-cli PREFIX=/usr scripts/install.sh cli
 go_licences vzcluster bin/vzmaster bin/vznode
 go_licences vzcluster-cli bin/vzctl-cluster

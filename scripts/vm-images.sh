@@ -1,7 +1,7 @@
 #!/bin/bash
 # vm-images.sh RELEASE...: installs QEMU and builds what e2e/vm boots, for debian-12 and debian-13. In $VZ_CACHE/vm/RELEASE:
 #
-#   root/      a host with systemd, udev and sshd
+#   root/      a host with systemd, udev, sshd and AppArmor's stock profiles
 #   vmlinux    the release's stock kernel, decompressed here because that is slow under emulation
 #   modules/   its modules, without drivers for hardware that QEMU does not have
 #   initrd     mounts the root disk
@@ -25,7 +25,7 @@ build_root() {
 	chmod +x "$work/fetch-kernel"
 	TMPDIR=$work quiet "$VZ_CACHE/log/vm-$suite.log" mmdebstrap --mode=root --variant=essential --format=directory \
 		--include=systemd-sysv,udev,dbus,kmod,iproute2,nftables,procps,openssh-server,libseccomp2,mawk,e2fsprogs,lxcfs \
-		--include=libnet1,libnl-3-200,libprotobuf-c1,libuuid1 \
+		--include=libnet1,libnl-3-200,libprotobuf-c1,libuuid1,apparmor \
 		--aptopt='APT::Sandbox::User "root"' --dpkgopt=force-unsafe-io \
 		--dpkgopt='path-exclude=/usr/share/locale/*' --dpkgopt='path-exclude=/usr/share/doc/*' \
 		--customize-hook="$work/fetch-kernel" "$suite" "$work/root" "deb $mirror $suite main"

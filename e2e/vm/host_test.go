@@ -22,13 +22,14 @@ type host struct {
 	ip     string
 	root   string // becomes its disk at the first boot
 	ssh    string // a script that runs a command on it
+	memory string // in MiB
 	qemu   *process
 }
 
 // addHost prepares the files of a host without the product. It has the modules of all kernels that were built.
 func (l *lab) addHost(release string) *host {
 	t, n := l.t, len(l.hosts)+1
-	h := &host{lab: l, number: n, name: fmt.Sprint("n", n), ip: fmt.Sprint("192.0.2.2", n)}
+	h := &host{lab: l, number: n, name: fmt.Sprint("n", n), ip: fmt.Sprint("192.0.2.2", n), memory: "2048"}
 	h.root, h.ssh = l.path("disks", h.name), l.path(h.name)
 	l.hosts = append(l.hosts, h)
 	run(t, "cp", "-a", filepath.Join(cacheDir, "vm", release, "root"), h.root)
@@ -39,6 +40,10 @@ func (l *lab) addHost(release string) *host {
 	h.install(l.path("key.pub"), "/root/.ssh/authorized_keys")
 	h.put("/etc/hostname", h.name+"\n")
 	h.put("/etc/systemd/system-generators/systemd-ssh-generator", "") // masked: there is no vsock
+	h.put("/etc/apparmor.d/lab", labProfiles)
+	if testing.Short() { // compiling the profiles is slow under emulation
+		h.put("/etc/systemd/system/apparmor.service", "")
+	}
 	h.put("/etc/machine-id", fmt.Sprintf("%032d\n", n))
 	h.put("/etc/ssh/sshd_config.d/lab.conf", "UsePAM no\n")
 	h.put("/etc/fstab", "shared /mnt 9p trans=virtio,msize=512000,_netdev 0 0\n")
@@ -54,6 +59,13 @@ func (l *lab) addHost(release string) *host {
 // put writes a file before the first boot.
 func (h *host) put(path, content string) { write(h.lab.t, h.root+path, content, 0o644) }
 
+// slacken spares units context switches, which are dear to emulate.
+func (h *host) slacken(units ...string) {
+	for _, unit := range units {
+		h.put("/etc/systemd/system/"+unit+".service.d/slack.conf", "[Service]\nTimerSlackNSec=5ms\n")
+	}
+}
+
 // install copies a file before the first boot.
 func (h *host) install(from, to string) { run(h.lab.t, "install", "-D", from, h.root+to) }
 
@@ -66,7 +78,7 @@ func (h *host) powerOn(t *testing.T, kernel string) {
 		must(t, os.RemoveAll(h.root))
 	}
 	// qemu64 lacks AES and AVX, which are slower to emulate than the code that replaces them.
-	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64", "-m", "2048",
+	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64", "-m", h.memory,
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-device", "virtio-rng-pci",
 		"-kernel", image+"/vmlinux", "-initrd", image+"/initrd",
 		// Without address space randomization QEMU can reuse its translations from one process to the next.
@@ -86,6 +98,9 @@ func (h *host) waitSSH(t *testing.T) {
 		}
 		return h.succeeds("true")
 	})
+	if !testing.Short() {
+		h.sh(t, "systemctl is-active apparmor; grep -x 'lab-deny (enforce)' /sys/kernel/security/apparmor/profiles")
+	}
 }
 
 // reboot shuts the host down through systemd and boots the kernel of a release.

@@ -46,8 +46,8 @@ func TestMain(m *testing.M) {
 	}
 	rounds := [][][]string{{nil}}
 	if !testing.Short() && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == "" {
-		// A lab mostly keeps one core busy, so two run at a time. Masters in VMs need both cores, or their handshakes time out.
-		const half, alone = "TestSystemdGuest|TestKernelUpgrade", "TestPackages|TestConversion"
+		// A lab mostly keeps one core busy, so two run at a time. Masters in VMs, and a full host, need both cores, or their handshakes time out.
+		const half, alone = "TestSystemdGuest|TestKernelUpgrade|TestAppArmor", "TestPackages|TestConversion|TestHundredGuests"
 		rounds = [][][]string{{{"-test.run", half}, {"-test.skip", half + "|" + alone}}, {{"-test.run", alone}}}
 	}
 	var failure error

@@ -20,9 +20,7 @@ func (l *lab) addPackagedHost(release, packages string) *host {
 	h.install(cacheDir+"/templates/busybox.tar", "/root/busybox.tar")
 	h.put("/etc/systemd/system/vzmaster.service.d/lab.conf",
 		"[Service]\nExecStart=\nExecStart=vzmaster $VZMASTER_OPTS --report-period=4s --lease=3m --election-timeout=15s --disk-limit=5m --prepare-timeout=4m --switch-timeout=4m\n")
-	for _, unit := range []string{"vzmaster", "vznode"} { // fewer context switches, which are dear to emulate
-		h.put("/etc/systemd/system/"+unit+".service.d/slack.conf", "[Service]\nTimerSlackNSec=5ms\n")
-	}
+	h.slacken("vzmaster", "vznode")
 	run(l.t, "cp", "-rL", repo+"/dist", h.root+"/root")
 	run(l.t, "cp", "-rL", packages, h.root+"/root/first")
 	run(l.t, "chroot", h.root, "sh", "-c", "dpkg -i /root/first/*.deb")

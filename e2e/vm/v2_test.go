@@ -51,6 +51,7 @@ func TestCgroupV2(t *testing.T) {
 	}
 
 	live("stop-and-copy migration keeps a connection", liveMode("stopcopy"))
+	live("each user has the whole limit on message queues", messageQueues)
 	live("post-copy migration keeps a connection and every page", postCopy)
 	live("System V shared memory arrives whole, and is charged to the container", largeSegment)
 	live("a target bridge with STP is refused before the freeze", spanningTree)

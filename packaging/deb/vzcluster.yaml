@@ -8,6 +8,7 @@ deb:
   compression: zstd
 contents:
   - {src: dist/stage/vzcluster/, dst: /, type: tree}
+  - {src: packaging/sysctl/00-vzcluster.conf, dst: /etc/sysctl.d/00-vzcluster.conf, type: config, file_info: {mode: 0644}}
   - {dst: /etc/vzcluster, type: dir}
 description: cluster manager for system containers with live migration
 depends:

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -43,6 +44,8 @@ type Config struct {
 	Hold bool
 	// Inside is a process whose network, IPC and UTS namespaces this CRIU is put into; 0: it stays in ours. See [LookAround].
 	Inside int
+	// Dumps is the first process of what this CRIU is to dump. CRIU joins its AppArmor namespace, and so finds no label to record. 0: none.
+	Dumps int
 	// Without are features that CRIU is to turn off although it lists them. Only tests have a use for that.
 	Without []string
 	// Move moves the thread that starts the worker to where it is to begin; nil: it begins where this process is.
@@ -119,6 +122,11 @@ func start(cfg Config, features []string) (*Worker, error) {
 	}
 	if cfg.Inside > 0 {
 		if err := enter(cfg.Inside); err != nil {
+			return nil, err
+		}
+	}
+	if cfg.Dumps > 0 {
+		if err := apparmor.Join(cfg.Dumps); err != nil {
 			return nil, err
 		}
 	}

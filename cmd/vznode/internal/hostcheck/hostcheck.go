@@ -56,6 +56,7 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("namespaces", namespaces(root))
 	add("cgroups", cgroups(root))
 	add("seccomp", seccompSupport())
+	add("apparmor", appArmor())
 	add("criu", criuProbe(ctx, cfg))
 	add("criu features", criuFeatures(cfg))
 	add("tar", tar(ctx))
@@ -70,6 +71,7 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("frame filter", frameFilter())
 	add("tun", device("/dev/net/tun", "modprobe tun"))
 	add("userfaultfd", userfaultfd(root))
+	add("kernel limits", kernelLimits(root))
 	add("pipe size", pipeSize(root))
 	for _, name := range slices.Sorted(maps.Keys(cfg.Storage)) {
 		add("storage "+name, storage(cfg, name))

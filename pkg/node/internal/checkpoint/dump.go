@@ -86,7 +86,7 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 			fr.DropFrozen()
 		}
 	}()
-	cfg := criu.Config{Pages: memory != nil}
+	cfg := criu.Config{Pages: memory != nil, Dumps: pid}
 	if err := criu.MayEnter(pid); err != nil {
 		s.log.Info("the freeze takes somewhat longer", "reason", err)
 	} else {

@@ -12,11 +12,14 @@ import (
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
+	"github.com/opencontainers/runc/libcontainer/configs"
 	"github.com/opencontainers/runc/libcontainer/system"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // Exit codes of a shell for a program that it cannot run.
@@ -38,8 +41,8 @@ type stdio interface {
 }
 
 // Run returns the process's exit code. When ctx ends the process is killed.
-func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec) (_ int, err error) {
-	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd, SubCgroupPaths: cgroup.ForExec(lc.Config().Cgroups.Path)}
+func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit) (_ int, err error) {
+	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd, Rlimits: limits, SubCgroupPaths: cgroup.ForExec(lc.Config().Cgroups.Path)}
 	var streams stdio
 	if e.TTY {
 		streams, err = ttyStdio(p, e)
@@ -49,7 +52,7 @@ func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec) (_ in
 	if err != nil {
 		return 0, err
 	}
-	if err := lc.Run(p); err != nil {
+	if err := start(lc, p); err != nil {
 		streams.started()
 		streams.finish()
 		if code, text := cannotRun(e.Argv[0], err); code != 0 {
@@ -62,6 +65,20 @@ func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec) (_ in
 	streams.started()
 	defer streams.finish()
 	return waitProcess(ctx, p, e, streams)
+}
+
+// start gives the process the AppArmor namespace of the container's init.
+func start(lc *libcontainer.Container, p *libcontainer.Process) error {
+	s, err := lc.State()
+	if err != nil {
+		return err
+	}
+	return thread.Do(func() error {
+		if err := apparmor.Join(s.InitProcessPid); err != nil {
+			return err
+		}
+		return lc.Run(p)
+	})
 }
 
 // waitProcess forwards signals and sizes until the process ends.

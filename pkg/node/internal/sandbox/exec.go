@@ -55,5 +55,5 @@ func (h *Host) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, err
 			e.Cwd = "/root"
 		}
 	}
-	return enter.Run(ctx, lc, e)
+	return enter.Run(ctx, lc, e, rlimits())
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"github.com/moby/sys/capability"
 	"github.com/opencontainers/runc/libcontainer/configs"
@@ -57,8 +58,19 @@ func rlimits() []configs.Rlimit {
 	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil {
 		return nil
 	}
-	return []configs.Rlimit{{Type: unix.RLIMIT_NOFILE, Soft: min(1024, l.Max), Hard: l.Max}}
+	queues, _ := liftQueueLimit() // New has reported the error
+	return append([]configs.Rlimit{{Type: unix.RLIMIT_NOFILE, Soft: min(1024, l.Max), Hard: l.Max}}, queues...)
 }
+
+// liftQueueLimit takes this process's limit on POSIX message queues away, and returns it for containers. The limit of whoever makes a user
+// namespace applies to the sum of all namespaces of that user, so the default would give all containers together nine queues.
+var liftQueueLimit = sync.OnceValues(func() ([]configs.Rlimit, error) {
+	var old unix.Rlimit
+	if err := unix.Prlimit(0, unix.RLIMIT_MSGQUEUE, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}, &old); err != nil {
+		return nil, err
+	}
+	return []configs.Rlimit{{Type: unix.RLIMIT_MSGQUEUE, Soft: old.Cur, Hard: old.Max}}, nil
+})
 
 // OOMScoreAdj is 0 if the agent itself is protected from the OOM killer: containers must not inherit that.
 func OOMScoreAdj() *int {

@@ -12,6 +12,7 @@ import (
 	"github.com/opencontainers/runc/libcontainer"
 	"github.com/opencontainers/runc/libcontainer/system"
 
+	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
@@ -51,7 +52,7 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 	if b.boots != nil {
 		req.Env = append(req.Env, b.boots.Env()...)
 	}
-	output, err := createInit(req, h.StatusFile(b.CTID), h.OwnTable)
+	output, err := createInit(req, h.StatusFile(b.CTID), h.SetApart)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,8 +75,11 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 	return lc, s, os.Remove(markIncomplete.path(b.DeviceDir()))
 }
 
-// OwnTable is for the thread that a container's first process comes from.
-func (h *Host) OwnTable() {
+// SetApart is for the thread that a container's first process comes from, which must end afterwards.
+func (h *Host) SetApart() {
+	if err := apparmor.Enter(); err != nil {
+		h.log.Warn("the host's AppArmor profiles apply in a container; see 'vznode check'", "err", err)
+	}
 	if err := network.OwnTable(); err != nil {
 		h.log.Debug("containers share the host's table of connections, so their moves take some milliseconds more", "err", err)
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -42,11 +43,19 @@ func TestSessions(t *testing.T) {
 }
 
 func TestLabels(t *testing.T) {
-	for _, c := range [][3]string{
-		{"", "", ""}, {"unconfined\n", "unconfined\n", ""}, {"", "kernel\x00", ""},
-		{"busybox (unconfined)\n", "", "busybox (unconfined)"}, {"", "system_u:system_r:init_t:s0\x00", "system_u:system_r:init_t:s0"},
+	const host, apart = apparmor.Unconfined, apparmor.Apart
+	for _, c := range []struct {
+		init, own     apparmor.Label
+		current, want string
+	}{
+		{host, host, "", ""}, {host, host, "unconfined\n", ""}, {host, host, "kernel\x00", ""}, {apart, "", "", ""},
+		{apart, apart, ":vzcluster:unconfined\n", ""},
+		{host, "busybox (unconfined)", "", `"busybox (unconfined)"`},
+		{"busybox (unconfined)", "busybox (unconfined)", "", `"busybox (unconfined)"`},
+		{host, host, "system_u:system_r:init_t:s0\x00", `"system_u:system_r:init_t:s0"`},
+		{host, apart, "", "vzcluster"}, {apart, host, "", "outside"}, {apart, ":vzcluster:own (enforce)", "", "own (enforce)"},
 	} {
-		if got := confinement(c[0], c[1]); got != c[2] {
+		if got, _ := judgeLabels(c.init, c.own, c.current); (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
 			t.Errorf("%q: %q", c, got)
 		}
 	}

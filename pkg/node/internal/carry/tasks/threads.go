@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
@@ -52,9 +53,9 @@ var carriedPolicies = []uint32{unix.SCHED_NORMAL, unix.SCHED_FIFO, unix.SCHED_RR
 
 func checkThread(g *carry.Guest, p *carry.Process, tid int) (found []cluster.Blocker) {
 	status := statusOf(p, tid)
-	if label := securityLabel(tid); label != "" {
-		found = append(found, p.Blocker("label", fmt.Sprintf("has the security label %q, which no target restores", label),
-			"have the host's AppArmor or SELinux leave it unconfined and restart it, or "+carry.RestartRemedy))
+	selinux, _ := proc.Read(tid, "attr/current")
+	if reason, remedy := judgeLabels(initLabel(g), apparmor.Of(tid), selinux); reason != "" {
+		found = append(found, p.Blocker("label", reason, remedy))
 	}
 	if tracer, _ := strconv.Atoi(proc.Field(status, "TracerPid")); tid != p.Host && tracer != 0 {
 		if by, _ := proc.Read(tracer, "status"); len(proc.IDs(by)) >= len(proc.IDs(status)) { // not the agent
@@ -81,21 +82,25 @@ func checkThread(g *carry.Guest, p *carry.Process, tid int) (found []cluster.Blo
 	return found
 }
 
-// securityLabel returns what AppArmor or SELinux confine a thread with, if anything.
-func securityLabel(tid int) string {
-	apparmor, _ := proc.Read(tid, "attr/apparmor/current")
-	current, _ := proc.Read(tid, "attr/current")
-	return confinement(apparmor, current)
+func initLabel(g *carry.Guest) apparmor.Label {
+	type key struct{}
+	label, _ := carry.Snapshot(g, key{}, func() (apparmor.Label, error) { return apparmor.Of(g.Init), nil })
+	return label
 }
 
-func confinement(apparmor, current string) string {
-	if apparmor = strings.TrimRight(apparmor, "\x00\n"); apparmor != "" && apparmor != "unconfined" {
-		return apparmor
+// judgeLabels refuses a thread that CRIU would record a label of. CRIU looks from the AppArmor namespace of init. current is the thread's attr/current.
+func judgeLabels(init, own apparmor.Label, current string) (reason, remedy string) {
+	const labelled = "has the security label %q, which no target restores"
+	switch {
+	case own == "": // it has exited
+	case init != apparmor.Apart && own != apparmor.Unconfined:
+		return fmt.Sprintf(labelled, own), "restart the container, so that the host's AppArmor profiles no longer attach to it (see 'vznode check'), or " + carry.RestartRemedy
+	case init == apparmor.Apart && own != apparmor.Apart:
+		return fmt.Sprintf("is outside of the container's AppArmor namespace, or confined: its label is %q", own), endIt
+	case own == apparmor.Unconfined && strings.Count(current, ":") >= 2: // SELinux without a policy says "kernel"
+		return fmt.Sprintf(labelled, strings.TrimRight(current, "\x00\n")), "turn SELinux off on the host, or " + carry.RestartRemedy
 	}
-	if current = strings.TrimRight(current, "\x00\n"); strings.Count(current, ":") >= 2 { // SELinux without a policy says "kernel"
-		return current
-	}
-	return ""
+	return "", ""
 }
 
 func hasCoreCookie(tid int) bool {
