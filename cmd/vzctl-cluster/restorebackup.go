@@ -203,8 +203,9 @@ func (a *app) sendBackup(ctx context.Context, h *vzpb.RestoreBackupRequest_Heade
 		if err != nil {
 			return nil, cli.Errorf(cli.Conflict, "nothing was restored: %v", err)
 		}
-		progress.DoneBytes += uint64(n)
-		m.show(progress)
+		if progress.DoneBytes += uint64(n); size > 0 || progress.DoneBytes >= 1<<20 { // the first bytes of a stream say nothing
+			m.show(progress)
+		}
 		next = &vzpb.RestoreBackupRequest{Part: &vzpb.RestoreBackupRequest_Data{Data: buf[:n]}}
 	}
 	resp, err := stream.CloseAndRecv()

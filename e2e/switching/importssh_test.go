@@ -57,8 +57,9 @@ func TestImportDatabaseOverSSH(t *testing.T) {
 		{`old 'lxc-info -s -H -n db; grep start.auto /vz/old/lxc/db/config'`, 0, `^STOPPED\nlxc.start.auto = 0$`},
 		{`vzctl exec db 'ip addr show eth0'; vzlist -H -o physpages.l db`, 0, `00:16:3e:00:00:50.*10.77.1.50/16.* 102400$`},
 		{`... ./sql 'psql -Atc "select count(*) from pgbench_accounts"'`, 0, `^200000$`},
-		{`./sql 'pgbench -n -c 2 -T 8' >bench 2>&1 & until ./sql 'psql -Atc "select 1 from pgbench_history"' | grep 1 >/dev/null; do :; done
-			vzctl-cluster migrate db --to n2 --mode precopy && kill -0 $! && wait $! && cat bench`, 0, `number of failed transactions: 0 `},
+		{`./sql 'sh -c "until [ -e /moved ]; do echo \"insert into pgbench_history (tid) values (1);\"; sleep 0.02; done | psql -q -v ON_ERROR_STOP=1"' &
+			until ./sql 'psql -Atc "select 1 from pgbench_history"' | grep 1 >/dev/null; do :; done
+			vzctl-cluster migrate db --to n2 --mode precopy && sleep 1 && kill -0 $! && ./sql 'touch /moved' && wait $! && echo one session`, 0, `one session$`},
 		{`... ./sql 'sh -c "touch /stop; ls /stopped"'`, 0, `stopped`},
 		{`./sql 'psql -Atc "select n from t"' | sort >stored; ./sql 'cat /confirmed' | sort | comm -23 - stored`, 0, `^$`},
 		{`vzctl-cluster destroy db --force`, 0, `gone`},
@@ -171,7 +172,10 @@ func TestImportLosesItsLastAnswer(t *testing.T) {
 // No packet tells the old host that the connection is gone.
 func TestImportOverSilentConnection(t *testing.T) {
 	oldHost(t, "lxc")
-	const drop = `vzlab exec client -- nft "add table inet lost; add chain inet lost out { type filter hook output priority 0; }; add rule inet lost out tcp sport $(vzlab exec client -- ss -Htn dport 2222 state established | awk '{sub(/.*:/, "", $3); print $3; exit}') drop"`
+	const (
+		port = `$(vzlab exec client -- ss -Htn state established dport = :2222 | awk '{sub(/.*:/, "", $3); print $3}')`
+		drop = `vzlab exec client -- nft "add table inet lost; add chain inet lost out { type filter hook output priority 0; }; add rule inet lost out tcp sport ` + port + ` drop"`
+	)
 	play(t, []step{
 		{startsWeb + ` && ` + holdLast + ` && ` + letGo, 0, `^$`},
 		{lose(`sleep 1; ` + drop), 5, `ssh connection failed.*nothing was imported; n2 starts the original again`},
