@@ -19,6 +19,20 @@ var oldKeys = map[string]string{"lxc.utsname": "lxc.uts.name", "lxc.id_map": "lx
 
 var netKeyRE = regexp.MustCompile(`^lxc\.net(?:work)?(?:\.([0-9]+))?\.([a-z].*)$`)
 
+var trailingCommentRE = regexp.MustCompile(`\s+#\s.*`)
+
+// settingOf drops the blanks and quotes around a value, and a comment after it unless the value is free text.
+func settingOf(key, value string, line int) Setting {
+	key = strings.TrimSpace(key)
+	if key != "description" && cmp.Or(oldKeys[key], key) != "lxc.init.cmd" {
+		value = trailingCommentRE.ReplaceAllString(value, "")
+	}
+	if value = strings.TrimSpace(value); len(value) > 1 && strings.ContainsAny(value[:1], `"'`) && value[0] == value[len(value)-1] {
+		value = value[1 : len(value)-1]
+	}
+	return Setting{key, value, line}
+}
+
 // parseLXC reads the file that lxc.container.conf(5) describes.
 func (c *Container) parseLXC(text string) error {
 	var settings []Setting
@@ -31,11 +45,8 @@ func (c *Container) parseLXC(text string) error {
 		if !ok {
 			return fmt.Errorf("line %d: %.40q is not KEY = VALUE; remove it, or put # before it", number, line)
 		}
-		if value = strings.TrimSpace(value); len(value) > 1 && strings.ContainsAny(value[:1], `"'`) && value[0] == value[len(value)-1] {
-			value = value[1 : len(value)-1]
-		}
-		s := Setting{strings.TrimSpace(key), value, number}
-		if value == "" { // it clears the earlier ones
+		s := settingOf(key, value, number)
+		if s.Value == "" { // it clears the earlier ones
 			settings = slices.DeleteFunc(settings, func(o Setting) bool {
 				return o.Parameter == s.Parameter || strings.HasPrefix(o.Parameter, s.Parameter+".")
 			})

@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	pctLineRE = regexp.MustCompile(`^(?:(lxc\.[A-Za-z0-9_.-]+)\s*[:=]|([a-z][a-z_]*[0-9]*)\s*:)\s*(.*)$`)
+	pctLineRE = regexp.MustCompile(`^(?:(lxc\.[A-Za-z0-9_.-]+)\s*[:=]|([a-z][a-z_]*[0-9]*)\s*:)(.*)$`)
 	sectionRE = regexp.MustCompile(`^\[(.+)\]$`)
 )
 
@@ -37,9 +37,9 @@ func (c *Container) parseProxmox(text string) error {
 		case m == nil:
 			return fmt.Errorf("line %d: %.40q is not KEY: VALUE; remove it, or put # before it", number, line)
 		case m[1] != "":
-			raw = append(raw, Setting{m[1], m[3], number})
+			raw = append(raw, settingOf(m[1], m[3], number))
 		default: // the last one counts
-			settings = append(slices.DeleteFunc(settings, func(s Setting) bool { return s.Parameter == m[2] }), Setting{m[2], m[3], number})
+			settings = append(slices.DeleteFunc(settings, func(s Setting) bool { return s.Parameter == m[2] }), settingOf(m[2], m[3], number))
 		}
 		if len(settings)+len(raw) > maxSettings {
 			return errTooManySettings
