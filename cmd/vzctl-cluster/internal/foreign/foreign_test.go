@@ -68,9 +68,11 @@ func TestConfigurationsAsPeopleSaveThem(t *testing.T) {
 		"blanks":         func(s string) string { return "\n" + strings.ReplaceAll(s, "\n", " \n\n") },
 		"no last break":  strings.TrimSpace,
 		"dotted netmask": strings.NewReplacer("10/24", "10/255.255.255.0").Replace,
-		"comments":       func(s string) string { return regexp.MustCompile(`(?m)^[^#[\n].*`).ReplaceAllString(s, "$0  # checked") },
-		"quotes":         strings.NewReplacer("unprivileged: 1", "unprivileged:\u00a0\"1\"", "name = web", "name = 'web'").Replace,
-		"Latin-1":        func(s string) string { s, _ = charmap.ISO8859_1.NewEncoder().String(s); return s },
+		"comments": func(s string) string {
+			return regexp.MustCompile(`(?m)^[^#[\n].*`).ReplaceAllString(s, "$0  # checked")
+		},
+		"quotes":  strings.NewReplacer("unprivileged: 1", "unprivileged:\u00a0\"1\"", "name = web", "name = 'web'").Replace,
+		"Latin-1": func(s string) string { s, _ = charmap.ISO8859_1.NewEncoder().String(s); return s },
 		"UTF-16": func(s string) string {
 			s, _ = unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(s)
 			return s
