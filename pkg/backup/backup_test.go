@@ -96,7 +96,7 @@ func TestReadErrorIsNotDamage(t *testing.T) {
 }
 
 func TestNewerRelease(t *testing.T) {
-	if _, err := read(bytes.NewReader(sample(t, true, func(m *Manifest) { m.Format++ }))); err == nil || !strings.Contains(err.Error(), "upgrade") {
+	if _, err := read(bytes.NewReader(sample(t, true, func(m *Manifest) { m.Format = FormatMerged + 1 }))); err == nil || !strings.Contains(err.Error(), "upgrade") {
 		t.Error("a newer format:", err)
 	}
 	unknown := bytes.Replace(sample(t, false, nil), []byte(`"onboot"`), []byte(`"novelx"`), 1)
