@@ -43,10 +43,12 @@ func testUnrestorable(s site) {
 	s.small("web")
 	const long = `name=$(printf 'n%.0s' $(seq 250)); for i in $(seq 17); do mkdir $name; cd -P $name || break; done`
 	const hold = "setsid sleep 9999 </dev/null >/dev/null 2>&1 & until pidof sleep; do :; done; "
+	const holdUnderNewNames = `setsid sh -c 'while :; do echo $((n+=1)) >/proc/$$/comm; done' </dev/null >/dev/null 2>&1 & until grep '^[0-9]' /proc/$!/comm; do :; done; `
 	for _, c := range []struct{ script, want string }{
 		{"rm /dev/null; ln -s zero /dev/null", "/dev/null was removed or replaced"},
 		{"exec 3</dev/zero; " + hold + "rm /dev/zero", `deleted file "/dev/zero"`},
 		{"mkdir /a; exec 3>/a/f; " + hold + "rm -r /a; touch /a", `"/a" is no longer a directory`},
+		{"mkdir /b; exec 3>/b/f; " + holdUnderNewNames + "rm -r /b; touch /b", `"/b" is no longer a directory`},
 		{"name=/$(printf 'n%.0s' $(seq 250)); exec 3>$name; " + hold + "rm $name", "name is too long"},
 		{"mount -t tmpfs -o nr_inodes=3 none /tmp; exec 3>/tmp/f; " + hold + "rm /tmp/f; touch /tmp/g", "without a free inode"},
 		{"touch /c /d; mount --bind /c /d; rm /c; mkdir /c", `"/c" mounted at "/d"`},

@@ -152,6 +152,36 @@ func TestCheckKeepsStableBlockers(t *testing.T) {
 	}
 }
 
+// scripted finds its blockers one at each look, and then the last one for ever.
+type scripted []cluster.Blocker
+
+func (*scripted) Name() string { return "scripted" }
+
+func (u *scripted) Detect(*Guest) ([]cluster.Blocker, error) {
+	now := (*u)[:1]
+	if len(*u) > 1 {
+		*u = (*u)[1:]
+	}
+	return now, nil
+}
+
+func TestCheckFollowsBlockersThatChange(t *testing.T) {
+	for name, c := range map[string]struct {
+		looks scripted
+		want  cluster.Blockers
+	}{
+		"renamed":      {scripted{{PID: 1, Command: "a"}, {PID: 1, Command: "b"}, {PID: 1, Command: "c"}}, cluster.Blockers{{PID: 1, Command: "b"}}},
+		"handed on":    {scripted{{PID: 1}, {PID: 2}}, cluster.Blockers{{PID: 2}}},
+		"only passing": {scripted{{PID: 1}, {PID: 2}, {PID: 3}, {PID: 4}, {PID: 5}, {PID: 6}}, nil},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			if found, err := Check(t.Context(), &Guest{}, []Unit{&c.looks}, 0); err != nil || !slices.Equal(found, c.want) {
+				t.Errorf("%s: found %v, %v", name, found, err)
+			}
+		})
+	}
+}
+
 func TestFreezeDrains(t *testing.T) {
 	for d, want := range map[time.Duration]string{0: "freeze ", time.Second: "freeze drain freeze ", time.Hour: "freeze drain refusal"} {
 		synctest.Test(t, func(t *testing.T) {

@@ -45,6 +45,9 @@ func busy(g *Guest, units []Unit) (all cluster.Blockers, err error) {
 	return all, err
 }
 
+// maxSuccessors bounds the looks that [Check] takes at blockers which have appeared in the place of others.
+const maxSuccessors = 3
+
 // Check lists the blockers of a running container. A transient condition counts only if it lasts for all of patience. Any
 // other is confirmed by a second look, because a process that is starting or exiting can resemble one.
 func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) (cluster.Blockers, error) {
@@ -60,14 +63,18 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 		return append(lasting, transient...), err
 	}
 	found, err := look()
-	deadline := time.Now().Add(patience)
+	deadline, successors := time.Now().Add(patience), 0
 	for delay := 10 * time.Millisecond; err == nil && len(found) > 0; delay = min(2*delay, 100*time.Millisecond) {
 		if err := wait.Sleep(ctx, delay); err != nil {
 			return nil, err
 		}
 		var again cluster.Blockers
 		again, err = look()
-		found = intersect(found, again)
+		if found = intersect(found, again); len(found) == 0 && successors < maxSuccessors {
+			// It may have passed to another process.
+			found, successors = slices.DeleteFunc(again, func(b cluster.Blocker) bool { return b.Transient }), successors+1
+			continue
+		}
 		if time.Now().After(deadline) || !slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Transient }) {
 			break
 		}
@@ -83,16 +90,17 @@ func (g *Guest) Stable(b cluster.Blocker) cluster.Blocker {
 	return first
 }
 
-// intersect returns the blockers that are in both lists, each once.
-func intersect(a, b cluster.Blockers) (both cluster.Blockers) {
+// intersect returns the blockers that are in both lists, each once. A process may have changed its name in between.
+func intersect(earlier, later cluster.Blockers) (both cluster.Blockers) {
+	nameless := func(b cluster.Blocker) cluster.Blocker { b.Command = ""; return b }
 	in := map[cluster.Blocker]bool{}
-	for _, x := range b {
-		in[x] = true
+	for _, b := range earlier {
+		in[nameless(b)] = true
 	}
-	for _, x := range a {
-		if in[x] {
-			both = append(both, x)
-			delete(in, x)
+	for _, b := range later {
+		if in[nameless(b)] {
+			both = append(both, b)
+			delete(in, nameless(b))
 		}
 	}
 	return both
