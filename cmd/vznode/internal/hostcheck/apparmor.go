@@ -10,5 +10,5 @@ func appArmor() Result {
 		return warn("the host's profiles would confine programs in containers, which then cannot migrate live: "+err.Error(),
 			"mount -t securityfs securityfs /sys/kernel/security")
 	}
-	return ok("enabled; containers start in a policy namespace of their own")
+	return ok("enabled; containers start in a policy namespace without profiles")
 }
