@@ -91,6 +91,11 @@ type Spec struct {
 	Protect bool     `json:"protect,omitempty"` // it cannot be destroyed or rolled back
 	// UserData is given to the guest's cloud-init.
 	UserData string `json:"user_data,omitempty"`
+	// Replica is the node that is to have a standby copy, or [ReplicaAuto]; empty: none.
+	Replica         string        `json:"replica,omitempty"`
+	ReplicaInterval time.Duration `json:"replica_interval,omitempty"` // 0: [DefaultReplicaInterval]
+	// MaxDataLoss is how much of its latest writes an automatic failover to the replica may lose.
+	MaxDataLoss time.Duration `json:"max_data_loss,omitempty"`
 }
 
 // Container is the record of one container.
@@ -143,6 +148,10 @@ type Container struct {
 	Uncarried Uncarried `json:"uncarried,omitzero"`
 	// Warning is its node's, about a start or stop that has succeeded. Store format 5.
 	Warning Warning `json:"warning,omitzero"`
+
+	// Store format 5.
+	Replica Replica    `json:"replica,omitzero"`
+	Kept    []KeptCopy `json:"kept,omitempty"`
 }
 
 // IDRange is how many user and group ids each container has.

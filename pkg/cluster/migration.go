@@ -172,6 +172,9 @@ type Migration struct {
 	// Rehearse: it is aborted where it would be committed, and WouldCommit says that it has come so far.
 	Rehearse    bool `json:"rehearse,omitempty"`
 	WouldCommit bool `json:"would_commit,omitempty"`
+	// Standby: both agents know replicas, and one of them has or will keep a standby copy. What the target has of the container is not sent.
+	// From Format5 on.
+	Standby bool `json:"standby,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

@@ -46,6 +46,8 @@ type NodeInfo struct {
 	Tasks bool `json:"tasks,omitempty"`
 	// Repositories are the restic repositories that it can use, sorted. Since [Format5].
 	Repositories []string `json:"repositories,omitempty"`
+	// Replicas: the agent follows [ReplicaOrders]. Since [Format5].
+	Replicas bool `json:"replicas,omitempty"`
 }
 
 // Node is the record of one host.

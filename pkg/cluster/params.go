@@ -54,6 +54,10 @@ const (
 
 	FieldUserData = "user_data"
 
+	FieldReplica         = "replica"
+	FieldReplicaInterval = "replica_interval"
+	FieldMaxDataLoss     = "max_data_loss"
+
 	FieldPool         = "rules.pool"
 	FieldConstraints  = "rules.constraints"
 	FieldAffinity     = "rules.affinity"
@@ -135,6 +139,9 @@ var params = []Param{
 	{FieldNesting, "nesting", EffectNextStart, Format5, func(s *Spec) any { return &s.Nesting }, optional(checkNesting)},
 	{FieldProtect, "protect", EffectLive, Format5, func(s *Spec) any { return &s.Protect }, nil},
 	{FieldUserData, "user-data", EffectNextStart, Format5, func(s *Spec) any { return &s.UserData }, optional(checkUserData)},
+	{FieldReplica, "replica", EffectLive, Format5, func(s *Spec) any { return &s.Replica }, nil},
+	{FieldReplicaInterval, "replica-interval", EffectLive, Format5, func(s *Spec) any { return &s.ReplicaInterval }, nil},
+	{FieldMaxDataLoss, "max-data-loss", EffectLive, Format5, func(s *Spec) any { return &s.MaxDataLoss }, nil},
 }
 
 // Params returns the table of container parameters.

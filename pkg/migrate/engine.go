@@ -25,6 +25,8 @@ type Attempt struct {
 	Storage *string `json:",omitempty"`
 	// Audit: the held target is compared with the frozen source before the vote. Only in live modes.
 	Audit bool `json:",omitempty"`
+	// Standby is [cluster.Migration.Standby].
+	Standby bool `json:",omitempty"`
 }
 
 // Arrived returns the record with the spec that the container has after the commit.

@@ -215,7 +215,7 @@ func (s *Source) settle(ctx context.Context) error {
 		return err
 	}
 	end := s.watch.begin(StageDestroy)
-	if err := s.insist(ctx, "destroy", func(ctx context.Context) error { return s.cfg.Engine.Destroy(ctx, s.attempt) }); err != nil {
+	if err := s.insist(ctx, "destroy", s.retire); err != nil {
 		return err
 	}
 	end()

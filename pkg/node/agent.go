@@ -111,6 +111,10 @@ type Agent struct {
 	networks   []cluster.NodeNetwork // as last ordered
 	host       *vzpb.HostUsage       // as last measured; nil: not
 
+	replicaOrders cluster.ReplicaOrders
+	senders       map[string]*replicaSender // by CTID
+	initialCopies chan struct{}             // a semaphore
+
 	shuttingDown bool // the host is going down: no new work begins
 }
 
@@ -179,6 +183,7 @@ func New(cfg Config) (*Agent, error) {
 		running: map[string]*task{}, pruned: map[string][3]uint64{}, prunes: map[string]*prune{},
 		migrations: map[string]*migration{}, desired: map[string]desiredMigration{}, sessions: map[string][]*execSession{},
 		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{},
+		senders: map[string]*replicaSender{}, initialCopies: make(chan struct{}, initialCopies),
 	}, nil
 }
 
@@ -223,6 +228,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	a.info.Version = cluster.Version
 	a.info.Features.Format = cluster.Format5
 	_, a.info.Tasks = a.cfg.Runtime.(TaskRunner)
+	_, a.info.Replicas = a.cfg.Runtime.(Replicator)
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}
 	a.findRepositories()
 	a.syncNetworks(ctx)
@@ -352,6 +358,9 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 		return nil, err
 	}
 	if r.Prunes, err = a.pruneReports(); err != nil {
+		return nil, err
+	}
+	if r.ReplicasJson, err = a.replicaReports(); err != nil {
 		return nil, err
 	}
 	for ctid, list := range a.copies {

@@ -128,11 +128,12 @@ func (a *Agent) startMigrations() {
 		if node != a.cfg.Name {
 			continue
 		}
-		begin := migrate.Begin{Role: d.role, Attempt: migrate.Attempt{ID: id, Epoch: m.Epoch, Container: c, Storage: m.Storage, Audit: m.Audit}}
+		begin := migrate.Begin{Role: d.role, Attempt: migrate.Attempt{ID: id, Epoch: m.Epoch, Container: c, Storage: m.Storage, Audit: m.Audit, Standby: m.Standby}}
 		mg := &migration{begin: begin, latest: &d}
 		a.migrations[id] = mg
 		inHands[m.CTID] = true
 		a.tasks.Go(func() error {
+			a.pauseSender(m.CTID)
 			if m.CloseSessions && d.role == migrate.RoleSource {
 				a.closeSessions(mg)
 			}

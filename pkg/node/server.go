@@ -160,6 +160,9 @@ func (s *server) Transfer(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vz
 	if open == nil {
 		return status.Error(codes.InvalidArgument, "the first frame must be Open")
 	}
+	if open.Replica {
+		return s.a.serveReplica(open, stream)
+	}
 	s.a.mu.Lock()
 	m := s.a.migrations[open.Migration]
 	var ok bool

@@ -288,8 +288,12 @@ func (a *Agent) take(d *vzpb.Directive) error {
 		}
 		moves[m.Id] = dm
 	}
+	replicas, err := decodeReplicaOrders(d.ReplicasJson)
+	if err != nil {
+		return err
+	}
 	a.mu.Lock()
-	a.wanted, a.discards, a.desired = want, d.Discards, moves
+	a.wanted, a.discards, a.desired, a.replicaOrders = want, d.Discards, moves, replicas
 	for ctid := range a.failures {
 		if _, ok := want[ctid]; !ok {
 			delete(a.failures, ctid)

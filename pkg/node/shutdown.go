@@ -50,6 +50,7 @@ func (a *Agent) stopContainers(ctx context.Context, rt Shutdowner) {
 		ready, waiting := a.claimForShutdown(claimed)
 		for _, ctid := range ready {
 			wg.Go(func() {
+				a.pauseSender(ctid)
 				if err := rt.Shutdown(ctx, ctid); err != nil {
 					a.log.Error("host shutdown", "ctid", ctid, "err", err)
 				}

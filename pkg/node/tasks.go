@@ -95,6 +95,10 @@ func (a *Agent) startTask(c cluster.Container) {
 }
 
 func (a *Agent) runTask(rt TaskRunner, c cluster.Container, t *task, j *job) {
+	if !onlyReads(c.Task) {
+		a.pauseSender(c.CTID)
+		a.pauseSender(c.Task.From)
+	}
 	released := false
 	release := func() {
 		if released {

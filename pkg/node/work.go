@@ -47,8 +47,8 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		epoch := cluster.Epoch(d.Epoch)
 		return &action{"discard", orderRemove, 0, func(ctx context.Context) error { return rt.Remove(ctx, ctid, epoch) }}
 	}
-	if !owned {
-		return nil
+	if act := a.nextStandby(ctid); act != nil || !owned {
+		return act
 	}
 	live, have := a.liveCopy(ctid)
 	c := w.c
@@ -63,6 +63,8 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		return nil // what others can reach is touched only by who is sure to own it
 	case !have && c.Spec.AllShared() && (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning):
 		return a.nextAttach(c)
+	case !have && c.Replica.Promote:
+		return a.nextPromote(c)
 	case !have && c.Task.Open:
 		return nil // its files come from an archive
 	case !have:
@@ -163,6 +165,10 @@ func (a *Agent) reconcile() {
 	for _, d := range a.discards {
 		ctids[d.Ctid] = true
 	}
+	for _, name := range slices.Concat(a.replicaOrders.Keep, a.replicaOrders.Drop, a.replicaOrders.DropKept) {
+		ctids[name.CTID] = true
+	}
+	defer a.settleSenders()
 	turn := a.bootOrderDue(inHands)
 	for ctid := range ctids {
 		if inHands[ctid] || a.busy[ctid] != nil {
@@ -196,6 +202,7 @@ func (a *Agent) reconcile() {
 func (a *Agent) work(ctid string, act *action, j *job) {
 	log := a.log.With("ctid", ctid, "order", act.what)
 	ctx := failpoint.About(j.ctx, ctid)
+	a.pauseSender(ctid)
 	err := failpoint.Do(ctx, failpoint.Order(act.what), func() error { return act.do(ctx) })
 	if a.ctx.Err() != nil && err != nil {
 		a.release(ctid)

@@ -39,6 +39,7 @@ type Report struct {
 	Migrations    []*MigrationReport     `protobuf:"bytes,7,rep,name=migrations,proto3" json:"migrations,omitempty"`
 	Tasks         []*TaskReport          `protobuf:"bytes,90,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Prunes        []*PruneReport         `protobuf:"bytes,91,rep,name=prunes,proto3" json:"prunes,omitempty"`
+	ReplicasJson  []byte                 `protobuf:"bytes,95,opt,name=replicas_json,json=replicasJson,proto3" json:"replicas_json,omitempty"` // cluster.ReplicaReports
 	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                            // digests of templates held
 	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`                // the highest leader term that the agent obeyed
 	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"`             // cluster.HostNow: what changes all the time, and is news to nobody
@@ -139,6 +140,13 @@ func (x *Report) GetTasks() []*TaskReport {
 func (x *Report) GetPrunes() []*PruneReport {
 	if x != nil {
 		return x.Prunes
+	}
+	return nil
+}
+
+func (x *Report) GetReplicasJson() []byte {
+	if x != nil {
+		return x.ReplicasJson
 	}
 	return nil
 }
@@ -509,6 +517,7 @@ type Directive struct {
 	NetworksJson  []byte                 `protobuf:"bytes,35,opt,name=networks_json,json=networksJson,proto3" json:"networks_json,omitempty"` // []cluster.NodeNetwork: those that the node is to have
 	ReservedJson  []byte                 `protobuf:"bytes,36,opt,name=reserved_json,json=reservedJson,proto3" json:"reserved_json,omitempty"` // cluster.Reserved: what no guest may use
 	PrunesJson    [][]byte               `protobuf:"bytes,91,rep,name=prunes_json,json=prunesJson,proto3" json:"prunes_json,omitempty"`       // cluster.Prune: the open ones of this node
+	ReplicasJson  []byte                 `protobuf:"bytes,95,opt,name=replicas_json,json=replicasJson,proto3" json:"replicas_json,omitempty"` // cluster.ReplicaOrders
 	Identities    *Identities            `protobuf:"bytes,40,opt,name=identities,proto3" json:"identities,omitempty"`
 	GraceNs       int64                  `protobuf:"varint,43,opt,name=grace_ns,json=graceNs,proto3" json:"grace_ns,omitempty"`                // after the end of the lease: containers that may be started elsewhere are frozen so long, then killed
 	Parked        bool                   `protobuf:"varint,44,opt,name=parked,proto3" json:"parked,omitempty"`                                 // the acknowledged wish to be parked is recorded
@@ -650,6 +659,13 @@ func (x *Directive) GetReservedJson() []byte {
 func (x *Directive) GetPrunesJson() [][]byte {
 	if x != nil {
 		return x.PrunesJson
+	}
+	return nil
+}
+
+func (x *Directive) GetReplicasJson() []byte {
+	if x != nil {
+		return x.ReplicasJson
 	}
 	return nil
 }
@@ -1105,7 +1121,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\x94\x04\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xb9\x04\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1117,7 +1133,8 @@ const file_session_proto_rawDesc = "" +
 	"migrations\x18\a \x03(\v2\x16.vz.v1.MigrationReportR\n" +
 	"migrations\x12'\n" +
 	"\x05tasks\x18Z \x03(\v2\x11.vz.v1.TaskReportR\x05tasks\x12*\n" +
-	"\x06prunes\x18[ \x03(\v2\x12.vz.v1.PruneReportR\x06prunes\x12\x1c\n" +
+	"\x06prunes\x18[ \x03(\v2\x12.vz.v1.PruneReportR\x06prunes\x12#\n" +
+	"\rreplicas_json\x18_ \x01(\fR\freplicasJson\x12\x1c\n" +
 	"\ttemplates\x18\b \x03(\tR\ttemplates\x12\x19\n" +
 	"\bmax_term\x18\t \x01(\x04R\amaxTerm\x12\x1b\n" +
 	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12#\n" +
@@ -1159,7 +1176,7 @@ const file_session_proto_rawDesc = "" +
 	"\x05epoch\x18\n" +
 	" \x01(\x04R\x05epoch\x12\x1c\n" +
 	"\tadvancing\x18\v \x01(\bR\tadvancing\x12\x1c\n" +
-	"\tuncarried\x18\f \x01(\bR\tuncarried\"\xd0\x05\n" +
+	"\tuncarried\x18\f \x01(\bR\tuncarried\"\xf5\x05\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1181,7 +1198,8 @@ const file_session_proto_rawDesc = "" +
 	"\rnetworks_json\x18# \x01(\fR\fnetworksJson\x12#\n" +
 	"\rreserved_json\x18$ \x01(\fR\freservedJson\x12\x1f\n" +
 	"\vprunes_json\x18[ \x03(\fR\n" +
-	"prunesJson\x121\n" +
+	"prunesJson\x12#\n" +
+	"\rreplicas_json\x18_ \x01(\fR\freplicasJson\x121\n" +
 	"\n" +
 	"identities\x18( \x01(\v2\x11.vz.v1.IdentitiesR\n" +
 	"identities\x12\x19\n" +

@@ -297,10 +297,13 @@ type TransferOpen struct {
 	Target        string                 `protobuf:"bytes,5,opt,name=target,proto3" json:"target,omitempty"`
 	Versions      []TransferVersion      `protobuf:"varint,6,rep,packed,name=versions,proto3,enum=vz.v1.TransferVersion" json:"versions,omitempty"`
 	Lane          uint32                 `protobuf:"varint,7,opt,name=lane,proto3" json:"lane,omitempty"`
-	Session       []byte                 `protobuf:"bytes,8,opt,name=session,proto3" json:"session,omitempty"`           // what the sender calls its state; a receiver that knows it goes on where it was. 16 random bytes
-	Memory        uint64                 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`            // bytes of memory that the container has; 0: it comes without, or nobody has looked
-	Volumes       []string               `protobuf:"bytes,10,rep,name=volumes,proto3" json:"volumes,omitempty"`          // the trees that come beside the root
-	Attachments   bool                   `protobuf:"varint,11,opt,name=attachments,proto3" json:"attachments,omitempty"` // the container has volumes, bind mounts or devices, or changes its storage, and the source knows it
+	Session       []byte                 `protobuf:"bytes,8,opt,name=session,proto3" json:"session,omitempty"`                  // what the sender calls its state; a receiver that knows it goes on where it was. 16 random bytes
+	Memory        uint64                 `protobuf:"varint,9,opt,name=memory,proto3" json:"memory,omitempty"`                   // bytes of memory that the container has; 0: it comes without, or nobody has looked
+	Volumes       []string               `protobuf:"bytes,10,rep,name=volumes,proto3" json:"volumes,omitempty"`                 // the trees that come beside the root
+	Attachments   bool                   `protobuf:"varint,11,opt,name=attachments,proto3" json:"attachments,omitempty"`        // the container has volumes, bind mounts or devices, or changes its storage, and the source knows it
+	Replica       bool                   `protobuf:"varint,12,opt,name=replica,proto3" json:"replica,omitempty"`                // no migration: rounds for the container's replica, on one stream
+	SpecGen       uint64                 `protobuf:"varint,13,opt,name=spec_gen,json=specGen,proto3" json:"spec_gen,omitempty"` // with replica: of the parameters that describe the volumes
+	Seeds         []uint64               `protobuf:"fixed64,14,rep,packed,name=seeds,proto3" json:"seeds,omitempty"`            // of the sender's hashes, for the root and each volume. With them the target may send a TreeListing
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -410,6 +413,27 @@ func (x *TransferOpen) GetAttachments() bool {
 		return x.Attachments
 	}
 	return false
+}
+
+func (x *TransferOpen) GetReplica() bool {
+	if x != nil {
+		return x.Replica
+	}
+	return false
+}
+
+func (x *TransferOpen) GetSpecGen() uint64 {
+	if x != nil {
+		return x.SpecGen
+	}
+	return 0
+}
+
+func (x *TransferOpen) GetSeeds() []uint64 {
+	if x != nil {
+		return x.Seeds
+	}
+	return nil
 }
 
 type TransferRound struct {
@@ -528,6 +552,7 @@ type TransferRoundEnd struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Last          uint64                 `protobuf:"varint,1,opt,name=last,proto3" json:"last,omitempty"`              // number of the round's last batch: the round ends when everything up to it has been applied
 	Volumes       []uint64               `protobuf:"varint,2,rep,packed,name=volumes,proto3" json:"volumes,omitempty"` // the same for each of TransferOpen.volumes
+	Consistent    bool                   `protobuf:"varint,3,opt,name=consistent,proto3" json:"consistent,omitempty"`  // for a replica: the trees are now as they were at one instant, no earlier than the target's last reply
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -574,6 +599,13 @@ func (x *TransferRoundEnd) GetVolumes() []uint64 {
 		return x.Volumes
 	}
 	return nil
+}
+
+func (x *TransferRoundEnd) GetConsistent() bool {
+	if x != nil {
+		return x.Consistent
+	}
+	return false
 }
 
 type TransferFile struct {
@@ -784,6 +816,7 @@ type TransferReply struct {
 	//	*TransferReply_MemoryDone
 	//	*TransferReply_Armed
 	//	*TransferReply_Announced
+	//	*TransferReply_Listing
 	Part          isTransferReply_Part `protobuf_oneof:"part"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -907,6 +940,15 @@ func (x *TransferReply) GetAnnounced() *TransferAnnounced {
 	return nil
 }
 
+func (x *TransferReply) GetListing() *TreeListing {
+	if x != nil {
+		if x, ok := x.Part.(*TransferReply_Listing); ok {
+			return x.Listing
+		}
+	}
+	return nil
+}
+
 type isTransferReply_Part interface {
 	isTransferReply_Part()
 }
@@ -947,6 +989,10 @@ type TransferReply_Announced struct {
 	Announced *TransferAnnounced `protobuf:"bytes,10,opt,name=announced,proto3,oneof"`
 }
 
+type TransferReply_Listing struct {
+	Listing *TreeListing `protobuf:"bytes,11,opt,name=listing,proto3,oneof"` // before Opened, as often as needed
+}
+
 func (*TransferReply_Opened) isTransferReply_Part() {}
 
 func (*TransferReply_RoundDone) isTransferReply_Part() {}
@@ -964,6 +1010,8 @@ func (*TransferReply_MemoryDone) isTransferReply_Part() {}
 func (*TransferReply_Armed) isTransferReply_Part() {}
 
 func (*TransferReply_Announced) isTransferReply_Part() {}
+
+func (*TransferReply_Listing) isTransferReply_Part() {}
 
 type TransferOpened struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1465,7 +1513,7 @@ const file_transfer_proto_rawDesc = "" +
 	"memory_end\x18\n" +
 	" \x01(\v2\x15.vz.v1.MemoryRoundEndH\x00R\tmemoryEnd\x12,\n" +
 	"\x05files\x18\v \x01(\v2\x14.vz.v1.TransferFilesH\x00R\x05filesB\x06\n" +
-	"\x04partJ\x04\b\x03\x10\x04\"\xbc\x02\n" +
+	"\x04partJ\x04\b\x03\x10\x04\"\x87\x03\n" +
 	"\fTransferOpen\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\tR\tmigration\x12\x12\n" +
 	"\x04ctid\x18\x02 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1478,17 +1526,23 @@ const file_transfer_proto_rawDesc = "" +
 	"\x06memory\x18\t \x01(\x04R\x06memory\x12\x18\n" +
 	"\avolumes\x18\n" +
 	" \x03(\tR\avolumes\x12 \n" +
-	"\vattachments\x18\v \x01(\bR\vattachments\"=\n" +
+	"\vattachments\x18\v \x01(\bR\vattachments\x12\x18\n" +
+	"\areplica\x18\f \x01(\bR\areplica\x12\x19\n" +
+	"\bspec_gen\x18\r \x01(\x04R\aspecGen\x12\x14\n" +
+	"\x05seeds\x18\x0e \x03(\x06R\x05seeds\"=\n" +
 	"\rTransferRound\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\"L\n" +
 	"\fTransferData\x12\x16\n" +
 	"\x06offset\x18\x01 \x01(\x04R\x06offset\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12\x10\n" +
-	"\x03end\x18\x03 \x01(\bR\x03end\"@\n" +
+	"\x03end\x18\x03 \x01(\bR\x03end\"`\n" +
 	"\x10TransferRoundEnd\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\x04R\x04last\x12\x18\n" +
-	"\avolumes\x18\x02 \x03(\x04R\avolumes\"4\n" +
+	"\avolumes\x18\x02 \x03(\x04R\avolumes\x12\x1e\n" +
+	"\n" +
+	"consistent\x18\x03 \x01(\bR\n" +
+	"consistent\"4\n" +
 	"\fTransferFile\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03set\x18\x02 \x01(\tR\x03set\"?\n" +
@@ -1498,7 +1552,7 @@ const file_transfer_proto_rawDesc = "" +
 	"\x04file\x18\x01 \x01(\v2\x13.vz.v1.TransferFileR\x04file\x12\x18\n" +
 	"\acontent\x18\x02 \x01(\fR\acontent\"&\n" +
 	"\x10TransferManifest\x12\x12\n" +
-	"\x04body\x18\x01 \x01(\fR\x04body\"\xf0\x03\n" +
+	"\x04body\x18\x01 \x01(\fR\x04body\"\xa0\x04\n" +
 	"\rTransferReply\x12/\n" +
 	"\x06opened\x18\x01 \x01(\v2\x15.vz.v1.TransferOpenedH\x00R\x06opened\x129\n" +
 	"\n" +
@@ -1511,7 +1565,8 @@ const file_transfer_proto_rawDesc = "" +
 	"memoryDone\x12,\n" +
 	"\x05armed\x18\t \x01(\v2\x14.vz.v1.TransferArmedH\x00R\x05armed\x128\n" +
 	"\tannounced\x18\n" +
-	" \x01(\v2\x18.vz.v1.TransferAnnouncedH\x00R\tannouncedB\x06\n" +
+	" \x01(\v2\x18.vz.v1.TransferAnnouncedH\x00R\tannounced\x12.\n" +
+	"\alisting\x18\v \x01(\v2\x12.vz.v1.TreeListingH\x00R\alistingB\x06\n" +
 	"\x04partJ\x04\b\x06\x10\a\"\xb7\x02\n" +
 	"\x0eTransferOpened\x120\n" +
 	"\aversion\x18\x01 \x01(\x0e2\x16.vz.v1.TransferVersionR\aversion\x12\x18\n" +
@@ -1586,6 +1641,7 @@ var file_transfer_proto_goTypes = []any{
 	(*TreeBatch)(nil),          // 20: vz.v1.TreeBatch
 	(*MemoryBatch)(nil),        // 21: vz.v1.MemoryBatch
 	(*MemoryRoundEnd)(nil),     // 22: vz.v1.MemoryRoundEnd
+	(*TreeListing)(nil),        // 23: vz.v1.TreeListing
 }
 var file_transfer_proto_depIdxs = []int32{
 	2,  // 0: vz.v1.TransferFrame.open:type_name -> vz.v1.TransferOpen
@@ -1610,12 +1666,13 @@ var file_transfer_proto_depIdxs = []int32{
 	14, // 19: vz.v1.TransferReply.memory_done:type_name -> vz.v1.TransferMemoryDone
 	15, // 20: vz.v1.TransferReply.armed:type_name -> vz.v1.TransferArmed
 	18, // 21: vz.v1.TransferReply.announced:type_name -> vz.v1.TransferAnnounced
-	0,  // 22: vz.v1.TransferOpened.version:type_name -> vz.v1.TransferVersion
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	23, // 22: vz.v1.TransferReply.listing:type_name -> vz.v1.TreeListing
+	0,  // 23: vz.v1.TransferOpened.version:type_name -> vz.v1.TransferVersion
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_transfer_proto_init() }
@@ -1647,6 +1704,7 @@ func file_transfer_proto_init() {
 		(*TransferReply_MemoryDone)(nil),
 		(*TransferReply_Armed)(nil),
 		(*TransferReply_Announced)(nil),
+		(*TransferReply_Listing)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{

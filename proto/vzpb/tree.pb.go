@@ -303,6 +303,7 @@ type TreeEntry struct {
 	Base          uint32   `protobuf:"varint,16,opt,name=base,proto3" json:"base,omitempty"`                         // the shortcut that path is relative to; 0: the root
 	LinkBase      uint32   `protobuf:"varint,17,opt,name=link_base,json=linkBase,proto3" json:"link_base,omitempty"` // the same for the link of LINK
 	MtimeS        int64    `protobuf:"zigzag64,18,opt,name=mtime_s,json=mtimeS,proto3" json:"mtime_s,omitempty"`     // added to mtime_ns, which ends with the year 2262
+	BlockLog      uint32   `protobuf:"varint,19,opt,name=block_log,json=blockLog,proto3" json:"block_log,omitempty"` // of a large file: log2 of the size of the blocks that the sender compares
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -463,6 +464,175 @@ func (x *TreeEntry) GetMtimeS() int64 {
 	return 0
 }
 
+func (x *TreeEntry) GetBlockLog() uint32 {
+	if x != nil {
+		return x.BlockLog
+	}
+	return 0
+}
+
+// TreeListing is a piece of the list of what a receiver has from an earlier transfer. The whole list counts as batch 1.
+type TreeListing struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Tree          uint32                 `protobuf:"varint,1,opt,name=tree,proto3" json:"tree,omitempty"`      // as in TreeBatch
+	Seed          uint64                 `protobuf:"fixed64,2,opt,name=seed,proto3" json:"seed,omitempty"`     // of the hashes
+	Entries       []*TreeListed          `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"` // none: the receiver is still reading
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TreeListing) Reset() {
+	*x = TreeListing{}
+	mi := &file_tree_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TreeListing) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TreeListing) ProtoMessage() {}
+
+func (x *TreeListing) ProtoReflect() protoreflect.Message {
+	mi := &file_tree_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TreeListing.ProtoReflect.Descriptor instead.
+func (*TreeListing) Descriptor() ([]byte, []int) {
+	return file_tree_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *TreeListing) GetTree() uint32 {
+	if x != nil {
+		return x.Tree
+	}
+	return 0
+}
+
+func (x *TreeListing) GetSeed() uint64 {
+	if x != nil {
+		return x.Seed
+	}
+	return 0
+}
+
+func (x *TreeListing) GetEntries() []*TreeListed {
+	if x != nil {
+		return x.Entries
+	}
+	return nil
+}
+
+// TreeListed is one name, or more hashes of the regular file before it. A directory comes before what is in it.
+type TreeListed struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Parent        uint32                 `protobuf:"varint,1,opt,name=parent,proto3" json:"parent,omitempty"`                   // 0: the root; else the nth directory of the list
+	Entry         *TreeEntry             `protobuf:"bytes,2,opt,name=entry,proto3" json:"entry,omitempty"`                      // its path is one name, and its inode the receiver's
+	Same          uint32                 `protobuf:"varint,3,opt,name=same,proto3" json:"same,omitempty"`                       // not 0: it is another name of the nth regular file of the list
+	Xattrs        uint64                 `protobuf:"fixed64,4,opt,name=xattrs,proto3" json:"xattrs,omitempty"`                  // their hash
+	Part          uint64                 `protobuf:"varint,5,opt,name=part,proto3" json:"part,omitempty"`                       // of a large file: the number of the 4 MiB that hashes is about
+	Hashes        []byte                 `protobuf:"bytes,6,opt,name=hashes,proto3" json:"hashes,omitempty"`                    // XXH3, 16 bytes each: with an entry, one of a small file; without, of each block of the part
+	CtimeNs       int64                  `protobuf:"fixed64,7,opt,name=ctime_ns,json=ctimeNs,proto3" json:"ctime_ns,omitempty"` // this and device: only in a node's own cache of hashes
+	Device        uint64                 `protobuf:"varint,8,opt,name=device,proto3" json:"device,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TreeListed) Reset() {
+	*x = TreeListed{}
+	mi := &file_tree_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TreeListed) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TreeListed) ProtoMessage() {}
+
+func (x *TreeListed) ProtoReflect() protoreflect.Message {
+	mi := &file_tree_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TreeListed.ProtoReflect.Descriptor instead.
+func (*TreeListed) Descriptor() ([]byte, []int) {
+	return file_tree_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *TreeListed) GetParent() uint32 {
+	if x != nil {
+		return x.Parent
+	}
+	return 0
+}
+
+func (x *TreeListed) GetEntry() *TreeEntry {
+	if x != nil {
+		return x.Entry
+	}
+	return nil
+}
+
+func (x *TreeListed) GetSame() uint32 {
+	if x != nil {
+		return x.Same
+	}
+	return 0
+}
+
+func (x *TreeListed) GetXattrs() uint64 {
+	if x != nil {
+		return x.Xattrs
+	}
+	return 0
+}
+
+func (x *TreeListed) GetPart() uint64 {
+	if x != nil {
+		return x.Part
+	}
+	return 0
+}
+
+func (x *TreeListed) GetHashes() []byte {
+	if x != nil {
+		return x.Hashes
+	}
+	return nil
+}
+
+func (x *TreeListed) GetCtimeNs() int64 {
+	if x != nil {
+		return x.CtimeNs
+	}
+	return 0
+}
+
+func (x *TreeListed) GetDevice() uint64 {
+	if x != nil {
+		return x.Device
+	}
+	return 0
+}
+
 type TreeXattr struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -474,7 +644,7 @@ type TreeXattr struct {
 
 func (x *TreeXattr) Reset() {
 	*x = TreeXattr{}
-	mi := &file_tree_proto_msgTypes[3]
+	mi := &file_tree_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -486,7 +656,7 @@ func (x *TreeXattr) String() string {
 func (*TreeXattr) ProtoMessage() {}
 
 func (x *TreeXattr) ProtoReflect() protoreflect.Message {
-	mi := &file_tree_proto_msgTypes[3]
+	mi := &file_tree_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -499,7 +669,7 @@ func (x *TreeXattr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeXattr.ProtoReflect.Descriptor instead.
 func (*TreeXattr) Descriptor() ([]byte, []int) {
-	return file_tree_proto_rawDescGZIP(), []int{3}
+	return file_tree_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *TreeXattr) GetName() string {
@@ -538,7 +708,7 @@ const file_tree_proto_rawDesc = "" +
 	"\apayload\x18\x06 \x01(\fR\apayload\x12\x12\n" +
 	"\x04tree\x18\a \x01(\rR\x04tree\"9\n" +
 	"\vTreeEntries\x12*\n" +
-	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xc7\x03\n" +
+	"\aentries\x18\x01 \x03(\v2\x10.vz.v1.TreeEntryR\aentries\"\xe4\x03\n" +
 	"\tTreeEntry\x12)\n" +
 	"\x06action\x18\x01 \x01(\x0e2\x11.vz.v1.TreeActionR\x06action\x12\x12\n" +
 	"\x04path\x18\x02 \x01(\fR\x04path\x12\x12\n" +
@@ -558,7 +728,22 @@ const file_tree_proto_rawDesc = "" +
 	"\bshortcut\x18\x0f \x01(\rR\bshortcut\x12\x12\n" +
 	"\x04base\x18\x10 \x01(\rR\x04base\x12\x1b\n" +
 	"\tlink_base\x18\x11 \x01(\rR\blinkBase\x12\x17\n" +
-	"\amtime_s\x18\x12 \x01(\x12R\x06mtimeS\"P\n" +
+	"\amtime_s\x18\x12 \x01(\x12R\x06mtimeS\x12\x1b\n" +
+	"\tblock_log\x18\x13 \x01(\rR\bblockLog\"b\n" +
+	"\vTreeListing\x12\x12\n" +
+	"\x04tree\x18\x01 \x01(\rR\x04tree\x12\x12\n" +
+	"\x04seed\x18\x02 \x01(\x06R\x04seed\x12+\n" +
+	"\aentries\x18\x03 \x03(\v2\x11.vz.v1.TreeListedR\aentries\"\xd7\x01\n" +
+	"\n" +
+	"TreeListed\x12\x16\n" +
+	"\x06parent\x18\x01 \x01(\rR\x06parent\x12&\n" +
+	"\x05entry\x18\x02 \x01(\v2\x10.vz.v1.TreeEntryR\x05entry\x12\x12\n" +
+	"\x04same\x18\x03 \x01(\rR\x04same\x12\x16\n" +
+	"\x06xattrs\x18\x04 \x01(\x06R\x06xattrs\x12\x12\n" +
+	"\x04part\x18\x05 \x01(\x04R\x04part\x12\x16\n" +
+	"\x06hashes\x18\x06 \x01(\fR\x06hashes\x12\x19\n" +
+	"\bctime_ns\x18\a \x01(\x10R\actimeNs\x12\x16\n" +
+	"\x06device\x18\b \x01(\x04R\x06device\"P\n" +
 	"\tTreeXattr\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +
@@ -591,25 +776,29 @@ func file_tree_proto_rawDescGZIP() []byte {
 }
 
 var file_tree_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tree_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_tree_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_tree_proto_goTypes = []any{
 	(TreeCompression)(0), // 0: vz.v1.TreeCompression
 	(TreeAction)(0),      // 1: vz.v1.TreeAction
 	(*TreeBatch)(nil),    // 2: vz.v1.TreeBatch
 	(*TreeEntries)(nil),  // 3: vz.v1.TreeEntries
 	(*TreeEntry)(nil),    // 4: vz.v1.TreeEntry
-	(*TreeXattr)(nil),    // 5: vz.v1.TreeXattr
+	(*TreeListing)(nil),  // 5: vz.v1.TreeListing
+	(*TreeListed)(nil),   // 6: vz.v1.TreeListed
+	(*TreeXattr)(nil),    // 7: vz.v1.TreeXattr
 }
 var file_tree_proto_depIdxs = []int32{
 	0, // 0: vz.v1.TreeBatch.compression:type_name -> vz.v1.TreeCompression
 	4, // 1: vz.v1.TreeEntries.entries:type_name -> vz.v1.TreeEntry
 	1, // 2: vz.v1.TreeEntry.action:type_name -> vz.v1.TreeAction
-	5, // 3: vz.v1.TreeEntry.xattrs:type_name -> vz.v1.TreeXattr
-	4, // [4:4] is the sub-list for method output_type
-	4, // [4:4] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	7, // 3: vz.v1.TreeEntry.xattrs:type_name -> vz.v1.TreeXattr
+	6, // 4: vz.v1.TreeListing.entries:type_name -> vz.v1.TreeListed
+	4, // 5: vz.v1.TreeListed.entry:type_name -> vz.v1.TreeEntry
+	6, // [6:6] is the sub-list for method output_type
+	6, // [6:6] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_tree_proto_init() }
@@ -623,7 +812,7 @@ func file_tree_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tree_proto_rawDesc), len(file_tree_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

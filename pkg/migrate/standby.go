@@ -1,0 +1,36 @@
+package migrate
+
+import (
+	"context"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Demoter is a [SourceEngine] that can end its copy without removing the files. Both methods take the place of Destroy.
+type Demoter interface {
+	// Demote makes the files a replica. They have not changed for age, which is negative if that is not known.
+	Demote(ctx context.Context, a Attempt, age time.Duration) error
+	// SetAside makes them a [cluster.KeptCopy].
+	SetAside(ctx context.Context, a Attempt) error
+}
+
+// retire ends the copy that the container has left, in the way that its record asks for by now.
+func (s *Source) retire(ctx context.Context) error {
+	s.mu.Lock()
+	c := s.latest.Container
+	s.mu.Unlock()
+	e, ok := optional[Demoter](s.cfg.Engine)
+	switch node := s.attempt.Container.Node; {
+	case ok && c.Keeps(node, s.attempt.Epoch):
+		return e.SetAside(ctx, s.attempt)
+	case ok && c.Replica.On(node) && c.State != cluster.ContainerDestroying && s.attempt.Storage == nil:
+		s.disconnect()
+		age := time.Duration(-1)
+		if !s.frozen.IsZero() {
+			age = time.Since(s.frozen)
+		}
+		return e.Demote(ctx, s.attempt, age)
+	}
+	return s.cfg.Engine.Destroy(ctx, s.attempt)
+}
