@@ -23,6 +23,9 @@ type containerDoc struct {
 	Op        string                 `json:"op,omitempty"`
 	DryRun    bool                   `json:"dry_run,omitempty"`
 	Detached  bool                   `json:"detached,omitempty"` // the order was accepted and not waited for
+
+	ReplicaStatus *cluster.ReplicaStatus `json:"replica_status,omitempty"`
+	FailoverPlan  *cluster.FailoverPlan  `json:"failover_plan,omitempty"`
 }
 
 // status is the container's state for people: of a node that is silent nobody knows what runs there.
@@ -48,6 +51,16 @@ func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
 	if u := r.GetUsageJson(); len(u) > 0 {
 		d.Usage = &cluster.Usage{}
 		if err := decode(u, d.Usage); err != nil {
+			return d, err
+		}
+	}
+	if b := r.GetReplicaStatusJson(); len(b) > 0 {
+		if err := decode(b, &d.ReplicaStatus); err != nil {
+			return d, err
+		}
+	}
+	if b := r.GetFailoverPlanJson(); len(b) > 0 {
+		if err := decode(b, &d.FailoverPlan); err != nil {
 			return d, err
 		}
 	}

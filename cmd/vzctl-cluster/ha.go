@@ -96,7 +96,11 @@ func (a *app) haPrint(d haDoc) error {
 		if c.Name != "" {
 			name += " (" + c.Name + ")"
 		}
-		text := fmt.Sprintf("%s, %s on %s, priority %d, storage %s, ", name, c.State, c.Node, c.Priority, c.Storage)
+		files := "storage " + c.Storage
+		if c.Replica != nil {
+			files = "replica " + replicaText(*c.Replica)
+		}
+		text := fmt.Sprintf("%s, %s on %s, priority %d, %s, ", name, c.State, c.Node, c.Priority, files)
 		if c.Problem != "" {
 			text += "would stay down: " + c.Problem
 		} else {
@@ -152,6 +156,8 @@ func haText(c cluster.Container) string {
 	switch {
 	case !c.Spec.HA:
 		return ""
+	case c.HAPending && c.Spec.Replica != "":
+		return "yes, " + pendingGuard
 	case c.HAPending:
 		return "yes, as soon as its node has confirmed it"
 	}

@@ -51,6 +51,9 @@ With -j the document is an array of records, or with -o of objects with just the
 				return !running
 			})
 			shown := listStandard
+			if slices.ContainsFunc(docs, containerDoc.replicated) {
+				shown += ",replica,replicaage"
+			}
 			if slices.ContainsFunc(docs, func(d containerDoc) bool { return d.Status == cluster.ContainerFailed }) {
 				shown += ",reason"
 			}
@@ -148,6 +151,8 @@ func containerColumns() []cli.Column[containerDoc] {
 		text("description", "DESCRIPTION", "the operator's note", func(r d) string { return r.Spec.Description }),
 		flag("ha", "HA", "started on another node when its own has died", func(r d) bool { return r.Spec.HA }),
 		text("storage", "STORAGE", "the shared storage that it is on", func(r d) string { return r.Spec.Storage }),
+		text("replica", "REPLICA", "the node that has its replica", func(r d) string { return r.Replica.Node }),
+		replicaAgeColumn(),
 		text("volumes", "VOLUMES", "names of its volumes", func(r d) string { return joined(volumeNames(r.Spec)) }),
 		text("devices", "DEVICES", "its further devices", func(r d) string { return joined(r.Spec.Devices) }),
 		flag("pinned", "PINNED", "a bind mount or device keeps it on its node", func(r d) bool { return len(r.Pins()) > 0 }),

@@ -48,7 +48,9 @@ func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err erro
 		}
 	}
 	if spec.Storage = cmp.Or(c.storage, spec.Storage); c.storage == "none" {
-		spec.Storage, spec.HA = "", false
+		spec.Storage, spec.HA = "", spec.HA && spec.Replica != ""
+	} else if c.storage != "" {
+		spec = spec.WithoutReplica()
 	}
 	if c.storage != "" {
 		spec.Volumes = spec.OnStorage(spec.Storage).Volumes
@@ -71,6 +73,9 @@ func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err erro
 func (a *app) finishCopy(ctx context.Context, c *copyFlags, d containerDoc) (containerDoc, error) {
 	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
 	a.warnOmitted(d)
+	if node := c.spec.Replica; node != "" && node != d.Spec.Replica {
+		a.warn("node %s cannot take its replica, so it has --replica auto", node)
+	}
 	var err error
 	if c.name != "" && c.name != d.Name {
 		rename := &vzpb.SetContainerRequest{OpKey: newKey(), Name: d.CTID, SpecJson: []byte("{}"), Rename: c.name}

@@ -105,6 +105,9 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	for _, w := range d.Warnings {
 		a.warn("%s", w)
 	}
+	if slices.Contains(fields, cluster.FieldHA) {
+		d = a.awaitGuard(ctx, o, d)
+	}
 	if err := s.checkNamed(d); err != nil {
 		return err
 	}

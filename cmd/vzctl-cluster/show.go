@@ -79,6 +79,7 @@ func (a *app) show(ctx context.Context, name string) error {
 		rows = append(rows, [2]string{"blocker", found.Error()})
 	}
 	rows = append(rows, attachmentRows(d.Container)...)
+	rows = append(rows, replicaRows(d)...)
 	rows = append(rows, taskRows(d.Container)...)
 	if u := d.Usage; u != nil {
 		if c := u.Counters; c != nil { // over all nodes

@@ -33,6 +33,7 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	s.registerNetwork(f)
 	s.registerLimits(f)
 	s.registerAttachments(f)
+	s.registerReplica(f)
 	s.number(f, "cpuunits", "N", cluster.FieldCPUUnits, &s.spec.CPUUnits, cli.ParseCount, "CPU weight; 1000 is a plain container")
 	s.number(f, "cpulimit", "PERCENT", cluster.FieldCPULimit, &s.spec.CPULimit, orUnlimited(0, parsePercent), "at most this much CPU, in per cent of one CPU; 0 or unlimited: only as --cpus says")
 	s.number(f, "swap", "SIZE", cluster.FieldSwap, &s.spec.SwapBytes, orUnlimited(cluster.MaxBytes, pair(cli.Byte)), "swap on top of memory; plain numbers are bytes; or unlimited")
@@ -76,7 +77,7 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 		return err
 	}, "no: neither rebalancing nor making room for others moves it; the evacuation of its node does (default yes)")
 	s.param(f, "ha", "yes|no", cluster.FieldHA, func(v string) (err error) { s.spec.HA, err = cli.ParseYesNo(v); return err },
-		"start it on another node when its own has died; needs shared storage and three masters")
+		"start it on another node when its own has died; needs three masters, and shared storage or a replica")
 	s.param(f, "ha-priority", "N", cluster.FieldHAPriority, func(v string) error {
 		n, err := cli.ParseCount(v)
 		s.spec.HAPriority = int(min(n, cluster.MaxHAPriority+1))

@@ -152,6 +152,8 @@ type Container struct {
 	// Store format 5.
 	Replica Replica    `json:"replica,omitzero"`
 	Kept    []KeptCopy `json:"kept,omitempty"`
+	// KeepBelow: a copy of an earlier epoch is kept wherever it turns up, even if Kept does not name its node.
+	KeepBelow Epoch `json:"keep_below,omitempty"`
 }
 
 // IDRange is how many user and group ids each container has.

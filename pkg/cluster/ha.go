@@ -50,6 +50,8 @@ type Failover struct {
 	// Leaving: its node is the last of them and has to let go of it; from Next on another one tries.
 	Leaving bool      `json:"leaving,omitempty"`
 	Next    time.Time `json:"next,omitzero"`
+	// Data says what it went on with and what was left behind, if that was a replica. Store format 5.
+	Data string `json:"data,omitempty"`
 }
 
 // MinVoters is how many voting masters fail-over needs: with fewer the loss of one is the loss of all, and who is cut off can't be told from who
@@ -76,16 +78,17 @@ type HAStatus struct {
 
 // HAContainer is one container's part of a [HAStatus].
 type HAContainer struct {
-	CTID     string   `json:"ctid"`
-	Name     string   `json:"name,omitempty"`
-	Node     string   `json:"node"`
-	State    string   `json:"state"`
-	Priority int      `json:"priority"`
-	Storage  string   `json:"storage"`
-	Others   []string `json:"others"` // nodes that could take it over now
-	Last     Failover `json:"last,omitzero"`
-	Problem  string   `json:"problem,omitempty"`   // why it would not be started elsewhere now
-	NoTarget string   `json:"no_target,omitempty"` // why Others is empty
+	CTID     string         `json:"ctid"`
+	Name     string         `json:"name,omitempty"`
+	Node     string         `json:"node"`
+	State    string         `json:"state"`
+	Priority int            `json:"priority"`
+	Storage  string         `json:"storage"`
+	Others   []string       `json:"others"` // nodes that could take it over now
+	Last     Failover       `json:"last,omitzero"`
+	Problem  string         `json:"problem,omitempty"`   // why it would not be started elsewhere now
+	NoTarget string         `json:"no_target,omitempty"` // why Others is empty
+	Replica  *ReplicaStatus `json:"replica,omitempty"`
 }
 
 // validateHA checks what a spec says of storage and high availability.
@@ -93,11 +96,14 @@ func (s Spec) validateHA() error {
 	if s.Storage != "" && !nameRE().MatchString(s.Storage) {
 		return &InvalidError{"storage", s.Storage, "not the name of a storage", nameRule}
 	}
-	if s.HA && s.Storage == "" {
-		return &InvalidError{"ha", "yes", "its disk is on one node, so no other could start it",
-			"put it on a storage that several nodes share (create or migrate --storage NAME); 'node show' lists each node's"}
+	if s.HA && s.Replica != "" && s.MaxDataLoss == 0 {
+		return &InvalidError{"ha", "yes", "a failover to its replica loses the latest writes", "say how much may be lost, for example --max-data-loss 2m"}
 	}
-	if s.HA && !s.AllShared() {
+	if s.HA && s.Replica == "" && s.Storage == "" {
+		return &InvalidError{"ha", "yes", "its disk is on one node, so no other could start it",
+			"give it a --replica, or put it on a storage that several nodes share (create or migrate --storage NAME); 'node show' lists each node's"}
+	}
+	if s.HA && s.Replica == "" && !s.AllShared() {
 		return &InvalidError{"ha", "yes", "one of its volumes is on one node, so no other could start it", "keep all volumes on the storage " + s.Storage}
 	}
 	if s.HA && s.UsesHost() {

@@ -175,6 +175,8 @@ type Migration struct {
 	// Standby: both agents know replicas, and one of them has or will keep a standby copy. What the target has of the container is not sent.
 	// From Format5 on.
 	Standby bool `json:"standby,omitempty"`
+	// Retain: the source's copy becomes [Replica.Retained]. Only with Standby.
+	Retain bool `json:"retain,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

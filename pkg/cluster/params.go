@@ -139,9 +139,9 @@ var params = []Param{
 	{FieldNesting, "nesting", EffectNextStart, Format5, func(s *Spec) any { return &s.Nesting }, optional(checkNesting)},
 	{FieldProtect, "protect", EffectLive, Format5, func(s *Spec) any { return &s.Protect }, nil},
 	{FieldUserData, "user-data", EffectNextStart, Format5, func(s *Spec) any { return &s.UserData }, optional(checkUserData)},
-	{FieldReplica, "replica", EffectLive, Format5, func(s *Spec) any { return &s.Replica }, nil},
-	{FieldReplicaInterval, "replica-interval", EffectLive, Format5, func(s *Spec) any { return &s.ReplicaInterval }, nil},
-	{FieldMaxDataLoss, "max-data-loss", EffectLive, Format5, func(s *Spec) any { return &s.MaxDataLoss }, nil},
+	{FieldReplica, "replica", EffectLive, Format5, func(s *Spec) any { return &s.Replica }, optional(checkReplica)},
+	{FieldReplicaInterval, "replica-interval", EffectLive, Format5, func(s *Spec) any { return &s.ReplicaInterval }, optional(checkReplicaTime)},
+	{FieldMaxDataLoss, "max-data-loss", EffectLive, Format5, func(s *Spec) any { return &s.MaxDataLoss }, optional(checkReplicaTime)},
 }
 
 // Params returns the table of container parameters.

@@ -11,6 +11,8 @@ const (
 	ReplicaAuto = "auto"
 	// DefaultReplicaInterval is the time from the start of one round of replication to the next.
 	DefaultReplicaInterval = 30 * time.Second
+	// DomainLabel is the node label that names a failure domain for every replica.
+	DomainLabel = "failure-domain"
 )
 
 // ReplicaEvery is the interval that is in force.
@@ -24,6 +26,8 @@ type Replica struct {
 	Temporary bool `json:"temporary,omitempty"`
 	// Retained is an evacuated node whose former copy shortens the way back. That copy gets no rounds.
 	Retained string `json:"retained,omitempty"`
+	// Former has the previous replica, until the one on Node has caught up. It gets no rounds either.
+	Former string `json:"former,omitempty"`
 	// Since is the first epoch of the container's present files. A replica of an earlier epoch has another history, and is never started.
 	Since Epoch `json:"since,omitempty"`
 	// Promote: the owner has yet to turn its replica into the container.
@@ -33,32 +37,72 @@ type Replica struct {
 // On tells whether a node is to have a standby copy.
 func (r Replica) On(node string) bool { return node != "" && (r.Node == node || r.Retained == node) }
 
-// KeptCopy names a copy that may be newer than the files from which the container went on elsewhere. It is never started, and only an
-// operator removes it. Store format 5.
-type KeptCopy struct {
-	Node  string    `json:"node"`
-	Epoch Epoch     `json:"epoch"` // the highest that the copy can have
-	At    time.Time `json:"at"`    // when the container was taken from it
-	Drop  bool      `json:"drop,omitempty"`
+// Nodes lists all that have a standby copy or are getting one, the newest copy's first as a rule.
+func (r Replica) Nodes() (nodes []string) {
+	for _, n := range [...]string{r.Node, r.Former, r.Retained} {
+		if n != "" {
+			nodes = append(nodes, n)
+		}
+	}
+	return nodes
 }
 
-// Keep protects the copy on a node. Call it before the epoch is raised.
-func (c *Container) Keep(node string, now time.Time) {
-	c.Kept = append(slices.Clip(c.Kept), KeptCopy{Node: node, Epoch: c.Epoch, At: now})
+// Forget takes every role from a node.
+func (r *Replica) Forget(node string) {
+	for _, role := range [...]*string{&r.Node, &r.Former, &r.Retained} {
+		if *role == node {
+			*role = ""
+		}
+	}
+	r.Temporary = r.Temporary && r.Node != ""
 }
 
-// Keeps tells whether a copy must be set aside instead of being discarded.
-func (c Container) Keeps(node string, epoch Epoch) bool {
-	return slices.ContainsFunc(c.Kept, func(k KeptCopy) bool { return k.Node == node && epoch <= k.Epoch && !k.Drop })
+// ReplicateTo makes a node the replica's. The last replica that was complete stays until the new one is.
+func (c *Container) ReplicateTo(node string) {
+	r := &c.Replica
+	if r.Node == node {
+		return
+	}
+	r.Former = cmp.Or(r.Former, r.Node)
+	r.Forget(node)
+	r.Node, r.Since = node, cmp.Or(r.Since, c.Epoch)
 }
 
-// ReplicaStatus is what the leader knows of a container's replica.
-type ReplicaStatus struct {
-	Node string `json:"node,omitempty"`
-	// Ready: the replica is complete, and has everything that was written more than Age ago.
-	Ready bool          `json:"ready"`
-	Age   time.Duration `json:"age,omitempty"`
-	// Stale: it is older than its interval explains, or than the container may lose.
-	Stale   bool   `json:"stale,omitempty"`
-	Problem string `json:"problem,omitempty"`
+// ReplicaAfter is the container's [Replica] from the commit of a migration on.
+func (c Container) ReplicaAfter(m Migration) Replica {
+	if m.Storage != nil {
+		return Replica{}
+	}
+	r := &c.Replica
+	swap := c.Spec.Replica != "" && (r.Node == m.Target || r.Node == "" || c.Spec.Replica == m.Source)
+	if r.Forget(m.Target); c.Spec.Replica == "" {
+		r.Forget(r.Node) // a temporary one has served
+		r.Former = ""
+	}
+	switch {
+	case !m.Standby:
+	case swap:
+		r.Since = cmp.Or(r.Since, m.Epoch)
+		c.ReplicateTo(m.Source)
+	case m.Retain && r.Retained == "" && !r.On(m.Source):
+		r.Retained, r.Since = m.Source, cmp.Or(r.Since, m.Epoch)
+	}
+	return *r
+}
+
+// Demotes tells whether a migration's source is to make a replica of its copy: as a standby, or because the target has died and the
+// container returns to these files.
+func (c Container) Demotes(source string) bool {
+	return c.Replica.On(source) || c.Replica.Promote && c.Node == source
+}
+
+// SharedDomain names a failure domain that both nodes are in, as LABEL=VALUE; empty if there is none. The labels that count are
+// [DomainLabel] and those of the container's anti-affinity and spread groups.
+func (s Spec) SharedDomain(a, b Node) string {
+	for _, group := range slices.Concat([]string{"@" + DomainLabel}, s.Rules.AntiAffinity, s.Rules.Spread) {
+		if _, label := SplitGroup(group); a.Labels[label] != "" && a.Labels[label] == b.Labels[label] {
+			return label + "=" + a.Labels[label]
+		}
+	}
+	return ""
 }

@@ -1,6 +1,9 @@
 package cluster
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // ReplicaOrders is the part of a directive that is about replicas and kept copies. An agent leaves alone what no order names.
 type ReplicaOrders struct {
@@ -48,6 +51,21 @@ type HeldReplica struct {
 	// Volumes are those that it has beside the root.
 	Volumes []string `json:"volumes,omitempty"`
 	Error   string   `json:"error,omitempty"` // why the last round failed here
+}
+
+// Of tells whether the replica is an earlier state of c's present files.
+func (h HeldReplica) Of(c Container) bool {
+	return h.Complete && h.Epoch >= c.Replica.Since && h.Epoch <= c.Epoch
+}
+
+// Lacks lists the volumes of a spec that the replica does not have.
+func (h HeldReplica) Lacks(s Spec) (names []string) {
+	for _, v := range s.Volumes {
+		if !slices.Contains(h.Volumes, v.Name) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
 }
 
 // SentReplica is an owner's account of its rounds.

@@ -64,6 +64,9 @@ func (r Requirements) UnmetBy(n NodeInfo) string {
 	if r.Tasks && !n.Tasks {
 		return "its agent is too old for snapshots and backups"
 	}
+	if !n.Replicas && slices.Contains(r.Parameters, "replica") {
+		return "its agent is too old for --replica"
+	}
 	return cmp.Or(r.unsupportedBy(n.Features), r.unconnectedBy(n.Net))
 }
 

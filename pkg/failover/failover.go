@@ -61,6 +61,9 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	}
 	c.Reason = fmt.Sprintf("node %s died; started on %s", from, to.Name)
 	c.Node, c.BootID, c.Failed = to.Name, to.BootID, 0
+	if c.Want == cluster.WantStopped {
+		c.BootID, c.Reason = "", fmt.Sprintf("node %s died; taken over by %s", from, to.Name)
+	}
 	c.Epoch++
 	c.RunGen++
 	count := 1

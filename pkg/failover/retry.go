@@ -37,7 +37,11 @@ func Leave(c *cluster.Container, now time.Time) {
 		c.Reason = fmt.Sprintf("it could not be started on %s, and stays down until you start it; the last time: %s", strings.Join(f.Tried, ", "), c.Reason)
 		return
 	}
-	c.Reason = fmt.Sprintf("it could not be started on %s, and is tried elsewhere: %s", c.Node, c.Reason)
+	where := "elsewhere"
+	if c.Spec.Replica != "" {
+		where = "again"
+	}
+	c.Reason = fmt.Sprintf("it could not be started on %s, and is tried %s: %s", c.Node, where, c.Reason)
 	c.Epoch++
 	c.RunGen++
 	c.Failed, f.Order = c.RunGen, c.RunGen

@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/replica"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
@@ -80,7 +81,9 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 	t.Hub = session.NewHub(ctx, session.Config{Term: number, Leases: cfg.Leases, LoadWindow: cfg.LoadWindow,
 		GossipSetup: m.peers.GossipSetup, NotLeading: m.api.NotLeading}, m.store)
 	t.Allocator = placement.New(m.store, t.Registry, cfg.CPUOvercommit)
+	t.Allocator.Takeover = cfg.Leases.Takeover()
 	runner := &reconcile.Runner{Store: m.store, Registry: t.Registry, Allocator: t.Allocator, Resign: resign}
+	t.HA, t.Resign = &ha.Controller{Context: ctx, Term: number, Leases: cfg.Leases, Timeouts: cfg.Timeouts, Voters: m.peers.Voters}, resign
 	t.Provision = provision.New(ctx, t.Allocator, t.Registry.Held, cfg.Leases.Period)
 	t.Queue = &migration.Queue{Term: number, Timeouts: cfg.Timeouts, Downtime: cfg.Downtime,
 		Usage: func(c cluster.Container) *cluster.Usage { return t.Registry.Of(c.Node).UsageOf(c) }}
@@ -96,14 +99,14 @@ func (m *Master) newTerm(ctx context.Context, number uint64, resign func(error))
 func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 	cfg := m.cfg
 	observed := &lifecycle.Controller{Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts}
-	failover := &ha.Controller{Context: t.Context, Term: t.Number, Leases: cfg.Leases, Timeouts: cfg.Timeouts, Voters: m.peers.Voters}
 	all := map[string]reconcile.Func{
 		"liveness":    observed.Nodes,
 		"containers":  observed.Containers,
 		"adoption":    observed.Adoptions,
 		"batches":     t.Provision.Batches,
-		"fail-over":   failover.Failovers,
-		"retry":       failover.Retries,
+		"fail-over":   t.HA.Failovers,
+		"retry":       t.HA.Retries,
+		"replicas":    (&replica.Controller{}).Reconcile,
 		"maintenance": t.Maintenance.Jobs,
 		"gateways":    (&networks.Gateways{Leases: cfg.Leases}).Reconcile,
 		"backups":     schedule.Backups,

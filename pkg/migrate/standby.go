@@ -24,7 +24,7 @@ func (s *Source) retire(ctx context.Context) error {
 	switch node := s.attempt.Container.Node; {
 	case ok && c.Keeps(node, s.attempt.Epoch):
 		return e.SetAside(ctx, s.attempt)
-	case ok && c.Replica.On(node) && c.State != cluster.ContainerDestroying && s.attempt.Storage == nil:
+	case ok && c.Demotes(node) && c.State != cluster.ContainerDestroying && s.attempt.Storage == nil:
 		s.disconnect()
 		age := time.Duration(-1)
 		if !s.frozen.IsZero() {

@@ -254,15 +254,15 @@ func (a *annealing) bothFit(i, b, j, d int32) bool {
 	for r := range a.need[i] {
 		fb, fd := a.free[b][r], a.free[d][r]
 		if a.at[j] == b {
-			fb += a.need[j][r]
+			fb += a.needOn(j, b)[r]
 		}
 		if a.at[i] == d {
-			fd += a.need[i][r]
+			fd += a.needOn(i, d)[r]
 		}
 		if b == d {
-			fb -= a.need[j][r]
+			fb -= a.needOn(j, b)[r]
 		}
-		if a.need[i][r] > fb || a.need[j][r] > fd {
+		if a.needOn(i, b)[r] > fb || a.needOn(j, d)[r] > fd {
 			return false
 		}
 	}

@@ -127,7 +127,7 @@ type stack struct {
 }
 
 func (a *assignment) push(s *stack, it item) *stack {
-	top := &stack{item: it, next: s, sum: a.need[it.i], least: a.need[it.i]}
+	top := &stack{item: it, next: s, sum: a.leastNeed(it.i), least: a.leastNeed(it.i)}
 	if s != nil {
 		top.sum = top.sum.add(s.sum)
 		for r := range top.least {
@@ -185,12 +185,12 @@ func (a *assignment) enter(mv move, rest *stack, lifts int, failed []int32) bool
 			failed = nil
 		}
 		a.set(mv.i, mv.node)
-		a.landed[mv.node] += a.diskUsed(mv.i)
+		a.landed[mv.node] += a.brings(mv.i, mv.node)
 		if a.moves = append(a.moves, mv); a.place(rest, lifts, failed) {
 			return true
 		}
 		a.moves = a.moves[:len(a.moves)-1]
-		a.landed[mv.node] -= a.diskUsed(mv.i)
+		a.landed[mv.node] -= a.brings(mv.i, mv.node)
 		a.lift(mv.i)
 		return false
 	}
@@ -222,10 +222,19 @@ func (a *assignment) enter(mv move, rest *stack, lifts int, failed []int32) bool
 // twins tells whether two goals could trade places in any plan.
 func (a *assignment) twins(x, y item) bool {
 	return !x.extra() && !y.extra() && x.to == y.to && x.how == y.how && a.home[x.i] == a.home[y.i] && a.sel[x.i] == a.sel[y.i] &&
-		a.need[x.i] == a.need[y.i] && a.diskUsed(x.i) == a.diskUsed(y.i) && slices.Equal(a.member[x.i], a.member[y.i])
+		a.need[x.i] == a.need[y.i] && a.diskUsed(x.i) == a.diskUsed(y.i) && slices.Equal(a.member[x.i], a.member[y.i]) &&
+		slices.Equal(a.standbyOf(x.i), a.standbyOf(y.i))
 }
 
 func (a *assignment) diskUsed(i int32) int64 { return int64(min(a.cts[i].DiskUsed, maxNeed)) }
+
+// brings is how many bytes of node n's disk a move of container i fills.
+func (a *assignment) brings(i, n int32) int64 {
+	if a.hasStandby(i, n) {
+		return 0
+	}
+	return a.diskUsed(i)
+}
 
 // admits applies the filters that no other container's move can change.
 func (a *assignment) admits(it item, n int32, c concession) (o option, ok bool) {
@@ -245,7 +254,7 @@ func (a *assignment) admits(it item, n int32, c concession) (o option, ok bool) 
 	if it.how == LiveOrCold && c.stop && !a.compatible(from, n, false) {
 		o.cold, o.harm = true, o.harm+stopHarm
 	}
-	return o, a.compatible(from, n, o.cold) && a.lands(a.sel[it.i], a.need[it.i][2]+a.landed[n], n)
+	return o, a.compatible(from, n, o.cold) && a.lands(a.sel[it.i], a.needOn(it.i, n)[2]+a.landed[n], n)
 }
 
 // options lists the nodes for a lifted item, the most promising first.
@@ -273,6 +282,9 @@ func (a *assignment) options(it item, lifts int) []option {
 			o.harm++
 		}
 		s := scored{option: o, key: [6]float64{1: float64(o.harm), 2: float64(a.Rank[a.nodes[n].Name])}}
+		if a.hasStandby(it.i, n) { // before any rank: two moves of the difference cost less than one of the whole
+			s.key[2] = math.Inf(-1)
+		}
 		switch {
 		case crowded:
 			s.key[0], s.key[3] = 1, -a.slack(it.i, n)
@@ -301,7 +313,7 @@ func (a *assignment) options(it item, lifts int) []option {
 // slack is the share of node n that container i would leave free, in the resource where it is least.
 func (a *assignment) slack(i, n int32) float64 {
 	least := math.Inf(1)
-	for r, need := range a.need[i] {
+	for r, need := range a.needOn(i, n) {
 		least = min(least, float64(a.free[n][r]-need)/float64(max(a.limit[n][r], 1)))
 	}
 	return least
@@ -326,7 +338,7 @@ func (a *assignment) obstacle(it item, n int32, c concession) (g int32, crowded 
 			}
 		}
 	}
-	return 0, !a.need[it.i].within(a.free[n])
+	return 0, !a.needOn(it.i, n).within(a.free[n])
 }
 
 // inTheWay lists containers of which one at least must be lifted for a move; nil if so many lifts cannot clear its way.
@@ -358,7 +370,7 @@ func (a *assignment) neighbours(mv move, lifts int) (out []int32) {
 	var lack, most, sum room
 	scarce := 0
 	for r := range lack {
-		if lack[r] = a.need[mv.i][r] - a.free[mv.node][r]; lack[r] > 0 && lack[1] <= 0 || r == 1 && lack[r] > 0 {
+		if lack[r] = a.needOn(mv.i, mv.node)[r] - a.free[mv.node][r]; lack[r] > 0 && lack[1] <= 0 || r == 1 && lack[r] > 0 {
 			scarce = r
 		}
 	}

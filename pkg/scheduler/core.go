@@ -89,11 +89,12 @@ type core struct {
 	shared   []bool  // by selector: the root is on shared storage
 
 	// by container
-	at     []int32 // its node; -1: none
-	amount []vec
-	need   []room
-	sel    []int32
-	member [][]int32 // its groups
+	at      []int32 // its node; -1: none
+	amount  []vec
+	need    []room
+	sel     []int32
+	member  [][]int32 // its groups
+	standby [][]int32 // the nodes of [Container.Standby]; may be shorter than the others
 
 	groups []group
 	count  counter
@@ -119,7 +120,7 @@ func (c *core) inv(n int32) *vec { return &c.sizes[c.size[n]] }
 // put adds (sign 1) or takes away (sign -1) container i at node n.
 func (c *core) put(i, n int32, sign int32) {
 	s, f := float64(sign), &c.free[n]
-	for r, a := range c.need[i] {
+	for r, a := range c.needOn(i, n) {
 		f[r] -= int64(sign) * a
 	}
 	in := c.flags[n]&nodeOpen != 0
@@ -186,13 +187,13 @@ func (c *core) resum() {
 
 // fits tells whether container i may go from where it is to node to.
 func (c *core) fits(i, to int32) bool {
-	need, free := &c.need[i], &c.free[to]
+	need, free := c.needOn(i, to), &c.free[to]
 	return need[0] <= free[0] && need[1] <= free[1] && need[2] <= free[2] && c.allowed(i, to)
 }
 
 // allowed is fits without the room.
 func (c *core) allowed(i, to int32) bool {
-	return c.flags[to]&nodeOpen != 0 && c.bad[c.sel[i]][to] == 0 && c.compatible(c.at[i], to, false) && c.lands(c.sel[i], c.need[i][2], to) &&
+	return c.flags[to]&nodeOpen != 0 && c.bad[c.sel[i]][to] == 0 && c.compatible(c.at[i], to, false) && c.lands(c.sel[i], c.needOn(i, to)[2], to) &&
 		(len(c.member[i]) == 0 || c.rules(c.member[i], c.at[i], to) == 0)
 }
 
@@ -238,7 +239,7 @@ func (c *core) debt(i, to int32) float64 {
 	}
 	for r, free := range c.free[from] {
 		if free < 0 {
-			d -= c.prof.Overrun * float64(min(-free, c.need[i][r])) / float64(max(c.limit[from][r], 1))
+			d -= c.prof.Overrun * float64(min(-free, c.needOn(i, from)[r])) / float64(max(c.limit[from][r], 1))
 		}
 	}
 	for _, g := range c.member[i] {

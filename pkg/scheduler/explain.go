@@ -124,7 +124,7 @@ func (m *Model) verdict(q *query, n int32) verdict {
 		v.why, v.permanent = "incompatible architecture or agent", true
 	case q.from >= 0 && !m.compatible(q.from, n, q.Cold):
 		v.why, v.permanent = "incompatible CPU, kernel or CRIU", true
-	case q.from >= 0 && !m.lands(q.sel, q.need[2], n):
+	case q.from >= 0 && !m.lands(q.sel, q.need.on(n, q.standby)[2], n):
 		v.why = "only " + sizeText(node.DiskFree) + " free on its disk"
 	default:
 		v.why = m.rules(q.member, q.from, n).String()
@@ -133,7 +133,7 @@ func (m *Model) verdict(q *query, n int32) verdict {
 		return v
 	}
 	free := m.free[n]
-	lack := func(r int) uint64 { return uint64(max(0, q.need[r]-max(free[r], 0))) }
+	lack := func(r int) uint64 { return uint64(max(0, q.need.on(n, q.standby)[r]-max(free[r], 0))) }
 	v.short = cluster.Resources{CPUMilli: lack(0), MemoryBytes: lack(1), DiskBytes: lack(2)}
 	for _, l := range lacks(v.short) {
 		v.why = l.what // the last one wins: disk and memory weigh more than CPU

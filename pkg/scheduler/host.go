@@ -10,7 +10,7 @@ import (
 
 // unmet says why the node cannot start a container with these requirements; empty if it can.
 func (n *Node) unmet(r cluster.Requirements) string {
-	return r.UnmetBy(cluster.NodeInfo{Features: n.Features, Tasks: !n.NoTasks, Net: cluster.NodeNet{Networks: n.Networks, Host: n.Host}})
+	return r.UnmetBy(cluster.NodeInfo{Features: n.Features, Tasks: !n.NoTasks, Replicas: !n.NoReplicas, Net: cluster.NodeNet{Networks: n.Networks, Host: n.Host}})
 }
 
 func withNetworks(r cluster.Requirements, networks []string) cluster.Requirements {

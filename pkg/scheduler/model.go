@@ -42,6 +42,8 @@ type Model struct {
 	platIDs  map[string]int32
 	sizeIDs  map[vec]int32
 	plats    []cluster.Features
+
+	standbyBytes map[string]int64 // by node: reserved for standby copies
 }
 
 // NewModel builds a model with the default profile.
@@ -51,6 +53,7 @@ func NewModel(s Snapshot) *Model { return NewModelFor(s, DefaultProfile) }
 func NewModelFor(s Snapshot, p Profile) *Model {
 	m := &Model{overcommit: s.CPUOvercommit, nodeIndex: make(map[string]int32, len(s.Nodes)), ctIndex: make(map[string]int32, len(s.Containers)),
 		absent: map[string][]int32{}, selector: map[string]int32{}, groupIDs: map[string]int32{}, keyIDs: map[string]int32{}, platIDs: map[string]int32{}, sizeIDs: map[vec]int32{}}
+	m.standbyBytes = map[string]int64{}
 	if m.overcommit == 0 {
 		m.overcommit = DefaultCPUOvercommit
 	}
@@ -108,6 +111,7 @@ func (m *Model) Clone() *Model {
 	c.pools, c.checks, c.avoid, c.keys, c.plats = slices.Clone(m.pools), slices.Clone(m.checks), slices.Clone(m.avoid), slices.Clone(m.keys), slices.Clone(m.plats)
 	c.storage, c.requires = slices.Clone(m.storage), slices.Clone(m.requires)
 	c.coldOK, c.diskFree, c.shared = clone2(m.coldOK), slices.Clone(m.diskFree), slices.Clone(m.shared)
+	c.standby, c.standbyBytes = slices.Clone(m.standby), maps.Clone(m.standbyBytes)
 	c.values = make([]map[string]uint32, len(m.values))
 	for i, v := range m.values {
 		c.values[i] = maps.Clone(v)
@@ -171,6 +175,7 @@ func (m *Model) SetNode(n Node) {
 	for r := range m.free[i] {
 		m.free[i][r] = m.limit[i][r] - system[r] - reserve[r]
 	}
+	m.free[i][2] -= m.standbyBytes[n.Name]
 	var inv vec
 	for d, dim := range m.prof.Dims {
 		m.load[i][d] = 0
@@ -299,6 +304,7 @@ func (m *Model) SetContainer(c Container) {
 		avoid := slices.DeleteFunc(slices.Clone(c.Avoid), func(n string) bool { return n == c.Node })
 		m.sel[i], m.member[i] = m.selectorOf(c.Rules, avoid, m.storageRuleOf(c), requires), m.groupsOf(c.Rules)
 	}
+	m.reserveStandby(i, 1)
 	if n, ok := m.nodeIndex[c.Node]; ok {
 		m.settle(i, n)
 	} else {
@@ -327,6 +333,7 @@ func (m *Model) RemoveContainer(id string) {
 }
 
 func (m *Model) leave(i int32) {
+	defer m.reserveStandby(i, -1)
 	if m.at[i] >= 0 {
 		m.unsettle(i)
 		return

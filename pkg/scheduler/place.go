@@ -131,15 +131,16 @@ func (m *Model) Eligible(r Request) (nodes []string) {
 // query is a request in the model's numbers.
 type query struct {
 	Request
-	need   room
-	amount vec
-	sel    int32
-	member []int32
-	from   int32 // its node; -1: new
-	even   []int32
-	refuse map[int32]string
-	dims   []int   // the resources that enter the cost of a node
-	prices []price // by the node's size
+	need    room
+	amount  vec
+	sel     int32
+	member  []int32
+	from    int32 // its node; -1: new
+	standby []int32
+	even    []int32
+	refuse  map[int32]string
+	dims    []int   // the resources that enter the cost of a node
+	prices  []price // by the node's size
 }
 
 // price is what a request costs at the nodes of one size: base + sum(slope * load), and heat for each resource whose load is above edge. So
@@ -159,7 +160,7 @@ func (m *Model) query(r Request) query {
 		q.sel, q.member = m.selectorOf(r.Rules, nil, storageRule{Storage: r.Storage}, requires), m.groupsOf(r.Rules)
 	}
 	if i, ok := m.ctIndex[r.ID]; ok {
-		q.from = m.at[i]
+		q.from, q.standby = m.at[i], m.standbyOf(i)
 	}
 	for name, why := range r.Refuse {
 		if i, ok := m.nodeIndex[name]; ok && why != "" {
@@ -175,7 +176,7 @@ func (m *Model) query(r Request) query {
 
 // moving is the query for container i, which is on node from or has been lifted off it.
 func (m *Model) moving(i, from int32, cold bool) query {
-	q := query{Request: Request{Cold: cold}, need: m.need[i], amount: m.amount[i], sel: m.sel[i], member: m.member[i], from: from}
+	q := query{Request: Request{Cold: cold}, need: m.need[i], amount: m.amount[i], sel: m.sel[i], member: m.member[i], from: from, standby: m.standbyOf(i)}
 	m.prepare(&q)
 	return q
 }
@@ -338,8 +339,8 @@ func (m *Model) byCost(a, b *best) int {
 
 // takes tells whether node n passes all filters: what [Model.verdict] explains.
 func (m *Model) takes(q *query, n int32) bool {
-	free := &m.free[n]
-	return m.flags[n]&nodeOpen != 0 && q.need[0] <= max(free[0], 0) && q.need[1] <= max(free[1], 0) && q.need[2] <= max(free[2], 0) && m.bad[q.sel][n] == 0 &&
-		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || m.compatible(q.from, n, q.Cold) && m.lands(q.sel, q.need[2], n)) &&
+	free, disk := &m.free[n], q.need.on(n, q.standby)[2]
+	return m.flags[n]&nodeOpen != 0 && q.need[0] <= max(free[0], 0) && q.need[1] <= max(free[1], 0) && disk <= max(free[2], 0) && m.bad[q.sel][n] == 0 &&
+		(len(q.refuse) == 0 || q.refuse[n] == "") && (q.from < 0 || m.compatible(q.from, n, q.Cold) && m.lands(q.sel, disk, n)) &&
 		(len(q.member) == 0 || m.rules(q.member, q.from, n) == 0)
 }

@@ -34,23 +34,24 @@ func (l Load) add(o Load) Load {
 
 // Node is what the scheduler needs to know of one node.
 type Node struct {
-	Name     string
-	State    cluster.NodeState
-	Cordoned bool
-	Draining bool // its containers are to leave
-	Labels   map[string]string
-	Capacity cluster.Resources
-	System   cluster.Resources // what the host takes for itself
-	Reserve  cluster.Resources // kept free: never promised, but not in use either
-	Load     Load              // what the host uses beside its containers
-	Full     Load              // what it can do; a part that is 0 is unknown, and its load counts nowhere
-	Speed    float64           // of its CPUs, relative; 0: 1
-	Features cluster.Features  // compared before a container moves live
-	Storage  []cluster.Storage // the shared storages that it reaches
-	Networks []string          // the networks that it has
-	Host     cluster.HostNet   // its bridges, and what its firewall drops
-	NoTasks  bool              // its agent keeps no snapshots
-	DiskFree uint64            // bytes that are really free where it keeps roots; 0: not known
+	Name       string
+	State      cluster.NodeState
+	Cordoned   bool
+	Draining   bool // its containers are to leave
+	Labels     map[string]string
+	Capacity   cluster.Resources
+	System     cluster.Resources // what the host takes for itself
+	Reserve    cluster.Resources // kept free: never promised, but not in use either
+	Load       Load              // what the host uses beside its containers
+	Full       Load              // what it can do; a part that is 0 is unknown, and its load counts nowhere
+	Speed      float64           // of its CPUs, relative; 0: 1
+	Features   cluster.Features  // compared before a container moves live
+	Storage    []cluster.Storage // the shared storages that it reaches
+	Networks   []string          // the networks that it has
+	Host       cluster.HostNet   // its bridges, and what its firewall drops
+	NoTasks    bool              // its agent keeps no snapshots
+	NoReplicas bool              // its agent keeps no replicas, although its format has them
+	DiskFree   uint64            // bytes that are really free where it keeps roots; 0: not known
 
 	limit cluster.Resources // capacity with the CPU overcommit in it
 }
@@ -85,6 +86,8 @@ type Container struct {
 	Leaves Departure
 	// Yields: although it is Fixed, it may be moved as Leaves says to make room.
 	Yields bool
+	// Standby names the nodes with a replica or a retained copy. Its disk is reserved there too, so a move there needs no more.
+	Standby []string
 }
 
 // Snapshot is the cluster at one moment.
@@ -137,7 +140,7 @@ func NewSnapshot(nodes []cluster.Node, containers []cluster.Container, migration
 // NodeOf takes a node's record over. Its load comes with [Snapshot.Measure].
 func NodeOf(n cluster.Node) Node {
 	return Node{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Labels: n.Labels, Capacity: n.Info.Capacity, Features: n.Info.Features, Storage: n.Info.Storage,
-		Networks: n.Info.Net.Networks, Host: n.Info.Net.Host, NoTasks: !n.Info.Tasks,
+		Networks: n.Info.Net.Networks, Host: n.Info.Net.Host, NoTasks: !n.Info.Tasks, NoReplicas: !n.Info.Replicas && n.Info.Features.Format >= cluster.Format5,
 		Full: Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}
 }
 
@@ -145,6 +148,7 @@ func NodeOf(n cluster.Node) Node {
 func ContainerOf(c cluster.Container) Container {
 	out := Container{ID: c.CTID, Name: c.Name, Node: c.Node, Need: c.Spec.Need(), Rules: c.Spec.Rules, Storage: c.Spec.SharedStorage(), Requires: c.Requirements()}
 	out.Networks, out.Requires.Networks = out.Requires.Networks, nil
+	out.Standby = c.Replica.Nodes()
 	switch {
 	case c.Migration != "":
 		out.Fixed = "is migrating"
@@ -187,7 +191,8 @@ func ReservationsOf(m cluster.Migration, c cluster.Container) []Container {
 	var out []Container
 	for _, side := range []string{m.Source, m.Target} {
 		if side != c.Node {
-			out = append(out, Container{ID: m.CTID + "@" + side, Node: side, Need: m.Reserved, Rules: c.Spec.Rules, Fixed: "is reserved by a migration"})
+			need := Container{Need: m.Reserved, Standby: c.Replica.Nodes()}.NeedOn(side)
+			out = append(out, Container{ID: m.CTID + "@" + side, Node: side, Need: need, Rules: c.Spec.Rules, Fixed: "is reserved by a migration"})
 		}
 	}
 	return out

@@ -55,7 +55,7 @@ func (a *assignment) fitsNow(mv move) bool {
 			return false
 		}
 	}
-	return a.need[mv.i].within(a.free[mv.node])
+	return a.needOn(mv.i, mv.node).within(a.free[mv.node])
 }
 
 // makesWay tells whether one move leaves the node, or the domain of an anti-affinity group, that another enters.
@@ -183,7 +183,9 @@ func (a *assignment) refusal(it item) string {
 	switch {
 	case passed == 0:
 		return refused.Error()
-	case !a.shared[a.sel[it.i]] && slices.ContainsFunc(a.moves, func(mv move) bool { return !a.lands(a.sel[it.i], a.need[it.i][2]+a.landed[mv.node], mv.node) }):
+	case !a.shared[a.sel[it.i]] && slices.ContainsFunc(a.moves, func(mv move) bool {
+		return !a.lands(a.sel[it.i], a.needOn(it.i, mv.node)[2]+a.landed[mv.node], mv.node)
+	}):
 		return "the other moves leave too little free on the disks"
 	}
 	return ""

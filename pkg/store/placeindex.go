@@ -33,7 +33,16 @@ func (x placeIndex) at(node string) iter.Seq[string] {
 	}
 }
 
-func containerPlaces(c *cluster.Container) []string { return []string{c.Node} }
+func containerPlaces(c *cluster.Container) []string {
+	if c.Replica.Node != "" {
+		return []string{c.Node, replicaPlace(c.Replica.Node)}
+	}
+	return []string{c.Node}
+}
+
+// replicaPlace is the name of no node.
+func replicaPlace(node string) string { return "+" + node }
+
 func migrationPlaces(m *cluster.Migration) []string { return []string{m.Source, m.Target} }
 
 // indexPlaces makes the index of a whole table.
@@ -85,6 +94,11 @@ func updatePlaces[T any](x placeIndex, c *change, old, next Table[T], places fun
 // ContainersOn iterates over the containers that a node owns, in the order of their ids.
 func (s *State) ContainersOn(node string) iter.Seq[cluster.Container] {
 	return on(s.containersAt, s.containers, node)
+}
+
+// ReplicasOn iterates over the containers whose current replica is on a node, in the order of their ids.
+func (s *State) ReplicasOn(node string) iter.Seq[cluster.Container] {
+	return on(s.containersAt, s.containers, replicaPlace(node))
 }
 
 // MigrationsOf iterates over the migrations from and to a node, in the order of their ids.

@@ -1666,17 +1666,19 @@ func (x *CreateContainerRequest) GetYielding() []string {
 }
 
 type ContainerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                            // cluster.Container
-	UsageJson     []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"` // cluster.Usage from the last report; empty if none, or if its node is silent
-	NodeState     string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"` // cluster.NodeState of its node: unless online, the record says what was last known
-	Frozen        bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                       // a migration has frozen it; presumed during a switchover if its node cannot be asked
-	Status        string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                        // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
-	Warnings      []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                    // only of SetContainer: a change that its node has not confirmed, and placement rules that do not hold now
-	LoadJson      []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`   // cluster.Load over the last minutes; empty if it is not known yet
-	WhyJson       []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`      // cluster.Placement: only of a dry run of CreateContainer
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state             protoimpl.MessageState `protogen:"open.v1"`
+	Json              []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                                                       // cluster.Container
+	UsageJson         []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"`                            // cluster.Usage from the last report; empty if none, or if its node is silent
+	NodeState         string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"`                            // cluster.NodeState of its node: unless online, the record says what was last known
+	Frozen            bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                                                  // a migration has frozen it; presumed during a switchover if its node cannot be asked
+	Status            string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                                                   // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
+	Warnings          []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                                               // only of SetContainer: a change that its node has not confirmed, and placement rules that do not hold now
+	LoadJson          []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`                              // cluster.Load over the last minutes; empty if it is not known yet
+	WhyJson           []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`                                 // cluster.Placement: only of a dry run of CreateContainer
+	ReplicaStatusJson []byte                 `protobuf:"bytes,95,opt,name=replica_status_json,json=replicaStatusJson,proto3" json:"replica_status_json,omitempty"` // cluster.ReplicaStatus; empty without a replica or a kept copy
+	FailoverPlanJson  []byte                 `protobuf:"bytes,96,opt,name=failover_plan_json,json=failoverPlanJson,proto3" json:"failover_plan_json,omitempty"`    // cluster.FailoverPlan: only of Failover, unless its key was known already
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ContainerResponse) Reset() {
@@ -1761,6 +1763,20 @@ func (x *ContainerResponse) GetLoadJson() []byte {
 func (x *ContainerResponse) GetWhyJson() []byte {
 	if x != nil {
 		return x.WhyJson
+	}
+	return nil
+}
+
+func (x *ContainerResponse) GetReplicaStatusJson() []byte {
+	if x != nil {
+		return x.ReplicaStatusJson
+	}
+	return nil
+}
+
+func (x *ContainerResponse) GetFailoverPlanJson() []byte {
+	if x != nil {
+		return x.FailoverPlanJson
 	}
 	return nil
 }
@@ -5493,7 +5509,7 @@ var File_cluster_proto protoreflect.FileDescriptor
 
 const file_cluster_proto_rawDesc = "" +
 	"\n" +
-	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\n" +
+	"\rcluster.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\x1a\x11maintenance.proto\x1a\rnetwork.proto\x1a\rreplica.proto\x1a\n" +
 	"user.proto\x1a\tweb.proto\"0\n" +
 	"\x04Page\x12\x12\n" +
 	"\x04size\x18\x01 \x01(\rR\x04size\x12\x14\n" +
@@ -5596,7 +5612,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05count\x18< \x01(\rR\x05count\x12\x14\n" +
 	"\x05alias\x18= \x01(\tR\x05alias\x12!\n" +
 	"\ffrom_archive\x18> \x01(\bR\vfromArchive\x12\x1a\n" +
-	"\byielding\x18? \x03(\tR\byielding\"\xe9\x01\n" +
+	"\byielding\x18? \x03(\tR\byielding\"\xc7\x02\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
@@ -5607,7 +5623,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06status\x18\x05 \x01(\tR\x06status\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1b\n" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
-	"\bwhy_json\x18= \x01(\fR\awhyJson\"x\n" +
+	"\bwhy_json\x18= \x01(\fR\awhyJson\x12.\n" +
+	"\x13replica_status_json\x18_ \x01(\fR\x11replicaStatusJson\x12,\n" +
+	"\x12failover_plan_json\x18` \x01(\fR\x10failoverPlanJson\"x\n" +
 	"\x15ListContainersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1f\n" +
@@ -5831,7 +5849,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xa7H\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xd7J\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5916,7 +5934,10 @@ const file_cluster_proto_rawDesc = "" +
 	"\bStepDown\x12\x16.vz.v1.StepDownRequest\x1a\x17.vz.v1.StepDownResponse\"\f\xea\xe0\x18\b\b\x030\x02:\x02to\x12P\n" +
 	"\vMasterState\x12\x19.vz.v1.MasterStateRequest\x1a\x1a.vz.v1.MasterStateResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12N\n" +
-	"\vAdmitMaster\x12\x19.vz.v1.AdmitMasterRequest\x1a\x1a.vz.v1.AdmitMasterResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12O\n" +
+	"\vAdmitMaster\x12\x19.vz.v1.AdmitMasterRequest\x1a\x1a.vz.v1.AdmitMasterResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12b\n" +
+	"\bFailover\x12\x16.vz.v1.FailoverRequest\x1a\x18.vz.v1.ContainerResponse\"$\xea\xe0\x18 \b\x020\x02:\x04nameB\vhost_is_offB\adry_run\x12R\n" +
+	"\bDropKept\x12\x16.vz.v1.DropKeptRequest\x1a\x18.vz.v1.ContainerResponse\"\x14\xea\xe0\x18\x10\b\x020\x02:\x04nameB\x04node\x12v\n" +
+	"\x11PrepareEvacuation\x12\x1f.vz.v1.PrepareEvacuationRequest\x1a .vz.v1.PrepareEvacuationResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02B\x05nodesB\x04undoB\adry_run\x12O\n" +
 	"\x05SetHA\x12\x13.vz.v1.SetHARequest\x1a\x17.vz.v1.HAStatusResponse\"\x18\xea\xe0\x18\x14\b\x030\x02B\x06disarmB\x06reason\x12?\n" +
 	"\x05GetHA\x12\x13.vz.v1.GetHARequest\x1a\x17.vz.v1.HAStatusResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12S\n" +
 	"\fSaveSnapshot\x12\x1a.vz.v1.SaveSnapshotRequest\x1a\x1b.vz.v1.SaveSnapshotResponse\"\b\xea\xe0\x18\x04\b\x030\x030\x01\x12M\n" +
@@ -6099,38 +6120,42 @@ var file_cluster_proto_goTypes = []any{
 	(*WatchTaskRequest)(nil),             // 120: vz.v1.WatchTaskRequest
 	(*RestoreBackupRequest)(nil),         // 121: vz.v1.RestoreBackupRequest
 	(*CloneRequest)(nil),                 // 122: vz.v1.CloneRequest
-	(*AddUserRequest)(nil),               // 123: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 124: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 125: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 126: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 127: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 128: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 129: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 130: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 131: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 132: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 133: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 134: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 135: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 136: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 137: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 138: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 139: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 140: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 141: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 142: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 143: vz.v1.RollingResponse
-	(*TaskStatus)(nil),                   // 144: vz.v1.TaskStatus
-	(*UserResponse)(nil),                 // 145: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 146: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 147: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 148: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 149: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 150: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 151: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 152: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 153: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 154: vz.v1.GetUsageHistoryResponse
+	(*FailoverRequest)(nil),              // 123: vz.v1.FailoverRequest
+	(*DropKeptRequest)(nil),              // 124: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 125: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 126: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 127: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 128: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 129: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 130: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 131: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 132: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 133: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 134: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 135: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 136: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 137: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 138: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 139: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 140: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 141: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 142: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 143: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 144: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 145: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 146: vz.v1.RollingResponse
+	(*TaskStatus)(nil),                   // 147: vz.v1.TaskStatus
+	(*PrepareEvacuationResponse)(nil),    // 148: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 149: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 150: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 151: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 152: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 153: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 154: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 155: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 156: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 157: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 158: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -6215,145 +6240,151 @@ var file_cluster_proto_depIdxs = []int32{
 	58,  // 79: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
 	60,  // 80: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
 	62,  // 81: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	83,  // 82: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	84,  // 83: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	64,  // 84: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	123, // 85: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	124, // 86: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	125, // 87: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	126, // 88: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	127, // 89: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	128, // 90: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	129, // 91: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	130, // 92: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	131, // 93: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	132, // 94: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	133, // 95: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	133, // 96: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	66,  // 97: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	68,  // 98: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	70,  // 99: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	72,  // 100: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	74,  // 101: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	76,  // 102: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	77,  // 103: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	78,  // 104: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	80,  // 105: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	134, // 106: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	135, // 107: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	81,  // 108: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	86,  // 109: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	30,  // 110: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	87,  // 111: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	89,  // 112: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	89,  // 113: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	91,  // 114: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	92,  // 115: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	94,  // 116: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	95,  // 117: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	19,  // 118: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	21,  // 119: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	22,  // 120: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	136, // 121: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	137, // 122: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	136, // 123: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	138, // 124: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	139, // 125: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	140, // 126: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	141, // 127: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	142, // 128: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	142, // 129: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	142, // 130: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	142, // 131: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	142, // 132: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	143, // 133: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	143, // 134: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	143, // 135: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	25,  // 136: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	26,  // 137: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	28,  // 138: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	31,  // 139: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 140: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	31,  // 141: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 142: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 143: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 144: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 145: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	41,  // 146: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	31,  // 147: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 148: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 149: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 150: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 151: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 152: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 153: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	31,  // 154: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	31,  // 155: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	144, // 156: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	144, // 157: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	31,  // 158: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	144, // 159: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	43,  // 160: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	45,  // 161: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	47,  // 162: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	47,  // 163: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	49,  // 164: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	47,  // 165: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 166: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 167: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 168: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 169: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 170: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 171: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 172: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 173: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	15,  // 174: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	17,  // 175: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	52,  // 176: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	54,  // 177: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	56,  // 178: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	56,  // 179: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	59,  // 180: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	61,  // 181: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	63,  // 182: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	85,  // 183: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	85,  // 184: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	65,  // 185: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	145, // 186: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	145, // 187: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	145, // 188: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	146, // 189: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	147, // 190: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	148, // 191: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	149, // 192: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	150, // 193: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	148, // 194: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	151, // 195: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	152, // 196: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	152, // 197: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	67,  // 198: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	69,  // 199: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	71,  // 200: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	73,  // 201: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	75,  // 202: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 203: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 204: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	79,  // 205: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	79,  // 206: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	153, // 207: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	154, // 208: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	82,  // 209: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	22,  // 210: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	33,  // 211: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	88,  // 212: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	90,  // 213: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	90,  // 214: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	93,  // 215: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 216: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	90,  // 217: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	96,  // 218: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	118, // [118:219] is the sub-list for method output_type
-	17,  // [17:118] is the sub-list for method input_type
+	123, // 82: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
+	124, // 83: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	125, // 84: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	83,  // 85: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	84,  // 86: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	64,  // 87: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	126, // 88: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	127, // 89: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	128, // 90: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	129, // 91: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	130, // 92: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	131, // 93: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	132, // 94: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	133, // 95: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	134, // 96: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	135, // 97: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	136, // 98: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	136, // 99: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	66,  // 100: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	68,  // 101: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	70,  // 102: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	72,  // 103: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	74,  // 104: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	76,  // 105: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	77,  // 106: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	78,  // 107: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	80,  // 108: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	137, // 109: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	138, // 110: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	81,  // 111: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	86,  // 112: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 113: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	87,  // 114: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	89,  // 115: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 116: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	91,  // 117: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	92,  // 118: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	94,  // 119: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	95,  // 120: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 121: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 122: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 123: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	139, // 124: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	140, // 125: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	139, // 126: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	141, // 127: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	142, // 128: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	143, // 129: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	144, // 130: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	145, // 131: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	145, // 132: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	145, // 133: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	145, // 134: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	145, // 135: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	146, // 136: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	146, // 137: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	146, // 138: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 139: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 140: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 141: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 142: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 143: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 144: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 145: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 146: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 147: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 148: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	41,  // 149: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 150: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 151: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 152: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 153: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 154: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 155: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 156: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 157: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	31,  // 158: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	147, // 159: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	147, // 160: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 161: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	147, // 162: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	43,  // 163: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	45,  // 164: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	47,  // 165: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 166: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	49,  // 167: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	47,  // 168: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 169: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 170: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 171: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 172: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 173: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 174: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 175: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 176: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 177: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 178: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	52,  // 179: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	54,  // 180: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	56,  // 181: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	56,  // 182: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	59,  // 183: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	61,  // 184: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	63,  // 185: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	31,  // 186: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	31,  // 187: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	148, // 188: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	85,  // 189: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	85,  // 190: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	65,  // 191: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	149, // 192: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	149, // 193: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	149, // 194: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	150, // 195: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	151, // 196: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	152, // 197: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	153, // 198: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	154, // 199: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	152, // 200: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	155, // 201: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	156, // 202: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	156, // 203: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	67,  // 204: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	69,  // 205: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	71,  // 206: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	73,  // 207: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	75,  // 208: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 209: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 210: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	79,  // 211: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	79,  // 212: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	157, // 213: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	158, // 214: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	82,  // 215: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 216: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 217: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	88,  // 218: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	90,  // 219: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	90,  // 220: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	93,  // 221: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 222: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	90,  // 223: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	96,  // 224: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	121, // [121:225] is the sub-list for method output_type
+	17,  // [17:121] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name
@@ -6369,6 +6400,7 @@ func file_cluster_proto_init() {
 	file_common_proto_init()
 	file_maintenance_proto_init()
 	file_network_proto_init()
+	file_replica_proto_init()
 	file_user_proto_init()
 	file_web_proto_init()
 	file_cluster_proto_msgTypes[29].OneofWrappers = []any{

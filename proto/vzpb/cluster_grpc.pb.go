@@ -93,6 +93,9 @@ const (
 	Cluster_StepDown_FullMethodName                 = "/vz.v1.Cluster/StepDown"
 	Cluster_MasterState_FullMethodName              = "/vz.v1.Cluster/MasterState"
 	Cluster_AdmitMaster_FullMethodName              = "/vz.v1.Cluster/AdmitMaster"
+	Cluster_Failover_FullMethodName                 = "/vz.v1.Cluster/Failover"
+	Cluster_DropKept_FullMethodName                 = "/vz.v1.Cluster/DropKept"
+	Cluster_PrepareEvacuation_FullMethodName        = "/vz.v1.Cluster/PrepareEvacuation"
 	Cluster_SetHA_FullMethodName                    = "/vz.v1.Cluster/SetHA"
 	Cluster_GetHA_FullMethodName                    = "/vz.v1.Cluster/GetHA"
 	Cluster_SaveSnapshot_FullMethodName             = "/vz.v1.Cluster/SaveSnapshot"
@@ -247,6 +250,12 @@ type ClusterClient interface {
 	// AdmitMaster asks whether a master may take part with the data directory that it has: before it votes. The master that is asked
 	// answers from what it knows itself; the call is never forwarded.
 	AdmitMaster(ctx context.Context, in *AdmitMasterRequest, opts ...grpc.CallOption) (*AdmitMasterResponse, error)
+	// Failover gives a container of an offline node to one that has its replica or reaches its shared storage.
+	Failover(ctx context.Context, in *FailoverRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// DropKept gives up the copies that a container's failovers have left behind.
+	DropKept(ctx context.Context, in *DropKeptRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// PrepareEvacuation gives the containers of nodes temporary replicas on the targets that an evacuation would choose.
+	PrepareEvacuation(ctx context.Context, in *PrepareEvacuationRequest, opts ...grpc.CallOption) (*PrepareEvacuationResponse, error)
 	// SetHA switches fail-over on or off for the whole cluster.
 	SetHA(ctx context.Context, in *SetHARequest, opts ...grpc.CallOption) (*HAStatusResponse, error)
 	// GetHA tells what would happen if a node died now.
@@ -1038,6 +1047,36 @@ func (c *clusterClient) AdmitMaster(ctx context.Context, in *AdmitMasterRequest,
 	return out, nil
 }
 
+func (c *clusterClient) Failover(ctx context.Context, in *FailoverRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_Failover_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) DropKept(ctx context.Context, in *DropKeptRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_DropKept_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) PrepareEvacuation(ctx context.Context, in *PrepareEvacuationRequest, opts ...grpc.CallOption) (*PrepareEvacuationResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PrepareEvacuationResponse)
+	err := c.cc.Invoke(ctx, Cluster_PrepareEvacuation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) SetHA(ctx context.Context, in *SetHARequest, opts ...grpc.CallOption) (*HAStatusResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(HAStatusResponse)
@@ -1532,6 +1571,12 @@ type ClusterServer interface {
 	// AdmitMaster asks whether a master may take part with the data directory that it has: before it votes. The master that is asked
 	// answers from what it knows itself; the call is never forwarded.
 	AdmitMaster(context.Context, *AdmitMasterRequest) (*AdmitMasterResponse, error)
+	// Failover gives a container of an offline node to one that has its replica or reaches its shared storage.
+	Failover(context.Context, *FailoverRequest) (*ContainerResponse, error)
+	// DropKept gives up the copies that a container's failovers have left behind.
+	DropKept(context.Context, *DropKeptRequest) (*ContainerResponse, error)
+	// PrepareEvacuation gives the containers of nodes temporary replicas on the targets that an evacuation would choose.
+	PrepareEvacuation(context.Context, *PrepareEvacuationRequest) (*PrepareEvacuationResponse, error)
 	// SetHA switches fail-over on or off for the whole cluster.
 	SetHA(context.Context, *SetHARequest) (*HAStatusResponse, error)
 	// GetHA tells what would happen if a node died now.
@@ -1804,6 +1849,15 @@ func (UnimplementedClusterServer) MasterState(context.Context, *MasterStateReque
 }
 func (UnimplementedClusterServer) AdmitMaster(context.Context, *AdmitMasterRequest) (*AdmitMasterResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method AdmitMaster not implemented")
+}
+func (UnimplementedClusterServer) Failover(context.Context, *FailoverRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Failover not implemented")
+}
+func (UnimplementedClusterServer) DropKept(context.Context, *DropKeptRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DropKept not implemented")
+}
+func (UnimplementedClusterServer) PrepareEvacuation(context.Context, *PrepareEvacuationRequest) (*PrepareEvacuationResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PrepareEvacuation not implemented")
 }
 func (UnimplementedClusterServer) SetHA(context.Context, *SetHARequest) (*HAStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetHA not implemented")
@@ -3029,6 +3083,60 @@ func _Cluster_AdmitMaster_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_Failover_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(FailoverRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).Failover(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_Failover_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).Failover(ctx, req.(*FailoverRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_DropKept_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DropKeptRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).DropKept(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_DropKept_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).DropKept(ctx, req.(*DropKeptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_PrepareEvacuation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PrepareEvacuationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).PrepareEvacuation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_PrepareEvacuation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).PrepareEvacuation(ctx, req.(*PrepareEvacuationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_SetHA_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(SetHARequest)
 	if err := dec(in); err != nil {
@@ -3893,6 +4001,18 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "AdmitMaster",
 			Handler:    _Cluster_AdmitMaster_Handler,
+		},
+		{
+			MethodName: "Failover",
+			Handler:    _Cluster_Failover_Handler,
+		},
+		{
+			MethodName: "DropKept",
+			Handler:    _Cluster_DropKept_Handler,
+		},
+		{
+			MethodName: "PrepareEvacuation",
+			Handler:    _Cluster_PrepareEvacuation_Handler,
 		},
 		{
 			MethodName: "SetHA",

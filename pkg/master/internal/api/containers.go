@@ -130,6 +130,9 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		if err := record.Unprotected(*c, "destroy it"); err != nil && c.State != cluster.ContainerFailed { // that one has no data, and takes no 'set'
 			return err
 		}
+		if err := record.NothingKept(*c); err != nil {
+			return err
+		}
 		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {
 			if n, _ := tx.Nodes().Get(c.Node); c.Status(n.State) == cluster.ContainerUnknown {
 				return rpcerr.Refuse("container %s: it may be running, its node %s does not report; destroy it with --force", record.Label(*c), c.Node)

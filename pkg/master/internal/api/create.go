@@ -118,7 +118,9 @@ func (s *Server) containerNow(st *store.State, ctid string) (*vzpb.ContainerResp
 	}
 	var seen session.Snapshot
 	if t := s.term.Load(); t != nil {
-		seen = t.Registry.Of(c.Node)
+		if seen = t.Registry.Of(c.Node); c.Spec.Replica != "" || c.Replica.Temporary || len(c.Kept) > 0 {
+			seen, _ = t.Registry.Snapshot()
+		}
 	}
 	return s.present(st, seen).container(c)
 }

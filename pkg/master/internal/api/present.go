@@ -48,12 +48,25 @@ func (p present) container(c cluster.Container) (*vzpb.ContainerResponse, error)
 		return out, err
 	}
 	out.NodeState, out.Status, out.Frozen = string(node), string(c.Status(node)), migration.Frozen(p.st, c, p.seen)
+	if r := p.replica(c); r != nil {
+		if out.ReplicaStatusJson, err = record.Encode(r); err != nil {
+			return nil, err
+		}
+	}
 	if t := p.s.term.Load(); t != nil && node.Reporting() {
 		if l, ok := t.Meter.Container(c.CTID); ok {
 			out.LoadJson, err = record.Encode(l)
 		}
 	}
 	return out, err
+}
+
+// replica is nil if there is nothing to say, or this master does not lead and so has no reports.
+func (p present) replica(c cluster.Container) *cluster.ReplicaStatus {
+	if p.seen.Since.IsZero() {
+		return nil
+	}
+	return p.seen.ReplicaStatus(p.st, c, time.Now(), p.s.cfg.Leases)
 }
 
 // counters are nil if the container's node reports none.

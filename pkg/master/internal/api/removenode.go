@@ -22,7 +22,7 @@ import (
 // RemoveNode implements the Cluster service. The node's certificates are worth nothing from then on; every master and node cuts it off as soon as it
 // hears of that.
 func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vzpb.RemoveNodeResponse, error) {
-	st, _, err := s.fresh(ctx)
+	st, seen, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -42,6 +42,9 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 			return nil, err
 		}
 		for c := range st.ContainersOn(r.Name) {
+			if err := noCopyLeft(c, seen); err != nil {
+				return nil, err
+			}
 			if err := record.Unprotected(c, "forget it"); err != nil && c.State != cluster.ContainerFailed {
 				return nil, err
 			}

@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
@@ -41,6 +42,9 @@ type Config struct {
 
 // Term holds the components that exist only while this master leads.
 type Term struct {
+	HA     *ha.Controller
+	Resign func(error) // ends the term
+
 	Context context.Context // ends with the leadership
 	Number  uint64
 	Since   time.Time

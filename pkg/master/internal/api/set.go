@@ -70,7 +70,11 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if spec.HA != c.Spec.HA {
 			c.HAPending = spec.HA && c.Want == cluster.WantRunning // until its node confirms that it is under guard
 		}
+		was := c.Spec
 		c.Spec, c.Changed = spec, now
+		if err := tx.AdmitReplica(&c, was); err != nil {
+			return "", err
+		}
 		c.SpecGen++
 		tx.PutContainer(c)
 		return c.CTID, nil

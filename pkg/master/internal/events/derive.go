@@ -22,6 +22,7 @@ func between(old, st *store.State, now time.Time) []cluster.Event {
 	all := slices.Concat(
 		changes("node", old.Nodes(), st.Nodes(), nodeStatus),
 		changes("container", old.Containers(), st.Containers(), containerStatus),
+		changes("container", old.Containers(), st.Containers(), replicaStatus),
 		oomKills(old.Containers(), st.Containers()),
 		changes("migration", old.Migrations(), st.Migrations(), migrationStatus),
 		changes("plan", old.Plans(), st.Plans(), planStatus),
@@ -75,6 +76,7 @@ func changes[T any](kind string, old, next store.Table[T], of func(T) status) (o
 var requestKinds = map[string]string{
 	"CreateContainer": "container", "CreateContainers": "container", "SetContainer": "container",
 	"StartContainer": "container", "StopContainer": "container", "DestroyContainer": "container",
+	"Failover": "container", "DropKept": "container", "PrepareEvacuation": "node",
 	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
 	"RehearseMigration": "migration", "RehearseEvacuation": "maintenance",
@@ -118,6 +120,23 @@ func containerStatus(c cluster.Container) status {
 		s.what += ", " + string(t.Kind) + " under way"
 	case t.Error != "" && t.Ended.Equal(c.Changed):
 		s.what, s.why = s.what+", "+string(t.Kind)+" failed", t.Error
+	}
+	return s
+}
+
+func replicaStatus(c cluster.Container) status {
+	if c.Replica.Since == 0 && c.KeepBelow == 0 {
+		return status{id: c.CTID} // no event
+	}
+	s := status{id: c.CTID, what: "no replica", at: c.Changed}
+	if c.Replica.Node != "" {
+		s.what = "replica on " + c.Replica.Node
+	}
+	if c.Replica.Retained != "" {
+		s.what += ", copy retained on " + c.Replica.Retained
+	}
+	if nodes := c.KeptOn(); len(nodes) > 0 {
+		s.what += ", copy kept on " + strings.Join(nodes, " and ")
 	}
 	return s
 }

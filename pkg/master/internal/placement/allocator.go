@@ -28,6 +28,9 @@ import (
 // Its lock is held from a decision until that is stored. All writers are in the leader's process, so nobody can reserve the same
 // capacity meanwhile, and a transaction need not compare every container that its decision depends on.
 type Allocator struct {
+	// Takeover is the cluster's [cluster.Takeover]. Set it before the first use.
+	Takeover time.Duration
+
 	store      *store.Store
 	reports    Reports
 	overcommit float64

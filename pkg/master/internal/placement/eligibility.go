@@ -142,6 +142,7 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 		return q, func() { tx.a.model.SetContainer(measured) }
 	}
 	q.ID, q.Cold, q.Refuse = c.CTID, r.Arrival == Cold, map[string]string{c.Node: "its present node"}
+	refuseKept(c, q.Refuse)
 	tx.a.measureFree()
 	maps.Copy(q.Refuse, r.Exclude)
 	return q, func() {}

@@ -15,6 +15,9 @@ func CheckHA(tx *store.Tx, spec cluster.Spec, node string, voters int) error {
 		return rpcerr.Refuse("high availability needs %d voting masters, there are %d: with fewer the loss of one is the loss of all; "+
 			"add masters ('master list' shows them), or leave --ha out", cluster.MinVoters, voters)
 	}
+	if spec.Replica != "" {
+		return nil
+	}
 	n, _ := tx.Nodes().Get(node)
 	id := n.Info.StorageID(spec.Storage)
 	for other := range tx.Nodes().All() {

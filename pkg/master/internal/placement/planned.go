@@ -21,6 +21,7 @@ func plannedID(ctid string) string { return ctid + "@+planned" }
 
 // reservation is what a pending move of c holds on a node.
 func reservation(c scheduler.Container, node string) scheduler.Container {
+	c.Need, c.Standby = c.NeedOn(node), nil
 	c.ID, c.Node, c.Fixed, c.Leaves, c.Yields = plannedID(c.ID), node, "is reserved by a maintenance job", scheduler.Stays, false
 	return c
 }

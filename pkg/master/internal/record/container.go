@@ -4,6 +4,8 @@ package record
 import (
 	"cmp"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -24,7 +26,7 @@ func SameContainer(a, b cluster.Container) bool {
 		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
 		a.Task.ID == b.Task.ID && a.Task.Open == b.Task.Open && a.Suspended.ID == b.Suspended.ID && len(a.Snapshots) == len(b.Snapshots) &&
 		a.OOMKills == b.OOMKills && a.Omitted == b.Omitted && a.Uncarried == b.Uncarried && (a.DiskBefore == nil) == (b.DiskBefore == nil) &&
-		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil) && a.Warning == b.Warning
+		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil) && a.Warning == b.Warning && a.Replica == b.Replica && slices.Equal(a.Kept, b.Kept)
 }
 
 // Getter reads records: from a snapshot or inside a transaction.
@@ -42,8 +44,9 @@ func OpenMigration(migrations Getter[cluster.Migration], c cluster.Container) *c
 	return &m
 }
 
-// Arrive gives c the storage that its committed migration has put it on.
+// Arrive gives c the storage and the standby copies that its committed migration leaves it with.
 func Arrive(c *cluster.Container, m cluster.Migration) {
+	c.Replica = c.ReplicaAfter(m)
 	if m.Storage != nil {
 		c.Spec = c.Spec.OnStorage(*m.Storage)
 		c.SpecGen++
@@ -73,6 +76,9 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 
 // DiskSettled refuses what needs the root file system while the node converts or resizes it, or changes what is mounted in it.
 func DiskSettled(c cluster.Container) error {
+	if c.Replica.Promote {
+		return rpcerr.RefuseForNow("container %s: node %s has yet to make it from its replica; wait, or 'start %s' if that has failed", Label(c), c.Node, c.CTID)
+	}
 	if c.DiskBefore != nil {
 		return rpcerr.RefuseForNow("container %s: node %s is still changing its disk; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)
 	}
@@ -86,6 +92,14 @@ func DiskSettled(c cluster.Container) error {
 func Unprotected(c cluster.Container, action string) error {
 	if c.Spec.Protect {
 		return rpcerr.Refuse("container %s: it is protected; to %s, 'set %s --protect no' first", Label(c), action, c.CTID)
+	}
+	return nil
+}
+
+// NothingKept refuses to take away the record of a container that has kept copies.
+func NothingKept(c cluster.Container) error {
+	if nodes := c.KeptOn(); len(nodes) > 0 {
+		return rpcerr.Refuse("container %s: a copy from before its failover is kept on %s; save what you need, then 'drop-kept %s'", Label(c), strings.Join(nodes, ", "), c.CTID)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func Once(tx *store.Tx, method, key, hash string, by Caller, now time.Time, fn f
 // runGen is the run order that a container's start or stop has made or found: whoever asks for the outcome later waits for this one.
 func runGen(tx *store.Tx, method, object string) uint64 {
 	switch method {
-	case "StartContainer", "StopContainer", "DestroyContainer":
+	case "StartContainer", "StopContainer", "DestroyContainer", "Failover":
 		c, _ := tx.Containers().Get(object)
 		return c.RunGen
 	}

@@ -52,6 +52,8 @@ func routes() []*route {
 		to("POST /v1/containers/{container}/stop", "StopContainer", "Stop a container"),
 		to("POST /v1/containers/{container}/migrate", "Migrate", "Migrate a container"),
 		to("POST /v1/containers/{container}/rehearse", "RehearseMigration", "Rehearse a migration"),
+		to("POST /v1/containers/{container}/failover", "Failover", "Take a container over from its dead node"),
+		to("DELETE /v1/containers/{container}/kept", "DropKept", "Remove the copies kept after failovers"),
 		to("GET /v1/containers/{container}/check", "CheckContainer", "List what blocks a live migration"),
 		to("GET /v1/containers/{container}/placement", "ExplainPlacement", "Explain the placement"),
 		to("GET /v1/containers/{container}/usage", "GetUsageHistory", "Get recent load"),
@@ -170,4 +172,7 @@ var embedded = map[string]reflect.Type{
 	"UserResponse.json":                 reflect.TypeFor[cluster.User](),
 	"VerifyResponse.json":               reflect.TypeFor[[]cluster.Finding](),
 	"WatchEventsResponse.json":          reflect.TypeFor[[]cluster.Event](),
+
+	"ContainerResponse.failover_plan_json":  reflect.TypeFor[cluster.FailoverPlan](),
+	"ContainerResponse.replica_status_json": reflect.TypeFor[cluster.ReplicaStatus](),
 }

@@ -135,6 +135,10 @@ func inMigration(st *store.State, r *Report, ctid string) bool {
 	if c, ok := st.Containers().Get(ctid); ok && c.Migration != "" {
 		return true
 	}
+	return reportsMove(st, r, ctid)
+}
+
+func reportsMove(st *store.State, r *Report, ctid string) bool {
 	for id := range r.Migrations {
 		if m, ok := st.Migrations().Get(id); ok && m.CTID == ctid {
 			return true
@@ -147,10 +151,9 @@ func inMigration(st *store.State, r *Report, ctid string) bool {
 func dead(st *store.State, node string, cp CopyReport, seen Snapshot) bool {
 	c, ok := st.Containers().Get(cp.CTID)
 	if !ok {
-		gone, known := st.Gone().Get(cp.CTID)
-		return known && cp.Epoch <= gone.Epoch
+		return destroyed(st, cluster.CopyName{CTID: cp.CTID, Epoch: cp.Epoch})
 	}
-	if c.Adopt || cp.Epoch >= c.Epoch {
+	if c.Adopt || cp.Epoch >= c.Epoch || kept(c, node, cp) {
 		return false
 	}
 	if c.Node == node && cp.State != cluster.CopyRetired && cp.State != cluster.CopyStaged {
@@ -159,8 +162,7 @@ func dead(st *store.State, node string, cp CopyReport, seen Snapshot) bool {
 	if c.Spec.AllShared() && c.Node != node {
 		return true // taking the copy away leaves the files, which are the new owner's
 	}
-	own, there := seen.Nodes[c.Node].Find(cp.CTID)
-	return there && own.Epoch >= c.Epoch && (own.State == cluster.CopyRunning || own.State == cluster.CopyStopped)
+	return seen.Nodes[c.Node].Has(c)
 }
 
 // fingerprint is equal for equal directives.

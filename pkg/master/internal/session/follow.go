@@ -34,7 +34,7 @@ func concerned(old, st *store.State) map[string]bool {
 	nodes := map[string]bool{}
 	containers, gone := st.Containers().Since(old.Containers())
 	for _, c := range containers {
-		nodes[c.Node] = true
+		nodes[c.Node], nodes[c.Replica.Node] = true, true
 		gone = append(gone, c.CTID)
 	}
 	for _, ctid := range gone {

@@ -37,6 +37,16 @@ func (l *Registry) Of(node string) Snapshot {
 	return s
 }
 
+// Report is a node's latest; nil if it has sent none in this term.
+func (l *Registry) Report(node string) *Report {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := l.nodes[node]; n != nil {
+		return n.last
+	}
+	return nil
+}
+
 // Changed returns a channel that is closed at the next change.
 func (l *Registry) Changed() <-chan struct{} {
 	l.mu.Lock()
@@ -173,6 +183,20 @@ func (l *Registry) Fence(nodes map[string]time.Time) (unfence func(), err error)
 		}
 		close(known)
 	}, nil
+}
+
+// AwaitFence is Fence, but waits while another change holds one of the nodes.
+func (l *Registry) AwaitFence(ctx context.Context, nodes map[string]time.Time) (unfence func(), err error) {
+	for {
+		if unfence, err = l.Fence(nodes); err == nil || errors.Is(err, errReported) {
+			return unfence, err
+		}
+		for name := range nodes {
+			if l.answerable(ctx, name) != nil {
+				return nil, err
+			}
+		}
+	}
 }
 
 // answerable returns when a node whose report is in may be answered, from records that are read after that.

@@ -67,7 +67,8 @@ type Report struct {
 	Tasks      map[string]TaskReport            // by CTID
 	Prunes     map[string]PruneReport           // by repository
 	Gateways   map[uint64]cluster.GatewayReport // by network ID
-	Templates  map[string]bool                  // digests
+	Replicas   Replicas
+	Templates  map[string]bool // digests
 	MaxTerm    uint64
 	Host       cluster.HostNow
 	Parked     bool               // it is parked, or asks to be
@@ -134,13 +135,16 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 	if out.Gateways, err = decodeGateways(r.GatewaysJson); err != nil {
 		return nil, err
 	}
+	if out.Replicas, err = decodeReplicas(r.ReplicasJson); err != nil {
+		return nil, err
+	}
 	for _, d := range r.Templates {
 		out.Templates[d] = true
 	}
 	if h := r.Host; h != nil {
 		out.Used = &cluster.HostUsage{CPUNanos: h.CpuNs, MemoryBytes: h.MemoryBytes, NetBytes: h.NetBytes, DiskBytes: h.DiskBytes, CPUWaitNanos: h.CpuWaitNs}
 	}
-	out.essence = essence(r)
+	out.essence = essence(r) + out.Replicas.essence()
 	return out, nil
 }
 
@@ -167,6 +171,7 @@ func decodeSide(m *vzpb.MigrationReport) (SideReport, error) {
 func essence(r *vzpb.Report) string {
 	r = proto.CloneOf(r)
 	r.Seq, r.MaxTerm, r.Host, r.HostJson = 0, 0, nil, nil
+	r.ReplicasJson = nil
 	for _, c := range r.Copies {
 		c.Usage, c.ExecSessions = oomKills(c.Usage), 0
 	}
@@ -286,5 +291,5 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
 		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net) && a.Tasks == b.Tasks &&
-		slices.Equal(a.Repositories, b.Repositories)
+		slices.Equal(a.Repositories, b.Repositories) && a.Replicas == b.Replicas
 }

@@ -168,6 +168,9 @@ func (h *Hub) directive(ctx context.Context, node string) (d *vzpb.Directive, pr
 		d.ReservedJson, err = h.reserved.of(st)
 	}
 	if err == nil {
+		d.ReplicasJson, err = encodeOrders(replicaOrders(st, node, h.Registry.Report))
+	}
+	if err == nil {
 		print, err = fingerprint(d)
 	}
 	if err != nil {

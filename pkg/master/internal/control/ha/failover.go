@@ -19,7 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// Fail-over: a container with high availability whose node has died is given to another node that reaches its disk, with the next epoch.
+// Fail-over: a container with high availability whose node has died is given to another node that reaches its disk or has its replica, with the next epoch.
 //
 // Nothing here looks at how sure anybody is that the node is dead. What counts is that its lease is over for so long that its guard has
 // killed the container by now, whatever has become of the agent (cluster.Takeover, R13), and that the disk refuses the older epoch. A node that
@@ -80,7 +80,7 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 	if yes, _, _ := failover.Doomed(c, owner, record.OpenMigration(tx.Migrations(), c), seen.LastHeard(c.Node), now, ctl.Leases.Takeover()); !yes {
 		return nil, nil
 	}
-	to, err := target(tx, c, nil, now)
+	to, p, err := ctl.automatic(tx, c, seen, now)
 	if rpcerr.Refused(err) {
 		why := fmt.Sprintf("its node %s died, and no other can start it now: %v", c.Node, err)
 		if c.Reason == why {
@@ -94,24 +94,55 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 		return nil, err
 	}
 	was := c
-	failover.Give(&c, to, now)
-	c.Changed = now
-	if m := record.OpenMigration(tx.Migrations(), c); m != nil && m.Phase == cluster.PhaseCommitted {
-		if err := migrate.Apply(m, &c, migrate.Overtake(*m, to.Name, now, ctl.Timeouts), now); err != nil {
-			return nil, err
-		}
-		tx.Migrations().Put(*m)
+	if err := ctl.give(tx, &c, to, p, now); err != nil {
+		return nil, err
 	}
-	tx.PutContainer(c)
 	ctx := failpoint.About(ctl.Context, ctid)
 	if err := failpoint.Before(ctx, failpoint.LeaderFailover); err != nil {
 		return nil, err
 	}
 	return func() {
 		slog.Warn("fail-over", "ctid", ctid, "from", was.Node, "to", c.Node, "epoch", c.Epoch, "priority", c.Spec.HAPriority,
-			"silent_for", now.Sub(seen.LastHeard(was.Node)), "term", ctl.Term)
+			"silent_for", now.Sub(seen.LastHeard(was.Node)), "term", ctl.Term, "data", p.Data())
 		_ = failpoint.After(ctx, failpoint.LeaderFailover) // stored is stored
 	}, nil
+}
+
+// automatic chooses where, and from what, the masters start c of their own accord.
+func (ctl *Controller) automatic(tx *placement.Txn, c cluster.Container, seen session.Snapshot, now time.Time) (to cluster.Node, p failover.Promotion, err error) {
+	if p, err = unattended(tx.State(), c, seen, now, ctl.Leases); err == nil {
+		to, err = tx.Choose(placement.Request{Container: c, Node: p.To, Exclude: busy(tx, now)})
+	}
+	return to, p, err
+}
+
+// give stores c as another node's.
+func (ctl *Controller) give(tx *placement.Txn, c *cluster.Container, to cluster.Node, p failover.Promotion, now time.Time) error {
+	if p.Source == cluster.FromReplica {
+		failover.Promote(c, to, p, now)
+	} else {
+		failover.Give(c, to, now)
+	}
+	c.Changed = now
+	if m := record.OpenMigration(tx.Migrations(), *c); m != nil && m.Phase == cluster.PhaseCommitted {
+		if err := migrate.Apply(m, c, migrate.Overtake(*m, to.Name, now, ctl.Timeouts), now); err != nil {
+			return err
+		}
+		tx.Migrations().Put(*m)
+	}
+	tx.PutContainer(*c)
+	return nil
+}
+
+// busy lists the nodes that take no further start now.
+func busy(tx *placement.Txn, now time.Time) map[string]string {
+	out := map[string]string{}
+	for node, n := range startsUnderWay(tx.Tx, now) {
+		if n >= MaxStarts {
+			out[node] = "busy with other starts"
+		}
+	}
+	return out
 }
 
 // startsUnderWay counts, for each node, the containers that it was given by fail-overs and has not started yet.

@@ -72,6 +72,10 @@ func (ctl *Controller) retryTx(tx *placement.Txn, ctid string, seen session.Snap
 
 // nextTarget chooses one that has not tried yet, else another one than the last, else any: what was in the way may have passed.
 func nextTarget(tx *placement.Txn, c cluster.Container, now time.Time) (to cluster.Node, err error) {
+	if !c.Spec.AllShared() { // no other node has its files
+		to, _ = tx.Nodes().Get(c.Node)
+		return to, nil
+	}
 	for _, out := range [][]string{c.Failover.Tried, {c.Node}, nil} {
 		refuse := map[string]string{}
 		for _, node := range out {
@@ -87,12 +91,7 @@ func nextTarget(tx *placement.Txn, c cluster.Container, now time.Time) (to clust
 
 // target chooses the node that starts c. exclude says why other nodes are ruled out.
 func target(tx *placement.Txn, c cluster.Container, exclude map[string]string, now time.Time) (cluster.Node, error) {
-	out := map[string]string{}
-	for node, n := range startsUnderWay(tx.Tx, now) {
-		if n >= MaxStarts {
-			out[node] = "busy with other starts"
-		}
-	}
+	out := busy(tx, now)
 	maps.Copy(out, exclude)
 	return tx.Choose(placement.Request{Container: c, Exclude: out})
 }

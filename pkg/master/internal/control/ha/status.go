@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // Status is the whole answer, out of the same functions that decide when it comes to it.
@@ -23,7 +24,7 @@ func Status(tx *placement.Txn, seen session.Snapshot, voters int, now time.Time,
 		out.Problems = append(out.Problems, fmt.Sprintf("%d voting masters, and fail-over needs %d", voters, cluster.MinVoters))
 	}
 	for n := range st.Nodes().All() {
-		if r := seen.Nodes[n.Name]; r != nil && n.State == cluster.NodeOnline && len(n.Info.Storage) > 0 &&
+		if r := seen.Nodes[n.Name]; r != nil && n.State == cluster.NodeOnline && (len(n.Info.Storage) > 0 || n.Info.Replicas && guards(st, n.Name)) &&
 			(r.Released != meta.HA.Disarmed || n.Parked != meta.HA.Disarmed) {
 			out.Waiting = append(out.Waiting, n.Name)
 		} else if n.Parked && !meta.HA.Disarmed {
@@ -37,11 +38,14 @@ func Status(tx *placement.Txn, seen session.Snapshot, voters int, now time.Time,
 		}
 	}
 	slices.SortFunc(all, byPriority)
-	outlooks := rehearse(tx, all)
+	outlooks := rehearse(tx, all, func(c cluster.Container) (failover.Promotion, error) { return unattended(st, c, seen, now, l) })
 	for _, c := range all {
 		owner, _ := st.Nodes().Get(c.Node)
 		one := cluster.HAContainer{CTID: c.CTID, Name: c.Name, Node: c.Node, State: string(c.Status(owner.State)), Priority: c.Spec.HAPriority,
 			Storage: c.Spec.Storage, Others: append([]string{}, outlooks[c.CTID].nodes...), NoTarget: outlooks[c.CTID].refusal, Last: c.Failover}
+		if c.Spec.Replica != "" {
+			one.Replica = seen.ReplicaStatus(st, c, now, l)
+		}
 		// As if the node had just died.
 		dead := owner
 		dead.State = cluster.NodeOffline
@@ -55,6 +59,11 @@ func Status(tx *placement.Txn, seen session.Snapshot, voters int, now time.Time,
 	return out
 }
 
+// guards tells whether a node has a container with high availability.
+func guards(st *store.State, node string) bool {
+	return slices.ContainsFunc(slices.Collect(st.ContainersOn(node)), func(c cluster.Container) bool { return c.Spec.HA })
+}
+
 // outlook is where a container could be started when its turn has come, or why nowhere.
 type outlook struct {
 	nodes   []string
@@ -63,16 +72,22 @@ type outlook struct {
 
 // rehearse places the containers, which are in the order of their priority, as failovers would: first those of the nodes that are silent
 // already, and then, beside these, those of each other node as if it alone had died. The transaction must not be stored.
-func rehearse(tx *placement.Txn, all []cluster.Container) map[string]outlook {
+func rehearse(tx *placement.Txn, all []cluster.Container, from func(cluster.Container) (failover.Promotion, error)) map[string]outlook {
 	outlooks, byNode := map[string]outlook{}, map[string][]cluster.Container{}
 	place := func(c cluster.Container) {
-		r := placement.Request{Container: c}
-		to, err := tx.Choose(r)
+		var to cluster.Node
+		p, err := from(c)
+		r := placement.Request{Container: c, Node: p.To}
+		if err == nil {
+			to, err = tx.Choose(r)
+		}
 		if err != nil {
 			outlooks[c.CTID] = outlook{refusal: rpcerr.Message(err)}
 			return
 		}
-		outlooks[c.CTID] = outlook{nodes: tx.Eligible(r)}
+		if outlooks[c.CTID] = (outlook{nodes: []string{p.To}}); p.To == "" {
+			outlooks[c.CTID] = outlook{nodes: tx.Eligible(r)}
+		}
 		if c.Node = to.Name; c.Want == cluster.WantRunning {
 			tx.Hold(c)
 		}

@@ -253,6 +253,9 @@ func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot,
 		return nil, nil
 	}
 	a := adopt(c, record.OpenMigration(tx.Migrations(), c), slices.Collect(tx.Nodes().All()), seen, now, ctl.finish())
+	if !a.c.Adopt && tx.State().FormatInForce() >= cluster.Format5 {
+		adoptReplicas(&a.c, c, seen)
+	}
 	a.c.Changed = now
 	tx.Containers().Put(a.c)
 	if a.m != nil {
@@ -262,4 +265,17 @@ func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot,
 		slog.Info("container after the restore", "ctid", ctid, "adopted", !a.c.Adopt, "node", a.c.Node, "state", a.c.State, "epoch", a.c.Epoch,
 			"migration", a.c.Migration, "reason", a.c.Reason)
 	}, nil
+}
+
+// adoptReplicas allows for failovers that the restored record was does not know of: any other copy may hold writes that the container
+// lacks, and any replica another history.
+func adoptReplicas(c *cluster.Container, was cluster.Container, seen session.Snapshot) {
+	replicated := was.Spec.Replica != "" || was.Replica != cluster.Replica{}
+	if c.Spec.SharedStorage() != "" || len(seen.Nodes[c.Node].CopiesOf(c.CTID)) == 0 || !replicated && (c.Node == was.Node && c.SpecGen == was.SpecGen || c.Migration != "") {
+		return
+	}
+	c.KeepBelow = c.Epoch
+	c.Kept = slices.DeleteFunc(slices.Clone(c.Kept), func(k cluster.KeptCopy) bool { return k.Node == c.Node })
+	c.Replica.Forget(c.Node)
+	c.Replica.Since, c.Replica.Promote = c.Epoch, false
 }

@@ -109,6 +109,7 @@ func storable(r *session.Report, format int) *session.Report {
 	older.Info.Net.Addresses, older.Info.Net.AntiSpoofing = "", false
 	older.Info.Repositories, older.Info.Net.Host = nil, cluster.HostNet{}
 	older.Info.Net.Gateways = cluster.NodeGateways{}
+	older.Info.Replicas = false
 	if format == cluster.Format4 {
 		return &older
 	}

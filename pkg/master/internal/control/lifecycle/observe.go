@@ -131,6 +131,9 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 		return
 	}
 	observeError(c, cp)
+	if cp.Epoch >= c.Replica.Since && (cp.State == cluster.CopyRunning || cp.State == cluster.CopyStopped) {
+		c.Replica.Promote = false
+	}
 	if cp.State == cluster.CopyRunning {
 		c.Suspended = cluster.Snapshot{} // it was resumed
 	}
@@ -191,7 +194,8 @@ func observeError(c *cluster.Container, cp session.CopyReport) {
 	running := cp.State == cluster.CopyRunning
 	asWanted := running == (c.Want == cluster.WantRunning)
 	switch {
-	case cp.State == cluster.CopyFailed && cp.Epoch == c.Epoch && c.Failover.Order == c.RunGen, // it could not even take the disk over
+	case cp.State == cluster.CopyFailed && cp.Epoch == c.Epoch && c.Failover.Order == c.RunGen && !c.Replica.Promote, // it could not even take the disk over
+		cp.State == cluster.CopyFailed && c.Replica.Promote && cp.ErrorGen == c.RunGen,
 		cp.ErrorGen == c.RunGen && !strings.HasPrefix(cp.Error, applyFailed) && (!asWanted || c.RunGen != c.SpecGen):
 		if c.Failed != c.RunGen { // else the reason may say more by now
 			c.Failed, c.Reason = c.RunGen, cp.Error

@@ -40,6 +40,7 @@ type Request struct {
 	Storage       *string // see [cluster.Migration], also for the next two
 	Audit         bool
 	Rehearse      bool
+	Retain        bool // the source is to keep its copy, if it can
 }
 
 // Check returns the migration that r would create, with its target and estimate, or a [rpcerr.Refusal]. It writes nothing.
@@ -82,6 +83,10 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
 		Phase:    cluster.PhasePending, Reserved: arrived.Spec.Need(), Storage: r.Storage, Predicted: q.Estimate(tx, c, target.Name, now),
 		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now, Audit: r.Audit, Rehearse: r.Rehearse,
+	}
+	if source.Info.Replicas && target.Info.Replicas && r.Storage == nil && c.Spec.SharedStorage() == "" {
+		m.Retain = r.Retain
+		m.Standby = m.Retain || c.Spec.Replica != "" || len(c.Replica.Nodes()) > 0
 	}
 	if tx.State().FormatInForce() >= cluster.Format4 {
 		m.Priority, m.Job, m.CloseSessions = r.Priority, r.Job, r.CloseSessions

@@ -111,10 +111,13 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 		tmpl.Digest = "" // no migration builds on it either
 	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
-	n, err := tx.Choose(placement.Request{Container: c, Node: r.On})
+	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: replicaNode(r)})
 	if err != nil {
 		return c, err
 	}
 	c.Node = n.Name
+	if err := admitReplica(tx, &c); err != nil {
+		return c, err
+	}
 	return c, placement.CheckHA(tx.Tx, c.Spec, c.Node, voters)
 }

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func (a *app) failoverCommand() *cobra.Command {
+	var o order
+	var hostOff bool
+	cmd := &cobra.Command{
+		Use:   "failover CTID",
+		Short: "take a container over from its dead node, with its replica or shared storage",
+		Long: "take a container over from its offline node, with its newest replica or from shared storage. It is started if it was running.\n" +
+			"--max-data-loss does not apply: --dry-run tells what would be lost. The dead node's copy is kept until 'drop-kept'.\n" +
+			"On a terminal you are asked first, unless --yes.",
+		Args:              operands("CTID"),
+		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.failover(cmd.Context(), &o, args[0], hostOff) }),
+		ValidArgsFunction: a.completeContainer,
+	}
+	cmd.Flags().BoolVar(&hostOff, "host-is-off", false, "you have made sure that the host is off; needed unless high availability fences the container")
+	o.registerWait(cmd.Flags(), orderWait)
+	return cmd
+}
+
+func (a *app) failover(ctx context.Context, o *order, name string, hostOff bool) error {
+	if o.dryRun || o.op == "" { // a repeated operation may have nothing left to plan
+		d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: newKey(), Name: name, DryRun: true})
+		if err != nil {
+			return err
+		}
+		p := cmp.Or(d.FailoverPlan, &cluster.FailoverPlan{})
+		for _, w := range p.Warnings {
+			a.warn("%s", w)
+		}
+		text := fmt.Sprintf("container %s would go from %s to %s with %s", cli.Title(&d.Container), p.From, p.To, p.Data())
+		refused := p.Unfenced != "" && !hostOff
+		if d.DryRun = true; o.dryRun {
+			if refused {
+				text += "; that needs --host-is-off, since " + p.Unfenced
+			}
+			return a.result(d, "%s; nothing was changed", text)
+		}
+		if !refused && !a.agreed(text+". Go on?") {
+			return cli.Errorf(cli.Interrupted, "not confirmed; nothing was changed")
+		}
+	}
+	d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.key(), Name: name, HostIsOff: hostOff})
+	if plan := d.FailoverPlan; err == nil && !o.detach {
+		d, err = a.await(ctx, o, d.CTID, "the failover of "+cli.Title(&d.Container), takenOver(d.RunGen))
+		d.FailoverPlan = plan
+	}
+	if err != nil {
+		return err
+	}
+	return a.done(o, d, "failover", fmt.Sprintf("is %s on %s, with %s", d.State, d.Node, cmp.Or(d.Failover.Data, "its files on shared storage")))
+}
+
+// takenOver is the rule for the end of a failover whose order was gen.
+func takenOver(gen uint64) func(*cluster.Container) (bool, error) {
+	return func(c *cluster.Container) (bool, error) {
+		done, err := cli.RunGoal{Want: c.Want, Gen: gen}.Reached(c)
+		if err != nil {
+			return false, cli.Errorf(cli.Partial, "node %s has taken it over, but %v", c.Node, err)
+		}
+		return done && !c.Replica.Promote, nil
+	}
+}
+
+// agreed asks on a terminal, unless --yes was given.
+func (a *app) agreed(question string) bool {
+	return a.yes || !isTerminal(a.in) || !isTerminal(a.err) || a.confirm(question+" [y/N]")
+}
+
+func (a *app) dropKeptCommand() *cobra.Command {
+	var o order
+	var node string
+	cmd := &cobra.Command{
+		Use:   "drop-kept CTID",
+		Short: "remove the copies that a container's failovers have left behind",
+		Long: "remove the copies that a container's failovers have left behind; 'show' has their paths. They may hold writes and snapshots that\n" +
+			"the container lacks. On a terminal you are asked first, unless --yes.",
+		Args: operands("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if !a.agreed(fmt.Sprintf("Remove the kept copies of container %s on %s?", args[0], cmp.Or(node, "all nodes"))) {
+				return cli.Errorf(cli.Interrupted, "not confirmed; nothing was changed")
+			}
+			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.DropKept, &vzpb.DropKeptRequest{OpKey: o.key(), Name: args[0], Node: node})
+			if err != nil {
+				return err
+			}
+			return a.done(&o, d, "", "has given up its kept copies on "+cmp.Or(node, "all nodes")+"; 'show' lists each until its node has removed it")
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	cmd.Flags().StringVar(&node, "node", "", "only those on this `NODE`")
+	a.completeNodeFlag(cmd, "node")
+	o.register(cmd.Flags())
+	return cmd
+}

@@ -1,0 +1,115 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+func (s *specFlags) registerReplica(f *pflag.FlagSet) {
+	s.param(f, "replica", "NODE|auto|none", cluster.FieldReplica, func(v string) error {
+		if s.spec.Replica = v; v == "none" {
+			s.spec.Replica = ""
+		}
+		return nonempty(v)
+	}, "keep a standby copy of its volumes on another node, for short moves and for failover")
+	s.param(f, "replica-interval", "DURATION", cluster.FieldReplicaInterval, func(v string) (err error) {
+		s.spec.ReplicaInterval, err = parseDuration(v)
+		return err
+	}, "how often the replica is brought up to date; at least 1s (default 30s)")
+	s.param(f, "max-data-loss", "DURATION|none", cluster.FieldMaxDataLoss, func(v string) (err error) {
+		if s.spec.MaxDataLoss = 0; v != "none" {
+			s.spec.MaxDataLoss, err = parseDuration(v)
+		}
+		return err
+	}, "how much of its latest writes an automatic failover to the replica may lose")
+}
+
+const (
+	pendingGuard = "once its node has confirmed it; if an older agent has started it, only after its next start or migration"
+	// guardWait is how long a node is given to put a running container under its guard.
+	guardWait = 5 * time.Second
+)
+
+// awaitGuard warns if high availability with a replica does not come into force.
+func (a *app) awaitGuard(ctx context.Context, o *order, d containerDoc) containerDoc {
+	if !d.HAPending || d.Spec.Replica == "" {
+		return d
+	}
+	_, err := a.await(ctx, &order{op: o.key(), wait: guardWait}, d.CTID, "the guard", func(c *cluster.Container) (bool, error) { return !c.HAPending, nil })
+	if d.HAPending = err != nil; d.HAPending {
+		text := "it fails over " + pendingGuard
+		a.warn("%s", text)
+		d.Warnings = append(d.Warnings, text)
+	}
+	return d
+}
+
+func (d containerDoc) replicated() bool {
+	return d.ReplicaStatus != nil && (d.Spec.Replica != "" || d.Replica.Temporary)
+}
+
+func replicaAgeColumn() cli.Column[containerDoc] {
+	return cli.Column[containerDoc]{Name: "replicaage", Title: "REPLICA_AGE", Help: "age of its replica, or why that is not ready; in JSON seconds, or -1", Right: true,
+		Value: func(d containerDoc) any {
+			if !d.replicated() || !d.ReplicaStatus.Ready {
+				return -1.0
+			}
+			return d.ReplicaStatus.Age.Seconds()
+		},
+		Text: func(d containerDoc) string {
+			switch r := d.ReplicaStatus; {
+			case !d.replicated():
+				return ""
+			case !r.Ready:
+				return string(r.Fault)
+			case r.Stale:
+				return r.Age.Round(time.Second).String() + ",stale"
+			default:
+				return r.Age.Round(time.Second).String()
+			}
+		}}
+}
+
+func replicaText(r cluster.ReplicaStatus) string {
+	text := "on " + cmp.Or(r.Node, "no node")
+	if r.Age > 0 {
+		text += fmt.Sprintf(", %v old", r.Age.Round(time.Second))
+	}
+	if r.Stale {
+		text += ", stale"
+	}
+	if r.Problem != "" {
+		text += " (" + r.Problem + ")"
+	}
+	return text
+}
+
+// replicaRows are the lines of 'show' about standby copies and kept copies.
+func replicaRows(d containerDoc) (rows [][2]string) {
+	add := func(when bool, name, format string, args ...any) {
+		if when {
+			rows = append(rows, [2]string{name, fmt.Sprintf(format, args...)})
+		}
+	}
+	s, r := d.Spec, cmp.Or(d.ReplicaStatus, &cluster.ReplicaStatus{})
+	add(s.Replica != "" || d.Replica.Temporary, "replication", "%s, every %v", cmp.Or(s.Replica, "until its next move"), s.ReplicaEvery())
+	add(d.replicated(), "replica", "%s", replicaText(*r))
+	add(r.Rounds > 0, "last round", "%d files, %s in %v, frozen for %v (round %d)", r.Last.Files, cli.HumanSize(r.Last.Bytes),
+		r.Last.Took.Round(time.Millisecond), r.Last.Pause.Round(100*time.Microsecond), r.Rounds)
+	add(s.MaxDataLoss > 0, "max data loss", "%v", s.MaxDataLoss)
+	add(d.Replica.Former != "", "old replica", "on %s, until the new one is complete", d.Replica.Former)
+	add(d.Replica.Retained != "", "retained copy", "on %s, until that node is restored", d.Replica.Retained)
+	add(d.Failover.Data != "", "failover", "from %s at %s, with %s", d.Failover.From, stamp(d.Failover.At), d.Failover.Data)
+	for _, k := range r.Kept {
+		add(!k.Drop, "kept copy", "%s, since %s", k.Where(), stamp(k.At))
+		add(k.Drop, "kept copy", "%s, to be removed", k.Where())
+	}
+	return rows
+}

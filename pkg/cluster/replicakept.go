@@ -1,0 +1,57 @@
+package cluster
+
+import (
+	"slices"
+	"time"
+)
+
+// KeptCopy names a copy that may be newer than the files from which the container went on elsewhere. It is never started, and only an
+// operator removes it. Store format 5.
+type KeptCopy struct {
+	Node  string    `json:"node"`
+	Epoch Epoch     `json:"epoch"` // the highest that the copy can have
+	At    time.Time `json:"at"`    // when the container was taken from it
+	Drop  bool      `json:"drop,omitempty"`
+	// Standby: it is a replica that a failover has passed over. It stays in place, so its node takes no other copy of the container.
+	Standby bool `json:"standby,omitempty"`
+}
+
+// Keep protects the copy on a node. Call it before the epoch is raised.
+func (c *Container) Keep(node string, now time.Time) {
+	c.Kept = append(slices.Clip(c.Kept), KeptCopy{Node: node, Epoch: c.Epoch, At: now})
+	c.KeepBelow = c.Epoch + 1
+}
+
+// KeptAs returns the index of the entry in Kept that is about a copy; -1 if none is.
+func (c Container) KeptAs(node string, epoch Epoch) int {
+	found := -1
+	for i, k := range c.Kept {
+		if k.Node == node && epoch <= k.Epoch && (found < 0 || k.Epoch < c.Kept[found].Epoch) {
+			found = i
+		}
+	}
+	return found
+}
+
+// Keeps tells whether a copy must be set aside instead of being discarded.
+func (c Container) Keeps(node string, epoch Epoch) bool {
+	if i := c.KeptAs(node, epoch); i >= 0 {
+		return !c.Kept[i].Drop
+	}
+	return epoch < c.KeepBelow && node != c.Node
+}
+
+// KeepsStandby tells whether the replica on a node is a kept copy.
+func (c Container) KeepsStandby(node string) bool {
+	return slices.ContainsFunc(c.Kept, func(k KeptCopy) bool { return k.Node == node && k.Standby && !k.Drop })
+}
+
+// KeptOn lists the nodes with a kept copy that no operator has given up.
+func (c Container) KeptOn() (nodes []string) {
+	for _, k := range c.Kept {
+		if !k.Drop && !slices.Contains(nodes, k.Node) {
+			nodes = append(nodes, k.Node)
+		}
+	}
+	return nodes
+}
