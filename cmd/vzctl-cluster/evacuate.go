@@ -12,7 +12,7 @@ import (
 
 func (a *app) evacuateCommand() *cobra.Command {
 	var o order
-	var rehearse bool
+	var rehearse, prepare, unprepare bool
 	req := &vzpb.EvacuateRequest{}
 	cmd := &cobra.Command{
 		Use:   "evacuate NODE[,NODE...]",
@@ -34,6 +34,8 @@ With --rehearse each planned move is tried up to its vote, and nothing is cordon
 				return hinted(cmd, "--apply is empty")
 			case slices.Contains(req.Nodes, "") || len(args) == 0 && (req.Apply == "" || action != ""):
 				return hinted(cmd, "NODE missing")
+			case prepare || unprepare:
+				return a.prepareEvacuation(cmd, &o, &vzpb.PrepareEvacuationRequest{Nodes: req.Nodes, Options: req.Options, Undo: unprepare})
 			case rehearse && req.Plan:
 				return hinted(cmd, "--plan cannot be combined with --rehearse")
 			case action != "":
@@ -60,6 +62,9 @@ With --rehearse each planned move is tried up to its vote, and nothing is cordon
 	req.Options = maintenanceFlags(f, cluster.FallbackRefuse)
 	f.BoolVar(&req.Options.Audit, "audit", false, auditHelp)
 	f.BoolVar(&rehearse, "rehearse", false, "freeze, copy and restore each container, then abort, and print its downtime or what refuses it")
+	f.BoolVar(&prepare, "prepare", false, "move nothing, but make temporary replicas on the planned targets, and wait until they are complete")
+	f.BoolVar(&unprepare, "unprepare", false, "give up those replicas, and the copies that the nodes have retained")
+	f.BoolVar(&req.Options.NoRetain, "no-retain", false, "free the nodes' disks: keep no copies for the way back")
 	registerMaintenanceActions(f)
 	o.registerWait(f, 0)
 	return cmd

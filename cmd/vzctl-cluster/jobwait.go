@@ -57,6 +57,8 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 		return a.jobAwaitTask(ctx, o, op)
 	case "CreateContainer":
 		return a.jobAwait(ctx, o, op, "the creation", "was made", cli.Created)
+	case "Failover":
+		return a.jobAwait(ctx, o, op, "the failover", "was taken over", takenOver(op.RunGen))
 	case "StartContainer":
 		return a.jobAwaitRun(ctx, o, op, cluster.WantRunning, "runs")
 	case "StopContainer":

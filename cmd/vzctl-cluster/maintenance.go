@@ -152,9 +152,8 @@ func (a *app) maintenance(ctx context.Context, req *vzpb.GetMaintenanceRequest) 
 	return d, err
 }
 
-// submitMaintenance makes the call that creates the job d, and waits as o says. The call has no time limit, since the agents check
-// every container first.
-func (a *app) submitMaintenance(ctx context.Context, o *order, d *maintenanceDoc, call cli.Call) error {
+// submitUnlimited makes a change without a time limit, for which the agents check every container first.
+func (a *app) submitUnlimited(ctx context.Context, o *order, call cli.Call) error {
 	if a.stale {
 		return cli.Errorf(cli.Usage, "--stale is for questions; a change needs the leader")
 	}
@@ -162,7 +161,12 @@ func (a *app) submitMaintenance(ctx context.Context, o *order, d *maintenanceDoc
 	if err != nil {
 		return err
 	}
-	if err := c.Upload(ctx, a.window(mutateTimeout), o.key(), call); err != nil {
+	return c.Upload(ctx, a.window(mutateTimeout), o.key(), call)
+}
+
+// submitMaintenance makes the call that creates the job d, and waits as o says.
+func (a *app) submitMaintenance(ctx context.Context, o *order, d *maintenanceDoc, call cli.Call) error {
+	if err := a.submitUnlimited(ctx, o, call); err != nil {
 		return err
 	}
 	d.Op = o.key()

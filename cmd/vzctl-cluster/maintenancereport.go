@@ -123,6 +123,12 @@ func resultFooter(d maintenanceDoc) (out []string) {
 		}
 	}
 	for _, node := range d.Nodes {
+		if n := len(d.Retained[node]); n > 0 {
+			out = append(out, fmt.Sprintf("node %s retains the files of %d container(s) until 'restore'; 'evacuate %[1]s --unprepare' removes them", node, n))
+		}
+		if ctids := d.Replicas[node]; len(ctids) > 0 {
+			out = append(out, fmt.Sprintf("while node %s is off, the replicas of these containers age: %s", node, strings.Join(ctids, " ")))
+		}
 		switch state := d.NodeStates[node]; state {
 		case cluster.NodeDrained:
 			if d.WarnsOfFixedGateway(node) {

@@ -150,6 +150,7 @@ func (o *options) run(ctx context.Context) error {
 		return err
 	}
 	exporter.ExportCounters(m.Counters)
+	exporter.ExportReplicas(m.Replicas)
 	slog.Info("vzmaster", "version", cluster.Version, "id", o.id, "api", o.advertise, "store", o.store.kind, "raft", o.raftAdvertise)
 	return runObserved(ctx, m, exporter)
 }

@@ -26,6 +26,19 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Containers that could not be created or started: {{ $value }}. See 'vzctl-cluster list -a'."
+      - alert: VzclusterReplicaStale
+        expr: >-
+          max by (ctid) (vzcluster_container_replica_age_seconds{job="vzcluster"} and vzcluster_container_replica_stale{job="vzcluster"} == 1)
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "The replica of container {{ $labels.ctid }} is {{ $value | humanizeDuration }} old. See 'vzctl-cluster verify'."
+      - alert: VzclusterReplicaMissing
+        expr: max by (ctid) (vzcluster_container_replica_ready{job="vzcluster"}) == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Container {{ $labels.ctid }} has no replica that could be started. See 'vzctl-cluster verify'."
       - alert: VzclusterMigrationStuck
         # A queue in which migrations keep ending is not stuck.
         expr: >-

@@ -72,6 +72,8 @@ type MaintenanceOptions struct {
 	Relax      []RuleKind `json:"relax,omitempty"`
 	// Audit is [Migration.Audit] for each live move. Since [Format5].
 	Audit bool `json:"audit,omitempty"`
+	// NoRetain: an evacuated node keeps no copies of its containers, not even as their replicas. Since [Format5].
+	NoRetain bool `json:"no_retain,omitempty"`
 }
 
 // Validate returns an [InvalidError] for the first bad option.
@@ -253,6 +255,9 @@ type MaintenanceStatus struct {
 	Progress   float64               `json:"progress"`      // 0 to 1, weighted by estimated bytes
 	ETA        time.Duration         `json:"eta,omitempty"` // 0: unknown
 	InFlight   []MoveProgress        `json:"in_flight,omitempty"`
+	// Replicas are the CTIDs whose replica ages while a node is off, and Retained those of which it keeps a copy for the way back; by node.
+	Replicas map[string][]string `json:"replicas,omitempty"`
+	Retained map[string][]string `json:"retained,omitempty"`
 }
 
 // MoveProgress is the live progress of one migration.

@@ -177,6 +177,8 @@ type Migration struct {
 	Standby bool `json:"standby,omitempty"`
 	// Retain: the source's copy becomes [Replica.Retained]. Only with Standby.
 	Retain bool `json:"retain,omitempty"`
+	// Vacate: it becomes not even the replica. Only with Standby.
+	Vacate bool `json:"vacate,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

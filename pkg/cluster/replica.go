@@ -24,6 +24,8 @@ type Replica struct {
 	Node string `json:"node,omitempty"`
 	// Temporary: it was made for an evacuation, and not for [Spec.Replica].
 	Temporary bool `json:"temporary,omitempty"`
+	// For is the node of that evacuation, if the container only makes room in it.
+	For string `json:"for,omitempty"`
 	// Retained is an evacuated node whose former copy shortens the way back. That copy gets no rounds.
 	Retained string `json:"retained,omitempty"`
 	// Former has the previous replica, until the one on Node has caught up. It gets no rounds either.
@@ -54,7 +56,9 @@ func (r *Replica) Forget(node string) {
 			*role = ""
 		}
 	}
-	r.Temporary = r.Temporary && r.Node != ""
+	if r.Node == "" {
+		r.Temporary, r.For = false, ""
+	}
 }
 
 // ReplicateTo makes a node the replica's. The last replica that was complete stays until the new one is.
@@ -80,7 +84,7 @@ func (c Container) ReplicaAfter(m Migration) Replica {
 		r.Former = ""
 	}
 	switch {
-	case !m.Standby:
+	case !m.Standby, m.Vacate:
 	case swap:
 		r.Since = cmp.Or(r.Since, m.Epoch)
 		c.ReplicateTo(m.Source)

@@ -206,7 +206,7 @@ func (a *annealing) one(now float64, i, to int32) (float64, bool) {
 		return 0, false
 	}
 	_, heat, spread := a.moved(i, to)
-	e := a.total(a.heat+heat, spread, a.cost+a.priceOf(i)*a.leaves(i, to))
+	e := a.total(a.heat+heat, spread, a.cost+a.dearer(i, to))
 	if !a.accept(now, e) {
 		return 0, false
 	}
@@ -215,6 +215,9 @@ func (a *annealing) one(now float64, i, to int32) (float64, bool) {
 	a.track(i)
 	return e, true
 }
+
+// dearer is how the price changes if container i goes to node to.
+func (a *annealing) dearer(i, to int32) float64 { return a.priceOn(i, to) - a.priceOn(i, a.at[i]) }
 
 // leaves is 1 if container i leaves home by going to node to, -1 if it returns.
 func (a *annealing) leaves(i, to int32) float64 {
@@ -237,7 +240,7 @@ func (a *annealing) two(now float64, i, b, j, d int32) (float64, bool) {
 		return 0, false
 	}
 	heat, spread := a.pair(i, b, j, d)
-	e := a.total(a.heat+heat, spread, a.cost+li*a.priceOf(i)+lj*a.priceOf(j))
+	e := a.total(a.heat+heat, spread, a.cost+a.dearer(i, b)+a.dearer(j, d))
 	if !a.accept(now, e) {
 		return 0, false
 	}

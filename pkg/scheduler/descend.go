@@ -82,7 +82,7 @@ func (s *search) gain(i, to int32) float64 {
 	if !o.Less(s.now) {
 		return 0
 	}
-	gain := s.now.Debt - o.Debt + s.energy(s.now.Heat, s.now.Spread) - s.energy(o.Heat, o.Spread) - s.priceOf(i)
+	gain := s.now.Debt - o.Debt + s.energy(s.now.Heat, s.now.Spread) - s.energy(o.Heat, o.Spread) - s.priceOn(i, to)
 	if s.o.Target > 0 && s.now.Score() <= s.o.Target {
 		return 0
 	}
@@ -111,7 +111,10 @@ func (s *search) slopes() (k, mean vec) {
 // nearest returns the best of the targets for i to first order, or -1.
 func (s *search) nearest(i int32, targets []int32, k, mean *vec) int32 {
 	pick, low := int32(-1), math.Inf(1)
-	a := &s.amount[i]
+	a, standby := &s.amount[i], s.standbyOf(i)
+	if len(standby) > 0 {
+		targets = slices.Concat(standby, targets)
+	}
 	for _, t := range targets {
 		load, inv, cost := &s.load[t], s.inv(t), 0.0
 		for d := range s.nd & (maxDims - 1) {
@@ -124,6 +127,9 @@ func (s *search) nearest(i int32, targets []int32, k, mean *vec) int32 {
 					cost += heatWeight * (over(load[d]+a[d]*inv[d], h) - over(load[d], h))
 				}
 			}
+		}
+		if len(standby) > 0 {
+			cost += s.detour(i, t)
 		}
 		if cost < low && t != s.at[i] && s.fits(i, t) {
 			pick, low = t, cost

@@ -83,11 +83,24 @@ func (s *search) affords(i int32) bool {
 	return s.moves < s.maxMoves && s.bytes+s.need[i][1] <= s.maxBytes
 }
 
-func (s *search) priceOf(i int32) float64 {
-	if s.price == nil {
+// priceOn is what it costs to have container i on node n.
+func (s *search) priceOn(i, n int32) float64 {
+	if s.price == nil || n == s.home[i] {
 		return 0
 	}
-	return s.price[i]
+	return s.price[i] + s.detour(i, n)
+}
+
+// detour is the further price of a move that passes over the container's standby copy: that of one more move, and of sending all its files.
+func (s *search) detour(i, n int32) float64 {
+	if len(s.standbyOf(i)) == 0 || s.hasStandby(i, n) || s.o.Target > 0 {
+		return 0
+	}
+	price := s.prof.MinGain / max(s.open, 1)
+	if h := s.o.Cost.Horizon.Seconds(); h > 0 {
+		price += s.o.Cost.withDefaults().price(Cost{Bytes: s.m.cts[i].DiskUsed}) / h
+	}
+	return price
 }
 
 // goTo moves a container and keeps the budget. The objective is the caller's.
@@ -95,13 +108,13 @@ func (s *search) goTo(i, to int32) {
 	if s.at[i] != s.home[i] {
 		s.moves--
 		s.bytes -= s.need[i][1]
-		s.cost -= s.priceOf(i)
+		s.cost -= s.priceOn(i, s.at[i])
 	}
 	s.shift(i, to)
 	if to != s.home[i] {
 		s.moves++
 		s.bytes += s.need[i][1]
-		s.cost += s.priceOf(i)
+		s.cost += s.priceOn(i, to)
 	}
 }
 
@@ -215,6 +228,14 @@ func (s *search) best(i int32) bool {
 	}
 	if pick < 0 {
 		return false
+	}
+	for _, t := range s.standbyOf(i) { // worth a less even load, but no debt and no heat
+		if t != s.at[i] && s.fits(i, t) {
+			if o := s.valueAt(i, t); o.Less(s.now) && o.Debt <= value.Debt+same && o.Heat <= value.Heat+same {
+				pick, value = t, o
+				break
+			}
+		}
 	}
 	s.take(i, pick, value, "")
 	return true

@@ -13,6 +13,7 @@ import (
 func TestShippedQueriesUseOurMetrics(t *testing.T) {
 	descs := make(chan *prometheus.Desc, 1000)
 	newMetrics(follower).registry.Describe(descs)
+	replicas{}.Describe(descs)
 	close(descs)
 	known := ""
 	for d := range descs {

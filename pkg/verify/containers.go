@@ -40,6 +40,10 @@ func copies(s *Snapshot, f found) {
 						cp.CTID, n.Name)})
 			case c.Migration != "" || c.Adopt:
 				// Its migration, or the search for it, is about just this.
+			case cp.Epoch < c.Epoch && c.Keeps(n.Name, cp.Epoch):
+				f(cluster.Finding{Code: "kept-copy", Object: title(c), Passing: true,
+					Text: fmt.Sprintf("node %s has not set aside its copy from before the failover (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
+					Do:   "nothing removes it; upgrade the agent there, or see its log"})
 			case c.Node != n.Name || cp.Epoch < c.Epoch:
 				f(cluster.Finding{Code: "stale-copy", Object: title(c), Passing: true,
 					Text: fmt.Sprintf("node %s has an older copy (epoch %d, %s); the container is on %s with epoch %d", n.Name, cp.Epoch, cp.State, c.Node, c.Epoch),

@@ -14,7 +14,7 @@ const (
 	// MaxDrift of a host's wall clock. Leases don't depend on it; certificates, logs and the figures of migrations do.
 	MaxDrift = 2 * time.Second
 	// fullDisk is where a host's disk counts as full, in per cent.
-	fullDisk = 90
+	fullDisk = cluster.FullDisk
 	// settled is how long something must have been so before gossip and lease can be expected to agree.
 	settled = time.Minute
 )

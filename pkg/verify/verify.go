@@ -45,6 +45,8 @@ type Snapshot struct {
 
 	Authorities []cluster.AuthorityInfo
 	HA          *cluster.HAStatus // nil: not known
+
+	Replicas map[string]*cluster.ReplicaStatus // by CTID
 }
 
 // Node is a node's record with what was last heard of it.
@@ -52,6 +54,8 @@ type Node struct {
 	cluster.Node
 	Live   *cluster.NodeLive // nil: no report in this term
 	Gossip *cluster.Gossip   // nil: this master takes no part in the gossip
+
+	Standby []cluster.CopyName // its replicas and kept copies
 }
 
 // Removal is a member that was taken out.
@@ -73,6 +77,7 @@ var checks = []check{
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,
 	certificates, authorities, highAvailability,
+	replicas, keptCopies, strayStandby,
 }
 
 // Check runs all checks. Problems come first, then the order is that of codes and objects.

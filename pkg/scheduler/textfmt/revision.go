@@ -38,6 +38,7 @@ func keysOf(revision int) keys {
 		node: slices.Concat(nodeFields, []field[node]{
 			size("free.disk", func(n *node) *uint64 { return &n.DiskFree }),
 			flag("no_tasks", func(n *node) *bool { return &n.NoTasks }),
+			flag("no_replicas", func(n *node) *bool { return &n.NoReplicas }),
 			text("default_bridge", func(n *node) *string { return &n.Host.DefaultBridge }),
 			list("bridge", func(n *node) *[]string { return &n.Host.Bridges }),
 			pairs("unusable", func(n *node) *map[string]string { return &n.Host.Unusable }),
@@ -54,6 +55,7 @@ func keysOf(revision int) keys {
 			list("ipv6", func(c *container) *[]string { return &c.Requires.IPv6 }),
 			scalar("leaves", func(c *container) *scheduler.Departure { return &c.Leaves }, func(d scheduler.Departure) string { return string(d) }, parseDeparture),
 			flag("yields", func(c *container) *bool { return &c.Yields }),
+			list("standby", func(c *container) *[]string { return &c.Standby }),
 		}),
 	}
 }

@@ -42,11 +42,13 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 		if g, ok := s.peers.GossipOf(identity.Node, n.Name); ok {
 			one.Gossip = &g
 		}
+		one.Standby = seen.Nodes[n.Name].Standby()
 		out.Nodes = append(out.Nodes, one)
 	}
 	out.Counters, out.Guests = map[string]*cluster.Counters{}, map[string]*cluster.GuestNetwork{}
+	out.Replicas = map[string]*cluster.ReplicaStatus{}
 	for c := range st.Containers().All() {
-		out.Counters[c.CTID] = p.counters(c)
+		out.Counters[c.CTID], out.Replicas[c.CTID] = p.counters(c), p.replica(c)
 		if u := seen.UsageOf(c); u != nil && u.Network != nil && p.nodeState(c.Node).Reporting() {
 			out.Guests[c.CTID] = u.Network
 		}

@@ -1,6 +1,8 @@
 package placement
 
 import (
+	"time"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 )
@@ -32,6 +34,26 @@ func (a *Allocator) Immovable(c cluster.Container) cluster.Blockers {
 		return nil
 	}
 	return c.Outgrown(diskUsed(a.reports.Of(c.Node), c))
+}
+
+// DiskFull tells whether a node has reported its disk as [cluster.FullDisk].
+func (tx *Txn) DiskFull(node string) bool {
+	r := tx.a.reports.Of(node).Nodes[node]
+	return r != nil && r.Host.Load.Disk >= cluster.FullDisk
+}
+
+// BytesToSend estimates how many bytes of c's files, which take all, a move to a node sends. A replica lacks what the last round sent
+// for each interval of its age. Of a copy without rounds only an upper bound is known: what c has written since it started or arrived.
+func (tx *Txn) BytesToSend(c cluster.Container, to string, all uint64) uint64 {
+	h, own := tx.a.reports.Of(to).Nodes[to].ReplicaOf(c.CTID, time.Now()), tx.a.reports.Of(c.Node).Nodes[c.Node]
+	cp, there := own.Find(c.CTID)
+	if !there || !h.Of(c) || len(h.Lacks(c.Spec)) > 0 {
+		return all
+	}
+	if sent := own.Replicas.Sent[c.CTID]; sent.Node == to && sent.Rounds > 1 && h.Age >= 0 {
+		return min(all, sent.Last.Bytes*uint64(1+h.Age/c.Spec.ReplicaEvery()))
+	}
+	return min(all, cp.Usage.WriteBytes)
 }
 
 // measureFree gives the model what is free on the nodes' disks now. Only a migration depends on it.

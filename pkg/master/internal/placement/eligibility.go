@@ -52,6 +52,11 @@ func (tx *Txn) Choose(r Request) (cluster.Node, error) {
 	}
 	q, restore := tx.query(r)
 	defer restore()
+	for _, node := range r.Container.Replica.Nodes() { // a move there sends only the difference
+		if r.Node == "" && r.Arrival != Fresh && !r.NewStorage && tx.a.model.Check(q, node) == nil {
+			r.Node = node
+		}
+	}
 	var err error
 	if r.Node == "" {
 		r.Node, err = tx.a.model.Place(q)

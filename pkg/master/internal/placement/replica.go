@@ -62,8 +62,13 @@ func (tx *Txn) PlaceReplica(c *cluster.Container) error {
 		return rpcerr.RefuseForNow("container %s: no place for its replica: %v", record.Label(*c), err)
 	}
 	c.ReplicateTo(node)
-	c.Replica.Temporary = false
+	c.Replica.Temporary, c.Replica.For = false, ""
 	return nil
+}
+
+// HoldsReplica tells whether a node has room for a standby copy of c.
+func (tx *Txn) HoldsReplica(c cluster.Container, node string) bool {
+	return !c.KeepsStandby(node) && tx.Measured(c).NeedOn(node).DiskBytes <= tx.a.model.DiskLeft(node)
 }
 
 func (tx *Txn) noReplicaOn(c cluster.Container, apart bool) map[string]string {

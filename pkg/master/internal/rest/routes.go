@@ -30,6 +30,7 @@ func routes() []*route {
 		to("GET /v1/nodes/{node}/maintenance", "GetMaintenance", "Get a node's latest evacuation or restore", without("id")),
 		to("POST /v1/maintenance", "Evacuate", "Evacuate several nodes"),
 		to("POST /v1/maintenance/rehearse", "RehearseEvacuation", "Rehearse an evacuation", without("plan")),
+		to("POST /v1/maintenance/prepare", "PrepareEvacuation", "Make temporary replicas for an evacuation, or undo that"),
 		to("GET /v1/maintenance/{id}", "GetMaintenance", "Get an evacuation or restore", without("node")),
 		to("POST /v1/maintenance/{id}/pause", "ControlMaintenance", "Pause maintenance", with("action", "pause"), without("node")),
 		to("POST /v1/maintenance/{id}/resume", "ControlMaintenance", "Resume maintenance", with("action", "resume"), without("node")),
@@ -175,4 +176,5 @@ var embedded = map[string]reflect.Type{
 
 	"ContainerResponse.failover_plan_json":  reflect.TypeFor[cluster.FailoverPlan](),
 	"ContainerResponse.replica_status_json": reflect.TypeFor[cluster.ReplicaStatus](),
+	"PrepareEvacuationResponse.json":        reflect.TypeFor[[]cluster.Prepared](),
 }

@@ -1,6 +1,10 @@
 package session
 
-import "github.com/vzcluster/vzcluster/pkg/cluster"
+import (
+	"cmp"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
 
 // HeldCopy is the newest copy of a container that some node reports.
 type HeldCopy struct {
@@ -20,6 +24,11 @@ func (l *Registry) Held() map[string]HeldCopy {
 			if have, ok := out[c.CTID]; !ok || c.Epoch > have.Epoch {
 				out[c.CTID] = HeldCopy{node, c.Epoch}
 			}
+		}
+	}
+	for node, r := range seen.Nodes { // a new container must not take these for its own either
+		for _, name := range r.Standby() {
+			out[name.CTID] = cmp.Or(out[name.CTID], HeldCopy{node, name.Epoch})
 		}
 	}
 	return out

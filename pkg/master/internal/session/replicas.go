@@ -73,6 +73,20 @@ func (r *Report) ReplicaOf(ctid string, now time.Time) cluster.HeldReplica {
 	return h
 }
 
+// Standby names the node's replicas and kept copies, in no order.
+func (r *Report) Standby() (names []cluster.CopyName) {
+	if r == nil {
+		return nil
+	}
+	for _, h := range r.Replicas.Held {
+		names = append(names, h.CopyName)
+	}
+	for _, kept := range r.Replicas.Kept {
+		names = append(names, kept[len(kept)-1].CopyName)
+	}
+	return names
+}
+
 // Has tells whether the node has reported the container itself, complete and at its present epoch.
 func (r *Report) Has(c cluster.Container) bool {
 	own, there := r.Find(c.CTID)

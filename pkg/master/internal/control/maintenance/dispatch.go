@@ -134,6 +134,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 	r.tx.Unplan(c.CTID)
 	if req.Target = mv.To; r.job.Kind == cluster.Evacuation {
 		req.Priority = cluster.PriorityEvacuation
+		req.Retain, req.Vacate = retains(*r.job, *mv), o.NoRetain && mv.RoomFor == ""
 		if req.Target, err = r.nextTarget(mv, c, req.Mode); err != nil {
 			return m, err
 		}

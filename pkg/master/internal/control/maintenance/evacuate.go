@@ -65,6 +65,7 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 		job.Warnings = append(job.Warnings, risk+": while the host is down, the cluster takes no commands")
 	}
 	job.Warnings = append(job.Warnings, cluster.FixedGatewayWarnings(nodes)...)
+	planStandby(tx, &job, nodes)
 	err = planGateways(st, &job, req, s)
 	return job, err
 }

@@ -254,7 +254,7 @@ func (p *planner) estimate(mv *cluster.PlannedMove) {
 		predicted := p.ctl.Mover.Estimate(p.tx, c, mv.To, p.now)
 		mv.Estimate = cluster.MoveCost{Bytes: predicted.Bytes, Downtime: predicted.Frozen}
 	}
-	mv.Estimate.Bytes += c.Spec.LocalBytes(used.DiskBytes)
+	mv.Estimate.Bytes += p.tx.BytesToSend(c, mv.To, c.Spec.LocalBytes(used.DiskBytes))
 }
 
 // finish stores the moves in the job, and notes what blocks it. Within a stage the largest go first, so that no long one runs alone at

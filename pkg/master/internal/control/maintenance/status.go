@@ -46,6 +46,9 @@ func Status(st *store.State, seen session.Snapshot, job cluster.Maintenance, now
 		n, _ := st.Nodes().Get(name)
 		s.NodeStates[name] = n.Maintenance.State
 	}
+	if job.Kind == cluster.Evacuation && !job.State.Open() {
+		s.Replicas, s.Retained = standbyOn(st, job.Nodes)
+	}
 	var done, total float64
 	measured := false // enough is done to tell the pace
 	for _, mv := range job.Moves {

@@ -41,6 +41,7 @@ type Request struct {
 	Audit         bool
 	Rehearse      bool
 	Retain        bool // the source is to keep its copy, if it can
+	Vacate        bool // it is to keep none
 }
 
 // Check returns the migration that r would create, with its target and estimate, or a [rpcerr.Refusal]. It writes nothing.
@@ -87,6 +88,7 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 	if source.Info.Replicas && target.Info.Replicas && r.Storage == nil && c.Spec.SharedStorage() == "" {
 		m.Retain = r.Retain
 		m.Standby = m.Retain || c.Spec.Replica != "" || len(c.Replica.Nodes()) > 0
+		m.Vacate = r.Vacate && m.Standby
 	}
 	if tx.State().FormatInForce() >= cluster.Format4 {
 		m.Priority, m.Job, m.CloseSessions = r.Priority, r.Job, r.CloseSessions

@@ -83,7 +83,8 @@ func review(st *store.State, c cluster.Container, seen session.Snapshot, keepers
 		r.Retained = ""
 	}
 	if c.Spec.Replica == "" && !r.Temporary || shared {
-		r.Node, r.Former, r.Temporary = "", "", false
+		r.Forget(r.Node)
+		r.Former = ""
 	}
 	if caughtUp(c, seen, now) {
 		r.Former = ""
