@@ -93,9 +93,7 @@ func (f *flags) run(ctx context.Context) error {
 		return err
 	}
 	f.node.Runtime, f.node.Gossip = rt, &f.gossip
-	if g := rt.Guard(); g != nil {
-		f.node.Guard = g
-	}
+	f.node.Guard = rt.Guard()
 	agent, err := node.New(f.node)
 	if err != nil {
 		return err

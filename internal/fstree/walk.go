@@ -49,6 +49,14 @@ type traversal struct {
 	skip func(*Path, error) bool
 }
 
+// Traverse calls enter for each name below an opened directory, and descends where that says so. leave, which may be nil, is called for those
+// directories after what is in them. Both get the opened directory that the name is in.
+func Traverse(ctx context.Context, root int, enter func(dir int, p *Path) (bool, error), leave func(dir int, p *Path) error) error {
+	t := traversal{cursor: NewCursor(root), enter: enter, leave: leave}
+	defer t.cursor.Close()
+	return t.run(ctx, nil)
+}
+
 func skipGone(_ *Path, err error) bool { return Gone(err) }
 
 func (t traversal) run(ctx context.Context, top *Path) error {

@@ -33,6 +33,7 @@ var steps = map[string][]Step{
 
 		HostRecord, HostClaim, HostWatch, HostFence, HostFreeze, HostUnplug, HostThaw, HostLive, HostPlug, HostRun, HostAnnounce, HostAdopt, HostKill, HostRetire, HostFill,
 		HostCapture, HostArchive, HostResume,
+		ReplicaSend, ReplicaShip, ReplicaApply, ReplicaSync, ReplicaCommit, ReplicaRollback,
 	},
 	Master: {
 		LeaderCreate, LeaderCall, LeaderFailover,

@@ -45,6 +45,15 @@ const (
 	HostArchive  Step = "host.archive" // an archive of a snapshot or suspension gets its name
 	HostResume   Step = "host.resume"  // a suspended container's memory archive is used up
 
+	// A round of replication: at the owner, where it also has the steps HostFreeze and HostCapture, and at the replica's node.
+
+	ReplicaSend     Step = "host.replica.send"  // while the container runs
+	ReplicaShip     Step = "host.replica.ship"  // what was read under the freeze
+	ReplicaApply    Step = "host.replica.apply" // one batch
+	ReplicaSync     Step = "host.replica.sync"
+	ReplicaCommit   Step = "host.replica.commit"
+	ReplicaRollback Step = "host.replica.rollback" // of one volume
+
 	// Transactions of the masters' leader.
 
 	LeaderNote     Step = "leader.note"     // what the sides of a migration report

@@ -93,13 +93,10 @@ func (t *Target) Serve(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.
 	if ctx.Err() != nil || errors.Is(err, errStream) {
 		return status.Error(codes.Canceled, "the stream ended")
 	}
-	verdict := rootcopy.Verdict(err)
-	if verdict == codes.Aborted {
+	if rootcopy.Verdict(err) == codes.Aborted {
 		t.fail(err)
 	}
-	failed := &vzpb.TransferFailed{Reason: err.Error(), Retryable: verdict != codes.Aborted}
-	_ = stream.Send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Failed{Failed: failed}})
-	return status.Error(verdict, err.Error())
+	return rootcopy.Refuse(stream, err)
 }
 
 // admit checks that the stream is the one that the record names: attempt, epoch and both nodes (R4, R5).
@@ -159,7 +156,7 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		cancel()
 		_ = r.memory.Wait()
 	}()
-	_, replies, err := t.taker.Open(r.ctx, open)
+	_, replies, err := t.taker.OpenListing(r.ctx, open, r.send)
 	if err != nil {
 		return err
 	}
@@ -280,6 +277,9 @@ func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 	if err := r.tree.EndRound(r.ctx, end); err != nil {
 		return err
 	}
+	if round.Final && r.tree.Pinned() { // the restore must not see the pins
+		return r.t.taker.Commit(r.ctx)
+	}
 	if round.Final {
 		return r.tree.CheckInodes()
 	}
@@ -290,6 +290,7 @@ func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 	case r.t.round <- struct{}{}:
 	default:
 	}
+	r.t.taker.Answering()
 	done := &vzpb.TransferRoundDone{Number: round.Number, Durable: true}
 	return r.send(&vzpb.TransferReply{Part: &vzpb.TransferReply_RoundDone{RoundDone: done}})
 }

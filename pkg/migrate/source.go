@@ -61,6 +61,7 @@ type Source struct {
 	hasty     atomic.Bool    // it stands still, and nobody has asked for a long freeze: the masters' deadline counts
 	way       headway        // with mu held
 	snapshots *vzpb.Progress // with mu held; nil: none are sent
+	listed    atomic.Uint64  // pieces of the target's listing
 	rungs     int            // of the ladder
 	unlinked  uint64         // bytes: see Carrier
 	stats     cluster.MigrationStats

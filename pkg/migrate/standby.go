@@ -5,7 +5,16 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 )
+
+// StandbyEngine is an engine of either side that knows [Attempt.Standby].
+type StandbyEngine interface {
+	// HashCache is the source's.
+	HashCache(a Attempt) rootcopy.Cache
+	// Keeper has the trees that Reserve has made or found. replica: they are those of a replica.
+	Keeper(a Attempt) (k rootcopy.Keeper, replica bool)
+}
 
 // Demoter is a [SourceEngine] that can end its copy without removing the files. Both methods take the place of Destroy.
 type Demoter interface {

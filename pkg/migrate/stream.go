@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -38,6 +39,8 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 			if !p.Opened.Arms {
 				arm() // it would never say so
 			}
+		case *vzpb.TransferReply_Listing:
+			s.listed.Add(1)
 		case *vzpb.TransferReply_Armed:
 			arm()
 		case *vzpb.TransferReply_Announced:
@@ -87,11 +90,14 @@ func (s *Source) disconnect() {
 func (s *Source) progress() (p *vzpb.Progress, advancing bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if n := s.listed.Load(); s.out == nil && n > 0 && s.status.Step == string(cluster.SourcePrepared) {
+		return &vzpb.Progress{What: "comparing with the replica"}, s.way.made([3]uint64{n}, time.Now())
+	}
 	if s.out == nil {
 		return s.snapshotProgress()
 	}
 	files := s.out.Progress()
-	advancing = s.way.made([3]uint64{s.out.Moved(), files.Files, files.Bytes}, time.Now()) && !s.hasty.Load()
+	advancing = s.way.made([3]uint64{s.out.Moved() + s.listed.Load(), files.Files, files.Bytes}, time.Now()) && !s.hasty.Load()
 	if m := s.copying.Load(); m != nil && files.Files >= files.TotalFiles {
 		return m.progress(), advancing
 	}

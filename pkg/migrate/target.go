@@ -403,7 +403,7 @@ func (t *Target) restore(ctx context.Context, tree rootcopy.Trees, memory *pages
 		g.Go(func() error {
 			<-started
 			defer t.watch.begin(StageSync)()
-			if err := failpoint.Do(gctx, failpoint.TargetSync, func() error { return tree.Sync(gctx) }); err != nil {
+			if err := failpoint.Do(gctx, failpoint.TargetSync, func() error { return t.taker.Commit(gctx) }); err != nil {
 				return err
 			}
 			return t.journalVote(gctx)

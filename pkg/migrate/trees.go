@@ -71,6 +71,9 @@ func (s *Source) trees(ctx context.Context) (cfg rootcopy.Config, err error) {
 		}
 	}
 	cfg.Root, cfg.KeepInodes, cfg.Privileged = s.cfg.Engine.Root(s.attempt), s.keepsInodes(), s.attempt.Container.Spec.Privileged
+	if e, ok := optional[StandbyEngine](s.cfg.Engine); ok && s.attempt.Standby {
+		cfg.Cache = e.HashCache(s.attempt)
+	}
 	return cfg, nil
 }
 
@@ -89,8 +92,15 @@ func (t *Target) reserve(ctx context.Context) (*rootcopy.Taker, error) {
 	if err != nil {
 		return nil, err
 	}
-	taker := rootcopy.NewTaker(root, t.limits(""), t.basis)
-	taker.Memory, taker.Attachments = t.memory.take, t.attempt.hasAttachments()
+	var keeper rootcopy.Keeper
+	find := t.basis
+	if e, ok := optional[StandbyEngine](t.cfg.Engine); ok && t.attempt.Standby {
+		if keeper, ok = e.Keeper(t.attempt); ok {
+			find = nil
+		}
+	}
+	taker := rootcopy.NewTaker(root, t.limits(""), find)
+	taker.Memory, taker.Attachments, taker.Keeper = t.memory.take, t.attempt.hasAttachments(), keeper
 	for _, v := range t.attempt.volumes() {
 		dir, err := e.StagedVolume(ctx, t.attempt, v.Name)
 		if err != nil {
@@ -101,13 +111,18 @@ func (t *Target) reserve(ctx context.Context) (*rootcopy.Taker, error) {
 	return taker, nil
 }
 
-// limits are what the stream may write into a volume: what was reserved, and a tenth more for the other file system's way of keeping it.
 func (t *Target) limits(name string) rootsync.Limits {
-	c := t.attempt.Arrived()
+	l := Limits(t.attempt.Arrived(), name)
+	l.Uncached = t.dropsCache()
+	return l
+}
+
+// Limits are what a stream may write into a volume: what was reserved, and a tenth more for the other file system's way of keeping it.
+func Limits(c cluster.Container, name string) rootsync.Limits {
 	v, _ := c.Spec.Volume(name)
 	l := rootsync.Limits{
 		Bytes: v.Bytes + v.Bytes/10, Inodes: fstree.MaxEntries, OwnFileSystem: v.Layout == cluster.LayoutImage,
-		Uncached: t.dropsCache(), Privileged: c.Spec.Privileged, Volume: !v.IsRoot(),
+		Privileged: c.Spec.Privileged, Volume: !v.IsRoot(),
 	}
 	if v.IsRoot() {
 		l.Bytes, l.Inodes = c.Spec.TransferLimit(), max(l.Inodes, c.Spec.DiskInodes)

@@ -198,7 +198,7 @@ func (a *Agent) Run(ctx context.Context) error {
 		return err
 	}
 	_ = os.MkdirAll(a.journalDir(), 0o700) // while there is room; a migration tries again
-	if a.boot, err = bootID(a.cfg.RunDir); err != nil {
+	if a.boot, err = BootID(a.cfg.RunDir); err != nil {
 		return fmt.Errorf("boot id: %w", err)
 	}
 	if err := a.openTemplates(); err != nil {

@@ -22,14 +22,17 @@ type FullRuntime interface {
 	Networker
 	NetworkWatcher
 	Pruner
+	Replicator
 	Reprober
 	Reserver
 	Shutdowner
 	TaskRunner
 	migrate.CacheDropper
 	migrate.Carrier
+	migrate.Demoter
 	migrate.Identifier
 	migrate.InodeKeeper
+	migrate.StandbyEngine
 	migrate.StartProver
 	migrate.VolumeSource
 	migrate.VolumeTarget

@@ -82,9 +82,9 @@ func (s *state) save() error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// bootID names this boot of the host: a marker in dir, which does not survive one. Not the kernel's own, since several hosts of a lab
+// BootID names this boot of the host: a marker in dir, which does not survive one. Not the kernel's own, since several hosts of a lab
 // share a kernel.
-func bootID(dir string) (string, error) {
+func BootID(dir string) (string, error) {
 	path := filepath.Join(dir, "boot-id")
 	raw, err := os.ReadFile(path)
 	if id := strings.TrimSpace(string(raw)); err == nil && id != "" {

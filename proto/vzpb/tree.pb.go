@@ -144,6 +144,61 @@ func (TreeAction) EnumDescriptor() ([]byte, []int) {
 	return file_tree_proto_rawDescGZIP(), []int{1}
 }
 
+type TreeUndo_Kind int32
+
+const (
+	TreeUndo_UNSPECIFIED TreeUndo_Kind = 0
+	TreeUndo_SPOT        TreeUndo_Kind = 1 // gives the next number, from 1, to the name data in the directory spot. The root has 0
+	TreeUndo_OBJECT      TreeUndo_Kind = 2 // inode was at spot, with the metadata of entry
+	TreeUndo_CONTENT     TreeUndo_Kind = 3 // inode had a hole from offset on, and then data. Of two records, the earlier one counts
+	TreeUndo_NAME        TreeUndo_Kind = 4 // spot may have been replaced. It was a name of inode; 0: of nothing
+)
+
+// Enum value maps for TreeUndo_Kind.
+var (
+	TreeUndo_Kind_name = map[int32]string{
+		0: "UNSPECIFIED",
+		1: "SPOT",
+		2: "OBJECT",
+		3: "CONTENT",
+		4: "NAME",
+	}
+	TreeUndo_Kind_value = map[string]int32{
+		"UNSPECIFIED": 0,
+		"SPOT":        1,
+		"OBJECT":      2,
+		"CONTENT":     3,
+		"NAME":        4,
+	}
+)
+
+func (x TreeUndo_Kind) Enum() *TreeUndo_Kind {
+	p := new(TreeUndo_Kind)
+	*p = x
+	return p
+}
+
+func (x TreeUndo_Kind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (TreeUndo_Kind) Descriptor() protoreflect.EnumDescriptor {
+	return file_tree_proto_enumTypes[2].Descriptor()
+}
+
+func (TreeUndo_Kind) Type() protoreflect.EnumType {
+	return &file_tree_proto_enumTypes[2]
+}
+
+func (x TreeUndo_Kind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use TreeUndo_Kind.Descriptor instead.
+func (TreeUndo_Kind) EnumDescriptor() ([]byte, []int) {
+	return file_tree_proto_rawDescGZIP(), []int{5, 0}
+}
+
 type TreeBatch struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Seq           uint64                 `protobuf:"varint,1,opt,name=seq,proto3" json:"seq,omitempty"`     // from 1, over all streams and rounds, without gaps; ascending on each stream
@@ -474,9 +529,9 @@ func (x *TreeEntry) GetBlockLog() uint32 {
 // TreeListing is a piece of the list of what a receiver has from an earlier transfer. The whole list counts as batch 1.
 type TreeListing struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tree          uint32                 `protobuf:"varint,1,opt,name=tree,proto3" json:"tree,omitempty"`      // as in TreeBatch
-	Seed          uint64                 `protobuf:"fixed64,2,opt,name=seed,proto3" json:"seed,omitempty"`     // of the hashes
-	Entries       []*TreeListed          `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"` // none: the receiver is still reading
+	Tree          uint32                 `protobuf:"varint,1,opt,name=tree,proto3" json:"tree,omitempty"`  // as in TreeBatch
+	Seed          uint64                 `protobuf:"fixed64,2,opt,name=seed,proto3" json:"seed,omitempty"` // of the hashes; 0: the piece only says that the receiver is still at work
+	Entries       []*TreeListed          `protobuf:"bytes,3,rep,name=entries,proto3" json:"entries,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -541,8 +596,7 @@ type TreeListed struct {
 	Xattrs        uint64                 `protobuf:"fixed64,4,opt,name=xattrs,proto3" json:"xattrs,omitempty"`                  // their hash
 	Part          uint64                 `protobuf:"varint,5,opt,name=part,proto3" json:"part,omitempty"`                       // of a large file: the number of the 4 MiB that hashes is about
 	Hashes        []byte                 `protobuf:"bytes,6,opt,name=hashes,proto3" json:"hashes,omitempty"`                    // XXH3, 16 bytes each: with an entry, one of a small file; without, of each block of the part
-	CtimeNs       int64                  `protobuf:"fixed64,7,opt,name=ctime_ns,json=ctimeNs,proto3" json:"ctime_ns,omitempty"` // this and device: only in a node's own cache of hashes
-	Device        uint64                 `protobuf:"varint,8,opt,name=device,proto3" json:"device,omitempty"`
+	CtimeNs       int64                  `protobuf:"fixed64,7,opt,name=ctime_ns,json=ctimeNs,proto3" json:"ctime_ns,omitempty"` // only in a node's own cache of hashes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -626,11 +680,105 @@ func (x *TreeListed) GetCtimeNs() int64 {
 	return 0
 }
 
-func (x *TreeListed) GetDevice() uint64 {
+// TreeUndo is a record of a receiver's undo log, which is stored and never sent. It describes the base: the tree as of the last commit.
+type TreeUndo struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          TreeUndo_Kind          `protobuf:"varint,1,opt,name=kind,proto3,enum=vz.v1.TreeUndo_Kind" json:"kind,omitempty"`
+	Spot          uint64                 `protobuf:"varint,2,opt,name=spot,proto3" json:"spot,omitempty"`
+	Inode         uint64                 `protobuf:"varint,3,opt,name=inode,proto3" json:"inode,omitempty"`
+	Entry         *TreeEntry             `protobuf:"bytes,4,opt,name=entry,proto3" json:"entry,omitempty"`
+	Linked        bool                   `protobuf:"varint,5,opt,name=linked,proto3" json:"linked,omitempty"` // the inode had other names
+	Offset        uint64                 `protobuf:"varint,6,opt,name=offset,proto3" json:"offset,omitempty"`
+	Hole          uint64                 `protobuf:"varint,7,opt,name=hole,proto3" json:"hole,omitempty"` // its length
+	Data          []byte                 `protobuf:"bytes,8,opt,name=data,proto3" json:"data,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TreeUndo) Reset() {
+	*x = TreeUndo{}
+	mi := &file_tree_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TreeUndo) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TreeUndo) ProtoMessage() {}
+
+func (x *TreeUndo) ProtoReflect() protoreflect.Message {
+	mi := &file_tree_proto_msgTypes[5]
 	if x != nil {
-		return x.Device
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TreeUndo.ProtoReflect.Descriptor instead.
+func (*TreeUndo) Descriptor() ([]byte, []int) {
+	return file_tree_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *TreeUndo) GetKind() TreeUndo_Kind {
+	if x != nil {
+		return x.Kind
+	}
+	return TreeUndo_UNSPECIFIED
+}
+
+func (x *TreeUndo) GetSpot() uint64 {
+	if x != nil {
+		return x.Spot
 	}
 	return 0
+}
+
+func (x *TreeUndo) GetInode() uint64 {
+	if x != nil {
+		return x.Inode
+	}
+	return 0
+}
+
+func (x *TreeUndo) GetEntry() *TreeEntry {
+	if x != nil {
+		return x.Entry
+	}
+	return nil
+}
+
+func (x *TreeUndo) GetLinked() bool {
+	if x != nil {
+		return x.Linked
+	}
+	return false
+}
+
+func (x *TreeUndo) GetOffset() uint64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *TreeUndo) GetHole() uint64 {
+	if x != nil {
+		return x.Hole
+	}
+	return 0
+}
+
+func (x *TreeUndo) GetData() []byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
 }
 
 type TreeXattr struct {
@@ -644,7 +792,7 @@ type TreeXattr struct {
 
 func (x *TreeXattr) Reset() {
 	*x = TreeXattr{}
-	mi := &file_tree_proto_msgTypes[5]
+	mi := &file_tree_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -656,7 +804,7 @@ func (x *TreeXattr) String() string {
 func (*TreeXattr) ProtoMessage() {}
 
 func (x *TreeXattr) ProtoReflect() protoreflect.Message {
-	mi := &file_tree_proto_msgTypes[5]
+	mi := &file_tree_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -669,7 +817,7 @@ func (x *TreeXattr) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TreeXattr.ProtoReflect.Descriptor instead.
 func (*TreeXattr) Descriptor() ([]byte, []int) {
-	return file_tree_proto_rawDescGZIP(), []int{5}
+	return file_tree_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TreeXattr) GetName() string {
@@ -733,7 +881,7 @@ const file_tree_proto_rawDesc = "" +
 	"\vTreeListing\x12\x12\n" +
 	"\x04tree\x18\x01 \x01(\rR\x04tree\x12\x12\n" +
 	"\x04seed\x18\x02 \x01(\x06R\x04seed\x12+\n" +
-	"\aentries\x18\x03 \x03(\v2\x11.vz.v1.TreeListedR\aentries\"\xd7\x01\n" +
+	"\aentries\x18\x03 \x03(\v2\x11.vz.v1.TreeListedR\aentries\"\xbf\x01\n" +
 	"\n" +
 	"TreeListed\x12\x16\n" +
 	"\x06parent\x18\x01 \x01(\rR\x06parent\x12&\n" +
@@ -742,8 +890,23 @@ const file_tree_proto_rawDesc = "" +
 	"\x06xattrs\x18\x04 \x01(\x06R\x06xattrs\x12\x12\n" +
 	"\x04part\x18\x05 \x01(\x04R\x04part\x12\x16\n" +
 	"\x06hashes\x18\x06 \x01(\fR\x06hashes\x12\x19\n" +
-	"\bctime_ns\x18\a \x01(\x10R\actimeNs\x12\x16\n" +
-	"\x06device\x18\b \x01(\x04R\x06device\"P\n" +
+	"\bctime_ns\x18\a \x01(\x10R\actimeNs\"\xa4\x02\n" +
+	"\bTreeUndo\x12(\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x14.vz.v1.TreeUndo.KindR\x04kind\x12\x12\n" +
+	"\x04spot\x18\x02 \x01(\x04R\x04spot\x12\x14\n" +
+	"\x05inode\x18\x03 \x01(\x04R\x05inode\x12&\n" +
+	"\x05entry\x18\x04 \x01(\v2\x10.vz.v1.TreeEntryR\x05entry\x12\x16\n" +
+	"\x06linked\x18\x05 \x01(\bR\x06linked\x12\x16\n" +
+	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x12\n" +
+	"\x04hole\x18\a \x01(\x04R\x04hole\x12\x12\n" +
+	"\x04data\x18\b \x01(\fR\x04data\"D\n" +
+	"\x04Kind\x12\x0f\n" +
+	"\vUNSPECIFIED\x10\x00\x12\b\n" +
+	"\x04SPOT\x10\x01\x12\n" +
+	"\n" +
+	"\x06OBJECT\x10\x02\x12\v\n" +
+	"\aCONTENT\x10\x03\x12\b\n" +
+	"\x04NAME\x10\x04\"P\n" +
 	"\tTreeXattr\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +
@@ -775,30 +938,34 @@ func file_tree_proto_rawDescGZIP() []byte {
 	return file_tree_proto_rawDescData
 }
 
-var file_tree_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_tree_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_tree_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_tree_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_tree_proto_goTypes = []any{
 	(TreeCompression)(0), // 0: vz.v1.TreeCompression
 	(TreeAction)(0),      // 1: vz.v1.TreeAction
-	(*TreeBatch)(nil),    // 2: vz.v1.TreeBatch
-	(*TreeEntries)(nil),  // 3: vz.v1.TreeEntries
-	(*TreeEntry)(nil),    // 4: vz.v1.TreeEntry
-	(*TreeListing)(nil),  // 5: vz.v1.TreeListing
-	(*TreeListed)(nil),   // 6: vz.v1.TreeListed
-	(*TreeXattr)(nil),    // 7: vz.v1.TreeXattr
+	(TreeUndo_Kind)(0),   // 2: vz.v1.TreeUndo.Kind
+	(*TreeBatch)(nil),    // 3: vz.v1.TreeBatch
+	(*TreeEntries)(nil),  // 4: vz.v1.TreeEntries
+	(*TreeEntry)(nil),    // 5: vz.v1.TreeEntry
+	(*TreeListing)(nil),  // 6: vz.v1.TreeListing
+	(*TreeListed)(nil),   // 7: vz.v1.TreeListed
+	(*TreeUndo)(nil),     // 8: vz.v1.TreeUndo
+	(*TreeXattr)(nil),    // 9: vz.v1.TreeXattr
 }
 var file_tree_proto_depIdxs = []int32{
 	0, // 0: vz.v1.TreeBatch.compression:type_name -> vz.v1.TreeCompression
-	4, // 1: vz.v1.TreeEntries.entries:type_name -> vz.v1.TreeEntry
+	5, // 1: vz.v1.TreeEntries.entries:type_name -> vz.v1.TreeEntry
 	1, // 2: vz.v1.TreeEntry.action:type_name -> vz.v1.TreeAction
-	7, // 3: vz.v1.TreeEntry.xattrs:type_name -> vz.v1.TreeXattr
-	6, // 4: vz.v1.TreeListing.entries:type_name -> vz.v1.TreeListed
-	4, // 5: vz.v1.TreeListed.entry:type_name -> vz.v1.TreeEntry
-	6, // [6:6] is the sub-list for method output_type
-	6, // [6:6] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	9, // 3: vz.v1.TreeEntry.xattrs:type_name -> vz.v1.TreeXattr
+	7, // 4: vz.v1.TreeListing.entries:type_name -> vz.v1.TreeListed
+	5, // 5: vz.v1.TreeListed.entry:type_name -> vz.v1.TreeEntry
+	2, // 6: vz.v1.TreeUndo.kind:type_name -> vz.v1.TreeUndo.Kind
+	5, // 7: vz.v1.TreeUndo.entry:type_name -> vz.v1.TreeEntry
+	8, // [8:8] is the sub-list for method output_type
+	8, // [8:8] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_tree_proto_init() }
@@ -811,8 +978,8 @@ func file_tree_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tree_proto_rawDesc), len(file_tree_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   6,
+			NumEnums:      3,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

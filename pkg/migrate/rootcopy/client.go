@@ -24,6 +24,8 @@ type Config struct {
 	KeepInodes bool
 	// Privileged: see [rootsync.Sender.Privileged].
 	Privileged bool
+	// Cache, if not nil, lets a target with a [Keeper] say what it has.
+	Cache Cache
 	// Open names the transfer to the target. Lane, session and volumes are filled in. nil for a [Server].
 	Open *vzpb.TransferOpen
 	// Reply gets what the target says besides that a round is done. It must not block. May be nil.
@@ -45,6 +47,8 @@ type Client struct {
 	mem     memoryRounds
 	files   bool // the target takes small files together
 	moved   atomic.Uint64
+
+	committed bool // nothing was sent since the target's last commit
 }
 
 // Sent is what a round sent, of all trees.
@@ -109,7 +113,11 @@ func (c *Client) Connect(ctx context.Context) error {
 		first.close()
 		return &RefusedError{"its agent knows no volumes, bind mounts or devices: upgrade it, or choose another target"}
 	}
-	c.first = first
+	if err := c.trees.listed(ctx, first.listing); err != nil {
+		first.close()
+		return err
+	}
+	c.first, c.committed, first.listing = first, false, nil
 	c.trees.resume(opened)
 	c.mem.connected(opened, memDone)
 	c.files = opened.Files
@@ -131,6 +139,9 @@ func (c *Client) open(ctx context.Context, lane int, reply func(*vzpb.TransferRe
 	o.Lane, o.Session = uint32(lane), c.session
 	for _, v := range c.cfg.Volumes {
 		o.Volumes = append(o.Volumes, v.Name)
+	}
+	for i := 0; i < len(c.trees) && c.cfg.Cache != nil; i++ {
+		o.Seeds = append(o.Seeds, c.trees[i].Seed())
 	}
 	live, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, cancel)
@@ -182,6 +193,9 @@ func (c *Client) Disconnect() {
 // Close ends the transfer.
 func (c *Client) Close() error {
 	c.Disconnect()
+	if c.cfg.Cache != nil {
+		c.trees.save(c.cfg.Cache)
+	}
 	return c.trees.close()
 }
 
@@ -236,16 +250,26 @@ func (c *Client) Moved() uint64 { return c.moved.Load() }
 
 // Send sends a round and does not wait for the target. final: nothing changes any more, and what does is an error.
 func (c *Client) Send(ctx context.Context, final bool) (Sent, error) {
+	return c.send(final, func() (rootsync.Sent, *vzpb.TransferRoundEnd, error) { return c.trees.round(ctx, c.all(), final) })
+}
+
+func (c *Client) all() []*stream { return append([]*stream{c.first}, c.more...) }
+
+// roundBody sends the batches of a round.
+type roundBody func() (rootsync.Sent, *vzpb.TransferRoundEnd, error)
+
+func (c *Client) send(final bool, body roundBody) (Sent, error) {
 	start, before := time.Now(), c.wire()
 	c.number++
 	round := &vzpb.TransferRound{Number: c.number, Final: final}
 	if err := c.first.frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_Round{Round: round}}); err != nil {
 		return Sent{}, err
 	}
-	sent, end, err := c.trees.round(ctx, append([]*stream{c.first}, c.more...), final)
+	sent, end, err := body()
 	if err != nil {
 		return Sent{}, c.why(err)
 	}
+	c.committed = end.Consistent || c.committed && sent.Files == 0 && sent.Left == 0
 	err = c.first.frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_RoundEnd{RoundEnd: end}})
 	return Sent{Sent: sent, Wire: c.wire() - before, Took: time.Since(start)}, err
 }

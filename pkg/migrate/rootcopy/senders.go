@@ -1,6 +1,7 @@
 package rootcopy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +49,9 @@ func openSenders(cfg Config) (senders, error) {
 		}
 		if cfg.Privileged {
 			s.Privileged()
+		}
+		if cfg.Cache != nil {
+			s.UseHashes(cmp.Or(cfg.Cache.Load(v.Name), rootsync.NewHashes(0)))
 		}
 		all = append(all, sender{s, v.Name})
 	}
@@ -119,12 +123,19 @@ func (all senders) round(ctx context.Context, streams []*stream, final bool) (su
 	if err := sideBySide(ctx, len(all), send); err != nil {
 		return sum, nil, err
 	}
+	sum, end = total(sent)
+	return sum, end, nil
+}
+
+// total adds up the rounds of all trees.
+func total(sent []rootsync.Sent) (sum rootsync.Sent, end *vzpb.TransferRoundEnd) {
 	sum, end = sent[0], &vzpb.TransferRoundEnd{Last: sent[0].Last}
 	for _, s := range sent[1:] {
 		sum.Files, sum.Bytes, sum.Reused = sum.Files+s.Files, sum.Bytes+s.Bytes, sum.Reused+s.Reused
 		end.Volumes = append(end.Volumes, s.Last)
+		sum.Left, sum.Compared = sum.Left+s.Left, sum.Compared+s.Compared
 	}
-	return sum, end, nil
+	return sum, end
 }
 
 // sideBySide calls f for n trees at once. The first error ends the others.

@@ -2,7 +2,6 @@ package rootcopy
 
 import (
 	"context"
-	"errors"
 	"sync"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
@@ -46,21 +45,7 @@ func (s *Server) Transfer(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vz
 	}
 	s.first.Lock()
 	defer s.first.Unlock()
-	defer s.taker.endLanes()
-	_, replies, err := s.taker.Open(stream.Context(), open)
-	if err == nil {
-		for _, r := range replies {
-			if err := stream.Send(r); err != nil {
-				return err
-			}
-		}
-		err = s.rounds(stream, s.taker.Trees())
-	}
-	if err == nil || stream.Context().Err() != nil {
-		return nil
-	}
-	_ = stream.Send(&vzpb.TransferReply{Part: &vzpb.TransferReply_Failed{Failed: &vzpb.TransferFailed{Reason: err.Error(), Retryable: Verdict(err) == codes.Unavailable}}})
-	return status.Error(Verdict(err), err.Error())
+	return Refuse(stream, s.taker.Serve(stream.Context(), stream, open))
 }
 
 // Close releases the tree. The gRPC server must have stopped.
@@ -69,41 +54,4 @@ func (s *Server) Close() error {
 		return nil
 	}
 	return s.taker.Close()
-}
-
-// rounds takes rounds until the stream ends.
-func (s *Server) rounds(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply], tree Trees) error {
-	ctx := stream.Context()
-	number := uint32(0)
-	for {
-		f, err := stream.Recv()
-		if err != nil {
-			return nil
-		}
-		switch p := f.Part.(type) {
-		case *vzpb.TransferFrame_Round:
-			number = p.Round.Number
-		case *vzpb.TransferFrame_Batch:
-			if err := tree.Apply(ctx, p.Batch); err != nil {
-				return err
-			}
-		case *vzpb.TransferFrame_RoundEnd:
-			if err := tree.EndRound(ctx, p.RoundEnd); err != nil {
-				return err
-			}
-			for _, durable := range []bool{false, true} {
-				if durable {
-					if err := tree.Sync(ctx); err != nil {
-						return err
-					}
-				}
-				done := &vzpb.TransferRoundDone{Number: number, Durable: durable}
-				if err := stream.Send(&vzpb.TransferReply{Part: &vzpb.TransferReply_RoundDone{RoundDone: done}}); err != nil {
-					return nil
-				}
-			}
-		default:
-			return errors.New("only a tree is taken here")
-		}
-	}
 }

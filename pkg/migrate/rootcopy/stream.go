@@ -48,19 +48,21 @@ func ServerOptions() []grpc.ServerOption {
 
 // stream is the source's end of one stream, with a connection of its own: encryption is then not the work of one core.
 type stream struct {
-	ctx    context.Context
-	cancel context.CancelFunc
-	conn   *grpc.ClientConn
-	stream grpc.BidiStreamingClient[vzpb.TransferFrame, vzpb.TransferReply]
-	limit  *Limiter
-	reply  func(*vzpb.TransferReply)
-	first  chan *vzpb.TransferOpened
-	known  []basis.Piece // what the target offered; complete when first has its answer
-	ended  chan struct{}
-	err    error          // why; read after ended
-	wire   atomic.Uint64  // bytes of the tree's batches, after compression
-	memory atomic.Uint64  // and of those of memory
-	moved  *atomic.Uint64 // counts all payloads, for the client
+	ctx     context.Context
+	cancel  context.CancelFunc
+	conn    *grpc.ClientConn
+	stream  grpc.BidiStreamingClient[vzpb.TransferFrame, vzpb.TransferReply]
+	limit   *Limiter
+	reply   func(*vzpb.TransferReply)
+	first   chan *vzpb.TransferOpened
+	known   []basis.Piece       // what the target offered; complete when first has its answer
+	listing []*vzpb.TreeListing // likewise
+	silence *time.Timer         // until then
+	ended   chan struct{}
+	err     error          // why; read after ended
+	wire    atomic.Uint64  // bytes of the tree's batches, after compression
+	memory  atomic.Uint64  // and of those of memory
+	moved   *atomic.Uint64 // counts all payloads, for the client
 
 	mu      sync.Mutex // of sending
 	squeeze *squeezer
@@ -85,16 +87,16 @@ func openStream(ctx context.Context, dial Dial, open *vzpb.TransferOpen, limit *
 		conn.Close()
 		return nil, nil, fmt.Errorf("%w: %w", ErrBroken, err)
 	}
+	s.silence = time.NewTimer(openTimeout)
+	defer s.silence.Stop()
 	go s.read()
 	if err = s.frame(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_Open{Open: open}}); err == nil {
-		t := time.NewTimer(openTimeout)
-		defer t.Stop()
 		select {
 		case o := <-s.first:
 			return s, o, nil
 		case <-s.ended:
 			err = s.err
-		case <-t.C:
+		case <-s.silence.C:
 			err = fmt.Errorf("%w: no answer from %s", ErrBroken, conn.Target())
 		}
 	}
@@ -192,6 +194,15 @@ func (s *stream) read() {
 				return
 			}
 			s.known = append(s.known, pieces...)
+		case *vzpb.TransferReply_Listing:
+			if opened || s.reply == nil {
+				s.err = &RefusedError{"its list of files is out of place"}
+				return
+			}
+			if s.silence.Reset(openTimeout); p.Listing.Seed != 0 {
+				s.listing = append(s.listing, p.Listing)
+			}
+			s.reply(r)
 		case *vzpb.TransferReply_Failed:
 			s.err = &RefusedError{p.Failed.Reason}
 			if p.Failed.Retryable {

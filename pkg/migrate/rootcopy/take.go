@@ -24,17 +24,20 @@ type Taker struct {
 	// Volumes are the trees that must come beside the root, and Attachments is what the sender must say in its Open. Set them before the first stream.
 	Volumes     []Place
 	Attachments bool
+	// Keeper, if not nil, has the trees updated in place. Set it before the first stream.
+	Keeper Keeper
 
 	root   string
 	limits rootsync.Limits
 	find   func(context.Context) *basis.Library
 
-	mu      sync.Mutex
-	session []byte
-	trees   Trees
-	ctx     context.Context // of the lanes beside the first stream
-	cancel  context.CancelFunc
-	lanes   sync.WaitGroup
+	mu       sync.Mutex
+	session  []byte
+	trees    Trees
+	answered time.Time       // see Answering
+	ctx      context.Context // of the lanes beside the first stream
+	cancel   context.CancelFunc
+	lanes    sync.WaitGroup
 }
 
 const sessionSize = 16
@@ -51,6 +54,11 @@ func NewTaker(root string, limits rootsync.Limits, find func(context.Context) *b
 // Open begins with the sender's first stream, of which there is one at a time, or goes on after a cut. The replies are to be sent first; they
 // say what is here already.
 func (t *Taker) Open(ctx context.Context, open *vzpb.TransferOpen) (tree *rootsync.Receiver, replies []*vzpb.TransferReply, err error) {
+	return t.OpenListing(ctx, open, nil)
+}
+
+// OpenListing is Open for a Taker that may have a Keeper. send takes the replies that come before those returned.
+func (t *Taker) OpenListing(ctx context.Context, open *vzpb.TransferOpen, send func(*vzpb.TransferReply) error) (tree *rootsync.Receiver, replies []*vzpb.TransferReply, err error) {
 	if len(open.Session) != sessionSize {
 		return nil, nil, fmt.Errorf("session of %d bytes", len(open.Session))
 	}
@@ -60,9 +68,14 @@ func (t *Taker) Open(ctx context.Context, open *vzpb.TransferOpen) (tree *rootsy
 	t.endLanes()
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.trees == nil || !bytes.Equal(t.session, open.Session) {
-		t.trees.close()
-		if t.trees, err = openTrees(append([]Place{{Dir: t.root, Limits: t.limits}}, t.Volumes...)); err != nil {
+	if t.trees == nil || !bytes.Equal(t.session, open.Session) || t.unheard() {
+		t.closeTrees()
+		if places := append([]Place{{Dir: t.root, Limits: t.limits}}, t.Volumes...); t.Keeper != nil {
+			err = t.openKept(ctx, places, open.Seeds, send)
+		} else {
+			t.trees, err = openTrees(places)
+		}
+		if err != nil {
 			return nil, nil, err
 		}
 		t.session = open.Session
@@ -79,6 +92,7 @@ func (t *Taker) Open(ctx context.Context, open *vzpb.TransferOpen) (tree *rootsy
 		}
 	}
 	opened := &vzpb.TransferOpened{Version: vzpb.TransferVersion_TRANSFER_VERSION_2, Applied: applied[0], Volumes: applied[1:], Attachments: t.Attachments}
+	t.answered = time.Now()
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	replies = append(offers(t.trees[0].Offered()), &vzpb.TransferReply{Part: &vzpb.TransferReply_Opened{Opened: opened}})
 	return t.trees[0].Receiver, replies, nil
@@ -119,25 +133,7 @@ func (t *Taker) Lane(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.Tr
 	if err != nil {
 		return err
 	}
-	type got struct {
-		f   *vzpb.TransferFrame
-		err error
-	}
-	// Recv can't be interrupted from here: it ends when the handler returns.
-	frames := make(chan got)
-	go func() {
-		for {
-			f, err := stream.Recv()
-			select {
-			case frames <- got{f, err}:
-			case <-ctx.Done():
-				return
-			}
-			if err != nil {
-				return
-			}
-		}
-	}()
+	in := frames(ctx, stream)
 	for {
 		select {
 		case <-ctx.Done():
@@ -145,11 +141,11 @@ func (t *Taker) Lane(stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.Tr
 				return status.Error(Verdict(err), err.Error())
 			}
 			return status.Error(codes.Canceled, "the session's first stream ended")
-		case g := <-frames:
-			if g.err != nil {
+		case f := <-in:
+			if f == nil {
 				return nil
 			}
-			if err := t.apply(ctx, tree, g.f); err != nil {
+			if err := t.apply(ctx, tree, f); err != nil {
 				// The first stream says why: EndRound knows it, too.
 				return status.Error(Verdict(err), err.Error())
 			}
@@ -181,6 +177,10 @@ func (t *Taker) Close() error {
 	t.endLanes()
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	return t.closeTrees()
+}
+
+func (t *Taker) closeTrees() error {
 	trees := t.trees
 	t.trees = nil
 	return trees.close()

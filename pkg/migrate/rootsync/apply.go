@@ -19,6 +19,8 @@ type applier struct {
 	data []byte // content of the entries to come
 	buf  []byte // of content that was here already
 
+	rehearsal bool // only the undo log is written
+
 	paths, linked fstree.Parser
 	cursor, links *fstree.Cursor // at the entries, and at what hard links lead to
 	attributes    fstree.Attributes
@@ -55,7 +57,9 @@ func (a *applier) entry(e *vzpb.TreeEntry) (err error) {
 	}
 	switch {
 	case path == nil && isDir:
-		err = a.dirMeta(a.r.root, nil, e)
+		if err = a.r.undo.protect(a.r.root, nil, e, !a.rehearsal); err == nil && !a.rehearsal {
+			err = a.dirMeta(a.r.root, nil, e)
+		}
 	case path == nil:
 		err = errors.New("the root must be a directory")
 	case e.Action == vzpb.TreeAction_TREE_ACTION_SHORTCUT:
@@ -77,7 +81,13 @@ func (a *applier) change(path *fstree.Path, e *vzpb.TreeEntry) error {
 	if fstree.Gone(err) && e.Action == vzpb.TreeAction_TREE_ACTION_DELETE {
 		return nil
 	}
-	if err != nil {
+	if err == nil {
+		err = a.r.undo.protect(parent, path, e, !a.rehearsal)
+	}
+	if err == nil && e.Action == vzpb.TreeAction_TREE_ACTION_LINK {
+		return a.link(parent, path, e)
+	}
+	if err != nil || a.rehearsal {
 		return err
 	}
 	switch e.Action {
@@ -88,12 +98,10 @@ func (a *applier) change(path *fstree.Path, e *vzpb.TreeEntry) error {
 		if err != nil {
 			return err
 		}
-		return unix.Close(fd)
+		defer unix.Close(fd)
+		return a.r.hashes.follow(fd, &vzpb.TreeEntry{Action: e.Action}, nil)
 	case vzpb.TreeAction_TREE_ACTION_WRITE, vzpb.TreeAction_TREE_ACTION_FINISH:
 		return a.patch(parent, path, e)
-	case vzpb.TreeAction_TREE_ACTION_LINK:
-		defer a.r.numbers.named(parent, path)
-		return a.link(parent, name, e)
 	case vzpb.TreeAction_TREE_ACTION_DELETE:
 		a.rest = true
 		return fstree.RemoveAt(parent, name)
@@ -137,10 +145,10 @@ func (a *applier) put(parent int, path *fstree.Path, e *vzpb.TreeEntry) error {
 			return err
 		}
 		defer unix.Close(fd)
-		if err := a.write(fd, e); err != nil {
-			return err
+		if err = a.write(fd, e); err == nil {
+			err = a.finish(fd, path, e, true)
 		}
-		return a.finish(fd, path, e, true)
+		return a.r.hashes.follow(fd, e, err)
 	case unix.S_IFLNK:
 		if len(e.Link) == 0 || len(e.Link) > maxPath {
 			return fmt.Errorf("symbolic link of %d bytes", len(e.Link))
@@ -191,16 +199,16 @@ func (a *applier) create(parent int, path *fstree.Path, mode uint32, e *vzpb.Tre
 	name := path.Name()
 	a.files = append(a.files, path)
 	err = a.make(parent, name, a.numbered(path, e, creation{parent, name, func() (err error) {
-		fd, err = unix.Openat(parent, name, unix.O_WRONLY|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
+		fd, err = unix.Openat(parent, name, a.r.hashes.access()|unix.O_CREAT|unix.O_EXCL|unix.O_NOFOLLOW|unix.O_CLOEXEC, mode)
 		return err
 	}, &fd}))
 	return fd, err
 }
 
 // patch changes the regular file that has the name.
-func (a *applier) patch(parent int, path *fstree.Path, e *vzpb.TreeEntry) error {
+func (a *applier) patch(parent int, path *fstree.Path, e *vzpb.TreeEntry) (err error) {
 	a.files = append(a.files, path)
-	fd, err := fstree.OpenBeneath(parent, path.Name(), unix.O_WRONLY)
+	fd, err := fstree.OpenBeneath(parent, path.Name(), a.r.hashes.access())
 	if err != nil {
 		return err
 	}
@@ -212,6 +220,7 @@ func (a *applier) patch(parent int, path *fstree.Path, e *vzpb.TreeEntry) error 
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return errors.New("content for something that is no regular file")
 	}
+	defer func() { err = a.r.hashes.follow(fd, e, err) }()
 	if err := a.write(fd, e); err != nil || e.Action == vzpb.TreeAction_TREE_ACTION_WRITE {
 		return err
 	}
@@ -344,15 +353,25 @@ func (a *applier) special(parent int, path *fstree.Path, e *vzpb.TreeEntry, crea
 	return f.SetMtime(mtimeOf(e))
 }
 
-// link makes name another name of what the entry's link leads to; if that is a symbolic link, of the link itself.
-func (a *applier) link(parent int, name string, e *vzpb.TreeEntry) error {
+// link makes path another name of what the entry's link leads to; if that is a symbolic link, of the link itself.
+func (a *applier) link(parent int, path *fstree.Path, e *vzpb.TreeEntry) error {
 	a.rest = true
 	to, err := a.r.dirs.parse(&a.linked, e.LinkBase, e.Link, false)
 	if err != nil {
 		return err
 	}
+	if !a.rehearsal {
+		defer a.r.numbers.named(parent, path)
+	}
+	return a.linkTo(parent, path.Name(), to)
+}
+
+func (a *applier) linkTo(parent int, name string, to *fstree.Path) error {
 	from, err := a.links.To(to.Parent())
-	if err != nil {
+	if err == nil {
+		err = a.r.undo.linking(from, to, !a.rehearsal)
+	}
+	if err != nil || a.rehearsal {
 		return err
 	}
 	var want, have unix.Stat_t
@@ -366,6 +385,7 @@ func (a *applier) link(parent int, name string, e *vzpb.TreeEntry) error {
 	if err == nil && have.Ino == want.Ino && have.Dev == want.Dev {
 		return nil
 	}
+	defer a.r.hashes.renamed(want.Ino, statAt(from, to.Name()))
 	return a.make(parent, name, func() error { return unix.Linkat(from, to.Name(), parent, name, 0) })
 }
 

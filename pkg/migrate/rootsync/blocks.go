@@ -11,6 +11,7 @@ type file struct {
 	blockLog uint8     // log2 of the size of a block; 0: whole says all
 	whole    blockHash // of the content of a small file
 	brought  uint64    // number of the batch that brought that; 0: not yet sent
+	xattrs   uint64    // their hash
 
 	// parts has the hashes of a large file's blocks, by the number of their part. Where it has none, the target has a hole: so time and memory
 	// follow the data. Behind the file's end the target may still have what was there before; those blocks are unknown.
@@ -42,8 +43,12 @@ func (s *Sender) Local() { s.hashBudget = localBudget }
 
 // blockLogFor chooses the size of a file's blocks.
 func (s *Sender) blockLogFor(size int64) uint8 {
+	return blockLogWithin(s.hashBudget-s.hashes.Load(), size)
+}
+
+func blockLogWithin(budget, size int64) uint8 {
 	log := uint8(minBlockLog)
-	if s.hashes.Load()+size>>minBlockLog > s.hashBudget {
+	if size>>minBlockLog > budget {
 		log = bigBlockLog
 	}
 	for size>>log > maxBlocks && log < maxBlockLog {
@@ -52,11 +57,13 @@ func (s *Sender) blockLogFor(size int64) uint8 {
 	return log
 }
 
-func (s *Sender) hash(p []byte) blockHash {
+func (s *Sender) hash(p []byte) blockHash { return hashBlock(s.seed, p) }
+
+func hashBlock(seed uint64, p []byte) blockHash {
 	if allZero(p) {
 		return zeros
 	}
-	h := xxh3.Hash128Seed(p, s.seed)
+	h := xxh3.Hash128Seed(p, seed)
 	if h == zeros || h == unknown {
 		h.Lo = 1
 	}
@@ -73,15 +80,18 @@ func (f *file) blocks(off, end int64) []blockHash {
 }
 
 // cover makes room for the hashes of the part that has the byte before end, up to there. Nobody may be reading the file's parts.
-func (s *Sender) cover(f *file, end int64) {
+func (s *Sender) cover(f *file, end int64) { s.hashes.Add(f.cover(end)) }
+
+func (f *file) cover(end int64) (added int64) {
 	if f.parts == nil {
 		f.parts = map[int64][]blockHash{}
 	}
 	number := (end - 1) / partSize
 	if more := f.blocksIn(end-number*partSize) - len(f.parts[number]); more > 0 {
 		f.parts[number] = append(f.parts[number], make([]blockHash, more)...)
-		s.hashes.Add(int64(more))
+		return int64(more)
 	}
+	return 0
 }
 
 // forget makes the next comparison find a difference from off to end, which are as for blocks.

@@ -23,5 +23,10 @@
 // nothing: it works below one directory descriptor on a mount of its own (nodev, nosuid, noexec), resolves with openat2 (beneath, no links),
 // makes device nodes only from a short list, and stops at the limits of the reservation. Both keep a digest of every batch.
 //
+// A [Standby] is a tree that the receiver has from an earlier transfer. It is updated in place, and an undo log takes it back to its last commit:
+//
+//	Receiver:  OpenReceiver -> List -> rounds -> Sync -> Commit -> rounds ...;  after a crash: Rollback -> DiscardUndo
+//	Sender:    UseHashes -> Listed -> Round ... -> Capture -> Round ... -> Hashes
+//
 // Package fstree says what a tree contains. Symbolic links are copied as text, and a mount below the root is an error.
 package rootsync

@@ -18,6 +18,7 @@ type node struct {
 	round      uint32 // of the last look
 	racy       bool   // its times prove nothing until it was looked at again
 	same       bool   // the last look proved that nothing but its content may have changed
+	listed     bool   // meta is the target's, from its listing: no look has seen the name yet
 	dropped    bool   // it is not in the index any more
 	file       *file  // what the target has of this inode, shared by its names; nil: nothing
 	born       uint64 // number of the batch that gave file this name; 0: not yet sent

@@ -41,7 +41,7 @@ func (w *worker) begin(ctx context.Context, it *item, moved move) error {
 // findParts lists the parts in which the file or its copy has data. What is written to others from now on is a change for the next round.
 func (w *worker) findParts(it *item) error {
 	f, size := it.n.file, it.n.meta.size
-	opened, _, here, err := w.open(it)
+	opened, st, here, err := w.open(it)
 	if err != nil || !here {
 		if it.skip = true; err == nil {
 			w.s.forgetLast(f)
@@ -73,6 +73,7 @@ func (w *worker) findParts(it *item) error {
 		holes -= length
 	}
 	w.s.meter.bytes.Add(uint64(holes))
+	w.postpone(it, opened, st)
 	return nil
 }
 
@@ -99,6 +100,7 @@ func (w *worker) finish(ctx context.Context, it *item) error {
 	if err != nil {
 		return err
 	}
+	e.BlockLog = uint32(n.file.blockLog)
 	w.finished(it, e, 0)
 	if n.meta.size != n.file.size {
 		// It grew or shrank while it was sent: what was read is there, the rest comes with the next round. Where it grew the target may still
@@ -142,7 +144,7 @@ func (w *worker) part(ctx context.Context, it *item, off, end int64) (err error)
 	send := func(next int64) error {
 		w.p.data = x.data
 		if len(x.list) > 0 {
-			w.p.add(w.r.entry(it.path(), &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_WRITE, Extents: x.list}))
+			w.p.add(w.r.entry(it.path(), &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_WRITE, Extents: x.list, BlockLog: uint32(f.blockLog)}))
 			w.p.changed = append(w.p.changed, change{file: f, from: first, to: next})
 			w.r.bytes.Add(uint64(len(x.data)))
 			atomic.StoreUint32(&it.wrote, 1)

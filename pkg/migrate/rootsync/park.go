@@ -29,6 +29,9 @@ func (r *Receiver) parking(f func(*parking) error) error {
 			return err
 		}
 		p := &parking{root: r.root, name: ".parked-" + hex.EncodeToString(id[:])}
+		if err := r.undo.making(p.root, (*fstree.Path)(nil).Join(p.name)); err != nil {
+			return err
+		}
 		if err := r.numbers.aside(creation{p.root, p.name, func() error { return unix.Mkdirat(p.root, p.name, 0o700) }, nil}); err != nil {
 			return err
 		}

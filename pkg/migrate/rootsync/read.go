@@ -95,6 +95,9 @@ func (w *worker) take(it *item) (f fstree.File, here bool, err error) {
 
 // open opens an entry. here: it is still what was looked at.
 func (w *worker) open(it *item) (f fstree.File, st unix.Stat_t, here bool, err error) {
+	if it.clone != nil {
+		return it.clone.open()
+	}
 	dir, err := w.cursor.To(it.path().Parent())
 	if err == nil {
 		f, err = fstree.OpenFile(dir, it.path().Name(), it.n.meta.mode)
@@ -165,6 +168,7 @@ func (w *worker) whole(ctx context.Context, it *item) error {
 // finished adds the entry that completes an item.
 func (w *worker) finished(it *item, e *vzpb.TreeEntry, bytes int) {
 	w.p.add(e)
+	it.n.file.xattrs = hashXattrs(w.s.seed, e.Xattrs)
 	it.n.seq = 0 // until the batch has its number
 	w.p.done = append(w.p.done, it.n)
 	w.r.files.Add(1)
@@ -228,6 +232,10 @@ func (w *worker) small(ctx context.Context, it *item, f fstree.File) error {
 func (w *worker) fileEntry(it *item, f fstree.File) (e *vzpb.TreeEntry, err error) {
 	e = w.r.entry(it.path(), it.n.meta.entry())
 	e.Action, e.Size = vzpb.TreeAction_TREE_ACTION_FINISH, uint64(it.n.meta.size)
+	if it.clone != nil {
+		e.Xattrs = it.clone.xattrs
+		return e, nil
+	}
 	e.Xattrs, err = w.xattrs(f)
 	return e, err
 }

@@ -34,6 +34,11 @@ type Receiver struct {
 	privileged bool
 	lent       *lentFiles // see Sender.Reflink
 
+	// See Standby. Each may be nil.
+	hashes *Hashes
+	undo   *undo
+	disk   func(bytes uint64) error
+
 	mu       sync.Mutex
 	changed  *sync.Cond
 	applied  uint64          // all batches up to this number
@@ -51,13 +56,21 @@ type Receiver struct {
 
 // NewReceiver empties the directory root, which must exist, and writes into it. Close it.
 func NewReceiver(root string, limits Limits) (*Receiver, error) {
-	fd, err := openStaging(root)
+	r, err := openReceiver(root, limits)
 	if err != nil {
 		return nil, err
 	}
-	if err := fstree.Empty(fd); err != nil {
-		unix.Close(fd)
+	if err := fstree.Empty(r.root); err != nil {
+		unix.Close(r.root)
 		return nil, fmt.Errorf("empty %s: %w", root, err)
+	}
+	return r, nil
+}
+
+func openReceiver(root string, limits Limits) (*Receiver, error) {
+	fd, err := openStaging(root)
+	if err != nil {
+		return nil, err
 	}
 	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, uncached: limits.Uncached, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[*fstree.Path]time.Time{}, touched: map[*fstree.Path]struct{}{}, syncDirs: map[*fstree.Path]struct{}{}}
 	r.ids, r.privileged, r.dirs.index.Max = fstree.IDRange{Base: limits.IDBase, Count: limits.IDCount}, limits.Privileged, int(limits.Inodes)
@@ -105,6 +118,7 @@ func (r *Receiver) Close() error {
 	r.Fail(errors.New("the receiver is closed"))
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.abandon()
 	return errors.Join(r.park.close(), r.numbers.close(), r.endOffer(), unix.Close(r.root))
 }
 
@@ -211,6 +225,9 @@ func (r *Receiver) apply(ctx context.Context, b *vzpb.TreeBatch) error {
 	if err := r.wait(ctx, max(b.After, b.Seq-min(b.Seq, maxAhead))); err != nil {
 		return err
 	}
+	if err := r.prepare(b, entries.Entries); err != nil {
+		return err
+	}
 	a := r.applier(payload[:b.DataSize])
 	defer a.close()
 	for _, e := range entries.Entries {
@@ -300,6 +317,11 @@ func (r *Receiver) EndRound(ctx context.Context, last uint64) error {
 	r.park = nil
 	if err := park.close(); err != nil {
 		return err
+	}
+	if some, err := r.undo.release(); err != nil {
+		return err
+	} else if some {
+		r.touched[nil] = struct{}{}
 	}
 	if err := r.renumber(); err != nil {
 		return err

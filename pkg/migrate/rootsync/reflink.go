@@ -100,14 +100,19 @@ func (a *applier) share(fd int, e *vzpb.TreeEntry) error {
 			return err
 		}
 	}
-	err := unix.IoctlFileClone(fd, from)
-	if err == unix.EINVAL && copyNoCOW(fd, from) {
-		err = unix.IoctlFileClone(fd, from)
-	}
+	err := cloneFile(fd, from)
 	if err != unix.EINVAL && err != unix.EOPNOTSUPP && err != unix.ETXTBSY {
 		return err
 	}
 	return a.copyFile(fd, fstree.File{FD: from}, int64(e.Size))
+}
+
+func cloneFile(to, from int) error {
+	err := unix.IoctlFileClone(to, from)
+	if err == unix.EINVAL && copyNoCOW(to, from) {
+		err = unix.IoctlFileClone(to, from)
+	}
+	return err
 }
 
 // copyFile copies a file that cannot be shared. If it shrinks meanwhile, the next round sees that.

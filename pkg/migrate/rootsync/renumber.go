@@ -68,6 +68,9 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 	}
 	defer unix.Close(parent)
 	temp := ".renumber-" + rand.Text()
+	if err := r.undo.making(parent, dir.Join(temp)); err != nil {
+		return false, err
+	}
 	c := creation{parent: parent, name: temp, create: func() error { return makeLike(parent, name, temp, &st) }}
 	goal := m.want
 	if aside {
@@ -92,6 +95,7 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 	if delete(n.misplaced, have); got != m.want {
 		n.misplaced[got] = m
 	}
+	defer r.hashes.renamed(have, statAt(parent, name))
 	return true, unix.Renameat(parent, temp, parent, name)
 }
 

@@ -105,7 +105,7 @@ func (w *worker) namePart(f fstree.File, n *node, off, end int64) ([]byte, error
 func (w *worker) namedPart(ctx context.Context, it *item, digest []byte, off, end int64) error {
 	f := it.n.file
 	w.p.add(w.r.entry(it.path(), &vzpb.TreeEntry{
-		Action: vzpb.TreeAction_TREE_ACTION_WRITE, Extents: []uint64{uint64(off), uint64(end-off) * 2}, Known: digest,
+		Action: vzpb.TreeAction_TREE_ACTION_WRITE, Extents: []uint64{uint64(off), uint64(end-off) * 2}, Known: digest, BlockLog: uint32(f.blockLog),
 	}))
 	w.p.changed = append(w.p.changed, change{file: f, from: off, to: end})
 	w.r.reused.Add(uint64(end - off))

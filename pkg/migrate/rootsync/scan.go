@@ -36,7 +36,8 @@ type look struct {
 	s     *Sender
 	ctx   context.Context
 	round uint32
-	racy  int64 // ctime in ns from which on an entry is racy
+	dev   uint64 // of the root
+	racy  int64  // ctime in ns from which on an entry is racy
 	force map[inode]bool
 	slots chan struct{}
 
@@ -44,6 +45,9 @@ type look struct {
 	out  changes
 	err  error
 	wait sync.WaitGroup
+
+	paired map[inode]*file // see pair
+	taken  map[*file]bool
 }
 
 // look finds what the target must be told of: at the names that the tracker has, or everywhere. The tree may change meanwhile.
@@ -52,6 +56,7 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 	if err := unix.Fstat(s.root, &st); err != nil {
 		return nil, fmt.Errorf("look at the root: %w", err)
 	}
+	s.accounted = false
 	dirty := Dirty{Lost: true}
 	if s.tracker != nil {
 		var err error
@@ -60,7 +65,7 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 		}
 	}
 	s.round++
-	w := &look{s: s, ctx: ctx, round: s.round, racy: time.Now().Add(-racyWindow).UnixNano(), slots: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1))}
+	w := &look{s: s, ctx: ctx, round: s.round, dev: st.Dev, racy: time.Now().Add(-racyWindow).UnixNano(), slots: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1))}
 	changed, open := dirty.inodes(st.Dev)
 	all := dirty.Lost || !s.complete || slices.Contains(dirty.Trees, "")
 	if all || len(dirty.Trees) > 0 { // a look at a tree comes upon them by itself
@@ -79,8 +84,12 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 	}
 	w.wait.Wait()
 	if w.err != nil {
+		// The index has moved on, and the tracker will not repeat itself.
+		s.pending = append(s.pending, w.out.deleted...)
+		s.index.walk(func(n *node) { n.racy = true })
 		return nil, w.err
 	}
+	s.accounted, s.cache = true, nil
 	return &w.out, nil
 }
 
@@ -242,6 +251,10 @@ func (w *look) retry(n *node) {
 func (w *look) entry(n *node, st *unix.Stat_t, forced bool) (isNew bool) {
 	m := metaOf(st)
 	forced = forced || w.force[m.inode()]
+	if n.listed {
+		w.adopt(n, m, forced)
+		return true
+	}
 	same := n.seq != 0 && n.meta == m
 	if same && !n.racy && !forced {
 		n.round = w.round
@@ -251,13 +264,8 @@ func (w *look) entry(n *node, st *unix.Stat_t, forced bool) (isNew bool) {
 	defer w.mu.Unlock()
 	isNew = n.round == 0
 	if !isNew && (n.meta.kind() != m.kind() || n.meta.inode() != m.inode()) {
-		// Another thing under the same name. What the target has below a directory must go first.
 		isNew = true
-		if n.meta.dir() {
-			w.out.deleted = append(w.out.deleted, n.path())
-		}
-		w.lose(n)
-		n.children, n.file, n.dropped = nil, nil, false
+		w.replace(n)
 	}
 	n.meta, n.same, n.racy, n.round = m, same && !n.racy, m.ctimeNs >= w.racy, w.round
 	if isNew && !m.dir() {
@@ -266,11 +274,25 @@ func (w *look) entry(n *node, st *unix.Stat_t, forced bool) (isNew bool) {
 	if !same {
 		n.seq = 0
 	}
-	if m.regular() {
-		w.out.bytes += uint64(m.size)
+	w.list(n)
+	return isNew
+}
+
+// replace notes another thing under the same name. What the target has below a directory must go first. Called with mu held.
+func (w *look) replace(n *node) {
+	if n.meta.dir() {
+		w.out.deleted = append(w.out.deleted, n.path())
+	}
+	w.lose(n)
+	n.children, n.file, n.dropped = nil, nil, false
+}
+
+// list has the round send an entry. Called with mu held.
+func (w *look) list(n *node) {
+	if n.meta.regular() {
+		w.out.bytes += uint64(n.meta.size)
 	}
 	w.out.nodes = append(w.out.nodes, n)
-	return isNew
 }
 
 // tree looks at everything below a directory, and shares the work where it branches.

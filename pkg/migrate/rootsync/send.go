@@ -43,6 +43,9 @@ type Sender struct {
 	hashBudget int64
 	lent       *lentFiles // see Reflink
 
+	cache *Hashes // until the first look: see UseHashes
+	// accounted: the index has all that the tracker has said.
+	accounted bool
 	// complete: a look at the whole tree has been delivered, so that the tracker's word is enough.
 	complete    bool
 	undelivered []place        // names that the last round could not send
@@ -94,10 +97,12 @@ func (s *Sender) Progress() Progress { return s.meter.progress() }
 
 // Sent tells what one round sent.
 type Sent struct {
-	Files  uint64 // entries that changed, deletions included
-	Bytes  uint64 // of content, before compression
-	Reused uint64 // bytes of content that the target had already, not in Bytes
-	Last   uint64 // number of the last batch so far: the round is complete when it and all before it are applied
+	Files    uint64 // entries that changed, deletions included
+	Bytes    uint64 // of content, before compression
+	Reused   uint64 // bytes of content that the target had already, not in Bytes
+	Left     uint64 // entries that changed while they were read, and wait for the next round
+	Compared uint64 // entries that may have changed, and were read
+	Last     uint64 // number of the last batch so far: the round is complete when it and all before it are applied
 }
 
 // item is an entry to be sent.
@@ -107,6 +112,7 @@ type item struct {
 	parts []int64 // of a large file: where those begin that have data, here or at the target
 	large bool    // a regular file that is sent in parts
 	skip  bool    // the target has no directory for it: that could not be sent
+	clone *clone  // see Capture
 	wrote uint32  // atomic: of a large file: some of it was sent
 }
 
@@ -124,6 +130,10 @@ func (it *item) failed(err error) error {
 // meanwhile are left for the next round; with final (under the freeze) that is an error: nothing may change then.
 // After an error the Sender can go on only by Resume.
 func (s *Sender) Round(ctx context.Context, lanes []Lane, final bool) (Sent, error) {
+	return s.send(ctx, &sending{s: s, final: final, lanes: lanes, shortcuts: fstree.Shortcuts{}})
+}
+
+func (s *Sender) send(ctx context.Context, r *sending) (Sent, error) {
 	c, err := s.look(ctx)
 	if err != nil {
 		return Sent{}, err
@@ -133,8 +143,17 @@ func (s *Sender) Round(ctx context.Context, lanes []Lane, final bool) (Sent, err
 	}
 	s.changed = s.changed[:0]
 	s.meter.begin(uint64(len(c.nodes)+len(c.deleted)), c.bytes)
-	r := &sending{s: s, final: final, lanes: lanes, shortcuts: fstree.Shortcuts{}}
-	if err := r.run(ctx, c); err != nil {
+	before, deleted := s.seq, uint64(len(s.pending)+len(c.deleted))
+	if err = r.run(ctx, c); err == nil && r.captured != nil {
+		r.captured()
+		err = r.sendClones(ctx)
+	}
+	if err != nil {
+		s.complete = false
+		for _, n := range c.nodes {
+			// One that only the tracker has named may not have been compared. One that was sent in this round has.
+			n.racy = n.racy || n.seq != 0 && n.seq <= before
+		}
 		return Sent{}, err
 	}
 	s.complete, s.undelivered, s.known = true, s.undelivered[:0], nil
@@ -151,7 +170,7 @@ func (s *Sender) Round(ctx context.Context, lanes []Lane, final bool) (Sent, err
 		}
 		linked[n.meta.inode()] = true
 	}
-	return Sent{Files: r.files.Load() + uint64(len(c.deleted)), Bytes: r.bytes.Load(), Reused: r.reused.Load(), Last: s.seq}, nil
+	return Sent{Files: r.files.Load() + deleted, Compared: uint64(len(c.nodes)), Left: uint64(len(again)), Bytes: r.bytes.Load(), Reused: r.reused.Load(), Last: s.seq}, nil
 }
 
 // Resume goes back to what the receiver has: all batches up to number applied. The next round sends what is missing.
@@ -194,6 +213,11 @@ type sending struct {
 	items     []item
 	shortcuts fstree.Shortcuts // all are defined before the lanes begin
 
+	// See Capture.
+	scratch  string
+	captured func()
+	clones   []*clone
+
 	files, bytes, reused atomic.Uint64
 }
 
@@ -217,17 +241,7 @@ func (r *sending) run(ctx context.Context, c *changes) error {
 		return err
 	}
 	if serial {
-		w := r.worker(first)
-		defer w.close()
-		for u := range r.units() {
-			if err := w.unit(ctx, u); err != nil {
-				return err
-			}
-		}
-		if err := r.tail(ctx, w); err != nil {
-			return err
-		}
-		return first.flush(ctx)
+		return r.inOrder(ctx, first)
 	}
 	if err := first.flush(ctx); err != nil {
 		return err
@@ -241,6 +255,21 @@ func (r *sending) run(ctx context.Context, c *changes) error {
 		return err
 	}
 	return first.flush(ctx)
+}
+
+// inOrder sends body and tail over one lane.
+func (r *sending) inOrder(ctx context.Context, p *packer) error {
+	w := r.worker(p)
+	defer w.close()
+	for u := range r.units() {
+		if err := w.unit(ctx, u); err != nil {
+			return err
+		}
+	}
+	if err := r.tail(ctx, w); err != nil {
+		return err
+	}
+	return p.flush(ctx)
 }
 
 // body sends everything that can be applied in any order, over all lanes.

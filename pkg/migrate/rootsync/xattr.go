@@ -2,6 +2,7 @@ package rootsync
 
 import (
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
@@ -17,20 +18,25 @@ func elsewhere(name string) bool {
 }
 
 // xattrs reads the attributes that are sent.
-func (w *worker) xattrs(f fstree.File) (out []*vzpb.TreeXattr, err error) {
+func (w *worker) xattrs(f fstree.File) ([]*vzpb.TreeXattr, error) {
 	all, err := w.attributes.Read(f)
 	for _, x := range all {
-		switch {
-		case elsewhere(x.Name):
+		if elsewhere(x.Name) {
 			return nil, fmt.Errorf("%s: mount the overlay with redirect_dir=off,metacopy=off", x.Name)
-		case !fstree.Carried(x.Name, w.s.privileged):
-		case utf8.ValidString(x.Name):
+		}
+	}
+	return encodeXattrs(slices.DeleteFunc(all, func(x fstree.Xattr) bool { return !fstree.Carried(x.Name, w.s.privileged) })), err
+}
+
+func encodeXattrs(all []fstree.Xattr) (out []*vzpb.TreeXattr) {
+	for _, x := range all {
+		if utf8.ValidString(x.Name) {
 			out = append(out, &vzpb.TreeXattr{Name: x.Name, Value: x.Value})
-		default:
+		} else {
 			out = append(out, &vzpb.TreeXattr{RawName: []byte(x.Name), Value: x.Value})
 		}
 	}
-	return out, err
+	return out
 }
 
 // xattrsOf returns the attributes of an entry that has come.

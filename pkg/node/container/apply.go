@@ -82,7 +82,7 @@ func (r *Runtime) apply(ctx context.Context, c cluster.Container) error {
 	if err := r.copies.Record(ctx, rec); err != nil {
 		return err
 	}
-	if g := r.Guard(); b == nil || c.Spec.HA && g != nil && g.Watched(c.CTID) {
+	if b == nil || c.Spec.HA && r.Guard().Watched(c.CTID) {
 		return failure
 	}
 	return errors.Join(failure, r.boxes.Fence(ctx, c))

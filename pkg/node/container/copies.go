@@ -102,7 +102,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 
 // addGuard adds what the guard knows of a copy.
 func (r *Runtime) addGuard(c *node.Copy, rec Record) {
-	if r.Guard() == nil || !rec.Spec.Spec.AllShared() {
+	if s := rec.Spec.Spec; !s.AllShared() && s.Replica == "" {
 		return
 	}
 	c.Guarded = r.Guard().Watched(c.CTID)

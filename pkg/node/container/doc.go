@@ -11,6 +11,7 @@
 //	private/.staging/CTID.ATTEMPT/   a copy that is being made: root/, volumes/ and record.json
 //	private/.former/CTID.ATTEMPT/    files that an aborted migration had brought: no copy, and kept for the next attempt for a while
 //	private/.retired/CTID.EPOCH/     a dead copy that is being removed
+//	private/.replicas/, .kept/       standby copies: see package standby
 //	conf/CTID.json                   the durable [Record]: epoch, generations, the container as last ordered
 //	private/.tasks/CTID.ID/          scratch space of a backup, snapshot or suspension
 //	snapshots/CTID/                  archives of snapshots, and the memory of a suspended container

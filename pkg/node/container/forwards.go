@@ -33,7 +33,10 @@ func ProbeDisk(dataDir string) (quota string, noImages error) {
 
 // Run watches all inits until ctx ends, those included that an earlier agent started, cleans up after the ones that exit, and sees to it that
 // the consoles are kept.
-func (r *Runtime) Run(ctx context.Context) error { return r.boxes.Run(ctx) }
+func (r *Runtime) Run(ctx context.Context) error {
+	defer r.standby.Close()
+	return r.boxes.Run(ctx)
+}
 
 // Exits delivers the CTID of each container whose init ended, after its remains were cleaned up. It is a hint to look: [Runtime.Copies]
 // has the truth, and a reader that falls far behind loses hints.
@@ -48,7 +51,7 @@ func (r *Runtime) Exec(ctx context.Context, ctid string, e node.ExecSpec) (int, 
 // Sessions counts the Exec calls that run in a container.
 func (r *Runtime) Sessions(ctid string) int { return r.boxes.Sessions(ctid) }
 
-// Guard is what stops containers that may be started elsewhere when this host's lease ends; nil if the host has no shared storage.
+// Guard is what stops containers that may be started elsewhere when this host's lease ends.
 func (r *Runtime) Guard() *guard.Client { return r.boxes.Guard() }
 
 // ConsoleTail implements [node.Runtime].

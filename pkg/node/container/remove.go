@@ -25,7 +25,17 @@ func (r *Runtime) Erase(ctx context.Context, ctid string, epoch cluster.Epoch) e
 	return r.remove(ctx, ctid, epoch, true)
 }
 
-func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch, erase bool) (err error) {
+func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch, erase bool) error {
+	return r.end(ctx, ctid, epoch, func(rec Record) (bool, error) {
+		if erase {
+			return false, r.copies.Storage.Erase(rec.Spec)
+		}
+		return false, nil
+	})
+}
+
+// end kills a copy and removes it. In between, dispose may take its volumes away, and tells whether it has.
+func (r *Runtime) end(ctx context.Context, ctid string, epoch cluster.Epoch, dispose func(Record) (taken bool, err error)) (err error) {
 	defer r.copies.Lock(ctid)()
 	defer func() {
 		if err != nil {
@@ -62,10 +72,11 @@ func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch, 
 	if err := r.copies.CheckUnmounted(rec.Spec); err != nil {
 		return err
 	}
-	if rec.Spec.Epoch = epoch; erase {
-		if err := r.copies.Storage.Erase(rec.Spec); err != nil {
-			return err
-		}
+	rec.Spec.Epoch = epoch
+	if taken, err := dispose(rec); err != nil {
+		return err
+	} else if taken {
+		return r.forget(ctid)
 	}
 	retired, err := failpoint.Get(ctx, failpoint.HostRetire, func() (string, error) { return r.copies.Retire(ctid, epoch) })
 	if err != nil {
@@ -83,7 +94,7 @@ func (r *Runtime) forget(ctid string) error {
 	r.meters.Forget(ctid)
 	r.stoppedMeters.Delete(ctid)
 	err := errors.Join(os.RemoveAll(filepath.Dir(r.consoles.LogFile(ctid))), lazypages.Forget(r.boxes.MemoryRecord(ctid)),
-		sys.RemoveIfThere(r.boxes.StatusFile(ctid)), r.tasks.Forget(ctid))
+		sys.RemoveIfThere(r.boxes.StatusFile(ctid)), r.tasks.Forget(ctid), r.standby.ForgetHashes(ctid))
 	if err != nil {
 		return err
 	}

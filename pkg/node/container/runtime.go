@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/move"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/standby"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/task"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
@@ -51,6 +52,7 @@ type Runtime struct {
 	cfg         Config
 	log         *slog.Logger
 	copies      *copies.Store
+	standby     *standby.Store
 	consoles    *console.Client
 	boxes       *sandbox.Host
 	meters      *usage.Meters
@@ -88,6 +90,9 @@ func New(cfg Config) (*Runtime, error) {
 	if err == nil {
 		r.copies, err = copies.Open(cfg)
 	}
+	if err == nil {
+		r.standby, err = standby.New(cfg, r.copies)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("make the runtime's directories: %w", err)
 	}
@@ -99,6 +104,7 @@ func New(cfg Config) (*Runtime, error) {
 	r.meters = usage.New(r.copies, r.boxes, links, r.consoles)
 	r.checkpoints = checkpoint.New(cfg, r.boxes, links)
 	r.tasks = task.New(cfg, r.copies, r.boxes, r.meters, r.checkpoints, r.Info)
-	r.migrations = move.New(cfg, r.copies, r.boxes, links, r.consoles, r.meters, r.checkpoints, move.Lifecycle{Stop: r.Stop, Remove: r.remove, Forget: r.forget})
+	r.migrations = move.New(cfg, r.copies, r.boxes, links, r.consoles, r.meters, r.checkpoints, r.standby,
+		move.Lifecycle{Stop: r.Stop, Remove: r.remove, Demote: r.demote, Keep: r.Keep, Forget: r.forget})
 	return r, nil
 }

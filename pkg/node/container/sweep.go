@@ -14,7 +14,7 @@ import (
 // Sweep implements [node.Runtime]. It is called before any order and before [Runtime.Run]. Containers with a kept attempt are left
 // alone entirely: their migration decides. A start that the agent did not live to finish is finished: init waits at its FIFO.
 func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
-	if err := r.tasks.Recover(ctx); err != nil {
+	if err := errors.Join(r.tasks.Recover(ctx), r.standby.Recover(ctx)); err != nil {
 		return fmt.Errorf("sweep: %w", err)
 	}
 	busy, err := r.copies.SweepStaging(keep)

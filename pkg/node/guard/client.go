@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"os/exec"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -25,6 +26,9 @@ type Client struct {
 	argv []string
 	log  *slog.Logger
 	mem  *memory
+
+	dormant atomic.Bool // see OnDemand
+	needed  chan struct{}
 }
 
 // Open prepares the directory that an agent shares with its guard, on a tmpfs. argv starts a guard: a program that calls [Run].
@@ -37,7 +41,13 @@ func Open(dir string, argv []string, log *slog.Logger) (*Client, error) {
 		return nil, err
 	}
 	mem.word(wordVersion).Store(version)
-	return &Client{dir: dir, argv: argv, log: log, mem: mem}, nil
+	return &Client{dir: dir, argv: argv, log: log, mem: mem, needed: make(chan struct{})}, nil
+}
+
+// OnDemand has [Client.Run] start no guard until there is something to watch. Call it first.
+func (c *Client) OnDemand() {
+	all, err := c.List()
+	c.dormant.Store(err == nil && len(all) == 0)
 }
 
 // Alive tells whether a guard is at work.
@@ -46,7 +56,7 @@ func (c *Client) Alive() bool { return HostClock.Boot()-c.mem.time(wordBeat) < p
 // Renew lets the guarded containers run until a boot time. grace is how long after that they are frozen before they are killed. Without a
 // live guard the lease is not renewed: nobody could enforce its end.
 func (c *Client) Renew(until, grace time.Duration) bool {
-	if !c.Alive() {
+	if !c.dormant.Load() && !c.Alive() {
 		return false
 	}
 	if grace <= 0 {
@@ -83,6 +93,9 @@ func (c *Client) Leased(ctx context.Context) error {
 // Watch puts a container under guard. When it returns without an error the guard has taken note; what was remembered of an earlier life of
 // the container is forgotten.
 func (c *Client) Watch(ctx context.Context, e Entry) error {
+	if c.dormant.Swap(false) {
+		close(c.needed)
+	}
 	e.Life = HostClock.Boot()
 	if err := os.MkdirAll(e.Cgroup, 0o755); err != nil {
 		return fmt.Errorf("guard %s: %w", e.CTID, err)
@@ -189,6 +202,13 @@ func (c *Client) Killed(ctid string) bool { return marked(c.dir, markKilled, cti
 
 // Run keeps a guard running until ctx ends; the guard goes on after that. While there is none, it does the guard's work.
 func (c *Client) Run(ctx context.Context) error {
+	if c.dormant.Load() {
+		select {
+		case <-c.needed:
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
 	var own *enforcer
 	var started time.Time
 	t := time.NewTicker(Tick)

@@ -19,7 +19,10 @@ type Entry struct {
 	// Attachment is the file that lists all its interfaces, which may change while it runs. Without the file, Device is the only one.
 	Attachment string `json:"attachment,omitempty"`
 	Storage    string `json:"storage,omitempty"` // a path on the file system that its root is on
-	Order      Order  `json:"order,omitempty"`
+	// Flat: the tasks are in Cgroup itself, which migrations freeze and thaw. So it is only cut off until it is killed. That is enough for one
+	// that already runs, from this host's own disk.
+	Flat  bool  `json:"flat,omitempty"`
+	Order Order `json:"order,omitempty"`
 	// Life is the boot time at which it was put under guard: a container that was started again is another one.
 	Life time.Duration `json:"life"`
 }

@@ -23,11 +23,14 @@ const glance = 10 * time.Millisecond
 // freeze cuts the network off first, so that the kernel acknowledges nothing that no process will see.
 func (k kernel) freeze(e Entry) error {
 	err := k.cut(e)
+	if e.Flat {
+		return err
+	}
 	return errors.Join(err, setFrozen(e.Cgroup, true))
 }
 
 func (k kernel) thaw(e Entry) error {
-	if err := k.join(e); err != nil {
+	if err := k.join(e); err != nil || e.Flat {
 		return err
 	}
 	return setFrozen(e.Cgroup, false)
@@ -89,6 +92,12 @@ func (k kernel) kill(e Entry) (left int, err error) {
 	}
 	if err := mark(k.dir, markKilled, e.CTID); err != nil {
 		return len(pids), err
+	}
+	if e.Flat { // so that no fork escapes
+		_ = setFrozen(e.Cgroup, true)
+		if now, err := tasks(e.Cgroup); err == nil {
+			pids = now
+		}
 	}
 	for _, p := range pids {
 		_ = unix.Kill(p, unix.SIGKILL) // ESRCH is the aim

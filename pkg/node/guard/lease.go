@@ -13,7 +13,7 @@ import (
 )
 
 // version is that of everything that agent and guard share. A guard that finds another one ends, and the agent starts its own.
-const version = 2
+const version = 3
 
 // Forever is the end of a lease that does not end.
 const Forever = time.Duration(math.MaxInt64)

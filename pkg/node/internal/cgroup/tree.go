@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/opencontainers/cgroups"
 	_ "github.com/opencontainers/cgroups/devices" // lets the managers write device rules
@@ -29,12 +30,14 @@ const (
 type Tree struct {
 	parent     string
 	oldParents []string // under which a previous agent started containers
+	nested     sync.Map // bool by CTID: see Nested
 }
 
 // Open prepares the delegated subtree, if that is the parent. existing has, by CTID, the cgroups of the containers that run.
 func Open(parent string, existing map[string]string) (*Tree, error) {
 	t := &Tree{parent: parent}
 	for ctid, path := range existing {
+		t.nested.Store(ctid, filepath.Base(path) == innerCgroup)
 		if i := strings.LastIndex(path+"/", "/"+ctid+"/"); i > 0 {
 			t.addOldParent(path[1:i])
 		}
@@ -84,9 +87,20 @@ func (t *Tree) Path(ctid string) string {
 	return "/" + t.parent + "/" + ctid
 }
 
-// TaskPath is the cgroup that a container's tasks are in. On shared storage there is one around it, which only the guard freezes.
+// Nested tells whether there is a cgroup around that of a container's tasks, which only the guard freezes: for one that may fail over. It
+// stays as it is for as long as the cgroups exist.
+func (t *Tree) Nested(c cluster.Container) bool {
+	want := c.Spec.SharedStorage() != "" || c.Spec.HA
+	if has, known := t.nested.Load(c.CTID); known && has != want && t.Exists(c.CTID) {
+		return !want
+	}
+	t.nested.Store(c.CTID, want)
+	return want
+}
+
+// TaskPath is the cgroup that a container's tasks are in.
 func (t *Tree) TaskPath(c cluster.Container) string {
-	if c.Spec.SharedStorage() == "" {
+	if !t.Nested(c) {
 		return t.Path(c.CTID)
 	}
 	return filepath.Join(t.Path(c.CTID), innerCgroup)
@@ -94,7 +108,7 @@ func (t *Tree) TaskPath(c cluster.Container) string {
 
 const innerCgroup = "ct"
 
-// OuterFreezer is the directory by which the guard freezes a container on shared storage.
+// OuterFreezer is the directory by which the guard freezes a container.
 func (t *Tree) OuterFreezer(ctid string) string {
 	if root := "/sys/fs/cgroup/freezer"; Mode() != "v2" {
 		return filepath.Join(root, t.Path(ctid))

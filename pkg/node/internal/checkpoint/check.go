@@ -29,6 +29,7 @@ const (
 
 // Blockers tells why a running container cannot be dumped. newInodes: its files get other inode numbers, whatever its volumes are.
 func (e *Engine) Blockers(ctx context.Context, c cluster.Container, patience time.Duration, newInodes bool) (cluster.Blockers, error) {
+	defer e.boxes.Unpaused(ctx, c.CTID)()
 	b, g, err := e.runningGuest(c, newInodes)
 	if err != nil {
 		return nil, err

@@ -26,7 +26,7 @@ const (
 // liveVolume describes a volume in its place in the live copy of c, whether or not c's spec has it.
 func (s *Store) liveVolume(c cluster.Container, v cluster.Volume) storage.Volume {
 	c.Spec = c.Spec.WithVolume(v)
-	return s.Storage.Volume(c, v, filepath.Join(s.volumeDir(c.CTID), v.Name), false)
+	return s.Storage.Volume(c, v, filepath.Join(s.VolumeDir(c.CTID), v.Name), false)
 }
 
 // DeleteVolume deletes a volume of a stopped container with its files. Idempotent.
@@ -48,7 +48,7 @@ func (s *Store) deleteVolume(ctx context.Context, c cluster.Container, v cluster
 	if err := s.Storage.Remove(live.Path); err != nil {
 		return err
 	}
-	if err := durable.SyncDir(s.volumeDir(c.CTID)); !errors.Is(err, fs.ErrNotExist) {
+	if err := durable.SyncDir(s.VolumeDir(c.CTID)); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
@@ -101,7 +101,7 @@ func (s *Store) TakeVolume(ctx context.Context, c cluster.Container, v cluster.V
 		return err
 	}
 	stage := s.StageDir(c.CTID, moveAttempt)
-	if err := errors.Join(s.RemoveStage(stage), os.Mkdir(stage, 0o700), durable.MkdirAll(s.volumeDir(c.CTID), 0o700)); err != nil {
+	if err := errors.Join(s.RemoveStage(stage), os.Mkdir(stage, 0o700), durable.MkdirAll(s.VolumeDir(c.CTID), 0o700)); err != nil {
 		return err
 	}
 	defer func() {

@@ -59,7 +59,7 @@ func (s *Store) create(ctx context.Context, c cluster.Container, fill Filler, st
 		return err
 	}
 	for _, v := range volumes {
-		if err := createFor(ctx, c, v); err != nil {
+		if err := CreateFor(ctx, c, v); err != nil {
 			return err
 		}
 	}
@@ -82,8 +82,8 @@ func (s *Store) create(ctx context.Context, c cluster.Container, fill Filler, st
 	return s.SyncCommit(c.CTID, stage)
 }
 
-// createFor makes an empty volume that belongs to the container's root.
-func createFor(ctx context.Context, c cluster.Container, v storage.Volume) error {
+// CreateFor makes an empty volume that belongs to the container's root.
+func CreateFor(ctx context.Context, c cluster.Container, v storage.Volume) error {
 	dir, err := v.Create(ctx)
 	if err == nil {
 		err = os.Lchown(dir, int(c.IDBase), int(c.IDBase))
@@ -93,7 +93,7 @@ func createFor(ctx context.Context, c cluster.Container, v storage.Volume) error
 
 // Stage makes the staging directory of a container that has no copy here, without its volumes. Idempotent.
 func (s *Store) Stage(rec Record, stage string) error {
-	if err := s.removeVolumes(s.volumeDir(rec.CTID)); err != nil { // of a copy whose removal was cut short
+	if err := s.removeVolumes(s.VolumeDir(rec.CTID)); err != nil { // of a copy whose removal was cut short
 		return err
 	}
 	// It is closed to everybody: a root's own permissions come with its files.
@@ -106,7 +106,7 @@ func (s *Store) Stage(rec Record, stage string) error {
 // Commit makes staged volumes those of c, the root last. The record must be durable before. Idempotent; [Store.SyncCommit] has to follow.
 func (s *Store) Commit(ctx context.Context, c cluster.Container, staged []storage.Volume) error {
 	if len(staged) > 1 {
-		if err := durable.MkdirAll(s.volumeDir(c.CTID), 0o700); err != nil {
+		if err := durable.MkdirAll(s.VolumeDir(c.CTID), 0o700); err != nil {
 			return err
 		}
 	}
@@ -121,8 +121,8 @@ func (s *Store) Commit(ctx context.Context, c cluster.Container, staged []storag
 // SyncCommit makes the new names of committed volumes durable.
 func (s *Store) SyncCommit(ctid, stage string) error {
 	dirs := []string{s.PrivateDir(), stage}
-	if sys.Exists(s.volumeDir(ctid)) {
-		dirs = append(dirs, s.volumeDir(ctid), s.volumeBase(), stageVolumes(stage))
+	if sys.Exists(s.VolumeDir(ctid)) {
+		dirs = append(dirs, s.VolumeDir(ctid), s.volumeBase(), stageVolumes(stage))
 	}
 	for _, dir := range dirs {
 		if err := durable.SyncDir(dir); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -142,7 +142,7 @@ func (s *Store) Attach(ctx context.Context, c cluster.Container) error {
 	if !c.Spec.AllShared() {
 		return errors.New("some of its volumes are on another node's own disk")
 	}
-	if err := errors.Join(s.Storage.Reach(c), s.removeVolumes(s.volumeDir(c.CTID))); err != nil {
+	if err := errors.Join(s.Storage.Reach(c), s.removeVolumes(s.VolumeDir(c.CTID))); err != nil {
 		return err
 	}
 	if err := s.Record(ctx, RecordOf(c)); err != nil {

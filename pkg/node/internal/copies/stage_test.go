@@ -29,7 +29,7 @@ func TestHalfCommittedCopyKeepsItsVolumes(t *testing.T) {
 		must(err)
 		must(os.WriteFile(filepath.Join(dir, "file"), nil, 0o600))
 	}
-	must(os.Mkdir(s.volumeDir(c.CTID), 0o700))
+	must(os.Mkdir(s.VolumeDir(c.CTID), 0o700))
 	must(live[1].Commit(t.Context(), staged[1]))
 
 	must(s.Forget(c.CTID))

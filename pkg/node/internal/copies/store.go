@@ -64,7 +64,7 @@ func (s *Store) StagingBase() string          { return filepath.Join(s.PrivateDi
 func (s *Store) RetiredBase() string          { return filepath.Join(s.PrivateDir(), ".retired") }
 func (s *Store) formerBase() string           { return filepath.Join(s.PrivateDir(), ".former") }
 func (s *Store) volumeBase() string           { return filepath.Join(s.PrivateDir(), ".volumes") }
-func (s *Store) volumeDir(ctid string) string { return filepath.Join(s.volumeBase(), ctid) }
+func (s *Store) VolumeDir(ctid string) string { return filepath.Join(s.volumeBase(), ctid) }
 func (s *Store) ConfDir() string              { return filepath.Join(s.cfg.DataDir, "conf") }
 func (s *Store) ConfPath(ctid string) string  { return filepath.Join(s.ConfDir(), ctid+".json") }
 func StageRoot(stage string) string           { return filepath.Join(stage, "root") }
@@ -87,7 +87,7 @@ func (s *Store) RetiredDir(ctid string, epoch cluster.Epoch) string {
 
 // Volumes lists the volumes of the live copy of a container, the root first.
 func (s *Store) Volumes(c cluster.Container) []storage.Volume {
-	return s.volumes(c, s.RootDir(c.CTID), s.volumeDir(c.CTID), false)
+	return s.volumes(c, s.RootDir(c.CTID), s.VolumeDir(c.CTID), false)
 }
 
 // Root is the first of [Store.Volumes].
@@ -95,7 +95,7 @@ func (s *Store) Root(c cluster.Container) storage.Volume { return s.Volumes(c)[0
 
 // Staged lists the volumes of the copy that is being made in a staging directory.
 func (s *Store) Staged(c cluster.Container, stage string) []storage.Volume {
-	return s.volumes(c, StageRoot(stage), stageVolumes(stage), true)
+	return borrowed(stage, s.volumes(c, StageRoot(stage), stageVolumes(stage), true))
 }
 
 func (s *Store) volumes(c cluster.Container, root, others string, staged bool) (all []storage.Volume) {

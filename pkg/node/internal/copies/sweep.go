@@ -15,8 +15,8 @@ import (
 // Forget removes what is left of a copy whose root is gone.
 func (s *Store) Forget(ctid string) error {
 	// A commit puts the root in its place last. While one is staged, the volumes may be its.
-	if len(entries(s.StagingBase(), ctid+".*/root")) == 0 {
-		if err := s.removeVolumes(s.volumeDir(ctid)); err != nil {
+	if len(entries(s.StagingBase(), ctid+".*/root")) == 0 && !s.Borrows(ctid) {
+		if err := s.removeVolumes(s.VolumeDir(ctid)); err != nil {
 			return err
 		}
 	}

@@ -15,12 +15,12 @@ import (
 // addVolume makes an empty volume of a live copy, which gets its place only when it is complete.
 func (s *Store) addVolume(ctx context.Context, c cluster.Container, v cluster.Volume) (err error) {
 	stage := s.StageDir(c.CTID, "volume")
-	if err := errors.Join(s.RemoveStage(stage), sys.MakeDirs(0o700, stage, s.volumeDir(c.CTID))); err != nil {
+	if err := errors.Join(s.RemoveStage(stage), sys.MakeDirs(0o700, stage, s.VolumeDir(c.CTID))); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, s.RemoveStage(stage)) }()
 	staged := s.Storage.Volume(c, v, StageRoot(stage), false)
-	if err := createFor(ctx, c, staged); err != nil {
+	if err := CreateFor(ctx, c, staged); err != nil {
 		return err
 	}
 	if err = sys.SyncFS(staged.Path); err == nil {
@@ -81,7 +81,7 @@ func isEmpty(dir string) bool {
 // CheckListed refuses a copy with files in a volume that its record lacks, as after the cluster's state was restored: a migration would
 // leave them behind.
 func (s *Store) CheckListed(c cluster.Container) error {
-	for _, path := range entries(s.volumeDir(c.CTID), "*") {
+	for _, path := range entries(s.VolumeDir(c.CTID), "*") {
 		if _, listed := c.Spec.Volume(filepath.Base(path)); !listed && !isEmpty(path) {
 			return fmt.Errorf("its node has a volume %[1]s of it that its parameters lack; add it with 'set %[2]s --volume %[1]s,...'", filepath.Base(path), c.CTID)
 		}

@@ -40,8 +40,8 @@ type stdio interface {
 	finish()
 }
 
-// Run returns the process's exit code. When ctx ends the process is killed.
-func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit) (_ int, err error) {
+// Run returns the process's exit code. When ctx ends the process is killed. entered is called when it runs.
+func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit, entered func()) (_ int, err error) {
 	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd, Rlimits: limits, SubCgroupPaths: cgroup.ForExec(lc.Config().Cgroups.Path)}
 	var streams stdio
 	if e.TTY {
@@ -62,6 +62,7 @@ func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limit
 		go reapFailedExec()
 		return 0, err
 	}
+	entered()
 	streams.started()
 	defer streams.finish()
 	return waitProcess(ctx, p, e, streams)

@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/standby"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
 )
 
@@ -25,6 +26,7 @@ import (
 type Engine struct {
 	cfg         hostconfig.Config
 	copies      *copies.Store
+	standby     *standby.Store
 	boxes       *sandbox.Host
 	net         *hostnet.Links
 	consoles    *console.Client
@@ -45,15 +47,18 @@ type Lifecycle struct {
 	Stop func(context.Context, cluster.Container) error
 	// Remove removes a copy. With erase, its volumes on shared storage go too.
 	Remove func(ctx context.Context, ctid string, epoch cluster.Epoch, erase bool) error
+	// Demote and Keep end a copy as Remove does, but make its files a replica as of a time, or set them aside.
+	Demote func(context.Context, cluster.CopyName, time.Time) error
+	Keep   func(context.Context, cluster.CopyName) error
 	// Forget removes what the host has of a container without a root.
 	Forget func(ctid string) error
 }
 
 // New starts nothing.
 func New(cfg hostconfig.Config, copies *copies.Store, boxes *sandbox.Host, net *hostnet.Links, consoles *console.Client, meters *usage.Meters,
-	checkpoints *checkpoint.Engine, lifecycle Lifecycle) *Engine {
+	checkpoints *checkpoint.Engine, standby *standby.Store, lifecycle Lifecycle) *Engine {
 	return &Engine{cfg: cfg, log: cfg.Log, copies: copies, boxes: boxes, net: net, consoles: consoles, meters: meters, checkpoints: checkpoints,
-		lifecycle: lifecycle, sources: map[string]*checkpoint.Dumper{}, targets: map[string]*checkpoint.Restorer{}}
+		standby: standby, lifecycle: lifecycle, sources: map[string]*checkpoint.Dumper{}, targets: map[string]*checkpoint.Restorer{}}
 }
 
 func (e *Engine) logOf(a migrate.Attempt) *slog.Logger {

@@ -127,6 +127,13 @@ func (e *Engine) Forward(_ context.Context, a migrate.Attempt) error {
 
 // Destroy implements [migrate.SourceEngine].
 func (e *Engine) Destroy(ctx context.Context, a migrate.Attempt) error {
+	return e.end(ctx, a, func(name cluster.CopyName) error {
+		return e.lifecycle.Remove(ctx, name.CTID, name.Epoch, a.Storage != nil)
+	})
+}
+
+// end lets go of the copy that an attempt has moved away, and has dispose deal with it.
+func (e *Engine) end(ctx context.Context, a migrate.Attempt, dispose func(cluster.CopyName) error) error {
 	e.endSource(a)
 	rec, ok, err := e.copies.Held(a.Container.CTID)
 	if err != nil {
@@ -137,7 +144,7 @@ func (e *Engine) Destroy(ctx context.Context, a migrate.Attempt) error {
 	// A copy of a later epoch came back here since: it is not the one that this attempt moved away.
 	if ok && rec.Epoch <= a.Epoch {
 		d.Disown()
-		err = errors.Join(err, e.lifecycle.Remove(ctx, rec.CTID, rec.Epoch, a.Storage != nil))
+		err = errors.Join(err, dispose(cluster.CopyName{CTID: rec.CTID, Epoch: rec.Epoch}))
 	}
 	return failed("destroy", a, errors.Join(err, os.RemoveAll(e.checkpoints.ImageDir(a.ID))))
 }

@@ -50,6 +50,11 @@ func (e *Engine) reserve(ctx context.Context, a migrate.Attempt) (root string, e
 	if err := e.copies.Stage(copies.RecordOf(a.Arrived()), e.stage(a)); err != nil {
 		return "", err
 	}
+	if a.Standby {
+		if err := e.standby.Lend(ctx, a.Container, e.stage(a)); err != nil {
+			return "", err
+		}
+	}
 	for _, v := range e.staged(a) {
 		dir := v.Path
 		if a.Copies(v.Volume) {
@@ -88,7 +93,7 @@ func (e *Engine) mayReceive(a migrate.Attempt) error {
 		}
 	}
 	free, err := sys.Free(e.copies.PrivateDir())
-	if err == nil && free < need {
+	if err == nil && free < need && (!a.Standby || !e.standby.Has(ctid)) {
 		return fmt.Errorf("%d MiB of disk free, %d MiB promised", free>>20, need>>20)
 	}
 	return errors.Join(err, e.copies.Storage.Reach(a.Arrived()))
@@ -101,7 +106,7 @@ func (e *Engine) Identities(ctx context.Context, a migrate.Attempt) []string {
 
 // Staged implements [migrate.TargetEngine].
 func (e *Engine) Staged(a migrate.Attempt) (string, bool) {
-	root := copies.StageRoot(e.stage(a))
+	root := e.staged(a)[0].Path
 	fi, err := os.Stat(root)
 	return root, err == nil && fi.IsDir()
 }
@@ -162,6 +167,9 @@ func (e *Engine) Discard(ctx context.Context, a migrate.Attempt) error {
 	// come here by another.
 	if !ok && !other && err == nil {
 		errs = append(errs, e.boxes.Clean(ctid), e.lifecycle.Forget(ctid))
+	}
+	if a.Standby && !other {
+		errs = append(errs, e.standby.TakeBack(ctx, ctid))
 	}
 	errs = append(errs, e.copies.KeepFormer(a.Container, a.ID), e.copies.RemoveStage(e.stage(a)), os.RemoveAll(e.checkpoints.ImageDir(a.ID)))
 	return failed("discard "+a.ID+" of", a, errors.Join(errs...))

@@ -146,7 +146,9 @@ func (e *Engine) endRelease(a migrate.Attempt) error {
 	if err := e.copies.SyncCommit(a.Container.CTID, e.stage(a)); err != nil {
 		return err
 	}
-	e.copies.Limit(a.Arrived())
+	if e.copies.Limit(a.Arrived()); a.Standby {
+		e.standby.Arrived(a.Container.CTID)
+	}
 	return e.copies.RemoveStage(e.stage(a))
 }
 

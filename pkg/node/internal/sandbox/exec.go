@@ -39,6 +39,8 @@ func (h *Host) Sessions(ctid string) int {
 }
 
 func (h *Host) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, error) {
+	entered := h.Unpaused(ctx, ctid)
+	defer entered()
 	lc, st, _, err := h.Running(ctid)
 	switch {
 	case len(e.Argv) == 0:
@@ -55,5 +57,5 @@ func (h *Host) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, err
 			e.Cwd = "/root"
 		}
 	}
-	return enter.Run(ctx, lc, e, rlimits())
+	return enter.Run(ctx, lc, e, rlimits(), entered)
 }

@@ -2,7 +2,6 @@ package sandbox
 
 import (
 	"context"
-	"errors"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
@@ -11,15 +10,8 @@ import (
 // fence has the guard stop a container that may be started elsewhere, when this host's lease ends.
 type fence struct{ base }
 
-var errNoGuard = errors.New("this host has no guard, since it has no shared storage")
-
 func (r fence) setUp(ctx context.Context, b *Box) error {
-	switch {
-	case !b.Spec.HA:
-		return nil
-	case r.guard == nil:
-		return errNoGuard
-	case b.Mode == Trial:
+	if !b.Spec.HA || b.Mode == Trial {
 		return nil
 	}
 	if err := r.Fence(ctx, b.Container); err != nil || b.Mode == Arrive {
@@ -30,7 +22,7 @@ func (r fence) setUp(ctx context.Context, b *Box) error {
 }
 
 func (r fence) tearDown(ctid string) error {
-	if r.guard == nil || !r.guard.Watched(ctid) || r.cgroups.Exists(ctid) { // something may still run
+	if !r.guard.Watched(ctid) || r.cgroups.Exists(ctid) { // something may still run
 		return nil
 	}
 	return r.guard.Forget(ctid)
@@ -39,20 +31,18 @@ func (r fence) tearDown(ctid string) error {
 // Fence puts a container under guard if it has high availability, and else releases it.
 func (h *Host) Fence(ctx context.Context, c cluster.Container) error {
 	if !c.Spec.HA {
-		if h.guard == nil || !h.guard.Watched(c.CTID) {
+		if !h.guard.Watched(c.CTID) {
 			return nil
 		}
 		return h.guard.Release(ctx, c.CTID)
 	}
-	if h.guard == nil {
-		return errNoGuard
-	}
 	e := guard.Entry{CTID: c.CTID, Cgroup: h.cgroups.OuterFreezer(c.CTID), Storage: h.cfg.Storage[c.Spec.Storage]}
+	e.Flat = !h.cgroups.Nested(c)
 	if n, ok := h.net.Of(c); ok {
 		e.Device, e.MAC, e.Attachment = n[0].Host, n[0].MAC, h.net.File(c.CTID)
 	}
 	return h.guard.Watch(ctx, e)
 }
 
-// Guard is what stops containers that may be started elsewhere when this host's lease ends; nil if the host has no shared storage.
+// Guard is what stops containers that may be started elsewhere when this host's lease ends.
 func (h *Host) Guard() *guard.Client { return h.guard }

@@ -43,11 +43,12 @@ type Host struct {
 	cgroups   *cgroup.Tree
 	names     guestnames.Writer
 	lxcfs     *lxcfs.Daemon // nil: containers see the host's figures in /proc
-	guard     *guard.Client // nil: nothing here may be started elsewhere
+	guard     *guard.Client
 	watch     *Watcher
 	resources []resource
 
 	agentsFormat atomic.Int64
+	pauses       sync.Map // by CTID: see Pausing
 
 	mu       sync.Mutex
 	sessions map[string]int // running Exec calls by CTID
@@ -73,8 +74,11 @@ func New(cfg hostconfig.Config, copies *copies.Store, net *hostnet.Links, consol
 			existing[ctid] = lc.Config().Cgroups.Path
 		}
 	}
-	if h.cgroups, err = cgroup.Open(cfg.CgroupParent, existing); err == nil && len(cfg.Storage) > 0 {
+	if h.cgroups, err = cgroup.Open(cfg.CgroupParent, existing); err == nil {
 		h.guard, err = guard.Open(cfg.GuardDir(), []string{"/proc/self/exe", "guard", "--dir", cfg.GuardDir(), "--watchdog", cfg.Watchdog}, cfg.Log)
+	}
+	if err == nil && len(cfg.Storage) == 0 {
+		h.guard.OnDemand()
 	}
 	return h, err
 }

@@ -106,7 +106,7 @@ func (h *Host) FinishStart(ctx context.Context, c cluster.Container, lc *libcont
 	}
 	h.watch.add(c.CTID, s.InitProcessPid)
 	h.closeEntrance(c.CTID)
-	if c.Spec.AllShared() || c.Spec.Net.Needs() != nil { // it, or an address from a pool, may have been elsewhere before
+	if c.Spec.AllShared() || c.Failover.From != "" || len(c.Kept) > 0 || c.Spec.Net.Needs() != nil { // it, or an address from a pool, may have been elsewhere before
 		if err := hostnet.Announce(ctx, n); err != nil {
 			h.log.Warn("container not announced; its network learns it from its traffic", "ctid", c.CTID, "err", err)
 		}

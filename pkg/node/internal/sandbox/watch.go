@@ -134,9 +134,7 @@ func (h *Host) Run(ctx context.Context) error {
 	if h.lxcfs != nil {
 		g.Go(func() error { return h.keepProcFiles(ctx) })
 	}
-	if h.guard != nil {
-		g.Go(func() error { return h.guard.Run(ctx) })
-	}
+	g.Go(func() error { return h.guard.Run(ctx) })
 	return g.Wait()
 }
 

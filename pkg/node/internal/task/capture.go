@@ -39,7 +39,7 @@ func (t *taskRun) capture(ctx context.Context, memory bool) (files capture.Files
 	if files, err = t.liveFiles(ctx); err != nil {
 		return files, false, err
 	}
-	_, st, _, err := t.boxes.Running(t.c.CTID)
+	st, err := t.boxes.Status(ctx, t.c.CTID)
 	switch {
 	case err != nil:
 	case st == libcontainer.Stopped && memory:
@@ -64,7 +64,7 @@ func (t *taskRun) capture(ctx context.Context, memory bool) (files capture.Files
 	if err = m.Converge(ctx, t.Progress); err == nil && memory {
 		err = t.dumpAndThaw(ctx, m)
 	} else if err == nil {
-		err = t.whileFrozen(ctx, func() error { return m.Finish(ctx) })
+		t.result.Pause, err = t.WhileFrozen(ctx, t.c, func() error { return m.Finish(ctx) })
 	}
 	if err == nil {
 		t.Unlock()

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
@@ -32,16 +33,20 @@ func (r *Runner) thaw(ctx context.Context, ctid string, d *checkpoint.Dumper) er
 	return d.Thaw(context.WithoutCancel(ctx))
 }
 
-// whileFrozen runs f with the container's processes frozen.
-func (t *taskRun) whileFrozen(ctx context.Context, f func() error) error {
-	j := jobOf(t.c, t.c.Task.ID)
-	end, err := t.notePause(pause{Job: j})
+// WhileFrozen runs f with a container's processes frozen, and returns for how long they were.
+func (r *Runner) WhileFrozen(ctx context.Context, c cluster.Container, f func() error) (time.Duration, error) {
+	done, err := r.boxes.Pausing(ctx, c.CTID)
 	if err != nil {
-		return err
+		return 0, err
+	}
+	defer done()
+	j := jobOf(c, c.Task.ID)
+	end, err := r.notePause(pause{Job: j})
+	if err != nil {
+		return 0, err
 	}
 	defer end()
-	t.result.Pause, err = t.dumper(j).WhileFrozen(ctx, f)
-	return err
+	return r.dumper(j).WhileFrozen(ctx, f)
 }
 
 // pause says that a task has frozen a container, or is resuming one. It is kept in the run directory, since neither outlasts a boot.

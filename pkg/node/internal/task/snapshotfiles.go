@@ -23,11 +23,14 @@ import (
 
 func (r *Runner) snapshotBase() string { return filepath.Join(r.cfg.DataDir, "snapshots") }
 
+// LocalSnapshots is the directory with the archives of a container whose root is on this host's disk.
+func (r *Runner) LocalSnapshots(ctid string) string { return filepath.Join(r.snapshotBase(), ctid) }
+
 // snapshotDir has a container's archives. On shared storage it is beside the root, so that it follows a failover.
 func (r *Runner) snapshotDir(c cluster.Container) (string, error) {
 	root := r.copies.Root(c)
 	if !root.Shared() {
-		return filepath.Join(r.snapshotBase(), c.CTID), nil
+		return r.LocalSnapshots(c.CTID), nil
 	}
 	place, err := root.Place()
 	return filepath.Join(filepath.Dir(place), "snapshots"), err

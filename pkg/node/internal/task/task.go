@@ -206,5 +206,5 @@ func (r *Runner) SweepSnapshots(busy map[string]bool) error {
 
 // Forget removes what a container that has left this host had of tasks.
 func (r *Runner) Forget(ctid string) error {
-	return errors.Join(sys.RemoveIfThere(r.journalPath(ctid)), os.RemoveAll(filepath.Join(r.snapshotBase(), ctid)))
+	return errors.Join(sys.RemoveIfThere(r.journalPath(ctid)), os.RemoveAll(r.LocalSnapshots(ctid)))
 }

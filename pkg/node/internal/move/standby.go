@@ -1,0 +1,36 @@
+package move
+
+import (
+	"context"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
+)
+
+// HashCache implements [migrate.StandbyEngine].
+func (e *Engine) HashCache(a migrate.Attempt) rootcopy.Cache {
+	return e.standby.Cache(a.Container.CTID)
+}
+
+// Keeper implements [migrate.StandbyEngine].
+func (e *Engine) Keeper(a migrate.Attempt) (rootcopy.Keeper, bool) {
+	return e.standby.Lent(a.Container.CTID)
+}
+
+// Demote implements [migrate.Demoter].
+func (e *Engine) Demote(ctx context.Context, a migrate.Attempt, age time.Duration) error {
+	called := time.Now()
+	return e.end(ctx, a, func(name cluster.CopyName) error {
+		if age < 0 {
+			return e.lifecycle.Demote(ctx, name, time.Time{})
+		}
+		return e.lifecycle.Demote(ctx, name, called.Add(-age))
+	})
+}
+
+// SetAside implements [migrate.Demoter].
+func (e *Engine) SetAside(ctx context.Context, a migrate.Attempt) error {
+	return e.end(ctx, a, func(name cluster.CopyName) error { return e.lifecycle.Keep(ctx, name) })
+}
