@@ -20,7 +20,9 @@ const (
 	initialCopies = 2
 	// replicationLife bounds what both ends of a connection remember of past rounds.
 	replicationLife = 6 * time.Hour
-	firstRetry      = 250 * time.Millisecond
+	// frozenShare: rounds wait, so that a container is frozen for at most one part of its time in so many.
+	frozenShare = 10
+	firstRetry  = 250 * time.Millisecond
 )
 
 // replicaSender keeps one container's replica current. It gives way to all other work on the container. Guarded by the agent's mu.
@@ -150,7 +152,7 @@ func (a *Agent) replicate(ctx context.Context, s *replicaSender, interval time.D
 		pause := interval
 		switch {
 		case err == nil:
-			pause, retry = interval-time.Since(start), firstRetry
+			pause, retry = max(interval-time.Since(start), (frozenShare-1)*cost.Pause), firstRetry
 		case errors.Is(err, rootcopy.ErrBroken):
 			pause, retry = retry, min(2*retry, interval, time.Minute)
 		default:

@@ -47,6 +47,9 @@ func openSenders(cfg Config) (senders, error) {
 		if v.KeepInodes {
 			s.KeepInodes()
 		}
+		if v.KeepInodes && cfg.Cache != nil {
+			s.WatchBlocks()
+		}
 		if cfg.Privileged {
 			s.Privileged()
 		}

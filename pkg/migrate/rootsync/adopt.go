@@ -136,7 +136,10 @@ func (w *look) adopt(n *node, m meta, forced bool) {
 	}
 	if keep && m.regular() && !forced && m.dev == w.dev && had.size == m.size && had.mtime == m.mtime && had.mode == m.mode && had.uid == m.uid && had.gid == m.gid {
 		if own := w.s.cache.current(m); own != nil && own.sameAs(n.file, m.size) {
-			n.racy = false
+			if n.racy = false; w.s.watches(m) { // it needs a mark
+				n.same, n.cachedIn = true, w.round
+				w.list(n)
+			}
 			return
 		}
 	}

@@ -2,8 +2,11 @@ package rootsync
 
 import (
 	"math"
+	"sync/atomic"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/vzcluster/vzcluster/pkg/internal/blockwatch"
 )
 
 // file is an inode that the target has. If it is a regular file: with this content.
@@ -17,6 +20,9 @@ type file struct {
 	// follow the data. Behind the file's end the target may still have what was there before; those blocks are unknown.
 	parts map[int64][]blockHash
 	size  int64
+
+	mark    *blockwatch.Mark // of the last round that has compared all of it
+	doubted atomic.Bool      // some hashes may be unknown
 }
 
 // blockHash tells whether a block changed since it was sent. XXH3 with a secret seed: nobody can prepare two blocks that look the same.
@@ -96,6 +102,7 @@ func (f *file) cover(end int64) (added int64) {
 
 // forget makes the next comparison find a difference from off to end, which are as for blocks.
 func (f *file) forget(off, end int64) {
+	f.doubted.Store(true)
 	blocks := f.blocks(off, end)
 	for i := range blocks {
 		blocks[i] = unknown
@@ -113,6 +120,7 @@ func (s *Sender) forgetLast(f *file) {
 // resize notes the size that the file has now.
 func (f *file) resize(size int64) {
 	if size < f.size {
+		f.doubted.Store(true)
 		for number, blocks := range f.parts {
 			for i := f.blocksIn(min(max(size-number*partSize, 0), partSize)); i < len(blocks); i++ {
 				blocks[i] = unknown

@@ -19,6 +19,9 @@ import (
 // LargeBlocks uses up the budget for small ones.
 func (s *Sender) LargeBlocks() { s.hashBudget = 0 }
 
+// WatchAllBlocks is WatchBlocks for every file that is sent in parts.
+func (s *Sender) WatchAllBlocks() { s.watchFrom = inlineMax + 1 }
+
 // Verify reads each file that the cache claims to know.
 func (h *Hashes) Verify(dir string) error {
 	root, err := fstree.OpenRoot(dir)

@@ -16,6 +16,7 @@ type node struct {
 	children   map[string]*node
 	seq        uint64 // number of the batch that completed it as meta says; 0: the target must be told
 	round      uint32 // of the last look
+	cachedIn   uint32 // the round in which the caches have shown its content to be the target's
 	racy       bool   // its times prove nothing until it was looked at again
 	same       bool   // the last look proved that nothing but its content may have changed
 	listed     bool   // meta is the target's, from its listing: no look has seen the name yet

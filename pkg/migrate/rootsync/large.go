@@ -21,8 +21,9 @@ func (w *worker) begin(ctx context.Context, it *item, moved move) error {
 		f := &file{blockLog: s.blockLogFor(n.meta.size)}
 		if moved.number != 0 {
 			e.Action, e.Parked = vzpb.TreeAction_TREE_ACTION_UNPARK, moved.number
-			f = &file{blockLog: moved.file.blockLog, parts: moved.file.parts, size: moved.file.size}
+			f = &file{blockLog: moved.file.blockLog, parts: moved.file.parts, size: moved.file.size, mark: moved.file.mark}
 		}
+		f.doubted.Store(moved.number != 0)
 		if err := w.r.announce(ctx, w.p, it.path(), e); err != nil {
 			return err
 		}
@@ -50,6 +51,7 @@ func (w *worker) findParts(it *item) error {
 		return err
 	}
 	defer opened.Close()
+	w.s.findUnchanged(it, opened.FD)
 	for number := range f.parts {
 		if number*partSize < size {
 			it.parts = append(it.parts, number*partSize)
@@ -67,11 +69,14 @@ func (w *worker) findParts(it *item) error {
 	}
 	slices.Sort(it.parts)
 	holes := size
-	for _, off := range it.parts {
+	it.parts = slices.DeleteFunc(it.parts, func(off int64) bool {
 		length := min(partSize, size-off)
-		w.s.cover(f, off+length)
+		if w.s.cover(f, off+length); it.has(off, off+length) {
+			return true
+		}
 		holes -= length
-	}
+		return false
+	})
 	w.s.meter.bytes.Add(uint64(holes))
 	w.postpone(it, opened, st)
 	return nil
@@ -89,6 +94,7 @@ func (w *worker) finish(ctx context.Context, it *item) error {
 		return w.r.left(it)
 	}
 	defer f.Close()
+	n.file.mark = it.mark
 	if n.same && atomic.LoadUint32(&it.wrote) == 0 {
 		w.s.meter.files.Add(1)
 		return nil
@@ -158,6 +164,11 @@ func (w *worker) part(ctx context.Context, it *item, off, end int64) (err error)
 	}
 	for off < end {
 		want := min(step, end-off)
+		if it.has(off, off+want) {
+			off += want
+			w.s.meter.bytes.Add(uint64(want))
+			continue
+		}
 		content := x.data[len(x.data):][:want] // what is sent stays there
 		hole := opened.NextData(off, off+want) == off+want
 		if !hole {

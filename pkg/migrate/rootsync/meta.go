@@ -27,6 +27,12 @@ func metaOf(st *unix.Stat_t) meta {
 	}
 }
 
+func metaAt(fd int) (meta, error) {
+	var st unix.Stat_t
+	err := unix.Fstat(fd, &st)
+	return metaOf(&st), err
+}
+
 func (m meta) kind() uint32  { return m.mode & unix.S_IFMT }
 func (m meta) dir() bool     { return m.kind() == unix.S_IFDIR }
 func (m meta) regular() bool { return m.kind() == unix.S_IFREG }

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/internal/blockwatch"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -42,6 +43,8 @@ type Sender struct {
 	privileged bool
 	hashBudget int64
 	lent       *lentFiles // see Reflink
+	watchFrom  int64      // see WatchBlocks; 0: no file is watched
+	device     *blockwatch.Device
 
 	cache *Hashes // until the first look: see UseHashes
 	// accounted: the index has all that the tracker has said.
@@ -82,6 +85,7 @@ func (s *Sender) Close() error {
 	if s.lent != nil {
 		s.lent.close()
 	}
+	s.device.Close()
 	err := unix.Close(s.root)
 	if s.tracker != nil {
 		err = errors.Join(err, s.tracker.Close())
@@ -114,6 +118,10 @@ type item struct {
 	skip  bool    // the target has no directory for it: that could not be sent
 	clone *clone  // see Capture
 	wrote uint32  // atomic: of a large file: some of it was sent
+
+	// See findUnchanged.
+	unchanged []blockwatch.Range
+	mark      *blockwatch.Mark
 }
 
 func (it *item) path() *fstree.Path { return it.n.path() }

@@ -68,6 +68,7 @@ func (p *standby) connect() (equal bool) {
 	defer s.Close()
 	if p.limits.OwnFileSystem {
 		s.KeepInodes()
+		s.WatchAllBlocks()
 	}
 	if rapid.Bool().Draw(t, "large blocks") {
 		s.LargeBlocks()

@@ -182,15 +182,16 @@ func (u *undo) entry(parent int, path *fstree.Path, e *vzpb.TreeEntry) error {
 	return nil
 }
 
-// overwritten lists the ranges that an entry changes in a file of a size. Those that the applier will refuse may be anything.
+// overwritten lists the whole blocks that an entry changes in a file of a size. Those that the applier will refuse may be anything.
 func overwritten(e *vzpb.TreeEntry, size int64) (ranges [][2]int64) {
+	const mask = blockBytes - 1
 	for end, x := int64(0), e.Extents; len(x) >= 2; x = x[2:] {
 		off := end + int64(x[0])
 		end = off + int64(x[1]>>1)
-		ranges = append(ranges, [2]int64{off, end})
+		ranges = append(ranges, [2]int64{off &^ mask, (end + mask) &^ mask})
 	}
 	if e.Action == vzpb.TreeAction_TREE_ACTION_FINISH && e.Size < uint64(size) {
-		ranges = append(ranges, [2]int64{int64(e.Size), math.MaxInt64})
+		ranges = append(ranges, [2]int64{int64(e.Size) &^ mask, math.MaxInt64})
 	}
 	return ranges
 }
