@@ -1,0 +1,141 @@
+package replica
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/internal/disktest"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failpoint"
+)
+
+const (
+	bulk = "dd if=/dev/urandom of=/bulk bs=1M count=40; "
+	// writer counts in /a and then in /v/b, in place. At every instant /a is at most one ahead.
+	writer = `setsid sh -c 'i=1000000000; while [ ! -e /dev/shm/stop ]; do i=$((i+1)); echo $i 1<>/a; echo $i 1<>/v/b; usleep 200; done; touch /dev/shm/stopped' </dev/null >/dev/null 2>&1 &
+until [ -s /v/b ]; do sleep 0.05; done`
+	stopWriter = "touch /dev/shm/stop; until [ -e /dev/shm/stopped ]; do sleep 0.05; done"
+	oneInstant = "d=$(($(cat /a) - $(cat /v/b))); echo $d >&2; [ $d = 0 ] || [ $d = 1 ]"
+)
+
+// cheaply moves the container live, and fails if its bulk was sent.
+func (g guest) cheaply(command string) {
+	g.Helper()
+	before, err := c.BootOf(g.ctx, "ct")
+	g.check(err)
+	from := g.record().Node
+	g.run(command)
+	var all []cluster.Migration
+	g.check(c.JSON(g.ctx, &all, "migration", "list", "ct", "--all"))
+	last := slices.MaxFunc(all, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
+	if after, err := c.BootOf(g.ctx, "ct"); err != nil || after != before || g.record().Node == from || last.Stats.RootfsBytes > 2<<20 {
+		g.Fatalf("%s: %v, %+v", command, err, last)
+	}
+}
+
+func TestRoundsAndMoves(t *testing.T) {
+	for _, test := range []struct{ root, volume, node string }{{"image", "dir", "n2"}, {"dir", "image", "n3"}} {
+		t.Run(test.root, func(t *testing.T) {
+			g := create(t, small+fmt.Sprintf("--layout %s --volume v,mp=/v,size=64M,layout=%s", test.root, test.volume))
+			g.sh(bulk + "mkdir /d; echo x >/d/x; ln /d/x /y; " + writer)
+			g.run("set ct --replica-interval 1s --replica", test.node)
+			g.replicated()
+			g.sh("mv /bulk /d/bulk; rm /y; echo z | dd of=/d/bulk bs=1 seek=9999999 conv=notrunc")
+			g.run("backup ct --output", filepath.Join(t.TempDir(), "ct.tar.zst"))
+			g.run("migrate ct --rehearse --to", test.node)
+			g.cheaply("migrate ct --to " + test.node)
+			if s := g.replicated(); s.Node != "n1" {
+				t.Fatalf("the old copy is not the replica: %+v", s)
+			}
+			g.cheaply("migrate ct --to n1")
+			g.sh(stopWriter)
+			g.sameFiles()
+
+			freeze := g.hold("n1", failpoint.HostFreeze.Before(), 1)
+			g.replicated()
+			if freeze.Reached() {
+				t.Error("an idle container was frozen")
+			}
+			g.check(freeze.Release())
+		})
+	}
+}
+
+func TestVolumesChange(t *testing.T) {
+	g := create(t, small+"--replica n2 --replica-interval 1s")
+	g.run("snapshot create ct before")
+	g.sh("echo new >/new")
+	g.replicated()
+	g.run("stop ct --force")
+	g.run("snapshot restore ct before --yes")
+	g.sameFiles()
+	g.run("set ct --layout image")
+	g.run("set ct --volume v,mp=/v,size=32M")
+	g.run("start ct")
+	g.sh("echo v >/v/v")
+	g.sameFiles()
+	g.run("set ct --replica n3")
+	g.sameFiles()
+	g.awaitNone("n2", ".replicas/*")
+	g.run("set ct --replica none")
+	g.awaitNone("n3", ".replicas/*")
+}
+
+func TestPreparedEvacuation(t *testing.T) {
+	g := create(t, small+"--layout image")
+	g.sh(bulk)
+	g.run("evacuate n1 --prepare")
+	g.cheaply("evacuate n1")
+	g.check(c.Lab.Poweroff("n1"))
+	sum := g.sh("echo away | dd of=/bulk bs=1 seek=777777 conv=notrunc; md5sum /bulk")
+	g.boot("n1")
+	g.cheaply("restore n1")
+	if now := g.sh("md5sum /bulk"); now != sum {
+		t.Errorf("%s, want %s", now, sum)
+	}
+	for _, n := range nodes {
+		g.awaitNone(n, ".replicas/*")
+	}
+}
+
+// Neither a replica's node that hangs nor an agent that dies in the freeze leaves the original frozen.
+func TestOriginalRunsOn(t *testing.T) {
+	g := create(t, small+"--volume v,mp=/v,size=32M --replica n2 --replica-interval 1s")
+	g.sh(writer)
+	g.replicated()
+	capture := g.hold("n1", failpoint.HostCapture.Before(), 1)
+	g.reach(capture)
+	g.check(c.Lab.Cut(g.ctx, []string{"n1"}, []string{"n2"}))
+	g.check(capture.Release())
+	const counts = "a=$(cat /a); while [ $a = $(cat /a) ]; do sleep 0.05; done"
+	g.sh(counts)
+	capture = g.hold("n1", failpoint.HostCapture.Before(), 1)
+	g.check(c.Lab.Heal(g.ctx))
+	g.reach(capture)
+	g.check(c.Lab.KillNow("n1"))
+	g.boot("n1")
+	g.sh(counts + "; " + stopWriter)
+	g.sameFiles()
+}
+
+func TestFullDisk(t *testing.T) {
+	g := create(t, small+"--layout image --replica n2 --replica-interval 1s")
+	g.replicated()
+	filler, err := disktest.NewFiller(c.Lab.DiskPath("n2", "filler"))
+	g.check(err)
+	defer filler.Close()
+	g.check(filler.Fill())
+	g.sh(bulk)
+	if s := g.awaitStatus(func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaDiskFull }); !s.Ready {
+		t.Errorf("the last complete round is lost: %+v", s)
+	}
+	if r, err := c.CLI(g.ctx, "verify"); err != nil || !strings.Contains(r.Stdout, "replica-disk-full") {
+		t.Errorf("verify: %+v, %v", r, err)
+	}
+	g.sh("echo still >/here")
+	g.check(filler.Close())
+	g.sameFiles()
+}
