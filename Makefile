@@ -29,7 +29,7 @@ GOTEST = scripts/test.sh -vet=off -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(G
 # deps comes before build, and no two targets share the machine.
 .NOTPARALLEL:
 .PHONY: web bench-web
-.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-published test-generated test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-network bench-rootfs bench-trees bench-store bench-scheduler bench-quality clean
+.PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-published test-generated test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-replica bench-network bench-rootfs bench-trees bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -75,13 +75,13 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes faults backup fidelity generated maintenance web network balance switching pull gossip lab demo bench/migrate faultfs)
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes replica faults backup fidelity generated maintenance web network balance switching pull gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
 # Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 # Tests of a minute or more, for make test-long: many moves, long outages, slow rebalancing, a release that does not exist yet, services under load,
 # and faults with etcd in the place of Raft.
-LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestHotNode|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestRemovedNode|TestHotNode|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)
@@ -91,7 +91,7 @@ test: deps build build-failpoints test-unit ## the tests that a change must pass
 test-long: deps build build-failpoints ## the long tests that make test leaves out (root)
 	@scripts/image-servers.sh
 	@scripts/incus.sh
-	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/pull ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests ./e2e/switching
+	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/replica ./e2e/pull ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests ./e2e/switching
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all
@@ -160,6 +160,9 @@ bench-backup: deps build ## the pause of a backup beside a migration's, and its 
 
 bench-evacuate: deps build ## an evacuation of 40 containers over capped links, beside bytes / link rate (root)
 	bin/vzbenchevacuate
+
+bench-replica: deps build ## moves with a replica beside those without; what rounds cost among many files and under pgbench (root)
+	go run -tags $(GOTAGS) ./e2e/bench/replica
 
 bench-network: deps build ## the network drivers: gap of a migration, throughput beside a bare veth pair, rate limits (root)
 	bin/vzbenchnetwork

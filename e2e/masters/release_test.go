@@ -155,6 +155,20 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 		t.Errorf("the container's file has %q", got)
 	}
 	must("migrate", "ct-1")
+	if oldFormat >= cluster.Format4 {
+		// The replica's node goes back to the release, and forward again.
+		must("set", "ct-1", "--replica", "n1", "--replica-interval", "1s")
+		_, err := c.Replicated(ctx, "ct-1", time.Minute)
+		ok(err)
+		released := hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Name == "n1" })].Daemons[0]
+		ok(errors.Join(c.Lab.Kill("n1", released.Role, syscall.SIGTERM), c.Lab.SetDaemons("n1", released), c.Lab.Start("n1")))
+		_, err = c.AwaitReplica(ctx, "ct-1", time.Minute, func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaOldAgent })
+		ok(err)
+		must("exec", "ct-1", "--", "touch", "/meanwhile")
+		upgrade("n1")
+		_, err = c.Replicated(ctx, "ct-1", time.Minute)
+		ok(err)
+	}
 	for _, name := range []string{"ct-1", "ct-2"} {
 		must("destroy", name, "--force", "--yes")
 	}

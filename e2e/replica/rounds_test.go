@@ -29,7 +29,7 @@ func (g guest) cheaply(command string) {
 	from := g.record().Node
 	g.run(command)
 	var all []cluster.Migration
-	g.check(c.JSON(g.ctx, &all, "migration", "list", "ct", "--all"))
+	g.check(c.JSON(g.ctx, &all, "history", "ct"))
 	last := slices.MaxFunc(all, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
 	if after, err := c.BootOf(g.ctx, "ct"); err != nil || after != before || g.record().Node == from || last.Stats.RootfsBytes > 2<<20 {
 		g.Fatalf("%s: %v, %+v", command, err, last)

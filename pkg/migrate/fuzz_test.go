@@ -61,7 +61,7 @@ func FuzzFrames(f *testing.F) {
 		files, err := newFileReceiver(filepath.Join(dir, "images"), filepath.Join(dir, "console"), 1<<20)
 		must(t, err)
 		defer files.close()
-		target := &Target{round: make(chan struct{}, 1), staged: make(chan *staging, 1), cfg: TargetConfig{Node: "n2"}}
+		target := &Target{taker: &rootcopy.Taker{}, round: make(chan struct{}, 1), staged: make(chan *staging, 1), cfg: TargetConfig{Node: "n2"}}
 		target.init(Attempt{ID: "7", Epoch: 4, Container: cluster.Container{CTID: "101", Node: "n1"}}, nil)
 		// The end of a round waits for batches of other streams, for as long as the stream lives.
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
