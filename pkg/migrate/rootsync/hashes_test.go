@@ -176,6 +176,18 @@ func TestNamedFileSurvivesACut(t *testing.T) {
 	sameTrees(t, p)
 }
 
+func TestInterruptedSyncIsMadeUpFor(t *testing.T) {
+	p := newKept(t)
+	must(t, p.r.Sync(t.Context()))
+	mustWrite(t, p.src+"/small", "changed")
+	p.round(t, true)
+	cut, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := p.r.Sync(cut); err == nil || !p.r.rest && len(p.r.files) == 0 {
+		t.Errorf("after %v, the next sync has nothing to do", err)
+	}
+}
+
 func FuzzListing(f *testing.F) {
 	p := newKept(f)
 	p.connect(f)

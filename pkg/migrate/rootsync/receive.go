@@ -356,6 +356,9 @@ const fewFiles = 64
 // Sync makes the tree durable. Call it after a round.
 func (r *Receiver) Sync(ctx context.Context) error {
 	if err := r.sync(ctx); err != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.rest = true // the next call no longer knows which files are left
 		return err
 	}
 	return r.dropCache()

@@ -94,9 +94,12 @@ func (r *replica) rollBack(ctx context.Context) error {
 	if r.state == nil {
 		return nil
 	}
-	st, undone := *r.state, false
+	st, logged := *r.state, false
 	for name, id := range st.Trees {
-		if !st.Complete || !sys.Exists(r.undoLog(id)) {
+		if !sys.Exists(r.undoLog(id)) {
+			continue
+		}
+		if logged = true; !st.Complete { // which the disk has to say too, before the log goes
 			continue
 		}
 		v := r.volume(st.Container, name, id)
@@ -108,10 +111,9 @@ func (r *replica) rollBack(ctx context.Context) error {
 		if err := failpoint.Do(ctx, failpoint.ReplicaRollback, func() error { return rootsync.Rollback(ctx, dir, limits, r.undoLog(id)) }); err != nil {
 			return v.Named(err)
 		}
-		undone = true
+		r.log.Info("an incomplete round was rolled back", "ctid", r.ctid, "volume", name)
 	}
-	if undone {
-		r.log.Info("an incomplete round was rolled back", "ctid", r.ctid)
+	if logged {
 		if err := r.write(st); err != nil {
 			return err
 		}
