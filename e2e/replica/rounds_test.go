@@ -24,15 +24,14 @@ until [ -s /v/b ]; do sleep 0.05; done`
 // cheaply moves the container live, and fails if its bulk was sent.
 func (g guest) cheaply(command string) {
 	g.Helper()
-	before, err := c.BootOf(g.ctx, "ct")
-	g.check(err)
+	g.sh("touch /dev/shm/live")
 	from := g.record().Node
 	g.run(command)
 	var all []cluster.Migration
 	g.check(c.JSON(g.ctx, &all, "history", "ct"))
 	last := slices.MaxFunc(all, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
-	if after, err := c.BootOf(g.ctx, "ct"); err != nil || after != before || g.record().Node == from || last.Stats.RootfsBytes > 2<<20 {
-		g.Fatalf("%s: %v, %+v", command, err, last)
+	if g.sh("rm /dev/shm/live"); g.record().Node == from || last.Stats.RootfsBytes > 2<<20 {
+		g.Fatalf("%s: %+v", command, last.Stats)
 	}
 }
 
