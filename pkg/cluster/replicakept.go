@@ -14,6 +14,8 @@ type KeptCopy struct {
 	Drop  bool      `json:"drop,omitempty"`
 	// Standby: it is a replica that a failover has passed over. It stays in place, so its node takes no other copy of the container.
 	Standby bool `json:"standby,omitempty"`
+	// From is the first epoch in which a replica of this copy may be newer than the one that was promoted; 0: none was.
+	From Epoch `json:"from,omitempty"`
 }
 
 // Keep protects the copy on a node. Call it before the epoch is raised.
@@ -44,6 +46,13 @@ func (c Container) Keeps(node string, epoch Epoch) bool {
 // KeepsStandby tells whether the replica on a node is a kept copy.
 func (c Container) KeepsStandby(node string) bool {
 	return slices.ContainsFunc(c.Kept, func(k KeptCopy) bool { return k.Node == node && k.Standby && !k.Drop })
+}
+
+// KeepsReplica is KeepsStandby, and also true of a replica that may be newer and that the record did not name at the failover.
+func (c Container) KeepsReplica(node string, h HeldReplica) bool {
+	return c.KeepsStandby(node) || h.Complete && node != c.Node &&
+		slices.ContainsFunc(c.Kept, func(k KeptCopy) bool { return !k.Drop && k.From != 0 && k.From <= h.Epoch && h.Epoch <= k.Epoch }) &&
+		!slices.ContainsFunc(c.Kept, func(k KeptCopy) bool { return k.Node == node && k.Standby })
 }
 
 // KeptOn lists the nodes with a kept copy that no operator has given up.

@@ -25,7 +25,8 @@ type Promotion struct {
 	cluster.FailoverPlan
 	// Manual says why only an operator may decide on it; empty if the masters may.
 	Manual string
-	passed []string // nodes whose standby copy may be newer
+	passed []string      // nodes whose standby copy may be newer
+	epoch  cluster.Epoch // see [cluster.KeptCopy.From]
 }
 
 // Unfenced says why nothing stops c when its node loses its lease; empty if the guard does.
@@ -65,6 +66,7 @@ func Choose(c cluster.Container, all []Standby, down time.Duration) (Promotion, 
 		return Promotion{}, errors.New(why)
 	}
 	p := promotion(c, best.Node, best.Held.Age, down)
+	p.epoch = best.Held.Epoch
 	c.RevertAttachments()
 	if lacks := strings.Join(best.Held.Lacks(c.Spec), ", "); lacks != "" {
 		p.Manual = "its replica on " + p.To + " lacks the volume " + lacks
@@ -121,6 +123,7 @@ func Promote(c *cluster.Container, to cluster.Node, p Promotion, now time.Time) 
 		c.Kept[len(c.Kept)-1].Standby = true
 	}
 	c.Keep(c.Node, now)
+	c.Kept[len(c.Kept)-1].From = p.epoch
 	Give(c, to, now)
 	if c.DiskBefore != nil { // no round has run since
 		c.Spec, c.DiskBefore = c.Spec.WithDisk(*c.DiskBefore), nil

@@ -26,7 +26,7 @@ func replicaOrders(st *store.State, node string, reportOf func(string) *Report) 
 		}
 	}
 	for c := range st.ReplicasOn(node) {
-		if replicates(st, c, r) {
+		if replicates(st, c, r) && !c.KeepsReplica(node, r.Replicas.Held[c.CTID]) {
 			o.Hold = append(o.Hold, c)
 		}
 	}
@@ -36,7 +36,7 @@ func replicaOrders(st *store.State, node string, reportOf func(string) *Report) 
 		}
 	}
 	for _, h := range r.Replicas.Held {
-		if spare(st, node, h.CopyName, reportOf) {
+		if spare(st, node, h, reportOf) {
 			o.Drop = append(o.Drop, h.CopyName)
 		}
 	}
@@ -77,12 +77,12 @@ func kept(c cluster.Container, node string, cp CopyReport) bool {
 }
 
 // spare tells whether a replica is proven to be of no use.
-func spare(st *store.State, node string, name cluster.CopyName, reportOf func(string) *Report) bool {
-	c, ok := st.Containers().Get(name.CTID)
+func spare(st *store.State, node string, h cluster.HeldReplica, reportOf func(string) *Report) bool {
+	c, ok := st.Containers().Get(h.CTID)
 	if !ok {
-		return destroyed(st, name)
+		return destroyed(st, h.CopyName)
 	}
-	return !slices.Contains(c.Replica.Nodes(), node) && !c.KeepsStandby(node) && name.Epoch <= c.Epoch && Settled(st, c, reportOf(c.Node))
+	return !slices.Contains(c.Replica.Nodes(), node) && !c.KeepsReplica(node, h) && h.Epoch <= c.Epoch && Settled(st, c, reportOf(c.Node))
 }
 
 // Settled tells whether c is known to be whole on its node, whose report is r, and stays there. Only then may it lose a standby copy.

@@ -139,3 +139,17 @@ func TestAdoptNeverStartsTwice(t *testing.T) {
 		}
 	})
 }
+
+// The snapshot is from before a failover from n1 to n2, and perhaps from before the replica.
+func TestAdoptKeepsWhatAFailoverLeft(t *testing.T) {
+	seen := session.Snapshot{Since: adoptNow, Nodes: map[string]*session.Report{"n2": reporting("b2", held(cluster.CopyRunning, 5))}}
+	for _, r := range []cluster.Replica{{}, {Node: "n2", Since: 1}} {
+		was := restored()
+		was.Replica = r
+		c := adopt(was, nil, adoptNodes, seen, adoptNow, adoptFinish).c
+		adoptReplicas(&c, was, seen)
+		if !c.Keeps("n1", 4) || c.Keeps("n2", 5) || c.Replica != (cluster.Replica{Since: c.Epoch}) {
+			t.Errorf("with %+v: %+v", r, c)
+		}
+	}
+}

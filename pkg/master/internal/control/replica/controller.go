@@ -71,7 +71,7 @@ func review(st *store.State, c cluster.Container, seen session.Snapshot, keepers
 	c.Kept = keptCopies(st, c, seen, keepers, now)
 	r := &c.Replica
 	for _, node := range r.Nodes() {
-		if _, known := st.Nodes().Get(node); !known {
+		if _, known := st.Nodes().Get(node); !known || c.KeepsStandby(node) {
 			r.Forget(node)
 		}
 	}

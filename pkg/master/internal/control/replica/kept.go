@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -42,6 +43,14 @@ func keptCopies(st *store.State, c cluster.Container, seen session.Snapshot, kee
 			}
 		}
 	}
+	if len(c.Kept) == 0 {
+		return out
+	}
+	for _, node := range slices.Sorted(maps.Keys(seen.Nodes)) {
+		if h := seen.Nodes[node].ReplicaOf(c.CTID, now); c.KeepsReplica(node, h) && !c.KeepsStandby(node) {
+			out = append(out, cluster.KeptCopy{Node: node, Epoch: h.Epoch, At: now.UTC(), Standby: true})
+		}
+	}
 	return out
 }
 
@@ -49,7 +58,7 @@ func keptCopies(st *store.State, c cluster.Container, seen session.Snapshot, kee
 func holds(r *session.Report, c cluster.Container, i int) bool {
 	meant := func(e cluster.Epoch) bool { return c.KeptAs(c.Kept[i].Node, e) == i }
 	h := r.Replicas.Held[c.CTID]
-	return c.Kept[i].Standby && h.Complete && meant(h.Epoch) ||
+	return c.Kept[i].Standby && h.Complete && h.Epoch <= c.Kept[i].Epoch ||
 		slices.ContainsFunc(r.CopiesOf(c.CTID), func(cp cluster.CopyInfo) bool { return meant(cp.Epoch) }) ||
 		slices.ContainsFunc(r.Replicas.Kept[c.CTID], func(k cluster.KeptReport) bool { return meant(k.Epoch) })
 }
