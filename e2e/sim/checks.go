@@ -79,13 +79,16 @@ func (w *World) inOrder(c cluster.Container) error {
 			return err
 		}
 	}
-	return nil
+	return w.preserved(c)
 }
 
 // holds checks what a machine has of a container.
 func (m *machine) holds(c cluster.Container) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if s, has := m.standby[c.CTID]; has && !slices.Contains(c.Replica.Nodes(), m.name) && !c.KeepsStandby(m.name) || m.name == c.Replica.Node && s.epoch != c.Epoch {
+		return fmt.Errorf("%s has a replica of %s at epoch %d, and the record says %+v", m.name, m.w.nameOf(c.CTID), s.epoch, c.Replica)
+	}
 	r := m.disk[c.CTID]
 	switch {
 	case (r != nil) != (m.name == c.Node):
@@ -102,6 +105,11 @@ func (m *machine) clean() error {
 	defer m.mu.Unlock()
 	if len(m.staged) > 0 || len(m.held) > 0 || len(m.dumps) > 0 {
 		return fmt.Errorf("%s: left behind: staged %v, held %v, dumps %v", m.name, sortedKeys(m.staged), sortedKeys(m.held), sortedKeys(m.dumps))
+	}
+	for ctid := range m.standby {
+		if _, known := m.w.records.View().Containers().Get(ctid); !known {
+			return fmt.Errorf("%s: a replica of %s without a record", m.name, m.w.nameOf(ctid))
+		}
 	}
 	for ctid := range m.tasks {
 		if m.disk[ctid] == nil {

@@ -1,9 +1,11 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc"
@@ -69,9 +71,11 @@ func (c *client) key() string {
 }
 
 // create makes a container on a node.
-func (c *client) create(name, on string, ha bool) error {
+func (c *client) create(name, on string, words []string) error {
 	spec := cluster.Spec{Template: "t", OnBoot: true, Resources: cluster.Resources{CPUMilli: 100, MemoryBytes: 256 << 20, DiskBytes: 1 << 30}}
-	if ha {
+	if slices.Contains(words, "replica") {
+		spec.Replica, spec.ReplicaInterval, spec.MaxDataLoss, spec.HA = cluster.ReplicaAuto, 5*time.Second, 45*time.Second, slices.Contains(words, "ha")
+	} else if slices.Contains(words, "ha") {
 		spec.HA, spec.Storage = true, storageName
 	}
 	raw, err := json.Marshal(spec)
@@ -110,6 +114,30 @@ func (c *client) migrate(name, to, mode string) (id string, err error) {
 		return err
 	})
 	return id, err
+}
+
+// setReplica names the node of a container's replica; empty: it is to have none.
+func (c *client) setReplica(name, node string) error {
+	r := &vzpb.SetContainerRequest{OpKey: c.key(), Name: name, Fields: []string{cluster.FieldReplica}, SpecJson: fmt.Appendf(nil, `{"replica":%q}`, node)}
+	return c.ask(r.OpKey, func(ctx context.Context, api vzpb.ClusterClient) error {
+		_, err := api.SetContainer(ctx, r)
+		return err
+	})
+}
+
+// failover is one by hand, which may lose any amount.
+func (c *client) failover(r *vzpb.FailoverRequest) (plan cluster.FailoverPlan, err error) {
+	if r.OpKey = cmp.Or(r.OpKey, c.key()); !r.DryRun {
+		c.w.truth.note(r.Name, func(h *history) { h.byHand = true })
+	}
+	err = c.ask(r.OpKey, func(ctx context.Context, api vzpb.ClusterClient) error {
+		out, err := api.Failover(ctx, r)
+		if len(out.GetFailoverPlanJson()) == 0 {
+			return err
+		}
+		return json.Unmarshal(out.FailoverPlanJson, &plan)
+	})
+	return plan, err
 }
 
 // verify asks what is wrong in the cluster.

@@ -5,6 +5,7 @@
 //	machine.go    a host that outlives its agent: disk, tasks, power             masterlog.go: a master's end of the log
 //	engine.go     the container runtime of such a host; moves.go: migrations; late.go: memory after a post-copy     guard.go, storage.go: high availability
 //	truth.go      what runs where, from the fake kernels: two copies, or a workload that goes back, are noticed at that very instant
+//	replica.go    replicas and kept copies of such a host; history.go notices a failover that loses too much, and a newer copy that is deleted
 //	gateway.go    an overlay's gateway in those kernels: two that answer are noticed likewise
 //	checks.go     what has to hold when everything is over
 //	script.go     the language of the scenarios; scenario.go runs one
@@ -30,6 +31,7 @@
 //	gateway n2 [force] | connect         an operator moves that gateway; a connection is made through it
 //	terminate n1 | shut-down n1          its agent ends in order; its host does
 //	run web on n1 [ha]                   before the log begins: the container runs
+//	run web on n1 [ha] replica           with a replica, after "cluster replicas"; replicate web to n3; failover web
 //	create|start|stop|destroy web ...    as an operator does; migrate web to n2 [restart]
 //	crash n1 5s                          its process is killed, and started again after 5 s; outage: the host loses its power
 //	kill, power-off, boot n1             the same by hand

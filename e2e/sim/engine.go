@@ -30,6 +30,7 @@ var took = map[string]time.Duration{
 	"source.dump": 60 * time.Millisecond, "source.thaw": time.Millisecond, "source.forward": time.Millisecond, "source.destroy": 200 * time.Millisecond,
 	"target.reserve": 5 * time.Millisecond, "target.arm": 40 * time.Millisecond, "target.restore": 30 * time.Millisecond,
 	"target.release": 15 * time.Millisecond, "target.discard": 50 * time.Millisecond,
+	"round": 40 * time.Millisecond, "promote": 80 * time.Millisecond, "keep": 60 * time.Millisecond, "drop": 100 * time.Millisecond,
 	"gateway.serve": 60 * time.Millisecond, "gateway.renew": 100 * time.Microsecond, "gateway.resign": 60 * time.Millisecond,
 }
 
@@ -256,6 +257,9 @@ func (m *machine) remove(ctid string, epoch cluster.Epoch, all bool) error {
 	delete(m.disk, ctid)
 	if r.storage != "" && (!all || !m.w.storage.owned(m, ctid, epoch)) {
 		return nil // the disk is another node's by now
+	}
+	if n, err := readCount(root); err == nil {
+		m.w.truth.deletes(m, ctid, epoch, n)
 	}
 	m.w.events.add("%s: the files of %s are removed", m.name, m.w.nameOf(ctid))
 	return os.RemoveAll(root)

@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -34,11 +35,18 @@ type machine struct {
 	dumps  map[string]bool    // by CTID: CRIU has its hands in it
 	guard  *guard
 
+	standby  map[string]standby          // by CTID
+	kept     map[cluster.CopyName]uint64 // the workload's number in each
+	oldAgent bool                        // its next agent knows no replicas
+	refuses  map[string]error            // by call: "round" or "promote"
+
 	shutsDown bool // why its agent was last told to end
 
 	alter    func(*cluster.NodeInfo) // makes it unlike the others
 	diskUsed uint64                  // bytes, by each of its containers
 	diskFree uint64                  // bytes; 0: plenty
+
+	diskPercent atomic.Uint32 // how full it reports its disk
 }
 
 // record is what a host knows durably of a copy.

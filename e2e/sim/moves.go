@@ -290,6 +290,7 @@ func (m *machine) makeLive(a migrate.Attempt, key string, epoch cluster.Epoch) e
 	}
 	r := recordOf(a.Container)
 	r.epoch = epoch
+	m.dropStandby(ctid)
 	m.disk[ctid] = r
 	delete(m.staged, key)
 	if r.storage != "" {

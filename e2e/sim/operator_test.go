@@ -38,13 +38,17 @@ type operator struct {
 
 // operate runs a test in a cluster of three masters and some nodes of 8 GiB, and checks the invariants at its end.
 func operate(t *testing.T, nodes int, test func(operator)) {
+	operateIn(t, Topology{Masters: 3, Nodes: nodes, Shared: true}, test)
+}
+
+func operateIn(t *testing.T, top Topology, test func(operator)) {
 	if !failpoint.Enabled {
 		t.Skip("needs -tags failpoints")
 	}
 	t.Parallel()
 	dir := scratch(t)
 	synctest.Test(t, func(t *testing.T) {
-		o := operator{New(t, dir, Topology{Masters: 3, Nodes: nodes, Shared: true}), t}
+		o := operator{New(t, dir, top), t}
 		defer func() {
 			o.Close()
 			time.Sleep(time.Minute) // page stores unmap their memory in the background

@@ -31,7 +31,7 @@ func TestQueueOf200(t *testing.T) {
 		}
 		w.must(w.settle())
 		forAll(func(i int, name string) error {
-			return errors.Join(w.client.create(name, node(i), false), w.client.order(name, false, vzpb.ClusterClient.StartContainer))
+			return errors.Join(w.client.create(name, node(i), nil), w.client.order(name, false, vzpb.ClusterClient.StartContainer))
 		})
 		w.must(w.settle())
 

@@ -52,6 +52,36 @@ func randomScript(seed uint64) string {
 	return b.String()
 }
 
+// replicaScript is randomScript for containers with replicas. Its hosts stay away for long enough to lose them.
+func replicaScript(seed uint64) string {
+	r := &dice{rand.New(rand.NewPCG(seed, 0x38))}
+	nodes, names, span := 2+r.IntN(3), []string{"c1", "c2"}, 20*time.Second+r.upTo(time.Minute)
+	var b strings.Builder
+	fmt.Fprintf(&b, "cluster nodes=%d seed=%d replicas\nrun c1 on n1 ha replica\nrun c2 on %s ha replica\n", nodes, seed, r.node(nodes))
+	for range 2 + r.IntN(6) {
+		op := r.operation(names, nodes)
+		switch r.IntN(6) {
+		case 0:
+			op = fmt.Sprintf("replicate %s to %s", names[r.IntN(2)], r.node(nodes))
+		case 1:
+			op = "failover c2"
+		}
+		fmt.Fprintf(&b, "after %v: %s\n", r.upTo(span), op)
+	}
+	for range 1 + r.IntN(3) {
+		host, long := r.node(nodes), 15*time.Second+r.upTo(time.Minute)
+		when := []string{"after " + r.upTo(span).String(), "after " + r.upTo(span).String(), "at " + host + " target.release.before",
+			"at " + host + " target.release.after", "at " + host + " agent.promote.after", "at leader leader.committed.after"}[r.IntN(6)]
+		how := []string{"outage %s %v", "cut %s masters; after %v: heal %[1]s masters", "pause %s; after %v: resume %[1]s"}[r.IntN(3)]
+		fmt.Fprintf(&b, "%s: %s\n", when, fmt.Sprintf(how, host, long))
+	}
+	for range r.IntN(3) {
+		fmt.Fprintf(&b, "at %s: %s\nafter %v: %s\n", r.place(nodes), r.fault(nodes), r.upTo(span), r.fault(nodes))
+	}
+	fmt.Fprintf(&b, "wait %v\n", span+30*time.Second)
+	return b.String()
+}
+
 // dice makes the choices.
 type dice struct{ *rand.Rand }
 

@@ -5,6 +5,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 )
@@ -15,8 +16,10 @@ var (
 )
 
 // playSeed runs a random scenario and returns its log.
-func playSeed(t *testing.T, seed uint64) (log *events) {
-	text, dir := randomScript(seed), scratch(t)
+func playSeed(t *testing.T, seed uint64) *events { return playRandom(t, seed, randomScript(seed)) }
+
+func playRandom(t *testing.T, seed uint64, text string) (log *events) {
+	dir := scratch(t)
 	synctest.Test(t, func(t *testing.T) {
 		w, err := play(t, dir, text)
 		if w == nil {
@@ -44,6 +47,20 @@ func TestRandom(t *testing.T) {
 		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
 			t.Parallel()
 			playSeed(t, uint64(i+1))
+		})
+	}
+}
+
+func TestRandomReplicas(t *testing.T) {
+	if *oneSeed != 0 {
+		t.Log(playRandom(t, *oneSeed, replicaScript(*oneSeed)).exact())
+		return
+	}
+	for i := range uint64(*seeds / 10) {
+		t.Run(fmt.Sprint(i+1), func(t *testing.T) {
+			t.Parallel()
+			log := playRandom(t, i+1, replicaScript(i+1)).String()
+			t.Logf("%d promotions", strings.Count(log, "is made from its replica"))
 		})
 	}
 }

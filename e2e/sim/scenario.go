@@ -64,6 +64,8 @@ func (top *Topology) parse(text string) error {
 		switch {
 		case word == "shared":
 			top.Shared = true
+		case word == "replicas":
+			top.Replicas = true
 		case word == "overlay":
 			top.Overlay = true
 		case err != nil:

@@ -97,8 +97,8 @@ type command struct {
 }
 
 var commands = map[string]command{
-	"run": {3, false, func(w *World, a []string) error { // run NAME on NODE [ha]
-		return w.begin(a[0], a[2], slices.Contains(a, "ha"))
+	"run": {3, false, func(w *World, a []string) error { // run NAME on NODE [ha] [replica]
+		return w.begin(a[0], a[2], a[3:])
 	}},
 	"migrate": {3, true, func(w *World, a []string) error { // migrate NAME to NODE [MODE]
 		_, err := w.client.migrate(a[0], a[2], strings.Join(a[3:], ""))
@@ -108,9 +108,14 @@ var commands = map[string]command{
 	"stop":    {1, true, func(w *World, a []string) error { return w.order(a, vzpb.ClusterClient.StopContainer) }},
 	"destroy": {1, true, func(w *World, a []string) error { return w.order(a, vzpb.ClusterClient.DestroyContainer) }},
 	"create": {3, true, func(w *World, a []string) error {
-		return w.answer(w.client.create(a[0], a[2], slices.Contains(a, "ha")))
+		return w.answer(w.client.create(a[0], a[2], a[3:]))
 	}},
 
+	"replicate": {3, true, func(w *World, a []string) error { return w.answer(w.client.setReplica(a[0], a[2])) }}, // replicate NAME to NODE
+	"failover": {1, true, func(w *World, a []string) error {
+		_, err := w.client.failover(&vzpb.FailoverRequest{Name: a[0]})
+		return w.answer(err)
+	}},
 	"gateway": {1, true, func(w *World, a []string) error { // gateway NODE [force]
 		return w.answer(w.client.setGateway(a[0], slices.Contains(a, "force")))
 	}},
@@ -181,8 +186,8 @@ func (w *World) order(a []string, f order) error {
 }
 
 // begin makes a container, and returns when it runs.
-func (w *World) begin(name, on string, ha bool) error {
-	if err := w.client.create(name, on, ha); err != nil {
+func (w *World) begin(name, on string, words []string) error {
+	if err := w.client.create(name, on, words); err != nil {
 		return err
 	}
 	if err := w.client.order(name, false, vzpb.ClusterClient.StartContainer); err != nil {

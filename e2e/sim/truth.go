@@ -11,10 +11,12 @@ type truth struct {
 	mu   sync.Mutex
 	runs map[string]map[string]bool // by CTID: hosts
 	seen map[string]uint64          // by CTID: the highest number that the workload has shown
+
+	histories map[string]*history // by CTID
 }
 
 func newTruth(w *World) *truth {
-	return &truth{w: w, runs: map[string]map[string]bool{}, seen: map[string]uint64{}}
+	return &truth{w: w, runs: map[string]map[string]bool{}, seen: map[string]uint64{}, histories: map[string]*history{}}
 }
 
 // starts is called at the instant in which tasks begin to run.

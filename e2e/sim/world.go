@@ -32,6 +32,7 @@ type Topology struct {
 	Masters, Nodes int
 	Shared         bool // all nodes reach a shared storage
 	Overlay        bool // there is a network with a gateway
+	Replicas       bool // the runtime keeps replicas
 	Seed           uint64
 }
 
@@ -46,6 +47,7 @@ type World struct {
 	records  *store.Store // what the masters have agreed on
 	storage  *storage     // nil: there is none
 	overlay  *overlay     // nil: there is none
+	replicas bool
 	truth    *truth
 	events   *events
 	illusion time.Duration // for how long a deposed leader takes itself for one
@@ -84,7 +86,7 @@ var (
 func New(t testing.TB, dir string, top Topology) *World {
 	w := &World{t: t, seed: top.Seed, started: time.Now(), dir: dir, net: newNetwork(top.Seed), log: memlog.New(top.Masters), events: &events{begin: time.Now()},
 		illusion: leaderFor, names: map[string]string{}, clocks: map[string]time.Duration{}}
-	w.truth = newTruth(w)
+	w.truth, w.replicas = newTruth(w), top.Replicas
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if top.Shared {
 		w.storage = &storage{dir: filepath.Join(dir, storageName), owners: map[string]owner{}}
@@ -119,7 +121,7 @@ func New(t testing.TB, dir string, top Topology) *World {
 // addMachine adds a host for an agent, switched off.
 func (w *World) addMachine(name string) *machine {
 	m := &machine{w: w, name: name, dir: filepath.Join(w.dir, name), disk: map[string]*record{}, staged: map[string]*record{}, tasks: map[string]*tasks{},
-		held: map[string]*tasks{}, dumps: map[string]bool{}}
+		held: map[string]*tasks{}, dumps: map[string]bool{}, standby: map[string]standby{}, kept: map[cluster.CopyName]uint64{}}
 	m.guard = newGuard(m)
 	templates := filepath.Join(m.dir, "vz", "template")
 	w.must(os.MkdirAll(templates, 0o755), os.MkdirAll(filepath.Join(m.dir, "nothing"), 0o755), os.WriteFile(filepath.Join(templates, templateDigest+".tar"), templateTar, 0o600))
@@ -220,11 +222,14 @@ func (w *World) boot(m *machine) {
 	addr := m.name + ":7710"
 	cfg := node.Config{Name: m.name, Identity: identitytest.Node(m.name), Masters: w.masterAddrs(), Listener: w.net.listen(p, addr), Advertise: addr,
 		DataDir: filepath.Join(m.dir, "vz"), RunDir: m.runDir(), Runtime: e, Dial: w.net.dialer(p), Clock: m.bootClock, Streams: 1, SharedHost: true,
-		Load: func() cluster.Busy { return cluster.Busy{} }, Log: slog.Default(),
+		Load: func() cluster.Busy { return cluster.Busy{Disk: uint8(m.diskPercent.Load())} }, Log: slog.Default(),
 		Jitter: func(d time.Duration) time.Duration {
 			return time.Duration(luck(w.seed, m.name) % uint64(d))
 		}}
-	if w.storage != nil {
+	if w.replicas && !m.oldAgent {
+		cfg.Runtime = replicator{e}
+	}
+	if w.storage != nil || w.replicas {
 		cfg.Guard = guardClient{e}
 	}
 	if w.overlay != nil {

@@ -26,6 +26,7 @@ var faults = []fault{
 	}},
 	{"agents paused", func(s *soak, ctx context.Context) error { return s.still(ctx, pick(s, s.nodes), lab.RoleNode) }},
 	{"hosts without power", func(s *soak, ctx context.Context) error { return s.dark(ctx, pick(s, s.nodes)) }},
+	{"hosts lost beyond the takeover", (*soak).loseOwner},
 	{"links between nodes cut", func(s *soak, ctx context.Context) error {
 		a, b := pick(s, s.nodes), pick(s, s.nodes)
 		if a == b {

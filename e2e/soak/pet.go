@@ -21,6 +21,7 @@ import (
 type pet struct {
 	name, ctid string
 	ha         bool
+	replicated bool
 	asks       *workload.Client
 	seen       workload.Seen // at the last rest
 	moving     sync.Mutex
@@ -28,14 +29,20 @@ type pet struct {
 
 // newPet makes a container, with a client that asks for as long as life does.
 func (s *soak) newPet(ctx, life context.Context, i int) (*pet, error) {
-	p := &pet{name: fmt.Sprintf("pet%d", i+1), ha: i%4 == 3}
+	p := &pet{name: fmt.Sprintf("pet%d", i+1), ha: i%4 == 3, replicated: i%4 == 1}
 	var args []string
 	if p.ha {
 		args = []string{"--storage", lab.SharedStorageName, "--ha", "yes"}
 	}
+	if p.replicated {
+		args = []string{"--replica", "auto", "--replica-interval", "2s", "--max-data-loss", maxLoss.String(), "--ha", "yes"}
+	}
 	var err error
 	if p.ctid, p.asks, err = s.c.Work(ctx, life, p.name, fmt.Sprintf("10.77.1.%d", 10+i), s.nodes[i%len(s.nodes)], args...); err != nil {
 		return nil, err
+	}
+	if p.replicated {
+		p.asks.MayLose(maxLoss)
 	}
 	p.seen = p.asks.Mark()
 	return p, nil

@@ -56,6 +56,11 @@ func (s *soak) rest(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	for _, p := range s.replicated() {
+		if err := s.checkKept(ctx, p); err != nil {
+			return fmt.Errorf("%s (container %s): %w", p.name, p.ctid, err)
+		}
+	}
 	return s.tally.settle(whole, s.api)
 }
 

@@ -116,6 +116,9 @@ func (s *soak) suffer(ctx context.Context) error {
 		if err == nil {
 			err = s.rest(ctx)
 		}
+		if err == nil {
+			err = s.failOver(ctx)
+		}
 		if err != nil {
 			return fmt.Errorf("after %v: %w", time.Since(begun).Round(time.Second), err)
 		}

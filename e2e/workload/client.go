@@ -33,6 +33,9 @@ type Client struct {
 	lives   int // connections that were made
 	wrong   error
 	changed chan struct{} // closed at the next answer
+
+	mayLose time.Duration
+	lost    []uint64 // see [Client.Lost]
 }
 
 // Seen is what a client has seen since the last [Client.Mark].
@@ -111,6 +114,8 @@ func (c *Client) take(a, first answer, n uint64) {
 		c.fail("the memory is of the past: %d requests were answered, now %d", c.last.Count, a.Count)
 	case a.Life < c.last.Life:
 		c.fail("an older life of the program is back")
+	case a.Ledger < c.last.Ledger && a.Life != c.last.Life && c.last.Ledger-a.Ledger <= uint64(c.mayLose/pace):
+		c.lost = append(c.lost, c.last.Ledger)
 	case a.Ledger < c.last.Ledger:
 		c.fail("the ledger went back from %d to %d", c.last.Ledger, a.Ledger)
 	case a.Damaged > 0:
@@ -132,6 +137,21 @@ func (c *Client) Mark() Seen {
 	s := Seen{Longest: max(c.longest, time.Since(c.at)), Connections: c.lives, Life: c.last.Life}
 	c.longest, c.at = 0, time.Now()
 	return s
+}
+
+// MayLose lets a new life of the program lack what the ledger can gain in d, as after a failover to a replica.
+func (c *Client) MayLose(d time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.mayLose = d
+}
+
+// Lost returns the numbers from which the ledger has gone back since the last call.
+func (c *Client) Lost() (from []uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	from, c.lost = c.lost, nil
+	return from
 }
 
 // Err tells what was wrong with any answer so far.
