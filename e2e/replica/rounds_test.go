@@ -2,10 +2,13 @@ package replica
 
 import (
 	"fmt"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/vzcluster/vzcluster/internal/disktest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -120,6 +123,17 @@ func TestOriginalRunsOn(t *testing.T) {
 	g.sameFiles()
 }
 
+// A session's own process is interrupted by several freezes, and its timeouts end all the same.
+func TestTimeoutsOutlastFreezes(t *testing.T) {
+	g := create(t, small+"--volume v,mp=/v,size=32M --replica n2 --replica-interval 1s")
+	if out, err := exec.Command("cc", "-static", "-o", g.liveDir("")+"/timeouts", "testdata/timeouts.c").CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	g.sh(writer)
+	g.awaitStatus(func(s cluster.ReplicaStatus) bool { return s.Last.Pause > 0 })
+	g.run("exec ct -- /timeouts")
+}
+
 func TestFullDisk(t *testing.T) {
 	g := create(t, small+"--layout image --replica n2 --replica-interval 1s")
 	g.replicated()
@@ -127,6 +141,9 @@ func TestFullDisk(t *testing.T) {
 	g.check(err)
 	defer filler.Close()
 	g.check(filler.Fill())
+	stop := sync.OnceValue(filler.Keep(5 * time.Millisecond))
+	defer stop()
+	t.Log(g.onHost("n2", "df /vz; losetup -l | grep images"))
 	g.sh(bulk)
 	if s := g.awaitStatus(func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaDiskFull }); !s.Ready {
 		t.Errorf("the last complete round is lost: %+v", s)
@@ -135,6 +152,8 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("verify: %+v, %v", r, err)
 	}
 	g.sh("echo still >/here")
+	t.Log(g.onHost("n2", "df /vz"))
+	g.check(stop())
 	g.check(filler.Close())
 	g.sameFiles()
 }

@@ -13,6 +13,7 @@ package blocked
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"strconv"
 	"strings"
@@ -114,6 +115,7 @@ type call struct {
 	id       int    // of the thread in its container
 	repeats  bool   // it may be made again
 	rest     rest
+	anew     bool // its timeout would start again, however long it has waited
 }
 
 // Interrupted looks at the threads again, now that they are frozen or stopped. v1Freezer tells what has stopped them.
@@ -152,9 +154,16 @@ func (before Sleepers) Interrupted(tids []int, v1Freezer bool) Calls {
 			slept = time.Since(s.since)
 		}
 		c.shorten(tid, t, slept, wakes == 0)
+		c.anew = c.anew || t.form != asIs && s.position == p && s.sched == schedule{}
 		calls[tid] = c
 	}
 	return calls
+}
+
+// Recurring is for a freeze that comes again and again, and has no CRIU: a timeout that started again each time would never end. Such calls are
+// left to the kernel, which continues sleeps, poll and futexes, and ends the others with EINTR.
+func (calls Calls) Recurring() {
+	maps.DeleteFunc(calls, func(_ int, c call) bool { return c.anew })
 }
 
 // signalled tells whether a signal handler is about to run.

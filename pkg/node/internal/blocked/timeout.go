@@ -127,6 +127,7 @@ func (c *call) shorten(tid int, t timeout, slept time.Duration, asleep bool) {
 	defer mem.Close()
 	var code [32]byte
 	if n, _ := mem.ReadAt(code[:], int64(c.ip)); !isWrapper(code[:n]) {
+		c.anew = true
 		return
 	}
 	switch arg := &c.args[t.arg]; t.form {

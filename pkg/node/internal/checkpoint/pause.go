@@ -12,8 +12,8 @@ import (
 )
 
 // WhileFrozen runs f with the container's processes frozen, and returns for how long they were. Its network stays up: the kernel queues
-// what arrives. If the agent dies meanwhile, Thaw ends it.
-func (s *Dumper) WhileFrozen(ctx context.Context, f func() error) (time.Duration, error) {
+// what arrives. If the agent dies meanwhile, Thaw ends it. recurring: see [blocked.Calls.Recurring].
+func (s *Dumper) WhileFrozen(ctx context.Context, recurring bool, f func() error) (time.Duration, error) {
 	m, err := s.boxes.Cgroups().Manager(s.c)
 	if err != nil {
 		return 0, err
@@ -29,7 +29,9 @@ func (s *Dumper) WhileFrozen(ctx context.Context, f func() error) (time.Duration
 		var noted sync.WaitGroup
 		noted.Go(func() { s.calls = before.Interrupted(cgroup.Threads(m), !fr.V2) })
 		err = f()
-		noted.Wait()
+		if noted.Wait(); recurring {
+			s.calls.Recurring()
+		}
 	}
 	err = errors.Join(err, s.thawTasks(fr, m))
 	return time.Since(start), err

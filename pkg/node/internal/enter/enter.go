@@ -90,6 +90,7 @@ func waitProcess(ctx context.Context, p *libcontainer.Process, e node.ExecSpec, 
 	}
 	done := make(chan result, 1)
 	go func() {
+		awaitExit(p)
 		state, err := p.Wait()
 		done <- result{state, err}
 	}()
@@ -119,6 +120,21 @@ func waitProcess(ctx context.Context, p *libcontainer.Process, e node.ExecSpec, 
 			} else {
 				_ = streams.resize(size[0], size[1])
 			}
+		}
+	}
+}
+
+// awaitExit keeps wait from being called early: it would also return the ptrace stops by which this process thaws a container.
+func awaitExit(p *libcontainer.Process) {
+	pid, _ := p.Pid() // it has started
+	fd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return
+	}
+	defer unix.Close(fd)
+	for {
+		if _, err := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, -1); err != unix.EINTR {
+			return
 		}
 	}
 }

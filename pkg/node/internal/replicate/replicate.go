@@ -24,7 +24,7 @@ type Host struct {
 	Copies *copies.Store
 	Boxes  *sandbox.Host
 	// WhileFrozen runs f with a container's processes frozen, and returns for how long they were.
-	WhileFrozen func(ctx context.Context, c cluster.Container, f func() error) (time.Duration, error)
+	WhileFrozen func(ctx context.Context, c cluster.Container, recurring bool, f func() error) (time.Duration, error)
 	Log         *slog.Logger
 }
 
@@ -120,5 +120,5 @@ func (s *sender) whileStill(ctx context.Context, f func() error) (time.Duration,
 	case st != libcontainer.Running:
 		return 0, errors.New("the container is frozen")
 	}
-	return s.WhileFrozen(ctx, s.c, f)
+	return s.WhileFrozen(ctx, s.c, true, f)
 }

@@ -40,6 +40,11 @@ func (s *Store) setAside(rec copies.Record, snapshots string) error {
 	if err := errors.Join(sys.MakeDirs(0o700, s.path(".kept"), dir), durable.SyncDir(s.path()), copies.WriteRecord(copies.StageRecord(dir), rec)); err != nil {
 		return err
 	}
+	for _, v := range s.copies.Volumes(rec.Spec) {
+		if !v.Shared() {
+			_ = sys.SyncFS(v.Path) // a damaged volume is kept as it is
+		}
+	}
 	if sys.Exists(snapshots) {
 		_ = os.Symlink(keptSnapshots, filepath.Join(dir, "snapshots")) // only for the operator's convenience
 	}

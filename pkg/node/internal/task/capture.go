@@ -64,7 +64,7 @@ func (t *taskRun) capture(ctx context.Context, memory bool) (files capture.Files
 	if err = m.Converge(ctx, t.Progress); err == nil && memory {
 		err = t.dumpAndThaw(ctx, m)
 	} else if err == nil {
-		t.result.Pause, err = t.WhileFrozen(ctx, t.c, func() error { return m.Finish(ctx) })
+		t.result.Pause, err = t.WhileFrozen(ctx, t.c, false, func() error { return m.Finish(ctx) })
 	}
 	if err == nil {
 		t.Unlock()

@@ -34,7 +34,7 @@ func (r *Runner) thaw(ctx context.Context, ctid string, d *checkpoint.Dumper) er
 }
 
 // WhileFrozen runs f with a container's processes frozen, and returns for how long they were.
-func (r *Runner) WhileFrozen(ctx context.Context, c cluster.Container, f func() error) (time.Duration, error) {
+func (r *Runner) WhileFrozen(ctx context.Context, c cluster.Container, recurring bool, f func() error) (time.Duration, error) {
 	done, err := r.boxes.Pausing(ctx, c.CTID)
 	if err != nil {
 		return 0, err
@@ -46,7 +46,7 @@ func (r *Runner) WhileFrozen(ctx context.Context, c cluster.Container, f func() 
 		return 0, err
 	}
 	defer end()
-	return r.dumper(j).WhileFrozen(ctx, f)
+	return r.dumper(j).WhileFrozen(ctx, recurring, f)
 }
 
 // pause says that a task has frozen a container, or is resuming one. It is kept in the run directory, since neither outlasts a boot.
