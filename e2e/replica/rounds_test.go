@@ -140,10 +140,10 @@ func TestFullDisk(t *testing.T) {
 	filler, err := disktest.NewFiller(c.Lab.DiskPath("n2", "filler"))
 	g.check(err)
 	defer filler.Close()
+	filler.Blocks = true
 	g.check(filler.Fill())
 	stop := sync.OnceValue(filler.Keep(5 * time.Millisecond))
 	defer stop()
-	t.Log(g.onHost("n2", "df /vz; losetup -l | grep images"))
 	g.sh(bulk)
 	if s := g.awaitStatus(func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaDiskFull }); !s.Ready {
 		t.Errorf("the last complete round is lost: %+v", s)
@@ -152,7 +152,6 @@ func TestFullDisk(t *testing.T) {
 		t.Errorf("verify: %+v, %v", r, err)
 	}
 	g.sh("echo still >/here")
-	t.Log(g.onHost("n2", "df /vz"))
 	g.check(stop())
 	g.check(filler.Close())
 	g.sameFiles()
