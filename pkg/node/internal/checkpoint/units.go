@@ -73,6 +73,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&files.MappedLocks{},
 		&files.Locks{},
 		&files.Unlinked{},
+		files.NFSAccess{},
 		&files.UnnamedAttributes{},
 		&files.Tmpfs{},
 		&files.LinkWatches{},

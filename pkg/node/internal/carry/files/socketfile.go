@@ -7,7 +7,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // socketFile is the file of a unix socket in a tmpfs. Archives omit it, and CRIU makes it only if the socket is open.
@@ -27,12 +26,7 @@ func (s *socketFile) restore(g *carry.Guest, top int, name string) error {
 	if err := unix.Fstatat(dir, base, new(unix.Stat_t), unix.AT_SYMLINK_NOFOLLOW); err != unix.ENOENT {
 		return err
 	}
-	err = thread.Do(func() error { // a tmpfs of a user namespace refuses new entries from an id that is not mapped into it
-		header, caps := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
-		root := int(g.IDBase())
-		if err := errors.Join(unix.Capget(&header, &caps[0]), unix.Setfsgid(root), unix.Setfsuid(root), unix.Capset(&header, &caps[0])); err != nil {
-			return err
-		}
+	err = asGuestRoot(g, func() error { // a tmpfs of a user namespace refuses new entries from an id that is not mapped into it
 		return unix.Mknodat(dir, base, unix.S_IFSOCK, 0)
 	})
 	if err == unix.EROFS {

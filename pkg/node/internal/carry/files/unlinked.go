@@ -39,6 +39,7 @@ type unlinkedFile struct {
 	name   string
 	stat   unix.Stat_t
 	fs     unix.Statfs_t
+	stale  bool // its server has forgotten it
 }
 
 // size is how many bytes it adds to the images.
@@ -61,7 +62,13 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 	add := func(p *carry.Process, link, procPath string) {
 		name, deleted := strings.CutSuffix(link, " (deleted)")
 		f := unlinkedFile{holder: p, name: name}
-		if !deleted && !sillyRenamed(name) || unix.Stat(procPath, &f.stat) != nil || unix.Statfs(procPath, &f.fs) != nil {
+		if !deleted && !sillyRenamed(name) {
+			return
+		}
+		if err := cmp.Or(unix.Stat(procPath, &f.stat), unix.Statfs(procPath, &f.fs)); err != nil {
+			if f.stale = err == unix.ESTALE; f.stale {
+				all = append(all, f)
+			}
 			return
 		}
 		memory := slices.ContainsFunc(memoryObjects, func(s string) bool { return strings.HasPrefix(name, s) })
@@ -92,7 +99,10 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 }
 
 // sillyRenamed tells whether a name is one that the NFS client gives to an open file instead of deleting it.
-func sillyRenamed(name string) bool { return strings.HasPrefix(path.Base(name), ".nfs") }
+func sillyRenamed(name string) bool {
+	digits, ok := strings.CutPrefix(path.Base(name), ".nfs")
+	return ok && len(digits) == 24 && strings.Trim(digits, "0123456789abcdef") == ""
+}
 
 // UnlinkedBytes is how much the container's files without a name add to the images.
 func UnlinkedBytes(g *carry.Guest) (uint64, error) {
@@ -110,6 +120,10 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	block := func(f unlinkedFile, why string) { found = append(found, blocker(f, why)) }
 	for _, f := range all {
 		switch {
+		case f.stale:
+			block(f, "which its server no longer has")
+		case f.fs.Type == unix.NFS_SUPER_MAGIC:
+			block(f, "which NFS removes as soon as this host closes it")
 		case f.size() > math.MaxUint32:
 			block(f, "which is larger than CRIU's limit of 4 GiB")
 		case f.stat.Nlink == 0 && f.isDevice() && !g.Container.Spec.Privileged:
@@ -118,9 +132,9 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			if why := whyNotRecreated(g, f, all); why != "" {
 				block(f, why)
 			}
+		case f.fs.Type == unix.CEPH_SUPER_MAGIC:
+			block(f, "which has another name, and CephFS cannot make the link that CRIU needs then")
 		case f.stat.Mode&unix.S_IFMT != unix.S_IFREG:
-		case sillyRenamed(f.name):
-			block(f, "which NFS removes as soon as this host closes it")
 		case !g.Supported(u):
 			block(f, "which the target's agent is too old to reopen")
 		case u.otherName(g, f.name, f.stat) == "":
@@ -157,7 +171,7 @@ func (u *Unlinked) otherName(g *carry.Guest, lost string, file unix.Stat_t) stri
 				if st.Dev != file.Dev || name == searched {
 					return unix.EXDEV
 				}
-				if st.Ino != file.Ino || isTemporaryLink(name) {
+				if st.Ino != file.Ino || isTemporaryLink(name) || sillyRenamed(name) {
 					return nil
 				}
 				u.names[id] = name
