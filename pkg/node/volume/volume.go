@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/nfs"
 )
 
 const (
@@ -55,6 +56,9 @@ func Open(path, node string) (*Storage, error) {
 	}
 	if !fi.IsDir() {
 		return nil, fmt.Errorf("shared storage: %s is not a directory", path)
+	}
+	if err := nfs.Revalidate(path); err != nil { // a volume that this host has once missed may be there now
+		return nil, fmt.Errorf("shared storage: %w", err)
 	}
 	s := &Storage{path: path, node: node}
 	for range 2 {

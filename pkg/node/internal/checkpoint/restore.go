@@ -46,6 +46,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 	fill := func(extents []sharedmem.Extent) error {
 		return sharedmem.Fill(ctx, extents, cgroup.ChargedDir(t.box.Cgroups, t.box.Init), t.cfg.MemoryAllocator)
 	}
+	g.Go(func() error { return t.box.RefreshShared(ctx) })
 	g.Go(func() error { return checkImages(t.box, checked) })
 	g.Go(func() error {
 		flags, err := mounts.RootFlags(checked)

@@ -21,6 +21,11 @@ import (
 type root struct{ base }
 
 func (r root) setUp(ctx context.Context, b *Box) (err error) {
+	if b.Mode != Trial { // a restore does it again, and then has little to forget under the freeze
+		if err := b.RefreshShared(ctx); err != nil {
+			return err
+		}
+	}
 	dir, at := b.standIn, r.MountPoint(b.CTID)
 	if dir == "" {
 		if dir, err = b.Volumes[0].Mount(ctx); err != nil {

@@ -1,6 +1,7 @@
 package sandbox
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/nfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -41,6 +43,36 @@ func (b *Box) SyncShared() (err error) {
 		err = errors.Join(err, sys.SyncFS(dir))
 	}
 	return err
+}
+
+// RefreshShared is the counterpart of [Box.SyncShared]: this host forgets what it knew of the files before another host changed them.
+func (b *Box) RefreshShared(ctx context.Context) error {
+	var dirs []string
+	for _, v := range b.Volumes {
+		if v.Shared() {
+			dir, err := v.Mount(ctx)
+			if err != nil {
+				return v.Named(err)
+			}
+			dirs = append(dirs, dir)
+		}
+	}
+	for _, bind := range b.Spec.Binds {
+		if bind.Shared {
+			dirs = append(dirs, bind.Source)
+		}
+	}
+	return nfs.Refresh(dirs...)
+}
+
+// withStorageWarning adds to a warning what the container cannot do on its storage.
+func (b *Box) withStorageWarning(warning string) string {
+	for _, v := range b.Volumes {
+		if err := v.CheckRights(); err != nil {
+			return strings.TrimPrefix(warning+"; "+v.Named(err).Error(), "; ")
+		}
+	}
+	return warning
 }
 
 func (root) blockers(b *Box, g *carry.Guest) (found []cluster.Blocker, err error) {

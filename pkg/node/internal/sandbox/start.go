@@ -39,7 +39,7 @@ func (h *Host) Boot(ctx context.Context, c cluster.Container) (warning string, e
 	if !survivesStart(ctx, s.InitProcessPid, s.InitProcessStartTime) {
 		return "", h.startFailure(c.CTID, initArgs(c)[0], logged)
 	}
-	return b.needs.Warning, nil
+	return b.withStorageWarning(b.needs.Warning), nil
 }
 
 // Assemble makes a container without its network, whose init waits to be executed.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/nfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/volume"
 )
@@ -28,6 +29,8 @@ type sharedDriver struct {
 	epoch  cluster.Epoch
 	staged bool // Create makes it in a new directory of the container, which counts from Commit on
 	first  bool // among the container's volumes there
+
+	privileged bool // the container is
 }
 
 func (d *sharedDriver) open() (*volume.Storage, error) { return d.store.Shared(d.volume.Storage) }
@@ -78,7 +81,11 @@ func (d *sharedDriver) Place(string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return d.beside(s.Root(d.ctid)), nil
+	dir := d.beside(s.Root(d.ctid))
+	if !sys.Exists(dir) { // another host may have added it since this one last looked
+		err = nfs.Refresh(s.Path())
+	}
+	return dir, err
 }
 
 func (d *sharedDriver) Commit(ctx context.Context, staged Volume, path string) error {
@@ -93,6 +100,11 @@ func (d *sharedDriver) Commit(ctx context.Context, staged Volume, path string) e
 	}
 	if err := claim(ctx, s, d.ctid, d.epoch); err != nil {
 		return err
+	}
+	if d.first { // for all of them: a backup may read them before any start
+		if err := nfs.Refresh(s.Path()); err != nil {
+			return err
+		}
 	}
 	if err := os.Symlink(d.beside(s.Root(d.ctid)), path); err != nil && !errors.Is(err, fs.ErrExist) {
 		return err

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/nfs"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -32,7 +33,8 @@ func (s *Store) Volume(c cluster.Container, v cluster.Volume, path string, stage
 	if v.Storage != "" {
 		all := c.Spec.AllVolumes()
 		first := slices.IndexFunc(all, func(v cluster.Volume) bool { return v.Storage != "" })
-		out.shared = &sharedDriver{store: s, volume: v, ctid: c.CTID, epoch: c.Epoch, staged: staged, first: first >= 0 && all[first].Name == v.Name}
+		out.shared = &sharedDriver{store: s, volume: v, ctid: c.CTID, epoch: c.Epoch, privileged: c.Spec.Privileged,
+			staged: staged, first: first >= 0 && all[first].Name == v.Name}
 	}
 	return out
 }
@@ -53,6 +55,14 @@ func (v Volume) on(local Driver) Driver {
 // Shared tells whether other nodes reach the volume too. Its storage may not answer.
 func (v Volume) Shared() bool { return v.shared != nil }
 
+// CheckRights tells why the container's root lacks its usual rights in the volume.
+func (v Volume) CheckRights() error {
+	if v.Shared() && !v.shared.privileged && nfs.Holds(v.Home()) {
+		return nfs.ErrUnprivileged
+	}
+	return nil
+}
+
 // IsImage tells whether it is an image now.
 func (v Volume) IsImage() bool { return v.store.LayoutOf(v.Path) == cluster.LayoutImage }
 
@@ -70,6 +80,9 @@ func (v Volume) Create(ctx context.Context) (string, error) {
 // Receive is Create for files that have to fit as they did elsewhere: a directory gets its quota later, by [Volume.Limit]. What an earlier
 // call has made stays.
 func (v Volume) Receive(ctx context.Context) (string, error) {
+	if err := v.CheckRights(); err != nil && v.shared.staged { // a whole container, which has had them so far
+		return "", err
+	}
 	if sys.Exists(v.Path) {
 		if dir, err := v.Mount(ctx); err == nil {
 			return dir, nil
