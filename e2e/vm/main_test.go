@@ -47,7 +47,7 @@ func TestMain(m *testing.M) {
 	rounds := [][][]string{{nil}}
 	if !testing.Short() && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == "" {
 		// A lab mostly keeps one core busy, so two run at a time. Masters in VMs, and a full host, need both cores, or their handshakes time out.
-		const half, alone = "TestSystemdGuest|TestKernelUpgrade|TestAppArmor", "TestPackages|TestConversion|TestHundredGuests"
+		const half, alone = "TestSystemdGuest|TestKernelUpgrade|TestAppArmor", "TestPackages|TestConversion|TestHundredGuests|TestSharedStorage"
 		rounds = [][][]string{{{"-test.run", half}, {"-test.skip", half + "|" + alone}}, {{"-test.run", alone}}}
 	}
 	var failure error
@@ -76,7 +76,15 @@ func rerun(args []string) error {
 // check runs a subtest and prints a line for it. Checks build on each other, so the first failure ends the test.
 func check(t *testing.T, name string, f func(t *testing.T)) {
 	t.Helper()
-	passed := t.Run(name, func(t *testing.T) {
+	if !passes(t, name, f) {
+		t.FailNow()
+	}
+}
+
+// passes is check for one that no other builds on.
+func passes(t *testing.T, name string, f func(t *testing.T)) bool {
+	t.Helper()
+	return t.Run(name, func(t *testing.T) {
 		defer func(start time.Time) {
 			result := "ok"
 			if t.Failed() {
@@ -86,9 +94,6 @@ func check(t *testing.T, name string, f func(t *testing.T)) {
 		}(time.Now())
 		f(t)
 	})
-	if !passed {
-		t.FailNow()
-	}
 }
 
 // try runs a program outside the VMs and returns its trimmed stdout. An error includes all output.
