@@ -122,6 +122,7 @@ VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 240m $(GOTEST_
 test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)
 	@scripts/vm-images.sh debian-12 debian-13
 	@scripts/template-samba.sh
+	@scripts/storage-servers.sh
 	$(VMTEST) -vm
 
 test-vm-short: TEST_TIMEOUT = 60m
