@@ -49,7 +49,7 @@ func (b *Box) SyncShared() (err error) {
 func (b *Box) RefreshShared(ctx context.Context) error {
 	var dirs []string
 	for _, v := range b.Volumes {
-		if v.Shared() {
+		if v.Shared() && v.MountPoint != "" {
 			dir, err := v.Mount(ctx)
 			if err != nil {
 				return v.Named(err)
