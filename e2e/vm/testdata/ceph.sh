@@ -52,6 +52,8 @@ ceph osd pool create data 4
 ceph fs new containers meta data
 ceph fs authorize containers client.vz / rw >/dev/null
 until ceph mds stat | grep up:active; do sleep 2; done
+# Without a manager daemon, statfs shows free space only under a quota.
+/usr/bin/python3 -c 'import cephfs; fs = cephfs.LibCephFS(conffile=""); fs.mount(); fs.setxattr("/", "ceph.quota.max_bytes", b"4294967296", 0); fs.shutdown()'
 ceph auth get-key client.vz -o /srv/secret.new
 mv /srv/secret{.new,}
 wait -n
