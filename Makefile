@@ -81,7 +81,7 @@ SUITES ?= 2
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 # Tests of a minute or more, for make test-long: many moves, long outages, slow rebalancing, a release that does not exist yet, services under load,
 # and faults with etcd in the place of Raft.
-LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestRemovedNode|TestHotNode|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestRemovedNode|TestHotNode|TestDisasters|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)
@@ -91,7 +91,7 @@ test: deps build build-failpoints test-unit ## the tests that a change must pass
 test-long: deps build build-failpoints ## the long tests that make test leaves out (root)
 	@scripts/image-servers.sh
 	@scripts/incus.sh
-	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/replica ./e2e/pull ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests ./e2e/switching
+	$(GOTEST) -p $(SUITES) -count=1 -run '$(LONG)' ./e2e/replica ./e2e/backup ./e2e/pull ./e2e/masters ./e2e/ha ./e2e/real ./e2e/balance ./e2e/guests ./e2e/switching
 
 # make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13
 SERVICES ?= all

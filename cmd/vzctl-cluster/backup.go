@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,6 +44,9 @@ With --repository the container's node runs restic, which stores only what the r
 			if err := cluster.ValidateRepository(repo.Repository); err != nil {
 				return usage(err)
 			}
+			if err := a.requirePolicies(cmd.Context(), len(repo.Exclude) > 0); err != nil {
+				return err
+			}
 			repo.OpKey, repo.Name = o.key(), args[0]
 			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.BackupToRepository, repo)
 		}),
@@ -51,13 +55,14 @@ With --repository the container's node runs restic, which stores only what the r
 	cmd.Flags().StringVarP(&output, "output", "o", "", "the `FILE` to write; - is stdout")
 	registerRepository(cmd.Flags(), repo)
 	o.registerTask(cmd.Flags())
+	cmd.AddCommand(a.backupListCommand())
 	return cmd
 }
 
 // firstChanged names a flag of the command's own that was given, other than except.
-func firstChanged(cmd *cobra.Command, except string) (name string) {
+func firstChanged(cmd *cobra.Command, except ...string) (name string) {
 	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && f.Name != except && name == "" {
+		if f.Changed && !slices.Contains(except, f.Name) && name == "" {
 			name = f.Name
 		}
 	})

@@ -16,6 +16,7 @@ import (
 
 func registerRepository(f *pflag.FlagSet, r *vzpb.RepositoryRequest) {
 	f.StringVar(&r.Repository, "repository", "", "the restic repository that the nodes know as `NAME`")
+	f.StringArrayVar(&r.Exclude, "exclude", nil, "leave out the paths that match `PATTERN`: '/var/cache/*' from the root, '*.tmp' at any depth; can be repeated")
 	f.Uint32Var(&r.Keep.Last, "keep-last", 0, "keep the last `N` backups; without any --keep flag, all are kept")
 	for unit, to := range map[string]*uint32{"hour": &r.Keep.Hourly, "day": &r.Keep.Daily, "week": &r.Keep.Weekly, "month": &r.Keep.Monthly, "year": &r.Keep.Yearly} {
 		f.Uint32Var(to, "keep-"+strings.Replace(unit, "day", "dai", 1)+"ly", 0, "keep the latest backup of each of the last `N` "+unit+"s that have one")
@@ -24,26 +25,35 @@ func registerRepository(f *pflag.FlagSet, r *vzpb.RepositoryRequest) {
 
 func (a *app) backupScheduleCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "backup-schedule", Short: "regular, incremental backups to a restic repository", Args: cobra.ArbitraryArgs, RunE: group}
-	cmd.AddCommand(a.setScheduleCommand(), a.listSchedulesCommand(), a.deleteScheduleCommand())
+	cmd.AddCommand(a.setScheduleCommand(), a.listSchedulesCommand(), a.deleteScheduleCommand(), a.skipScheduleCommand())
 	return cmd
 }
 
 func (a *app) setScheduleCommand() *cobra.Command {
 	var o order
+	var scope policyScope
 	req := &vzpb.RepositoryRequest{Keep: &vzpb.Retention{}}
 	cmd := &cobra.Command{
-		Use:   "set CTID --repository NAME [--schedule CRON] [--keep-daily N ...]",
+		Use:   "set CTID|--all|--pool NAME --repository NAME [--schedule CRON] [--keep-daily N ...]",
 		Short: "have a container backed up regularly, wherever it is",
 		Long: `have a container backed up regularly, wherever it is. This replaces its former schedule. CRON has cron's five fields, or is @hourly,
-@daily, @weekly, @monthly or '@every 6h'. Times are in UTC, unless it begins with a zone such as CRON_TZ=Europe/Berlin.`,
+@daily, @weekly, @monthly or '@every 6h'. Times are in UTC, unless it begins with a zone such as CRON_TZ=Europe/Berlin.
+With --all or --pool it is a policy, which new containers follow too. A container's own schedule comes first, then its pool's, then that of all.`,
 		Example: "  vzctl-cluster backup-schedule set web1 --repository offsite --schedule '30 2 * * *' --keep-daily 7 --keep-weekly 4",
-		Args:    operands("CTID"),
+		Args:    scope.operands,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if req.Repository == "" || req.Schedule == "" {
 				return hinted(cmd, "--repository and --schedule must not be empty")
 			}
 			if err := cluster.ValidateRepository(req.Repository); err != nil {
 				return usage(err)
+			}
+			if len(args) == 0 {
+				return a.setPolicy(cmd.Context(), &vzpb.BackupPolicyRequest{OpKey: o.key(), Pool: scope.pool,
+					Repository: req.Repository, Schedule: req.Schedule, Keep: req.Keep, Exclude: req.Exclude})
+			}
+			if err := a.requirePolicies(cmd.Context(), len(req.Exclude) > 0); err != nil {
+				return err
 			}
 			req.OpKey, req.Name = o.key(), args[0]
 			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, req)
@@ -57,6 +67,7 @@ func (a *app) setScheduleCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&req.Schedule, "schedule", "@daily", "when, as a `CRON` expression")
 	registerRepository(cmd.Flags(), req)
+	scope.register(cmd.Flags())
 	o.register(cmd.Flags())
 	return cmd
 }
@@ -72,19 +83,27 @@ func (a *app) warnOfUnknownRepository(ctx context.Context, c cluster.Container) 
 
 func (a *app) deleteScheduleCommand() *cobra.Command {
 	var o order
+	var scope policyScope
 	cmd := &cobra.Command{
-		Use:   "delete CTID",
-		Short: "end a container's regular backups; those in the repository stay",
-		Args:  operands("CTID"),
+		Use:   "delete CTID|--all|--pool NAME",
+		Short: "remove a container's own schedule or skip, or a policy; backups in the repository stay",
+		Args:  scope.operands,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return a.setPolicy(cmd.Context(), &vzpb.BackupPolicyRequest{OpKey: o.key(), Pool: scope.pool, Remove: true})
+			}
 			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, &vzpb.RepositoryRequest{OpKey: o.key(), Name: args[0]})
 			if err != nil {
 				return err
+			}
+			if d.Backups.Policy != "" {
+				return a.done(&o, d, "delete", "now follows the schedule of "+d.Backups.Policy)
 			}
 			return a.done(&o, d, "delete", "has no scheduled backups")
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
+	scope.register(cmd.Flags())
 	o.register(cmd.Flags())
 	return cmd
 }
@@ -96,17 +115,20 @@ type scheduleDoc struct {
 	cluster.BackupSchedule
 }
 
+func keepText(r cluster.Retention) string {
+	return cmp.Or(strings.ReplaceAll(strings.Join(r.Flags(), ","), "--keep-", ""), "all")
+}
+
 func scheduleColumns() []cli.Column[scheduleDoc] {
 	type d = scheduleDoc
-	keep := func(r d) any {
-		return cmp.Or(strings.ReplaceAll(strings.Join(r.Keep.Flags(), ","), "--keep-", ""), "all")
-	}
 	return []cli.Column[d]{
 		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(r d) any { return r.CTID }},
 		{Name: "name", Title: "NAME", Help: "its name", Value: func(r d) any { return r.Name }},
 		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(r d) any { return r.Repository }},
 		{Name: "schedule", Title: "SCHEDULE", Help: "cron expression", Value: func(r d) any { return r.Schedule }},
-		{Name: "keep", Title: "KEEP", Help: "retention", Value: keep},
+		{Name: "keep", Title: "KEEP", Help: "retention", Value: func(r d) any { return keepText(r.Keep) }},
+		{Name: "policy", Title: "POLICY", Help: "the one that it follows", Value: func(r d) any { return r.Policy }},
+		{Name: "exclude", Title: "EXCLUDE", Help: "paths that are left out", Value: func(r d) any { return strings.Join(r.Exclude.List(), ",") }},
 		{Name: "next", Title: "NEXT", Help: "when the next backup is due", Value: func(r d) any { return stamp(r.Next) }},
 		{Name: "success", Title: "LAST_SUCCESS", Help: "when the latest good backup began", Value: func(r d) any { return stamp(r.LastSuccess) }},
 		{Name: "error", Title: "ERROR", Help: "why the latest attempt failed", Value: func(r d) any { return r.LastError }},
@@ -116,11 +138,15 @@ func scheduleColumns() []cli.Column[scheduleDoc] {
 func (a *app) listSchedulesCommand() *cobra.Command {
 	const standard = "ctid,name,repository,schedule,keep,next,success,error"
 	var l listFlags
+	var policies bool
 	cmd := &cobra.Command{
 		Use:   "list",
 		Short: "list the schedules, and how their last backups went",
 		Args:  operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
+			if policies {
+				return a.listPolicies(cmd.Context(), &l)
+			}
 			if done, err := checkList(a, &l, scheduleColumns(), standard); done || err != nil {
 				return err
 			}
@@ -137,6 +163,7 @@ func (a *app) listSchedulesCommand() *cobra.Command {
 			return table(a, &l, scheduleColumns(), standard, docs)
 		}),
 	}
+	cmd.Flags().BoolVar(&policies, "policies", false, "list the schedules of all containers and of pools instead")
 	l.register(cmd.Flags())
 	return cmd
 }

@@ -63,7 +63,7 @@ func (a *app) clone(ctx context.Context, c *copyFlags, name string, names []stri
 	if slices.Contains(c.fields, cluster.FieldNetwork) {
 		spec.Net.Name = c.spec.Net.Name
 	}
-	if spec.Net, err = a.fromPools(ctx, withoutMACs(spec.Net)); err != nil {
+	if spec.Net, err = a.fromPools(ctx, spec.Net.WithoutMACs()); err != nil {
 		return err
 	}
 	req := &vzpb.CloneRequest{OpKey: newKey(), Name: original.CTID, Clones: names, On: c.on}

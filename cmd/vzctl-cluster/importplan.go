@@ -47,7 +47,7 @@ func (a *app) planImport(ctx context.Context, m *importFlags, from *importSource
 		spec.Net.Gateway = ""
 	}
 	if m.newMAC {
-		spec.Net = withoutMACs(spec.Net)
+		spec.Net = spec.Net.WithoutMACs()
 	}
 	body, err := m.apply(spec, plan.header.Name)
 	if err != nil {

@@ -53,7 +53,7 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 			return err
 		}
 		return a.migrated(d)
-	case "SuspendContainer", "CreateContainerSnapshot", "RestoreContainerSnapshot", "BackupToRepository", "DeleteVolume", "MoveVolume":
+	case "SuspendContainer", "CreateContainerSnapshot", "RestoreContainerSnapshot", "BackupToRepository", "RestoreFromRepository", "DeleteVolume", "MoveVolume":
 		return a.jobAwaitTask(ctx, o, op)
 	case "CreateContainer":
 		return a.jobAwait(ctx, o, op, "the creation", "was made", cli.Created)

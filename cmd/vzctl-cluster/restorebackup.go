@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -97,16 +98,33 @@ func (a *app) finishCopy(ctx context.Context, c *copyFlags, d containerDoc) (con
 func (a *app) restoreBackupCommand() *cobra.Command {
 	var c copyFlags
 	var as string
+	var stored storedFlags
 	cmd := &cobra.Command{
-		Use:   "restore-backup FILE [--as CTID|NAME] [parameters]",
+		Use:   "restore-backup FILE | --repository NAME CTID [--at TIME] [--replace | --as CTID|NAME] [parameters]",
 		Short: "make a container from a backup, of this cluster or another",
 		Long: `make a container from a backup, of this cluster or another; - reads it from stdin. It gets the CTID, name, addresses and parameters that it
-had, except those that are given, and is stopped unless --start. No container is replaced: beside the original, give --as and --ipadd.
-If the archive turns out to be truncated or edited, nothing remains of the new container.`,
+had, except those that are given, and is stopped unless --start. Beside the original, give --as and --ipadd.
+If the archive turns out to be truncated or edited, nothing remains of the new container.
+
+With --repository a node reads the newest backup of CTID, which may be a name, and the new container gets its backup schedule too.
+--replace gives the files to the existing container instead, which keeps its parameters, snapshots and schedule. It runs on until the backup is
+unpacked and verified, and then boots. On a terminal you are asked first, unless --yes.`,
 		Example: "  vzctl-cluster restore-backup web1.tar.zst --as web2 --ipadd 10.0.0.6/24 --start\n" +
-			"  restic dump --host ct101 latest ct101.tar | vzctl-cluster restore-backup -",
-		Args: operands("FILE"),
+			"  vzctl-cluster restore-backup --repository offsite web1 --at '2026-03-01 12:00' --replace",
+		Args: func(cmd *cobra.Command, args []string) error {
+			if stored.query.Repository != "" {
+				return operands("CTID")(cmd, args)
+			}
+			return operands("FILE")(cmd, args)
+		},
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if stored.query.Repository != "" {
+				stored.query.Name = args[0]
+				return a.restoreStored(cmd, &stored, &c, as)
+			}
+			if i := slices.IndexFunc(storedFlagNames, cmd.Flags().Changed); i >= 0 {
+				return hinted(cmd, "--"+storedFlagNames[i]+" needs the name of a --repository")
+			}
 			d, err := a.restoreBackup(cmd.Context(), &c, args[0], as)
 			if err == nil {
 				d, err = a.finishCopy(cmd.Context(), &c, d)
@@ -119,19 +137,19 @@ If the archive turns out to be truncated or edited, nothing remains of the new c
 	}
 	cmd.Flags().StringVar(&as, "as", "", "its new `CTID|NAME`")
 	a.registerCopy(cmd, &c)
+	stored.register(cmd.Flags())
 	return cmd
 }
 
-// clusterMAC begins the addresses that clusters hand out. They belong to a container's ID range, so a restored one gets a new one.
-const clusterMAC = "02:76:7a:"
-
-// withoutMACs leaves the MAC address of every interface to the cluster.
-func withoutMACs(n cluster.Network) cluster.Network {
-	all := n.All()
-	for i := range all {
-		all[i].MAC = ""
+// restoredSpec returns the parameters of a container that is made from an archive, as JSON.
+func (a *app) restoredSpec(c *copyFlags, m backup.Manifest, as string) ([]byte, error) {
+	if m.Spec.Privileged {
+		a.warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
 	}
-	return n.WithAll(all)
+	if kept, _ := c.attach.apply(m.Spec); m.Spec.UsesHost() && kept.UsesHost() {
+		a.warn("the archive gives the container bind mounts or devices of its node; check them with 'show'. Whoever could write the archive has chosen them")
+	}
+	return c.apply(m.RestoredSpec(as != ""), cmp.Or(as, m.Name, m.CTID))
 }
 
 func (a *app) restoreBackup(ctx context.Context, c *copyFlags, file, as string) (d containerDoc, err error) {
@@ -154,23 +172,11 @@ func (a *app) restoreBackup(ctx context.Context, c *copyFlags, file, as string) 
 	}
 	archive.Close()
 	m := archive.Manifest
-	if m.Spec.Privileged {
-		a.warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
-	}
-	if kept, _ := c.attach.apply(m.Spec); m.Spec.UsesHost() && kept.UsesHost() {
-		a.warn("the archive gives the container bind mounts or devices of its node; check them with 'show'. Whoever could write the archive has chosen them")
-	}
 	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(as, m.Name, m.CTID), On: c.on}
 	if as == "" && m.Name != "" {
 		h.Ctid = m.CTID
 	}
-	if as != "" && (m.Spec.Hostname == m.Name || m.Spec.Hostname == "ct"+m.CTID) {
-		m.Spec.Hostname = "" // it was the default, and is again
-	}
-	if as != "" || strings.HasPrefix(m.Spec.Net.MAC, clusterMAC) {
-		m.Spec.Net = withoutMACs(m.Spec.Net)
-	}
-	if h.SpecJson, err = c.apply(m.Spec, h.Name); err != nil {
+	if h.SpecJson, err = a.restoredSpec(c, m, as); err != nil {
 		return d, err
 	}
 	resp, err := a.sendBackup(ctx, h, io.MultiReader(&head, in), size)

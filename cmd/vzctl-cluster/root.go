@@ -57,7 +57,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(), a.importCommand(), a.importOpenVZCommand(),
 		a.networkCommand(),
 		a.suspendCommand(), a.resumeCommand(), a.snapshotCommand(), a.volumeCommand(), a.cloneCommand(),
-		a.backupCommand(), a.restoreBackupCommand(), a.backupScheduleCommand(), a.cancelCommand(),
+		a.backupCommand(), a.restoreBackupCommand(), a.backupScheduleCommand(), a.notifyCommand(), a.cancelCommand(),
 		a.migrateCommand(), a.checkCommand(), a.migrationsCommand(), a.historyCommand(),
 		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
 		a.failoverCommand(), a.dropKeptCommand(),

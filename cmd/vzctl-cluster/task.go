@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -68,7 +69,7 @@ func (a *app) awaitTask(ctx context.Context, o *order, d containerDoc) (containe
 		}
 		return true, decode(s.GetContainersJson()[0], &end.Container)
 	})
-	return end, o.lost(ctx, err, fmt.Sprintf("the %s of %s", d.Task.Kind, cli.Title(&d.Container)))
+	return end, o.lost(ctx, err, fmt.Sprintf("the %s of %s", d.Task.Title(), cli.Title(&d.Container)))
 }
 
 func (a *app) finishTask(ctx context.Context, o *order, d containerDoc) error {
@@ -123,8 +124,17 @@ func (a *app) jobAwaitTask(ctx context.Context, o *order, op cluster.Operation) 
 	if err != nil {
 		return err
 	}
+	if t := d.LastRestore; t != nil && t.Began.Equal(op.Created) {
+		d.Task = *t
+	}
 	if !d.Task.Began.Equal(op.Created) {
 		return cli.Errorf(cli.NotFound, "container %s has had another task since, and only the latest one's result is kept", cli.Title(&d.Container))
+	}
+	if from := d.Task.Source; from.ID != "" {
+		if d, err = a.awaitRestore(ctx, o, d); err != nil {
+			return err
+		}
+		return a.restored(o, d, from)
 	}
 	return a.finishTask(ctx, o, d)
 }
@@ -143,14 +153,14 @@ func (a *app) cancelCommand() *cobra.Command {
 			}
 			end, err := a.awaitTask(cmd.Context(), &o, d)
 			switch {
-			case err != nil && (d.Task.Kind != cluster.TaskImport || cli.AsError(err).Code != cli.NotFound):
+			case err != nil && (d.Task.Kind != cluster.TaskImport || !slices.Contains([]cli.Code{cli.NotFound, cli.Conflict}, cli.AsError(err).Code)):
 				return err
 			case err == nil && end.Task.Error == "":
-				return cli.Errorf(cli.Conflict, "container %s: its %s was done before it could be cancelled", cli.Title(&d.Container), d.Task.Kind)
+				return cli.Errorf(cli.Conflict, "container %s: its %s was done before it could be cancelled", cli.Title(&d.Container), d.Task.Title())
 			case err == nil:
 				d = end
 			}
-			return a.done(&o, d, "cancel", "has no "+string(d.Task.Kind)+" under way any more")
+			return a.done(&o, d, "cancel", "has no "+d.Task.Title()+" under way any more")
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
@@ -162,9 +172,9 @@ func (a *app) cancelCommand() *cobra.Command {
 func taskRows(c cluster.Container) (rows [][2]string) {
 	switch t := c.Task; {
 	case t.Open:
-		rows = append(rows, [2]string{"task", fmt.Sprintf("%s, since %s", t.Kind, stamp(t.Began))})
+		rows = append(rows, [2]string{"task", fmt.Sprintf("%s, since %s", t.Title(), stamp(t.Began))})
 	case t.Error != "":
-		rows = append(rows, [2]string{"last task", fmt.Sprintf("%s failed at %s: %s", t.Kind, stamp(t.Ended), t.Error)})
+		rows = append(rows, [2]string{"last task", fmt.Sprintf("%s failed at %s: %s", t.Title(), stamp(t.Ended), t.Error)})
 	}
 	if c.IsSuspended() {
 		rows = append(rows, [2]string{"suspended", fmt.Sprintf("%s, %s", stamp(c.Suspended.Created), cli.HumanSize(c.Suspended.Bytes))})
@@ -174,6 +184,11 @@ func taskRows(c cluster.Container) (rows [][2]string) {
 	}
 	if b := c.Backups; b.Schedule != "" {
 		rows = append(rows, [2]string{"backups", fmt.Sprintf("%s to %s, next at %s", b.Schedule, b.Repository, stamp(b.Next))})
+	} else if b.Skipped {
+		rows = append(rows, [2]string{"backups", "skipped"})
+	}
+	if b := c.LastBackup; b.ID != "" {
+		rows = append(rows, [2]string{"last backup", fmt.Sprintf("%s, %.8s in %s", stamp(b.Taken), b.ID, b.Repository)})
 	}
 	return rows
 }

@@ -281,5 +281,13 @@ func TestServices(t *testing.T) {
 	s.test("LeaderKilled", testLeaderKilled)
 	s.test("AnotherCluster", testAnotherCluster)
 	s.test("Restic", testRestic)
+	s.test("Repository", testRepository)
 	s.test("Failover", testFailover)
+}
+
+func TestDisasters(t *testing.T) {
+	env := []string{"PATH=" + trixieRestic() + ":/usr/sbin:/usr/bin:/sbin:/bin"}
+	s := newSite(t, lab.Config{Name: "disasters", Masters: 3, Nodes: 3, SharedStorage: true, Env: env}, "busybox")
+	s.test("Notifications", testNotifications)
+	s.test("RestoreFaults", testRestoreFaults)
 }

@@ -18,6 +18,15 @@ func (l *Lab) DialFrom(ctx context.Context, host, addr string) (conn net.Conn, e
 	return conn, err
 }
 
+// ListenOnLAN opens a TCP port that all hosts reach, at the address [Gateway].
+func (l *Lab) ListenOnLAN() (ln net.Listener, err error) {
+	err = l.inNet(lanHost, func() error {
+		ln, err = net.Listen("tcp", fmt.Sprint(Gateway, ":0"))
+		return err
+	})
+	return ln, err
+}
+
 // inNet runs f on a thread in a host's network namespace.
 func (l *Lab) inNet(host string, f func() error) error {
 	s, err := loadState(l.dir)

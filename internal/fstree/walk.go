@@ -119,6 +119,8 @@ type WalkOptions struct {
 	Mount func(*Path) bool
 	// Skip, which may be nil, is a directory that is not part of the tree.
 	Skip fs.FileInfo
+	// Omit, which may be nil, tells the entries below the root that are left out, with all that is in them.
+	Omit func(*Path) bool
 	// Changing says that others change the tree meanwhile: what vanishes is passed over.
 	Changing bool
 }
@@ -155,6 +157,9 @@ type walker struct {
 }
 
 func (w *walker) entry(dir int, p *Path) (descend bool, err error) {
+	if p != nil && w.opt.Omit != nil && w.opt.Omit(p) {
+		return false, nil
+	}
 	var st unix.Stat_t
 	if err := unix.Fstatat(dir, p.Name(), &st, unix.AT_SYMLINK_NOFOLLOW); err != nil {
 		return false, err

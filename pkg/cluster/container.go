@@ -142,6 +142,12 @@ type Container struct {
 	Suspended Snapshot       `json:"suspended,omitzero"`  // the processes that its next start resumes
 	Backups   BackupSchedule `json:"backups,omitzero"`
 
+	// LastBackup is its newest backup in a repository, or the one that it was made from. BackupFailure is the latest. Store format 5.
+	LastBackup    BackupRef     `json:"last_backup,omitzero"`
+	BackupFailure BackupFailure `json:"backup_failure,omitzero"`
+	// LastRestore is its latest restore from a repository, once another task has followed it: often a backup that was due. Store format 5.
+	LastRestore *Task `json:"last_restore,omitempty"`
+
 	// Omitted says which attributes its files did not get when it was made, since its storage cannot hold them. Store format 5.
 	Omitted string `json:"omitted,omitempty"`
 	// Uncarried keeps unattended moves from freezing it again. Store format 5.

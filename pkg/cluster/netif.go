@@ -245,3 +245,12 @@ func FormatRate(bits uint64) string {
 	}
 	return ""
 }
+
+// WithoutMACs leaves the MAC address of every interface to the cluster.
+func (n Network) WithoutMACs() Network {
+	all := n.All()
+	for i := range all {
+		all[i].MAC = ""
+	}
+	return n.WithAll(all)
+}

@@ -108,4 +108,9 @@ type BackupSchedule struct {
 	Next        time.Time `json:"next"`
 	LastSuccess time.Time `json:"last_success,omitzero"`
 	LastError   string    `json:"last_error,omitempty"` // of the latest attempt
+
+	// Store format 5.
+	Exclude *Exclusions `json:"exclude,omitempty"`
+	Policy  string      `json:"policy,omitempty"`  // the ID of the [BackupPolicy] that it follows
+	Skipped bool        `json:"skipped,omitempty"` // the container needs no backups
 }

@@ -26,4 +26,6 @@ type Gone struct {
 	CTID  string    `json:"ctid"`
 	Epoch Epoch     `json:"epoch"` // the last one
 	When  time.Time `json:"when"`
+	// Failure says why it could not be made from a backup in a repository. Store format 5.
+	Failure string `json:"failure,omitempty"`
 }

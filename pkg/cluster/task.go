@@ -41,6 +41,10 @@ type Task struct {
 	Keep       Retention `json:"keep,omitzero"`
 	// PruneLater: a [Prune] applies Keep, and the container's node is not told of it. Store format 5.
 	PruneLater bool `json:"prune_later,omitempty"`
+	// Exclude is what a backup leaves out, or what Source lacks. Store format 5.
+	Exclude *Exclusions `json:"exclude,omitempty"`
+	// Source is the backup that an import reads in the place of a stream, or a [TaskRestoreSnapshot] in the place of a snapshot. Store format 5.
+	Source BackupRef `json:"source,omitzero"`
 
 	NewIdentity bool `json:"new_identity,omitempty"` // an import replaces the machine ID and the SSH host keys
 	// Local: the files stay on the node, and need no archive. A snapshot may be a tree of reflinks; a backup keeps its copy for the imports
@@ -78,6 +82,14 @@ const TaskCancelled = "it was cancelled"
 // TaskJob is the ID of the container's latest task among all jobs.
 func (c Container) TaskJob() string { return fmt.Sprintf("task/%s.%d", c.CTID, c.Task.ID) }
 
+// Title names the task for people.
+func (t Task) Title() string {
+	if t.Source.ID != "" {
+		return "restore"
+	}
+	return string(t.Kind)
+}
+
 // Stops reports whether the task ends the container's processes or makes its files. The container's state is then not known until it ends.
 func (t Task) Stops() bool {
 	return t.Kind == TaskSuspend || t.Kind == TaskRestoreSnapshot || t.Kind == TaskImport
@@ -86,6 +98,9 @@ func (t Task) Stops() bool {
 // OpenTask makes t the container's task. IDs follow the clock, so that none repeats after the cluster's records were restored.
 func (c *Container) OpenTask(t Task, now time.Time) {
 	t.ID, t.Open, t.Began = max(c.Task.ID+1, uint64(max(now.UnixMilli(), 0))), true, now
+	if c.Task.Source.ID != "" {
+		c.LastRestore = new(c.Task)
+	}
 	c.Task = t
 }
 

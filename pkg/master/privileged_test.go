@@ -105,6 +105,9 @@ var (
 		"BackupToRepository": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.BackupToRepository(w.ctx, &vzpb.RepositoryRequest{OpKey: w.opKey(), Name: "priv", Repository: "r"}))
 		},
+		"RestoreFromRepository": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.RestoreFromRepository(w.ctx, &vzpb.RestoreStoredRequest{OpKey: w.opKey(), Name: "priv", Repository: "r", Replace: true}))
+		},
 		"SetBackupSchedule": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.SetBackupSchedule(w.ctx, &vzpb.RepositoryRequest{OpKey: w.opKey(), Name: "priv"}))
 		},

@@ -17,6 +17,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/notify"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/replica"
@@ -63,6 +64,7 @@ func (m *Master) lead(ctx context.Context, number uint64) error {
 	g.Go(func() error { return runner.RunUrgent(ctx, "migrations", migrations.Reconcile) })
 	g.Go(func() error { return runner.RunPeriodic(ctx, "garbage", gc.Reconcile) })
 	g.Go(func() error { return runner.RunPeriodic(ctx, "rolling", t.Maintenance.Rollings) })
+	g.Go(func() error { return notify.Sender{Store: m.store, Seal: m.cfg.Seal}.Run(ctx) })
 	g.Go(func() error {
 		select {
 		case err := <-resigned:
@@ -110,6 +112,7 @@ func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 		"maintenance": t.Maintenance.Jobs,
 		"gateways":    (&networks.Gateways{Leases: cfg.Leases}).Reconcile,
 		"backups":     schedule.Backups,
+		"outbox":      notify.Outbox,
 	}
 	if cfg.Gossip != nil {
 		all["keyring"] = m.peers.ReconcileKeyring

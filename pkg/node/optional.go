@@ -13,6 +13,7 @@ type FullRuntime interface {
 	Runtime
 	Accountant
 	BackgroundRunner
+	BackupReader
 	Checker
 	DiskMeter
 	ExitWatcher

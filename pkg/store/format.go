@@ -12,7 +12,7 @@ const Format = thisFormat
 var kindSince = map[string]int{
 	"authority": 2, "token": 2, "revocation": 2, "user": 2, "keyring": 2, "plan": 2, "setting": 2,
 	"batch": 4, "maintenance": 4, "rolling": 4,
-	"repository": 5, "expiry": 5,
+	"repository": 5, "expiry": 5, "backups": 5, "notify": 5, "delivery": 5,
 }
 
 // FormatError says that the store was written by a newer binary, which this one must neither follow nor lead.

@@ -34,6 +34,9 @@ import (
 //	network/NAME       cluster.NetworkDef
 //	repository/NAME    cluster.Repository
 //	expiry/ID          cluster.Expiry
+//	backups/ID         cluster.BackupPolicy
+//	notify/NAME        cluster.NotifyTarget
+//	delivery/ID        cluster.Delivery
 //	meta/cluster       Meta                with the number of the format of all this
 //	guard/KIND         {}                  its revision is that of the last write to any record of the kind
 //
@@ -97,6 +100,9 @@ var (
 	rollingKind     = kind[cluster.Rolling]{"rolling", func(j *cluster.Rolling) string { return j.ID }, cluster.Rolling.Clone}
 	repositoryKind  = kind[cluster.Repository]{"repository", func(r *cluster.Repository) string { return r.Name }, cluster.Repository.Clone}
 	expiryKind      = kind[cluster.Expiry]{"expiry", (*cluster.Expiry).ID, same[cluster.Expiry]}
+	backupsKind     = kind[cluster.BackupPolicy]{"backups", (*cluster.BackupPolicy).ID, cluster.BackupPolicy.Clone}
+	notifyKind      = kind[cluster.NotifyTarget]{"notify", func(t *cluster.NotifyTarget) string { return t.Name }, cluster.NotifyTarget.Clone}
+	deliveryKind    = kind[cluster.Delivery]{"delivery", (*cluster.Delivery).ID, same[cluster.Delivery]}
 )
 
 // key is the key of the record with id.
@@ -146,6 +152,10 @@ func cloneValue[T any](p *T) *T {
 func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Net = c.Spec.Net.Clone()
 	c.Spec.Init = slices.Clone(c.Spec.Init)
+	c.Backups.Exclude, c.Task.Exclude = c.Backups.Exclude.Clone(), c.Task.Exclude.Clone()
+	if c.LastRestore = cloneValue(c.LastRestore); c.LastRestore != nil {
+		c.LastRestore.Exclude, c.LastRestore.Volume = c.LastRestore.Exclude.Clone(), cloneValue(c.LastRestore.Volume)
+	}
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()
 	c.Failover.Tried = slices.Clone(c.Failover.Tried)

@@ -30,6 +30,9 @@ type State struct {
 	networks    Table[cluster.NetworkDef]
 	repos       Table[cluster.Repository]
 	expiries    Table[cluster.Expiry]
+	policies    Table[cluster.BackupPolicy]
+	targets     Table[cluster.NotifyTarget]
+	deliveries  Table[cluster.Delivery]
 	plans       Table[cluster.Plan]
 	settings    Table[cluster.Setting]
 	batches     Table[cluster.Batch]
@@ -59,6 +62,9 @@ func newState() *State {
 		networks:    Table[cluster.NetworkDef]{kind: &networkKind},
 		repos:       Table[cluster.Repository]{kind: &repositoryKind},
 		expiries:    Table[cluster.Expiry]{kind: &expiryKind},
+		policies:    Table[cluster.BackupPolicy]{kind: &backupsKind},
+		targets:     Table[cluster.NotifyTarget]{kind: &notifyKind},
+		deliveries:  Table[cluster.Delivery]{kind: &deliveryKind},
 		plans:       Table[cluster.Plan]{kind: &planKind},
 		settings:    Table[cluster.Setting]{kind: &settingKind},
 		batches:     Table[cluster.Batch]{kind: &batchKind},
@@ -127,6 +133,15 @@ func (s *State) Repositories() Table[cluster.Repository] { return s.repos }
 // Expiries are keyed by [cluster.Expiry.ID].
 func (s *State) Expiries() Table[cluster.Expiry] { return s.expiries }
 
+// BackupPolicies are keyed by [cluster.BackupPolicy.ID].
+func (s *State) BackupPolicies() Table[cluster.BackupPolicy] { return s.policies }
+
+// NotifyTargets are keyed by name.
+func (s *State) NotifyTargets() Table[cluster.NotifyTarget] { return s.targets }
+
+// Deliveries are keyed by [cluster.Delivery.ID].
+func (s *State) Deliveries() Table[cluster.Delivery] { return s.deliveries }
+
 // Networks are keyed by name.
 func (s *State) Networks() Table[cluster.NetworkDef] { return s.networks }
 
@@ -186,6 +201,9 @@ func (s *State) apply(b Batch) (*State, error) {
 	step(networkKind.name, func(c *change) error { return applyTable(&next.networks, c, b.Reset) })
 	step(repositoryKind.name, func(c *change) error { return applyTable(&next.repos, c, b.Reset) })
 	step(expiryKind.name, func(c *change) error { return applyTable(&next.expiries, c, b.Reset) })
+	step(backupsKind.name, func(c *change) error { return applyTable(&next.policies, c, b.Reset) })
+	step(notifyKind.name, func(c *change) error { return applyTable(&next.targets, c, b.Reset) })
+	step(deliveryKind.name, func(c *change) error { return applyTable(&next.deliveries, c, b.Reset) })
 	step(planKind.name, func(c *change) error { return applyTable(&next.plans, c, b.Reset) })
 	step(settingKind.name, func(c *change) error { return applyTable(&next.settings, c, b.Reset) })
 	step(batchKind.name, func(c *change) error { return applyTable(&next.batches, c, b.Reset) })

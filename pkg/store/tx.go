@@ -44,6 +44,9 @@ type Tx struct {
 	networks    TxTable[cluster.NetworkDef]
 	repos       TxTable[cluster.Repository]
 	expiries    TxTable[cluster.Expiry]
+	policies    TxTable[cluster.BackupPolicy]
+	targets     TxTable[cluster.NotifyTarget]
+	deliveries  TxTable[cluster.Delivery]
 	plans       TxTable[cluster.Plan]
 	settings    TxTable[cluster.Setting]
 	batches     TxTable[cluster.Batch]
@@ -69,6 +72,9 @@ func newTx(s *State) *Tx {
 	tx.networks = TxTable[cluster.NetworkDef]{tx: tx, base: s.networks}
 	tx.repos = TxTable[cluster.Repository]{tx: tx, base: s.repos}
 	tx.expiries = TxTable[cluster.Expiry]{tx: tx, base: s.expiries}
+	tx.policies = TxTable[cluster.BackupPolicy]{tx: tx, base: s.policies}
+	tx.targets = TxTable[cluster.NotifyTarget]{tx: tx, base: s.targets}
+	tx.deliveries = TxTable[cluster.Delivery]{tx: tx, base: s.deliveries}
 	tx.plans = TxTable[cluster.Plan]{tx: tx, base: s.plans}
 	tx.settings = TxTable[cluster.Setting]{tx: tx, base: s.settings}
 	tx.batches = TxTable[cluster.Batch]{tx: tx, base: s.batches}
@@ -130,6 +136,15 @@ func (tx *Tx) Repositories() *TxTable[cluster.Repository] { return &tx.repos }
 
 // Expiries are keyed by [cluster.Expiry.ID].
 func (tx *Tx) Expiries() *TxTable[cluster.Expiry] { return &tx.expiries }
+
+// BackupPolicies are keyed by [cluster.BackupPolicy.ID].
+func (tx *Tx) BackupPolicies() *TxTable[cluster.BackupPolicy] { return &tx.policies }
+
+// NotifyTargets are keyed by name.
+func (tx *Tx) NotifyTargets() *TxTable[cluster.NotifyTarget] { return &tx.targets }
+
+// Deliveries are keyed by [cluster.Delivery.ID].
+func (tx *Tx) Deliveries() *TxTable[cluster.Delivery] { return &tx.deliveries }
 
 // Networks are keyed by name.
 func (tx *Tx) Networks() *TxTable[cluster.NetworkDef] { return &tx.networks }
@@ -199,7 +214,7 @@ func (tx *Tx) FindContainer(ref string) (cluster.Container, bool) {
 func (tx *Tx) txn() (t Txn, changed bool, err error) {
 	t = Txn{If: maps.Clone(tx.reads), Put: make(map[string][]byte)}
 	tables := []interface{ collect(t *Txn) error }{&tx.containers, &tx.nodes, &tx.migrations, &tx.templates, &tx.operations, &tx.masters, &tx.counters, &tx.gone,
-		&tx.networks, &tx.repos, &tx.expiries,
+		&tx.networks, &tx.repos, &tx.expiries, &tx.policies, &tx.targets, &tx.deliveries,
 		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches, &tx.maintenance, &tx.rollings}
 	for _, table := range tables {
 		tx.err = errors.Join(tx.err, table.collect(&t))

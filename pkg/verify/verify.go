@@ -42,6 +42,7 @@ type Snapshot struct {
 	Format       int // in force
 	Repositories []cluster.Repository
 	Expiries     []cluster.Expiry
+	Targets      []cluster.NotifyTarget
 
 	Authorities []cluster.AuthorityInfo
 	HA          *cluster.HAStatus // nil: not known
@@ -72,7 +73,7 @@ type check func(s *Snapshot, f found)
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
-	backups, unknownRepositories, prunes,
+	backups, missingBackups, unknownRepositories, prunes, notifications,
 	rules,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,

@@ -301,6 +301,8 @@ type RepositoryRequest struct {
 	Repository    string                 `protobuf:"bytes,3,opt,name=repository,proto3" json:"repository,omitempty"` // as the nodes know it
 	Keep          *Retention             `protobuf:"bytes,4,opt,name=keep,proto3" json:"keep,omitempty"`
 	Schedule      string                 `protobuf:"bytes,5,opt,name=schedule,proto3" json:"schedule,omitempty"` // SetBackupSchedule: a cron expression; empty removes the schedule
+	Exclude       []string               `protobuf:"bytes,6,rep,name=exclude,proto3" json:"exclude,omitempty"`   // shell patterns of paths to leave out
+	Skip          bool                   `protobuf:"varint,7,opt,name=skip,proto3" json:"skip,omitempty"`        // SetBackupSchedule without a schedule: no policy applies to the container either
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -370,6 +372,192 @@ func (x *RepositoryRequest) GetSchedule() string {
 	return ""
 }
 
+func (x *RepositoryRequest) GetExclude() []string {
+	if x != nil {
+		return x.Exclude
+	}
+	return nil
+}
+
+func (x *RepositoryRequest) GetSkip() bool {
+	if x != nil {
+		return x.Skip
+	}
+	return false
+}
+
+type BackupPolicyRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Pool          string                 `protobuf:"bytes,2,opt,name=pool,proto3" json:"pool,omitempty"` // empty: all containers
+	Repository    string                 `protobuf:"bytes,3,opt,name=repository,proto3" json:"repository,omitempty"`
+	Keep          *Retention             `protobuf:"bytes,4,opt,name=keep,proto3" json:"keep,omitempty"`
+	Schedule      string                 `protobuf:"bytes,5,opt,name=schedule,proto3" json:"schedule,omitempty"`
+	Exclude       []string               `protobuf:"bytes,6,rep,name=exclude,proto3" json:"exclude,omitempty"`
+	Remove        bool                   `protobuf:"varint,7,opt,name=remove,proto3" json:"remove,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupPolicyRequest) Reset() {
+	*x = BackupPolicyRequest{}
+	mi := &file_backup_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupPolicyRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupPolicyRequest) ProtoMessage() {}
+
+func (x *BackupPolicyRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupPolicyRequest.ProtoReflect.Descriptor instead.
+func (*BackupPolicyRequest) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *BackupPolicyRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *BackupPolicyRequest) GetPool() string {
+	if x != nil {
+		return x.Pool
+	}
+	return ""
+}
+
+func (x *BackupPolicyRequest) GetRepository() string {
+	if x != nil {
+		return x.Repository
+	}
+	return ""
+}
+
+func (x *BackupPolicyRequest) GetKeep() *Retention {
+	if x != nil {
+		return x.Keep
+	}
+	return nil
+}
+
+func (x *BackupPolicyRequest) GetSchedule() string {
+	if x != nil {
+		return x.Schedule
+	}
+	return ""
+}
+
+func (x *BackupPolicyRequest) GetExclude() []string {
+	if x != nil {
+		return x.Exclude
+	}
+	return nil
+}
+
+func (x *BackupPolicyRequest) GetRemove() bool {
+	if x != nil {
+		return x.Remove
+	}
+	return false
+}
+
+type ListBackupPoliciesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListBackupPoliciesRequest) Reset() {
+	*x = ListBackupPoliciesRequest{}
+	mi := &file_backup_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListBackupPoliciesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListBackupPoliciesRequest) ProtoMessage() {}
+
+func (x *ListBackupPoliciesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListBackupPoliciesRequest.ProtoReflect.Descriptor instead.
+func (*ListBackupPoliciesRequest) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{5}
+}
+
+type BackupPoliciesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupPoliciesResponse) Reset() {
+	*x = BackupPoliciesResponse{}
+	mi := &file_backup_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupPoliciesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupPoliciesResponse) ProtoMessage() {}
+
+func (x *BackupPoliciesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_backup_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupPoliciesResponse.ProtoReflect.Descriptor instead.
+func (*BackupPoliciesResponse) Descriptor() ([]byte, []int) {
+	return file_backup_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *BackupPoliciesResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type WatchTaskRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
@@ -380,7 +568,7 @@ type WatchTaskRequest struct {
 
 func (x *WatchTaskRequest) Reset() {
 	*x = WatchTaskRequest{}
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -392,7 +580,7 @@ func (x *WatchTaskRequest) String() string {
 func (*WatchTaskRequest) ProtoMessage() {}
 
 func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[4]
+	mi := &file_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -405,7 +593,7 @@ func (x *WatchTaskRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchTaskRequest.ProtoReflect.Descriptor instead.
 func (*WatchTaskRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{4}
+	return file_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *WatchTaskRequest) GetName() string {
@@ -434,7 +622,7 @@ type TaskStatus struct {
 
 func (x *TaskStatus) Reset() {
 	*x = TaskStatus{}
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -446,7 +634,7 @@ func (x *TaskStatus) String() string {
 func (*TaskStatus) ProtoMessage() {}
 
 func (x *TaskStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[5]
+	mi := &file_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -459,7 +647,7 @@ func (x *TaskStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskStatus.ProtoReflect.Descriptor instead.
 func (*TaskStatus) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{5}
+	return file_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TaskStatus) GetProgress() *Progress {
@@ -496,7 +684,7 @@ type RestoreBackupRequest struct {
 
 func (x *RestoreBackupRequest) Reset() {
 	*x = RestoreBackupRequest{}
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -508,7 +696,7 @@ func (x *RestoreBackupRequest) String() string {
 func (*RestoreBackupRequest) ProtoMessage() {}
 
 func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[6]
+	mi := &file_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -521,7 +709,7 @@ func (x *RestoreBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackupRequest.ProtoReflect.Descriptor instead.
 func (*RestoreBackupRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{6}
+	return file_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *RestoreBackupRequest) GetPart() isRestoreBackupRequest_Part {
@@ -578,7 +766,7 @@ type CloneRequest struct {
 
 func (x *CloneRequest) Reset() {
 	*x = CloneRequest{}
-	mi := &file_backup_proto_msgTypes[7]
+	mi := &file_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -590,7 +778,7 @@ func (x *CloneRequest) String() string {
 func (*CloneRequest) ProtoMessage() {}
 
 func (x *CloneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[7]
+	mi := &file_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -603,7 +791,7 @@ func (x *CloneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloneRequest.ProtoReflect.Descriptor instead.
 func (*CloneRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{7}
+	return file_backup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *CloneRequest) GetOpKey() string {
@@ -652,7 +840,7 @@ type NodeTask struct {
 
 func (x *NodeTask) Reset() {
 	*x = NodeTask{}
-	mi := &file_backup_proto_msgTypes[8]
+	mi := &file_backup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +852,7 @@ func (x *NodeTask) String() string {
 func (*NodeTask) ProtoMessage() {}
 
 func (x *NodeTask) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[8]
+	mi := &file_backup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +865,7 @@ func (x *NodeTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeTask.ProtoReflect.Descriptor instead.
 func (*NodeTask) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{8}
+	return file_backup_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NodeTask) GetCtid() string {
@@ -707,7 +895,7 @@ type WriteBackupRequest struct {
 
 func (x *WriteBackupRequest) Reset() {
 	*x = WriteBackupRequest{}
-	mi := &file_backup_proto_msgTypes[9]
+	mi := &file_backup_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -719,7 +907,7 @@ func (x *WriteBackupRequest) String() string {
 func (*WriteBackupRequest) ProtoMessage() {}
 
 func (x *WriteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[9]
+	mi := &file_backup_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -732,7 +920,7 @@ func (x *WriteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WriteBackupRequest.ProtoReflect.Descriptor instead.
 func (*WriteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{9}
+	return file_backup_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *WriteBackupRequest) GetPart() isWriteBackupRequest_Part {
@@ -789,7 +977,7 @@ type PutSnapshotRequest struct {
 
 func (x *PutSnapshotRequest) Reset() {
 	*x = PutSnapshotRequest{}
-	mi := &file_backup_proto_msgTypes[10]
+	mi := &file_backup_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -801,7 +989,7 @@ func (x *PutSnapshotRequest) String() string {
 func (*PutSnapshotRequest) ProtoMessage() {}
 
 func (x *PutSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[10]
+	mi := &file_backup_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -814,7 +1002,7 @@ func (x *PutSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*PutSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{10}
+	return file_backup_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PutSnapshotRequest) GetPart() isPutSnapshotRequest_Part {
@@ -867,7 +1055,7 @@ type Written struct {
 
 func (x *Written) Reset() {
 	*x = Written{}
-	mi := &file_backup_proto_msgTypes[11]
+	mi := &file_backup_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -879,7 +1067,7 @@ func (x *Written) String() string {
 func (*Written) ProtoMessage() {}
 
 func (x *Written) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[11]
+	mi := &file_backup_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -892,7 +1080,7 @@ func (x *Written) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Written.ProtoReflect.Descriptor instead.
 func (*Written) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{11}
+	return file_backup_proto_rawDescGZIP(), []int{14}
 }
 
 // TaskReport is an agent's word on a task that is open in its container's record.
@@ -909,7 +1097,7 @@ type TaskReport struct {
 
 func (x *TaskReport) Reset() {
 	*x = TaskReport{}
-	mi := &file_backup_proto_msgTypes[12]
+	mi := &file_backup_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -921,7 +1109,7 @@ func (x *TaskReport) String() string {
 func (*TaskReport) ProtoMessage() {}
 
 func (x *TaskReport) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[12]
+	mi := &file_backup_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -934,7 +1122,7 @@ func (x *TaskReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TaskReport.ProtoReflect.Descriptor instead.
 func (*TaskReport) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{12}
+	return file_backup_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TaskReport) GetCtid() string {
@@ -986,7 +1174,7 @@ type PruneReport struct {
 
 func (x *PruneReport) Reset() {
 	*x = PruneReport{}
-	mi := &file_backup_proto_msgTypes[13]
+	mi := &file_backup_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -998,7 +1186,7 @@ func (x *PruneReport) String() string {
 func (*PruneReport) ProtoMessage() {}
 
 func (x *PruneReport) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[13]
+	mi := &file_backup_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1011,7 +1199,7 @@ func (x *PruneReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneReport.ProtoReflect.Descriptor instead.
 func (*PruneReport) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{13}
+	return file_backup_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PruneReport) GetPrune() uint64 {
@@ -1063,7 +1251,7 @@ type RestoreBackupRequest_Header struct {
 
 func (x *RestoreBackupRequest_Header) Reset() {
 	*x = RestoreBackupRequest_Header{}
-	mi := &file_backup_proto_msgTypes[14]
+	mi := &file_backup_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1263,7 @@ func (x *RestoreBackupRequest_Header) String() string {
 func (*RestoreBackupRequest_Header) ProtoMessage() {}
 
 func (x *RestoreBackupRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[14]
+	mi := &file_backup_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1276,7 @@ func (x *RestoreBackupRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreBackupRequest_Header.ProtoReflect.Descriptor instead.
 func (*RestoreBackupRequest_Header) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{6, 0}
+	return file_backup_proto_rawDescGZIP(), []int{9, 0}
 }
 
 func (x *RestoreBackupRequest_Header) GetOpKey() string {
@@ -1144,7 +1332,7 @@ type PutSnapshotRequest_Header struct {
 
 func (x *PutSnapshotRequest_Header) Reset() {
 	*x = PutSnapshotRequest_Header{}
-	mi := &file_backup_proto_msgTypes[15]
+	mi := &file_backup_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1344,7 @@ func (x *PutSnapshotRequest_Header) String() string {
 func (*PutSnapshotRequest_Header) ProtoMessage() {}
 
 func (x *PutSnapshotRequest_Header) ProtoReflect() protoreflect.Message {
-	mi := &file_backup_proto_msgTypes[15]
+	mi := &file_backup_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1357,7 @@ func (x *PutSnapshotRequest_Header) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutSnapshotRequest_Header.ProtoReflect.Descriptor instead.
 func (*PutSnapshotRequest_Header) Descriptor() ([]byte, []int) {
-	return file_backup_proto_rawDescGZIP(), []int{10, 0}
+	return file_backup_proto_rawDescGZIP(), []int{13, 0}
 }
 
 func (x *PutSnapshotRequest_Header) GetMigration() string {
@@ -1214,7 +1402,7 @@ const file_backup_proto_rawDesc = "" +
 	"\x05daily\x18\x03 \x01(\rR\x05daily\x12\x16\n" +
 	"\x06weekly\x18\x04 \x01(\rR\x06weekly\x12\x18\n" +
 	"\amonthly\x18\x05 \x01(\rR\amonthly\x12\x16\n" +
-	"\x06yearly\x18\x06 \x01(\rR\x06yearly\"\xa0\x01\n" +
+	"\x06yearly\x18\x06 \x01(\rR\x06yearly\"\xce\x01\n" +
 	"\x11RepositoryRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
@@ -1222,7 +1410,22 @@ const file_backup_proto_rawDesc = "" +
 	"repository\x18\x03 \x01(\tR\n" +
 	"repository\x12$\n" +
 	"\x04keep\x18\x04 \x01(\v2\x10.vz.v1.RetentionR\x04keep\x12\x1a\n" +
-	"\bschedule\x18\x05 \x01(\tR\bschedule\":\n" +
+	"\bschedule\x18\x05 \x01(\tR\bschedule\x12\x18\n" +
+	"\aexclude\x18\x06 \x03(\tR\aexclude\x12\x12\n" +
+	"\x04skip\x18\a \x01(\bR\x04skip\"\xd4\x01\n" +
+	"\x13BackupPolicyRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04pool\x18\x02 \x01(\tR\x04pool\x12\x1e\n" +
+	"\n" +
+	"repository\x18\x03 \x01(\tR\n" +
+	"repository\x12$\n" +
+	"\x04keep\x18\x04 \x01(\v2\x10.vz.v1.RetentionR\x04keep\x12\x1a\n" +
+	"\bschedule\x18\x05 \x01(\tR\bschedule\x12\x18\n" +
+	"\aexclude\x18\x06 \x03(\tR\aexclude\x12\x16\n" +
+	"\x06remove\x18\a \x01(\bR\x06remove\"\x1b\n" +
+	"\x19ListBackupPoliciesRequest\",\n" +
+	"\x16BackupPoliciesResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\":\n" +
 	"\x10WatchTaskRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04task\x18\x02 \x01(\x04R\x04task\"v\n" +
@@ -1299,42 +1502,46 @@ func file_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_backup_proto_goTypes = []any{
 	(LockWait)(0),                       // 0: vz.v1.LockWait
 	(*TaskRequest)(nil),                 // 1: vz.v1.TaskRequest
 	(*ContainerSnapshotRequest)(nil),    // 2: vz.v1.ContainerSnapshotRequest
 	(*Retention)(nil),                   // 3: vz.v1.Retention
 	(*RepositoryRequest)(nil),           // 4: vz.v1.RepositoryRequest
-	(*WatchTaskRequest)(nil),            // 5: vz.v1.WatchTaskRequest
-	(*TaskStatus)(nil),                  // 6: vz.v1.TaskStatus
-	(*RestoreBackupRequest)(nil),        // 7: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                // 8: vz.v1.CloneRequest
-	(*NodeTask)(nil),                    // 9: vz.v1.NodeTask
-	(*WriteBackupRequest)(nil),          // 10: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),          // 11: vz.v1.PutSnapshotRequest
-	(*Written)(nil),                     // 12: vz.v1.Written
-	(*TaskReport)(nil),                  // 13: vz.v1.TaskReport
-	(*PruneReport)(nil),                 // 14: vz.v1.PruneReport
-	(*RestoreBackupRequest_Header)(nil), // 15: vz.v1.RestoreBackupRequest.Header
-	(*PutSnapshotRequest_Header)(nil),   // 16: vz.v1.PutSnapshotRequest.Header
-	(*Progress)(nil),                    // 17: vz.v1.Progress
+	(*BackupPolicyRequest)(nil),         // 5: vz.v1.BackupPolicyRequest
+	(*ListBackupPoliciesRequest)(nil),   // 6: vz.v1.ListBackupPoliciesRequest
+	(*BackupPoliciesResponse)(nil),      // 7: vz.v1.BackupPoliciesResponse
+	(*WatchTaskRequest)(nil),            // 8: vz.v1.WatchTaskRequest
+	(*TaskStatus)(nil),                  // 9: vz.v1.TaskStatus
+	(*RestoreBackupRequest)(nil),        // 10: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                // 11: vz.v1.CloneRequest
+	(*NodeTask)(nil),                    // 12: vz.v1.NodeTask
+	(*WriteBackupRequest)(nil),          // 13: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),          // 14: vz.v1.PutSnapshotRequest
+	(*Written)(nil),                     // 15: vz.v1.Written
+	(*TaskReport)(nil),                  // 16: vz.v1.TaskReport
+	(*PruneReport)(nil),                 // 17: vz.v1.PruneReport
+	(*RestoreBackupRequest_Header)(nil), // 18: vz.v1.RestoreBackupRequest.Header
+	(*PutSnapshotRequest_Header)(nil),   // 19: vz.v1.PutSnapshotRequest.Header
+	(*Progress)(nil),                    // 20: vz.v1.Progress
 }
 var file_backup_proto_depIdxs = []int32{
 	3,  // 0: vz.v1.RepositoryRequest.keep:type_name -> vz.v1.Retention
-	17, // 1: vz.v1.TaskStatus.progress:type_name -> vz.v1.Progress
-	15, // 2: vz.v1.RestoreBackupRequest.header:type_name -> vz.v1.RestoreBackupRequest.Header
-	9,  // 3: vz.v1.WriteBackupRequest.task:type_name -> vz.v1.NodeTask
-	16, // 4: vz.v1.PutSnapshotRequest.header:type_name -> vz.v1.PutSnapshotRequest.Header
-	17, // 5: vz.v1.TaskReport.progress:type_name -> vz.v1.Progress
-	0,  // 6: vz.v1.TaskReport.lock_wait:type_name -> vz.v1.LockWait
-	17, // 7: vz.v1.PruneReport.progress:type_name -> vz.v1.Progress
-	0,  // 8: vz.v1.PruneReport.lock_wait:type_name -> vz.v1.LockWait
-	9,  // [9:9] is the sub-list for method output_type
-	9,  // [9:9] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	3,  // 1: vz.v1.BackupPolicyRequest.keep:type_name -> vz.v1.Retention
+	20, // 2: vz.v1.TaskStatus.progress:type_name -> vz.v1.Progress
+	18, // 3: vz.v1.RestoreBackupRequest.header:type_name -> vz.v1.RestoreBackupRequest.Header
+	12, // 4: vz.v1.WriteBackupRequest.task:type_name -> vz.v1.NodeTask
+	19, // 5: vz.v1.PutSnapshotRequest.header:type_name -> vz.v1.PutSnapshotRequest.Header
+	20, // 6: vz.v1.TaskReport.progress:type_name -> vz.v1.Progress
+	0,  // 7: vz.v1.TaskReport.lock_wait:type_name -> vz.v1.LockWait
+	20, // 8: vz.v1.PruneReport.progress:type_name -> vz.v1.Progress
+	0,  // 9: vz.v1.PruneReport.lock_wait:type_name -> vz.v1.LockWait
+	10, // [10:10] is the sub-list for method output_type
+	10, // [10:10] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_backup_proto_init() }
@@ -1343,15 +1550,15 @@ func file_backup_proto_init() {
 		return
 	}
 	file_common_proto_init()
-	file_backup_proto_msgTypes[6].OneofWrappers = []any{
+	file_backup_proto_msgTypes[9].OneofWrappers = []any{
 		(*RestoreBackupRequest_Header_)(nil),
 		(*RestoreBackupRequest_Data)(nil),
 	}
-	file_backup_proto_msgTypes[9].OneofWrappers = []any{
+	file_backup_proto_msgTypes[12].OneofWrappers = []any{
 		(*WriteBackupRequest_Task)(nil),
 		(*WriteBackupRequest_Data)(nil),
 	}
-	file_backup_proto_msgTypes[10].OneofWrappers = []any{
+	file_backup_proto_msgTypes[13].OneofWrappers = []any{
 		(*PutSnapshotRequest_Header_)(nil),
 		(*PutSnapshotRequest_Data)(nil),
 	}
@@ -1361,7 +1568,7 @@ func file_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_backup_proto_rawDesc), len(file_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

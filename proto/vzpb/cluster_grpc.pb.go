@@ -65,6 +65,15 @@ const (
 	Cluster_MoveVolume_FullMethodName               = "/vz.v1.Cluster/MoveVolume"
 	Cluster_BackupToRepository_FullMethodName       = "/vz.v1.Cluster/BackupToRepository"
 	Cluster_SetBackupSchedule_FullMethodName        = "/vz.v1.Cluster/SetBackupSchedule"
+	Cluster_SetBackupPolicy_FullMethodName          = "/vz.v1.Cluster/SetBackupPolicy"
+	Cluster_ListBackupPolicies_FullMethodName       = "/vz.v1.Cluster/ListBackupPolicies"
+	Cluster_ListBackups_FullMethodName              = "/vz.v1.Cluster/ListBackups"
+	Cluster_GetBackup_FullMethodName                = "/vz.v1.Cluster/GetBackup"
+	Cluster_RestoreFromRepository_FullMethodName    = "/vz.v1.Cluster/RestoreFromRepository"
+	Cluster_SetNotifyTarget_FullMethodName          = "/vz.v1.Cluster/SetNotifyTarget"
+	Cluster_RemoveNotifyTarget_FullMethodName       = "/vz.v1.Cluster/RemoveNotifyTarget"
+	Cluster_TestNotifyTarget_FullMethodName         = "/vz.v1.Cluster/TestNotifyTarget"
+	Cluster_ListNotifyTargets_FullMethodName        = "/vz.v1.Cluster/ListNotifyTargets"
 	Cluster_CancelTask_FullMethodName               = "/vz.v1.Cluster/CancelTask"
 	Cluster_WatchTask_FullMethodName                = "/vz.v1.Cluster/WatchTask"
 	Cluster_Backup_FullMethodName                   = "/vz.v1.Cluster/Backup"
@@ -195,6 +204,20 @@ type ClusterClient interface {
 	// BackupToRepository opens a task that backs the container up with restic.
 	BackupToRepository(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	SetBackupSchedule(ctx context.Context, in *RepositoryRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// SetBackupPolicy sets or removes the schedule of all containers, or of a pool. It covers privileged ones too.
+	SetBackupPolicy(ctx context.Context, in *BackupPolicyRequest, opts ...grpc.CallOption) (*BackupPoliciesResponse, error)
+	ListBackupPolicies(ctx context.Context, in *ListBackupPoliciesRequest, opts ...grpc.CallOption) (*BackupPoliciesResponse, error)
+	// ListBackups has a node read the repository.
+	ListBackups(ctx context.Context, in *BackupQuery, opts ...grpc.CallOption) (*ListBackupsResponse, error)
+	// GetBackup returns the backup that RestoreFromRepository would take, with the container's parameters.
+	GetBackup(ctx context.Context, in *BackupQuery, opts ...grpc.CallOption) (*BackupResponse, error)
+	// RestoreFromRepository opens a task that restores the newest backup that matches.
+	RestoreFromRepository(ctx context.Context, in *RestoreStoredRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	SetNotifyTarget(ctx context.Context, in *SetNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error)
+	RemoveNotifyTarget(ctx context.Context, in *RemoveNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error)
+	// TestNotifyTarget sends one message now, and fails if it is not accepted.
+	TestNotifyTarget(ctx context.Context, in *TestNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error)
+	ListNotifyTargets(ctx context.Context, in *ListNotifyTargetsRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error)
 	// CancelTask asks the node to end the container's open task.
 	CancelTask(ctx context.Context, in *TaskRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// WatchTask sends a task's progress, and the container's record when the task has ended.
@@ -713,6 +736,96 @@ func (c *clusterClient) SetBackupSchedule(ctx context.Context, in *RepositoryReq
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ContainerResponse)
 	err := c.cc.Invoke(ctx, Cluster_SetBackupSchedule_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetBackupPolicy(ctx context.Context, in *BackupPolicyRequest, opts ...grpc.CallOption) (*BackupPoliciesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupPoliciesResponse)
+	err := c.cc.Invoke(ctx, Cluster_SetBackupPolicy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListBackupPolicies(ctx context.Context, in *ListBackupPoliciesRequest, opts ...grpc.CallOption) (*BackupPoliciesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupPoliciesResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListBackupPolicies_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListBackups(ctx context.Context, in *BackupQuery, opts ...grpc.CallOption) (*ListBackupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListBackupsResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListBackups_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) GetBackup(ctx context.Context, in *BackupQuery, opts ...grpc.CallOption) (*BackupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetBackup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RestoreFromRepository(ctx context.Context, in *RestoreStoredRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_RestoreFromRepository_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) SetNotifyTarget(ctx context.Context, in *SetNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NotifyTargetsResponse)
+	err := c.cc.Invoke(ctx, Cluster_SetNotifyTarget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) RemoveNotifyTarget(ctx context.Context, in *RemoveNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NotifyTargetsResponse)
+	err := c.cc.Invoke(ctx, Cluster_RemoveNotifyTarget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) TestNotifyTarget(ctx context.Context, in *TestNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NotifyTargetsResponse)
+	err := c.cc.Invoke(ctx, Cluster_TestNotifyTarget_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) ListNotifyTargets(ctx context.Context, in *ListNotifyTargetsRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(NotifyTargetsResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListNotifyTargets_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1516,6 +1629,20 @@ type ClusterServer interface {
 	// BackupToRepository opens a task that backs the container up with restic.
 	BackupToRepository(context.Context, *RepositoryRequest) (*ContainerResponse, error)
 	SetBackupSchedule(context.Context, *RepositoryRequest) (*ContainerResponse, error)
+	// SetBackupPolicy sets or removes the schedule of all containers, or of a pool. It covers privileged ones too.
+	SetBackupPolicy(context.Context, *BackupPolicyRequest) (*BackupPoliciesResponse, error)
+	ListBackupPolicies(context.Context, *ListBackupPoliciesRequest) (*BackupPoliciesResponse, error)
+	// ListBackups has a node read the repository.
+	ListBackups(context.Context, *BackupQuery) (*ListBackupsResponse, error)
+	// GetBackup returns the backup that RestoreFromRepository would take, with the container's parameters.
+	GetBackup(context.Context, *BackupQuery) (*BackupResponse, error)
+	// RestoreFromRepository opens a task that restores the newest backup that matches.
+	RestoreFromRepository(context.Context, *RestoreStoredRequest) (*ContainerResponse, error)
+	SetNotifyTarget(context.Context, *SetNotifyTargetRequest) (*NotifyTargetsResponse, error)
+	RemoveNotifyTarget(context.Context, *RemoveNotifyTargetRequest) (*NotifyTargetsResponse, error)
+	// TestNotifyTarget sends one message now, and fails if it is not accepted.
+	TestNotifyTarget(context.Context, *TestNotifyTargetRequest) (*NotifyTargetsResponse, error)
+	ListNotifyTargets(context.Context, *ListNotifyTargetsRequest) (*NotifyTargetsResponse, error)
 	// CancelTask asks the node to end the container's open task.
 	CancelTask(context.Context, *TaskRequest) (*ContainerResponse, error)
 	// WatchTask sends a task's progress, and the container's record when the task has ended.
@@ -1765,6 +1892,33 @@ func (UnimplementedClusterServer) BackupToRepository(context.Context, *Repositor
 }
 func (UnimplementedClusterServer) SetBackupSchedule(context.Context, *RepositoryRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetBackupSchedule not implemented")
+}
+func (UnimplementedClusterServer) SetBackupPolicy(context.Context, *BackupPolicyRequest) (*BackupPoliciesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetBackupPolicy not implemented")
+}
+func (UnimplementedClusterServer) ListBackupPolicies(context.Context, *ListBackupPoliciesRequest) (*BackupPoliciesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListBackupPolicies not implemented")
+}
+func (UnimplementedClusterServer) ListBackups(context.Context, *BackupQuery) (*ListBackupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListBackups not implemented")
+}
+func (UnimplementedClusterServer) GetBackup(context.Context, *BackupQuery) (*BackupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetBackup not implemented")
+}
+func (UnimplementedClusterServer) RestoreFromRepository(context.Context, *RestoreStoredRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RestoreFromRepository not implemented")
+}
+func (UnimplementedClusterServer) SetNotifyTarget(context.Context, *SetNotifyTargetRequest) (*NotifyTargetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SetNotifyTarget not implemented")
+}
+func (UnimplementedClusterServer) RemoveNotifyTarget(context.Context, *RemoveNotifyTargetRequest) (*NotifyTargetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method RemoveNotifyTarget not implemented")
+}
+func (UnimplementedClusterServer) TestNotifyTarget(context.Context, *TestNotifyTargetRequest) (*NotifyTargetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TestNotifyTarget not implemented")
+}
+func (UnimplementedClusterServer) ListNotifyTargets(context.Context, *ListNotifyTargetsRequest) (*NotifyTargetsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListNotifyTargets not implemented")
 }
 func (UnimplementedClusterServer) CancelTask(context.Context, *TaskRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method CancelTask not implemented")
@@ -2621,6 +2775,168 @@ func _Cluster_SetBackupSchedule_Handler(srv interface{}, ctx context.Context, de
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).SetBackupSchedule(ctx, req.(*RepositoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetBackupPolicy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackupPolicyRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetBackupPolicy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetBackupPolicy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetBackupPolicy(ctx, req.(*BackupPolicyRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListBackupPolicies_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListBackupPoliciesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListBackupPolicies(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListBackupPolicies_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListBackupPolicies(ctx, req.(*ListBackupPoliciesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListBackups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackupQuery)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListBackups(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListBackups_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListBackups(ctx, req.(*BackupQuery))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_GetBackup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackupQuery)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetBackup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetBackup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetBackup(ctx, req.(*BackupQuery))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RestoreFromRepository_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RestoreStoredRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RestoreFromRepository(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RestoreFromRepository_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RestoreFromRepository(ctx, req.(*RestoreStoredRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_SetNotifyTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SetNotifyTargetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).SetNotifyTarget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_SetNotifyTarget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).SetNotifyTarget(ctx, req.(*SetNotifyTargetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_RemoveNotifyTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RemoveNotifyTargetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).RemoveNotifyTarget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_RemoveNotifyTarget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).RemoveNotifyTarget(ctx, req.(*RemoveNotifyTargetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_TestNotifyTarget_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TestNotifyTargetRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).TestNotifyTarget(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_TestNotifyTarget_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).TestNotifyTarget(ctx, req.(*TestNotifyTargetRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_ListNotifyTargets_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListNotifyTargetsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListNotifyTargets(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListNotifyTargets_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListNotifyTargets(ctx, req.(*ListNotifyTargetsRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -3913,6 +4229,42 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SetBackupSchedule",
 			Handler:    _Cluster_SetBackupSchedule_Handler,
+		},
+		{
+			MethodName: "SetBackupPolicy",
+			Handler:    _Cluster_SetBackupPolicy_Handler,
+		},
+		{
+			MethodName: "ListBackupPolicies",
+			Handler:    _Cluster_ListBackupPolicies_Handler,
+		},
+		{
+			MethodName: "ListBackups",
+			Handler:    _Cluster_ListBackups_Handler,
+		},
+		{
+			MethodName: "GetBackup",
+			Handler:    _Cluster_GetBackup_Handler,
+		},
+		{
+			MethodName: "RestoreFromRepository",
+			Handler:    _Cluster_RestoreFromRepository_Handler,
+		},
+		{
+			MethodName: "SetNotifyTarget",
+			Handler:    _Cluster_SetNotifyTarget_Handler,
+		},
+		{
+			MethodName: "RemoveNotifyTarget",
+			Handler:    _Cluster_RemoveNotifyTarget_Handler,
+		},
+		{
+			MethodName: "TestNotifyTarget",
+			Handler:    _Cluster_TestNotifyTarget_Handler,
+		},
+		{
+			MethodName: "ListNotifyTargets",
+			Handler:    _Cluster_ListNotifyTargets_Handler,
 		},
 		{
 			MethodName: "CancelTask",

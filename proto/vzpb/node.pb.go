@@ -256,7 +256,7 @@ var File_node_proto protoreflect.FileDescriptor
 const file_node_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0etransfer.proto\"&\n" +
+	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0erecovery.proto\x1a\x0etransfer.proto\"&\n" +
 	"\x10NodeCheckRequest\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
@@ -267,7 +267,7 @@ const file_node_proto_rawDesc = "" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xb3\b\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xd6\t\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
 	"\n" +
@@ -280,7 +280,9 @@ const file_node_proto_rawDesc = "" +
 	"\vPutTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x1a.vz.v1.PutTemplateResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12J\n" +
 	"\vGetTemplate\x12\x19.vz.v1.GetTemplateRequest\x1a\x14.vz.v1.TemplateChunk\"\b\xea\xe0\x18\x04\x18\x010\x010\x01\x12<\n" +
 	"\n" +
-	"ReadBackup\x12\x0f.vz.v1.NodeTask\x1a\x11.vz.v1.TaskStatus\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12D\n" +
+	"ReadBackup\x12\x0f.vz.v1.NodeTask\x1a\x11.vz.v1.TaskStatus\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12Q\n" +
+	"\x11ListStoredBackups\x12\x19.vz.v1.NodeBackupsRequest\x1a\x15.vz.v1.BackupResponse\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12N\n" +
+	"\rGetBackupSpec\x12\x18.vz.v1.NodeBackupRequest\x1a\x19.vz.v1.BackupSpecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
 	"\vWriteBackup\x12\x19.vz.v1.WriteBackupRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12D\n" +
 	"\vPutSnapshot\x12\x19.vz.v1.PutSnapshotRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x18\x010\x01(\x01\x12Q\n" +
 	"\bTransfer\x12\x14.vz.v1.TransferFrame\x1a\x14.vz.v1.TransferReply\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.source0\x01(\x010\x01\x12R\n" +
@@ -312,20 +314,24 @@ var file_node_proto_goTypes = []any{
 	(*GatewayRequest)(nil),         // 9: vz.v1.GatewayRequest
 	(*ImportTemplateRequest)(nil),  // 10: vz.v1.ImportTemplateRequest
 	(*NodeTask)(nil),               // 11: vz.v1.NodeTask
-	(*WriteBackupRequest)(nil),     // 12: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),     // 13: vz.v1.PutSnapshotRequest
-	(*TransferFrame)(nil),          // 14: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),          // 15: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),           // 16: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),     // 17: vz.v1.ConsoleLogResponse
-	(*ProbeAddressesResponse)(nil), // 18: vz.v1.ProbeAddressesResponse
-	(*SurveyGatewayResponse)(nil),  // 19: vz.v1.SurveyGatewayResponse
-	(*VouchResponse)(nil),          // 20: vz.v1.VouchResponse
-	(*TrackedConnections)(nil),     // 21: vz.v1.TrackedConnections
-	(*TaskStatus)(nil),             // 22: vz.v1.TaskStatus
-	(*Written)(nil),                // 23: vz.v1.Written
-	(*TransferReply)(nil),          // 24: vz.v1.TransferReply
-	(*MemoryBatch)(nil),            // 25: vz.v1.MemoryBatch
+	(*NodeBackupsRequest)(nil),     // 12: vz.v1.NodeBackupsRequest
+	(*NodeBackupRequest)(nil),      // 13: vz.v1.NodeBackupRequest
+	(*WriteBackupRequest)(nil),     // 14: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),     // 15: vz.v1.PutSnapshotRequest
+	(*TransferFrame)(nil),          // 16: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),          // 17: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),           // 18: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),     // 19: vz.v1.ConsoleLogResponse
+	(*ProbeAddressesResponse)(nil), // 20: vz.v1.ProbeAddressesResponse
+	(*SurveyGatewayResponse)(nil),  // 21: vz.v1.SurveyGatewayResponse
+	(*VouchResponse)(nil),          // 22: vz.v1.VouchResponse
+	(*TrackedConnections)(nil),     // 23: vz.v1.TrackedConnections
+	(*TaskStatus)(nil),             // 24: vz.v1.TaskStatus
+	(*BackupResponse)(nil),         // 25: vz.v1.BackupResponse
+	(*BackupSpecResponse)(nil),     // 26: vz.v1.BackupSpecResponse
+	(*Written)(nil),                // 27: vz.v1.Written
+	(*TransferReply)(nil),          // 28: vz.v1.TransferReply
+	(*MemoryBatch)(nil),            // 29: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
 	5,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
@@ -338,26 +344,30 @@ var file_node_proto_depIdxs = []int32{
 	10, // 7: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
 	3,  // 8: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
 	11, // 9: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
-	12, // 10: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
-	13, // 11: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
-	14, // 12: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	15, // 13: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	16, // 14: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	17, // 15: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	1,  // 16: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
-	18, // 17: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
-	19, // 18: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
-	20, // 19: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
-	21, // 20: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
-	2,  // 21: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	4,  // 22: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	22, // 23: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
-	23, // 24: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
-	23, // 25: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
-	24, // 26: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	25, // 27: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	14, // [14:28] is the sub-list for method output_type
-	0,  // [0:14] is the sub-list for method input_type
+	12, // 10: vz.v1.Node.ListStoredBackups:input_type -> vz.v1.NodeBackupsRequest
+	13, // 11: vz.v1.Node.GetBackupSpec:input_type -> vz.v1.NodeBackupRequest
+	14, // 12: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
+	15, // 13: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
+	16, // 14: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	17, // 15: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	18, // 16: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	19, // 17: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 18: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	20, // 19: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
+	21, // 20: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
+	22, // 21: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
+	23, // 22: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
+	2,  // 23: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	4,  // 24: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	24, // 25: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
+	25, // 26: vz.v1.Node.ListStoredBackups:output_type -> vz.v1.BackupResponse
+	26, // 27: vz.v1.Node.GetBackupSpec:output_type -> vz.v1.BackupSpecResponse
+	27, // 28: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
+	27, // 29: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
+	28, // 30: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	29, // 31: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	16, // [16:32] is the sub-list for method output_type
+	0,  // [0:16] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -373,6 +383,7 @@ func file_node_proto_init() {
 	file_cluster_proto_init()
 	file_memory_proto_init()
 	file_network_proto_init()
+	file_recovery_proto_init()
 	file_transfer_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{

@@ -21,20 +21,22 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Node_Exec_FullMethodName            = "/vz.v1.Node/Exec"
-	Node_ConsoleLog_FullMethodName      = "/vz.v1.Node/ConsoleLog"
-	Node_Check_FullMethodName           = "/vz.v1.Node/Check"
-	Node_ProbeAddresses_FullMethodName  = "/vz.v1.Node/ProbeAddresses"
-	Node_SurveyGateway_FullMethodName   = "/vz.v1.Node/SurveyGateway"
-	Node_VouchForGateway_FullMethodName = "/vz.v1.Node/VouchForGateway"
-	Node_GetConnections_FullMethodName  = "/vz.v1.Node/GetConnections"
-	Node_PutTemplate_FullMethodName     = "/vz.v1.Node/PutTemplate"
-	Node_GetTemplate_FullMethodName     = "/vz.v1.Node/GetTemplate"
-	Node_ReadBackup_FullMethodName      = "/vz.v1.Node/ReadBackup"
-	Node_WriteBackup_FullMethodName     = "/vz.v1.Node/WriteBackup"
-	Node_PutSnapshot_FullMethodName     = "/vz.v1.Node/PutSnapshot"
-	Node_Transfer_FullMethodName        = "/vz.v1.Node/Transfer"
-	Node_FetchMemory_FullMethodName     = "/vz.v1.Node/FetchMemory"
+	Node_Exec_FullMethodName              = "/vz.v1.Node/Exec"
+	Node_ConsoleLog_FullMethodName        = "/vz.v1.Node/ConsoleLog"
+	Node_Check_FullMethodName             = "/vz.v1.Node/Check"
+	Node_ProbeAddresses_FullMethodName    = "/vz.v1.Node/ProbeAddresses"
+	Node_SurveyGateway_FullMethodName     = "/vz.v1.Node/SurveyGateway"
+	Node_VouchForGateway_FullMethodName   = "/vz.v1.Node/VouchForGateway"
+	Node_GetConnections_FullMethodName    = "/vz.v1.Node/GetConnections"
+	Node_PutTemplate_FullMethodName       = "/vz.v1.Node/PutTemplate"
+	Node_GetTemplate_FullMethodName       = "/vz.v1.Node/GetTemplate"
+	Node_ReadBackup_FullMethodName        = "/vz.v1.Node/ReadBackup"
+	Node_ListStoredBackups_FullMethodName = "/vz.v1.Node/ListStoredBackups"
+	Node_GetBackupSpec_FullMethodName     = "/vz.v1.Node/GetBackupSpec"
+	Node_WriteBackup_FullMethodName       = "/vz.v1.Node/WriteBackup"
+	Node_PutSnapshot_FullMethodName       = "/vz.v1.Node/PutSnapshot"
+	Node_Transfer_FullMethodName          = "/vz.v1.Node/Transfer"
+	Node_FetchMemory_FullMethodName       = "/vz.v1.Node/FetchMemory"
 )
 
 // NodeClient is the client API for Node service.
@@ -60,6 +62,10 @@ type NodeClient interface {
 	GetTemplate(ctx context.Context, in *GetTemplateRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TemplateChunk], error)
 	// ReadBackup takes the archive of an open backup task.
 	ReadBackup(ctx context.Context, in *NodeTask, opts ...grpc.CallOption) (grpc.ServerStreamingClient[TaskStatus], error)
+	// ListStoredBackups sends one message for each backup in a restic repository.
+	ListStoredBackups(ctx context.Context, in *NodeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
+	// GetBackupSpec reads the container's name and parameters from one of them.
+	GetBackupSpec(ctx context.Context, in *NodeBackupRequest, opts ...grpc.CallOption) (*BackupSpecResponse, error)
 	// WriteBackup gives an open import task its archive.
 	WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error)
 	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
@@ -212,9 +218,38 @@ func (c *nodeClient) ReadBackup(ctx context.Context, in *NodeTask, opts ...grpc.
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Node_ReadBackupClient = grpc.ServerStreamingClient[TaskStatus]
 
+func (c *nodeClient) ListStoredBackups(ctx context.Context, in *NodeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[5], Node_ListStoredBackups_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[NodeBackupsRequest, BackupResponse]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_ListStoredBackupsClient = grpc.ServerStreamingClient[BackupResponse]
+
+func (c *nodeClient) GetBackupSpec(ctx context.Context, in *NodeBackupRequest, opts ...grpc.CallOption) (*BackupSpecResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupSpecResponse)
+	err := c.cc.Invoke(ctx, Node_GetBackupSpec_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeClient) WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[5], Node_WriteBackup_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_WriteBackup_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -227,7 +262,7 @@ type Node_WriteBackupClient = grpc.ClientStreamingClient[WriteBackupRequest, Wri
 
 func (c *nodeClient) PutSnapshot(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[PutSnapshotRequest, Written], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_PutSnapshot_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[7], Node_PutSnapshot_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -240,7 +275,7 @@ type Node_PutSnapshotClient = grpc.ClientStreamingClient[PutSnapshotRequest, Wri
 
 func (c *nodeClient) Transfer(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[TransferFrame, TransferReply], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[7], Node_Transfer_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[8], Node_Transfer_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +288,7 @@ type Node_TransferClient = grpc.BidiStreamingClient[TransferFrame, TransferReply
 
 func (c *nodeClient) FetchMemory(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[MemoryRequest, MemoryBatch], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[8], Node_FetchMemory_FullMethodName, cOpts...)
+	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[9], Node_FetchMemory_FullMethodName, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -287,6 +322,10 @@ type NodeServer interface {
 	GetTemplate(*GetTemplateRequest, grpc.ServerStreamingServer[TemplateChunk]) error
 	// ReadBackup takes the archive of an open backup task.
 	ReadBackup(*NodeTask, grpc.ServerStreamingServer[TaskStatus]) error
+	// ListStoredBackups sends one message for each backup in a restic repository.
+	ListStoredBackups(*NodeBackupsRequest, grpc.ServerStreamingServer[BackupResponse]) error
+	// GetBackupSpec reads the container's name and parameters from one of them.
+	GetBackupSpec(context.Context, *NodeBackupRequest) (*BackupSpecResponse, error)
 	// WriteBackup gives an open import task its archive.
 	WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error
 	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
@@ -335,6 +374,12 @@ func (UnimplementedNodeServer) GetTemplate(*GetTemplateRequest, grpc.ServerStrea
 }
 func (UnimplementedNodeServer) ReadBackup(*NodeTask, grpc.ServerStreamingServer[TaskStatus]) error {
 	return status.Error(codes.Unimplemented, "method ReadBackup not implemented")
+}
+func (UnimplementedNodeServer) ListStoredBackups(*NodeBackupsRequest, grpc.ServerStreamingServer[BackupResponse]) error {
+	return status.Error(codes.Unimplemented, "method ListStoredBackups not implemented")
+}
+func (UnimplementedNodeServer) GetBackupSpec(context.Context, *NodeBackupRequest) (*BackupSpecResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetBackupSpec not implemented")
 }
 func (UnimplementedNodeServer) WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error {
 	return status.Error(codes.Unimplemented, "method WriteBackup not implemented")
@@ -506,6 +551,35 @@ func _Node_ReadBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Node_ReadBackupServer = grpc.ServerStreamingServer[TaskStatus]
 
+func _Node_ListStoredBackups_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(NodeBackupsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(NodeServer).ListStoredBackups(m, &grpc.GenericServerStream[NodeBackupsRequest, BackupResponse]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type Node_ListStoredBackupsServer = grpc.ServerStreamingServer[BackupResponse]
+
+func _Node_GetBackupSpec_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(NodeBackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).GetBackupSpec(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_GetBackupSpec_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).GetBackupSpec(ctx, req.(*NodeBackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Node_WriteBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).WriteBackup(&grpc.GenericServerStream[WriteBackupRequest, Written]{ServerStream: stream})
 }
@@ -561,6 +635,10 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "VouchForGateway",
 			Handler:    _Node_VouchForGateway_Handler,
 		},
+		{
+			MethodName: "GetBackupSpec",
+			Handler:    _Node_GetBackupSpec_Handler,
+		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -587,6 +665,11 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 		{
 			StreamName:    "ReadBackup",
 			Handler:       _Node_ReadBackup_Handler,
+			ServerStreams: true,
+		},
+		{
+			StreamName:    "ListStoredBackups",
+			Handler:       _Node_ListStoredBackups_Handler,
 			ServerStreams: true,
 		},
 		{

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
@@ -88,6 +89,16 @@ func (r *Runtime) PruneSnapshots(c cluster.Container) error { return r.tasks.Pru
 
 // Repositories implements [node.Pruner].
 func (r *Runtime) Repositories() []string { return r.tasks.Repositories() }
+
+// StoredBackups implements [node.BackupReader].
+func (r *Runtime) StoredBackups(ctx context.Context, repository string) ([]cluster.StoredBackup, error) {
+	return r.tasks.StoredBackups(ctx, repository)
+}
+
+// BackupManifest implements [node.BackupReader].
+func (r *Runtime) BackupManifest(ctx context.Context, b cluster.BackupRef) (backup.Manifest, error) {
+	return r.tasks.BackupManifest(ctx, b)
+}
 
 // UnlockRepositories implements [node.Pruner].
 func (r *Runtime) UnlockRepositories(ctx context.Context) { r.tasks.UnlockRepositories(ctx) }

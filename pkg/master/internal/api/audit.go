@@ -43,6 +43,7 @@ var aboutContainers = map[string]bool{
 	vzpb.Cluster_DeleteContainerSnapshot_FullMethodName:  true,
 	vzpb.Cluster_DeleteVolume_FullMethodName:             true,
 	vzpb.Cluster_MoveVolume_FullMethodName:               true,
+	vzpb.Cluster_RestoreFromRepository_FullMethodName:    true,
 	vzpb.Cluster_BackupToRepository_FullMethodName:       true,
 	vzpb.Cluster_SetBackupSchedule_FullMethodName:        true,
 	vzpb.Cluster_CancelTask_FullMethodName:               true,

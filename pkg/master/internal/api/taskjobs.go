@@ -33,7 +33,7 @@ func taskJobs(st *store.State, seen session.Snapshot) (jobs []cluster.Job) {
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Task.ID != 0 }) {
 		t := c.Task
 		job := cluster.Job{ID: c.TaskJob(), State: cluster.JobFailed, Total: 1, Reason: cmp.Or(t.Error, t.Warning), Created: t.Began,
-			Summary: fmt.Sprintf("%s of %s", t.Kind, c.CTID)}
+			Summary: fmt.Sprintf("%s of %s", t.Title(), c.CTID)}
 		if t.Repository != "" {
 			job.Summary += " to " + t.Repository
 		}

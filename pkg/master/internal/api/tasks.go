@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -107,8 +106,9 @@ func (s *Server) BackupToRepository(ctx context.Context, r *vzpb.RepositoryReque
 	if err := cluster.ValidateRepository(r.Repository); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	return s.openTask(ctx, "BackupToRepository", r, r.Name, func(_ *store.Tx, c cluster.Container) (cluster.Task, error) {
-		return cluster.Task{Kind: cluster.TaskBackup, Repository: r.Repository, Keep: retention(r.Keep)}, hostRoot(ctx, record.Label(c), c.Spec.Privileged)
+	return s.openTask(ctx, "BackupToRepository", r, r.Name, func(tx *store.Tx, _ cluster.Container) (cluster.Task, error) {
+		exclude, err := exclusions(tx.State(), r.Exclude)
+		return cluster.Task{Kind: cluster.TaskBackup, Repository: r.Repository, Keep: retention(r.Keep), Exclude: exclude}, err
 	})
 }
 
@@ -134,25 +134,6 @@ func (s *Server) amend(ctx context.Context, method string, r keyed, name string,
 	return s.containerNow(st, ctid)
 }
 
-// SetBackupSchedule implements the Cluster service.
-func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryRequest) (*vzpb.ContainerResponse, error) {
-	return s.amend(ctx, "SetBackupSchedule", r, r.Name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
-		if err := hostRoot(ctx, record.Label(*c), c.Spec.Privileged); err != nil || r.Schedule == "" {
-			c.Backups = cluster.BackupSchedule{}
-			return err
-		}
-		next, err := schedule.Next(r.Schedule, now)
-		if err != nil {
-			return rpcerr.Invalid("schedule", r.Schedule, err.Error(), "for example '30 2 * * *', @daily or '@every 6h'")
-		}
-		if r.Repository != c.Backups.Repository {
-			c.Backups = cluster.BackupSchedule{Repository: r.Repository}
-		}
-		c.Backups.Schedule, c.Backups.Keep, c.Backups.Next = r.Schedule, retention(r.Keep), next
-		return cmp.Or(cluster.ValidateRepository(r.Repository), record.RequireFormat(tx.State(), cluster.Format4, "scheduled backups"), record.Usable(*c))
-	})
-}
-
 // CancelTask implements the Cluster service.
 func (s *Server) CancelTask(ctx context.Context, r *vzpb.TaskRequest) (*vzpb.ContainerResponse, error) {
 	return s.amend(ctx, "CancelTask", r, r.Name, func(tx *store.Tx, c *cluster.Container, _ time.Time) error {
@@ -168,9 +149,13 @@ func (s *Server) CancelTask(ctx context.Context, r *vzpb.TaskRequest) (*vzpb.Con
 func (s *Server) WatchTask(r *vzpb.WatchTaskRequest, stream grpc.ServerStreamingServer[vzpb.TaskStatus]) error {
 	return s.watch(stream.Context(), progressPeriod, func(st *store.State, seen session.Snapshot, sent *string) (done bool, err error) {
 		c, ok := st.FindContainer(r.Name)
-		switch {
+		switch gone, _ := st.Gone().Get(r.Name); {
+		case !ok && gone.Failure != "":
+			return true, restoreFailed(gone)
 		case !ok:
 			return true, rpcerr.UnknownContainer(r.Name)
+		case c.LastRestore != nil && c.LastRestore.ID == r.Task:
+			c.Task = *c.LastRestore
 		case c.Task.ID != r.Task:
 			return true, rpcerr.NotFound("container %s: task %d is not its latest, and only that one's result is kept", record.Label(c), r.Task)
 		}

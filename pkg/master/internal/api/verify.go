@@ -61,6 +61,7 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 	}
 	out.Networks, out.Hosts = networks.Status(st, ""), record.HostAddresses(st)
 	out.Repositories, out.Expiries = slices.Collect(st.Repositories().Values()), slices.Collect(st.Expiries().Values())
+	out.Targets = slices.Collect(st.NotifyTargets().Values())
 	out.Format = st.FormatInForce()
 	for g := range st.Gone().All() {
 		out.Gone[g.CTID] = g

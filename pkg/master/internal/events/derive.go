@@ -117,9 +117,9 @@ func containerStatus(c cluster.Container) status {
 	}
 	switch t := c.Task; {
 	case t.Open:
-		s.what += ", " + string(t.Kind) + " under way"
+		s.what += ", " + t.Title() + " under way"
 	case t.Error != "" && t.Ended.Equal(c.Changed):
-		s.what, s.why = s.what+", "+string(t.Kind)+" failed", t.Error
+		s.what, s.why = s.what+", "+t.Title()+" failed", t.Error
 	}
 	return s
 }

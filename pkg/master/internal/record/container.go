@@ -59,7 +59,7 @@ func Unlocked(tx *store.Tx, c cluster.Container) error { return unlocked(tx.Migr
 func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 	if c.Task.Open {
 		return rpcerr.RefuseForNow("container %s: its %s is under way; wait for its end ('job show %s' says what it does), or abort it with 'cancel %s'",
-			Label(c), c.Task.Kind, c.TaskJob(), c.CTID)
+			Label(c), c.Task.Title(), c.TaskJob(), c.CTID)
 	}
 	if c.Adopt {
 		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found", Label(c), cmp.Or(c.Reason, "the nodes are being asked"))

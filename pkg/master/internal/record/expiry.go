@@ -1,6 +1,7 @@
 package record
 
 import (
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -15,12 +16,21 @@ func prunedApart(st *store.State, repository string) bool {
 	return false
 }
 
-// NoteBackup records what c's task, which has just ended, leaves to do in its repository.
+// NoteBackup records what c's task, which has just ended, has made or failed to make, and what it leaves to do in its repository.
 func NoteBackup(tx *store.Tx, c cluster.Container) {
 	t := c.Task
-	if t.Repository == "" || t.Error != "" || tx.State().FormatInForce() < cluster.Format5 {
+	if t.Repository == "" || tx.State().FormatInForce() < cluster.Format5 {
 		return
 	}
+	if t.Error != "" {
+		if !strings.HasPrefix(t.Error, cluster.TaskCancelled) {
+			c.BackupFailure = cluster.BackupFailure{Repository: t.Repository, At: t.Ended, Error: t.Error}
+			tx.Containers().Put(c)
+		}
+		return
+	}
+	c.LastBackup = cluster.BackupRef{Repository: t.Repository, ID: t.ResticID, CTID: c.CTID, Taken: t.Began}
+	tx.Containers().Put(c)
 	e := cluster.Expiry{Repository: t.Repository, CTID: c.CTID, Created: c.Created, Keep: t.Keep, ResticID: t.ResticID, Node: c.Node, Since: t.Ended}
 	former, waiting := tx.Expiries().Get(e.ID())
 	if !t.PruneLater && t.Warning == "" { // it has applied its own policy or keeps all, and a former one would count it

@@ -49,3 +49,23 @@ func Awake(c cluster.Container) error {
 	}
 	return nil
 }
+
+// WithoutRepository names the nodes that cannot restore from a repository, each with the reason. No repository rules out none.
+func WithoutRepository(st *store.State, repository string) map[string]string {
+	out := map[string]string{}
+	if repository == "" {
+		return out
+	}
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return !n.KnowsRepository(repository) }) {
+		out[n.Name] = "does not know the repository " + repository + ", or is not upgraded"
+	}
+	return out
+}
+
+// RestoreFailure says why c could not be made from a backup in a repository; empty if that is not so.
+func RestoreFailure(c cluster.Container) string {
+	if c.Task.Kind != cluster.TaskImport || c.Task.Source.ID == "" {
+		return ""
+	}
+	return c.Task.Error
+}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/tartree"
 )
 
@@ -24,9 +25,10 @@ type Tree struct{ Name, Dir string }
 // Files are trees that nobody changes, the root first.
 type Files struct {
 	Manifest backup.Manifest
-	IDBase   uint32 // of the owners
-	Trees    []Tree `json:"-"`
-	Bytes    uint64 // of content; 0: not known
+	IDBase   uint32              // of the owners
+	Trees    []Tree              `json:"-"`
+	Bytes    uint64              // of content; 0: not known
+	Exclude  *cluster.Exclusions `json:"-"` // what Pack leaves out
 }
 
 // Volumes names the trees beside the root.
@@ -46,7 +48,8 @@ func (f Files) Pack(ctx context.Context, out io.Writer, compress bool, progress 
 		return err
 	}
 	for _, t := range f.Trees {
-		if err := tartree.Pack(ctx, w, t.Dir, tartree.Options{Tree: backup.VolumeTree(t.Name), IDBase: f.IDBase, Progress: progress}); err != nil {
+		o := tartree.Options{Tree: backup.VolumeTree(t.Name), IDBase: f.IDBase, Progress: progress, Omit: f.omitted(t)}
+		if err := tartree.Pack(ctx, w, t.Dir, o); err != nil {
 			return t.named(err)
 		}
 	}

@@ -15,6 +15,8 @@ type Source struct {
 	Manifest backup.Manifest
 	// Fill writes a volume into an empty directory. Call it for each of Names, in order; the files are intact only if all calls succeed.
 	Fill func(ctx context.Context, name, dir string, o tartree.Options) error
+	// Skip, which may be nil, is called in the place of Fill for a volume that is not wanted.
+	Skip func(name string) error
 }
 
 // Names lists the root, and then the volumes that the source has.
@@ -22,7 +24,7 @@ func (s Source) Names() []string { return append([]string{""}, s.Manifest.Volume
 
 // FromArchive unpacks an archive.
 func FromArchive(in *backup.Reader) Source {
-	return Source{in.Manifest, func(ctx context.Context, name, dir string, o tartree.Options) error {
+	return Source{Manifest: in.Manifest, Fill: func(ctx context.Context, name, dir string, o tartree.Options) error {
 		o.Tree = backup.VolumeTree(name)
 		return tartree.Extract(ctx, in, dir, o)
 	}}
@@ -32,7 +34,7 @@ func FromArchive(in *backup.Reader) Source {
 func (f Files) Source() Source {
 	m := f.Manifest
 	m.Volumes = f.Volumes()
-	return Source{m, func(ctx context.Context, name, dir string, o tartree.Options) error {
+	return Source{Manifest: m, Fill: func(ctx context.Context, name, dir string, o tartree.Options) error {
 		i := slices.IndexFunc(f.Trees, func(t Tree) bool { return t.Name == name })
 		return tartree.Copy(ctx, f.Trees[i].Dir, f.IDBase, dir, o)
 	}}

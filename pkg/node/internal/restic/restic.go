@@ -75,7 +75,7 @@ func Open(dir, name, cache string) (*Repository, error) {
 
 // selector names the backups of one container, and not those of an earlier one with its CTID or of another cluster's.
 func selector(ctid string, created time.Time) []string {
-	return []string{"--host", "ct" + ctid, "--tag", "vzcluster,created=" + created.UTC().Format("20060102T150405.000Z")}
+	return []string{"--host", "ct" + ctid, "--tag", "vzcluster,created=" + created.UTC().Format(tagTime)}
 }
 
 // Summary describes a new backup.
@@ -87,6 +87,9 @@ type Summary struct {
 // Backup stores what write produces as the file ctCTID.tar. write may be called again. If it fails, no backup is recorded.
 func (r *Repository) Backup(ctx context.Context, c cluster.Container, write func(io.Writer) error) (s Summary, err error) {
 	args := append([]string{"backup", "--json", "--quiet", "--stdin", "--stdin-filename", "ct" + c.CTID + ".tar"}, selector(c.CTID, c.Created)...)
+	for _, tag := range tagsOf(c) {
+		args = append(args, "--tag", tag)
+	}
 	out, err := r.whenUnlocked(ctx, args, func(w io.Writer) error { return write(&admitted{Writer: w, tell: func() { r.Waiting(nil) }}) })
 	for line := range bytes.Lines(out) {
 		if json.Unmarshal(line, &s) == nil && s.ID != "" {

@@ -23,14 +23,19 @@ const exitPatience = 10 * time.Second
 
 // run runs restic once, on what write produces if that is not nil. It returns restic's output also when it fails.
 func (r *Repository) run(ctx context.Context, args []string, write func(io.Writer) error) ([]byte, error) {
+	var stdout bytes.Buffer
+	err := r.runTo(ctx, args, write, &stdout)
+	return stdout.Bytes(), err
+}
+
+func (r *Repository) runTo(ctx context.Context, args []string, write func(io.Writer) error, stdout io.Writer) error {
 	runtime.LockOSThread() // Pdeathsig is about the thread
 	defer runtime.UnlockOSThread()
 	life, interrupt := context.WithCancel(ctx)
 	defer interrupt()
 	cmd := exec.CommandContext(life, r.program, args...)
-	var stdout bytes.Buffer
 	stderr := &messages{interrupted: make(chan struct{})}
-	cmd.Env, cmd.Stdout, cmd.Stderr = r.env, &stdout, stderr
+	cmd.Env, cmd.Stdout, cmd.Stderr = r.env, stdout, stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: unix.SIGKILL}
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, exitPatience
 	var err, writeErr error
@@ -44,16 +49,16 @@ func (r *Repository) run(ctx context.Context, args []string, write func(io.Write
 	case err == nil && writeErr == nil && strings.Contains(said, "unable to remove"): // 0.18 exits with 0 all the same
 		err = errors.New("files stay")
 	case err == nil && writeErr == nil:
-		return stdout.Bytes(), nil
+		return nil
 	case ctx.Err() != nil:
-		return stdout.Bytes(), ctx.Err()
+		return ctx.Err()
 	case writeErr != nil && !errors.Is(writeErr, unix.EPIPE):
-		return stdout.Bytes(), writeErr
+		return writeErr
 	}
 	if lock := lockIn(said); lock != nil {
-		return nil, lock
+		return lock
 	}
-	return stdout.Bytes(), fmt.Errorf("restic %s: %.600s (%w)", args[0], strings.Join(strings.Fields(r.secrets.redact(said)), " "), cmp.Or(err, writeErr))
+	return fmt.Errorf("restic %s: %.600s (%w)", args[0], strings.Join(strings.Fields(r.secrets.redact(said)), " "), cmp.Or(err, writeErr))
 }
 
 // messages collects restic's standard error.

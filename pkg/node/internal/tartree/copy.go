@@ -20,7 +20,7 @@ func Copy(ctx context.Context, from string, idBase uint32, to string, o Options)
 	}
 	defer w.Close()
 	var bytes, entries uint64
-	err = walk(ctx, from, idBase, o.IDBase, func(e *fstree.Entry) error {
+	err = walk(ctx, from, idBase, o.IDBase, nil, func(e *fstree.Entry) error {
 		size := e.DataSize()
 		if bytes, entries = bytes+uint64(size), entries+1; o.MaxBytes > 0 && bytes > o.MaxBytes {
 			return ErrTooLarge

@@ -18,6 +18,8 @@ type Options struct {
 	IDBase uint32 // host ID of the container's root; 0: owners are not shifted
 	// Progress, which may be nil, is told how many bytes of content were packed since its last call.
 	Progress func(bytes int64)
+	// Omit, which may be nil, tells the entries that are not packed.
+	Omit func(*fstree.Path) bool
 
 	// These are for extracting, as in [unpack.Options].
 	MaxBytes, MaxEntries uint64
@@ -36,16 +38,16 @@ func (o Options) IDs() fstree.IDRange {
 // Pack adds the tree at dir, which nobody may change meanwhile.
 func Pack(ctx context.Context, w *backup.Writer, dir string, o Options) error {
 	out := w.Tree(o.Tree)
-	return walk(ctx, dir, o.IDBase, 0, func(e *fstree.Entry) error {
+	return walk(ctx, dir, o.IDBase, 0, o.Omit, func(e *fstree.Entry) error {
 		e.Data = counted{ctx, e.Data, o.Progress}
 		return out.Add(e)
 	})
 }
 
 // walk visits a container's files, with their owners moved from one range of IDs to another.
-func walk(ctx context.Context, dir string, from, to uint32, visit func(*fstree.Entry) error) error {
+func walk(ctx context.Context, dir string, from, to uint32, omit func(*fstree.Path) bool, visit func(*fstree.Entry) error) error {
 	shift := fstree.Shift{From: Options{IDBase: from}.IDs(), To: to, Outside: func(uint32, string) (uint32, error) { return to + fstree.Nobody, nil }}
-	return fstree.Walk(ctx, dir, fstree.WalkOptions{Privileged: from == 0}, func(e *fstree.Entry) error {
+	return fstree.Walk(ctx, dir, fstree.WalkOptions{Privileged: from == 0, Omit: omit}, func(e *fstree.Entry) error {
 		if e.IsDevice() {
 			if err := fstree.CheckDevice(e.Mode, e.Major, e.Minor); err != nil {
 				return err

@@ -50,6 +50,7 @@ func (t *taskRun) backUpToRepository(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	files.Exclude = t.c.Task.Exclude
 	made, err := repo.Backup(ctx, t.c, func(out io.Writer) error { // not compressed, so that restic finds what it has already
 		return t.packFiles(ctx, out, false, files)
 	})

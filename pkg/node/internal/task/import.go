@@ -37,7 +37,7 @@ func (t *taskRun) importArchive(ctx context.Context) error {
 				return dir, o, err
 			})
 		})
-		if t.result.Warning = omitted.String(); err != nil || !c.Task.NewIdentity {
+		if t.warn(omitted.String()); err != nil || !c.Task.NewIdentity {
 			return err
 		}
 		root, err := volumes[0].Mount(ctx)
@@ -53,6 +53,9 @@ func (t *taskRun) importArchive(ctx context.Context) error {
 
 // readImport gives read the files of a new container.
 func (t *taskRun) readImport(ctx context.Context, read func(capture.Source) error) error {
+	if t.c.Task.Source.ID != "" {
+		return t.readStored(ctx, read)
+	}
 	stream, err := t.Stream(ctx)
 	if err != nil {
 		return err
@@ -87,6 +90,12 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 	volumes := t.copies.Volumes(t.c)
 	for _, name := range from.Names() {
 		i := slices.IndexFunc(volumes, func(v storage.Volume) bool { return v.Name == name })
+		if i < 0 && from.Skip != nil {
+			if err := from.Skip(name); err != nil {
+				return err
+			}
+			continue
+		}
 		if i < 0 {
 			return fmt.Errorf("the copy has a volume %.80q, and the container has none of this name", name)
 		}

@@ -26,6 +26,9 @@ import (
 // swap the volumes. With memory it leaves the container suspended.
 func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 	c := t.c
+	if c.Task.Source.ID != "" {
+		return t.replaceFiles(ctx, func(read func(capture.Source) error) error { return t.readStored(ctx, read) })
+	}
 	snap, ok := c.FindSnapshot(c.Task.Snapshot)
 	if !ok {
 		return fmt.Errorf("there is no snapshot %s", c.Task.Snapshot)
@@ -35,7 +38,16 @@ func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 			return err
 		}
 	}
-	set, err := t.stageSnapshot(ctx, snap)
+	return t.replaceFiles(ctx, func(read func(capture.Source) error) error { return t.readSnapshot(snap, read) })
+}
+
+// opener gives read the files of a snapshot or a backup.
+type opener func(read func(capture.Source) error) error
+
+// replaceFiles leaves the container alone until the new files are complete, verified and durable.
+func (t *taskRun) replaceFiles(ctx context.Context, open opener) error {
+	c := t.c
+	set, err := t.stageFiles(ctx, open)
 	if err == nil {
 		err = errors.Join(ctx.Err(), t.copies.Claim(ctx, c))
 	}
@@ -51,7 +63,7 @@ func (t *taskRun) restoreSnapshot(ctx context.Context) error {
 	case err == nil:
 		return nil
 	case set.Done(): // only the end of the journal is missing
-		t.result.Warning = err.Error()
+		t.warn(err.Error())
 		return nil
 	case set.Untouched():
 		return errors.Join(err, sys.RemoveIfThere(t.journalPath(c.CTID)))
@@ -148,15 +160,15 @@ func (r *Runner) swapSet(c cluster.Container) (set swap.Set, err error) {
 	return set, nil
 }
 
-// stageSnapshot writes the snapshot's volumes, durably, beside the container's.
-func (t *taskRun) stageSnapshot(ctx context.Context, snap cluster.Snapshot) (swap.Set, error) {
+// stageFiles writes the new volumes, durably, beside the container's.
+func (t *taskRun) stageFiles(ctx context.Context, open opener) (swap.Set, error) {
 	t.removeSwapDirs(t.c)
 	set, err := t.swapSet(t.c)
 	if err != nil {
 		return nil, err
 	}
 	var written []string
-	err = t.readSnapshot(snap, func(from capture.Source) error {
+	err = open(func(from capture.Source) error {
 		return t.fillVolumes(ctx, from, func(i int) (dir string, o tartree.Options, err error) {
 			v := t.copies.Staged(t.c, t.dir)[i]
 			if dir, err = set[i].Staged, os.MkdirAll(filepath.Dir(set[i].Staged), 0o700); err == nil && v.Shared() {

@@ -26,20 +26,22 @@ import (
 
 // Runner runs the tasks of one host.
 type Runner struct {
-	cfg         hostconfig.Config
-	log         *slog.Logger
-	copies      *copies.Store
-	boxes       *sandbox.Host
-	meters      *usage.Meters
-	checkpoints *checkpoint.Engine
-	shelf       capture.Shelf
-	info        func(context.Context) (cluster.NodeInfo, error)
+	cfg               hostconfig.Config
+	log               *slog.Logger
+	copies            *copies.Store
+	boxes             *sandbox.Host
+	meters            *usage.Meters
+	checkpoints       *checkpoint.Engine
+	shelf             capture.Shelf
+	restores, queries slots
+	info              func(context.Context) (cluster.NodeInfo, error)
 }
 
 // New starts nothing. info probes the host.
 func New(cfg hostconfig.Config, copies *copies.Store, boxes *sandbox.Host, meters *usage.Meters, checkpoints *checkpoint.Engine,
 	info func(context.Context) (cluster.NodeInfo, error)) *Runner {
-	return &Runner{cfg: cfg, log: cfg.Log, copies: copies, boxes: boxes, meters: meters, checkpoints: checkpoints, info: info}
+	return &Runner{cfg: cfg, log: cfg.Log, copies: copies, boxes: boxes, meters: meters, checkpoints: checkpoints, info: info,
+		restores: make(slots, maxRestores), queries: make(slots, maxQueries)}
 }
 
 // taskRun is one run of a container's task.
@@ -129,6 +131,14 @@ func (r *Runner) removeScratch(dir string) {
 	if err != nil {
 		r.log.Warn("scratch files stay until the agent's next start", "dir", dir, "err", err)
 	}
+}
+
+// warn adds to the result's warning.
+func (t *taskRun) warn(text string) {
+	if t.result.Warning != "" && text != "" {
+		t.result.Warning += "; "
+	}
+	t.result.Warning += text
 }
 
 // outcome puts an error into words for the operator.

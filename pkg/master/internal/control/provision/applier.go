@@ -29,8 +29,9 @@ type Request struct {
 	Name, On string
 	Alias    string // the name of a container whose Name is a CTID
 	Spec     cluster.Spec
-	Task     cluster.Task // the import that brings its files; zero: they come from the template
-	CTID     string       // for one that has a name; empty: a free one
+	Task     cluster.Task           // the import that brings its files; zero: they come from the template
+	CTID     string                 // for one that has a name; empty: a free one
+	Backups  cluster.BackupSchedule // of an import
 }
 
 // Call is a call that makes containers, on its way through the applier.

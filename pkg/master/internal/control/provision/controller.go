@@ -4,6 +4,7 @@ package provision
 import (
 	"cmp"
 	"context"
+	"maps"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -111,7 +112,9 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 		tmpl.Digest = "" // no migration builds on it either
 	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
-	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: replicaNode(r)})
+	unfit := record.WithoutRepository(tx.State(), r.Task.Source.Repository)
+	maps.Copy(unfit, replicaNode(r))
+	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: unfit})
 	if err != nil {
 		return c, err
 	}

@@ -20,5 +20,6 @@ func prepareImport(tx *placement.Txn, c *cluster.Container, r Request, now time.
 		c.Name = r.Name
 	}
 	c.OpenTask(r.Task, now)
+	c.Backups, c.LastBackup = r.Backups, r.Task.Source
 	return record.RequireFormat(tx.State(), cluster.Format4, "restoring backups and cloning")
 }

@@ -109,9 +109,11 @@ func holdsBackups(st *store.State, seen session.Snapshot, r cluster.Repository, 
 	return p != nil && p.Wait == "" && now.Sub(p.Since) >= maxPostponed
 }
 
-// backupTo names a container whose backup to a repository runs or is about to; empty if there is none.
+// backupTo names a container whose backup to a repository runs, is about to or is being restored; empty if there is none.
 func backupTo(st *store.State, due []Due, repository string) string {
-	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Task.Open && c.Task.Repository == repository }) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool {
+		return c.Task.Open && cmp.Or(c.Task.Repository, c.Task.Source.Repository) == repository
+	}) {
 		return c.CTID
 	}
 	for _, d := range due {

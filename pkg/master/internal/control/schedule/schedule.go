@@ -125,6 +125,7 @@ func Queue(st *store.State, seen session.Snapshot, now time.Time) (due []Due, ne
 
 // Backups is the reconciler of backups and prunes.
 func Backups(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+	steps = inheritances(st, now) // first: no backup begins by a policy that has changed
 	due, wake := Queue(st, seen, now)
 	for _, d := range due {
 		if d.Wait == "" {
@@ -141,7 +142,7 @@ func begin(tx *store.Tx, ctid string, now time.Time) (logged func(), err error) 
 	if b.Schedule == "" || now.Before(b.Next) {
 		return nil, nil
 	}
-	if record.OpenTask(tx, &c, cluster.Task{Kind: cluster.TaskBackup, Repository: b.Repository, Keep: b.Keep}, now.UTC()) != nil {
+	if record.OpenTask(tx, &c, cluster.Task{Kind: cluster.TaskBackup, Repository: b.Repository, Keep: b.Keep, Exclude: b.Exclude}, now.UTC()) != nil {
 		return nil, nil
 	}
 	if c.Backups.Next, err = Next(b.Schedule, now); err != nil { // it was stored by a release that reads more

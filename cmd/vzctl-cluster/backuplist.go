@@ -1,0 +1,103 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func registerBackupQuery(f *pflag.FlagSet, q *vzpb.BackupQuery) {
+	f.StringVar(&q.Repository, "repository", "", "the restic repository that the nodes know as `NAME`")
+	f.Var(&param{typ: "TIME", set: func(s string) error {
+		at, err := parseAt(s, time.Now())
+		q.At = at.Format(time.RFC3339Nano)
+		return err
+	}}, "at", "no backup after this time: 2026-03-01, '2026-03-01 12:00[:00]' in local time, RFC 3339, or an age such as 36h")
+}
+
+// parseAt returns the last instant of the day, minute or second that s names, so that the time in a list selects its backup.
+func parseAt(s string, now time.Time) (time.Time, error) {
+	if age, err := parseDuration(s); err == nil {
+		return now.Add(-age), nil
+	}
+	if day, err := time.ParseInLocation(time.DateOnly, s, now.Location()); err == nil {
+		return day.AddDate(0, 0, 1).Add(-1), nil
+	}
+	for layout, unit := range map[string]time.Duration{"2006-01-02 15:04": time.Minute, time.DateTime: time.Second, time.DateTime + "Z07:00": time.Second} {
+		if t, err := time.ParseInLocation(layout, strings.Replace(s, "T", " ", 1), now.Location()); err == nil && t.Nanosecond() == 0 {
+			return t.Add(unit - 1), nil
+		} else if err == nil {
+			return t, nil
+		}
+	}
+	return time.Time{}, errors.New("not a time such as '2026-03-01 12:00', or an age such as 36h")
+}
+
+func storedBackupColumns() []cli.Column[cluster.StoredBackup] {
+	type d = cluster.StoredBackup
+	return []cli.Column[d]{
+		{Name: "id", Title: "ID", Help: "the beginning of restic's", Value: func(b d) any { return fmt.Sprintf("%.8s", b.ID) }},
+		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(b d) any { return b.CTID }},
+		{Name: "name", Title: "NAME", Help: "its name then", Value: func(b d) any { return b.Name }},
+		{Name: "taken", Title: "TAKEN", Help: "when the backup began", Value: func(b d) any { return stamp(b.Taken) }},
+		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(b d) any { return b.Repository }},
+		{Name: "created", Title: "CT_CREATED", Help: "tells containers with one CTID apart", Value: func(b d) any { return stamp(b.Created) }},
+		{Name: "excluded", Title: "EXCLUDED", Help: "paths that it lacks", Value: func(b d) any { return strings.Join(b.Excluded, ",") }},
+	}
+}
+
+func (a *app) backupListCommand() *cobra.Command {
+	const standard = "id,ctid,name,taken,repository,created,excluded"
+	var l listFlags
+	q := &vzpb.BackupQuery{}
+	cmd := &cobra.Command{
+		Use:   "list [CTID] [--repository NAME]",
+		Short: "list the backups in all repositories or in one, the newest first",
+		Args:  optional("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if done, err := checkList(a, &l, storedBackupColumns(), standard); done || err != nil {
+				return err
+			}
+			if len(args) > 0 {
+				q.Name = args[0]
+			} else if err := a.notAContainer(cmd); err != nil {
+				return err
+			}
+			resp, err := patiently(cmd.Context(), a, "", vzpb.ClusterClient.ListBackups, q)
+			if err != nil {
+				return err
+			}
+			var all []cluster.StoredBackup
+			if err := decode(resp.Json, &all); err != nil {
+				return err
+			}
+			for _, w := range resp.Warnings {
+				a.warn("%s", w)
+			}
+			return table(a, &l, storedBackupColumns(), standard, all)
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	registerBackupQuery(cmd.Flags(), q)
+	l.register(cmd.Flags())
+	return cmd
+}
+
+// notAContainer keeps a script that backs up a container called "list" from succeeding without a backup.
+func (a *app) notAContainer(cmd *cobra.Command) error {
+	if !cmd.Flags().Changed("repository") {
+		return nil
+	}
+	if d, err := a.container(cmd.Context(), cmd.Name()); err == nil {
+		return cli.Errorf(cli.Usage, "container %s is called list too; back it up by its CTID, or list backups without --repository", d.CTID)
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// policyScope are the flags that stand in the place of a container.
+type policyScope struct {
+	all  bool
+	pool string
+}
+
+func (s *policyScope) register(f *pflag.FlagSet) {
+	f.BoolVar(&s.all, "all", false, "the policy of all containers")
+	f.StringVar(&s.pool, "pool", "", "the policy of the containers with --pool `NAME`")
+}
+
+func (s *policyScope) operands(cmd *cobra.Command, args []string) error {
+	switch {
+	case !s.all && s.pool == "":
+		return operands("CTID")(cmd, args)
+	case s.all && s.pool != "" || len(args) > 0:
+		return hinted(cmd, "give only one of CTID, --all and --pool")
+	case s.pool == "none":
+		return hinted(cmd, "containers without a pool follow the policy of --all")
+	}
+	return nil
+}
+
+func (a *app) setPolicy(ctx context.Context, req *vzpb.BackupPolicyRequest) error {
+	resp, err := submit(ctx, a, vzpb.ClusterClient.SetBackupPolicy, req)
+	if err != nil {
+		return err
+	}
+	doc, whose := json.RawMessage(resp.Json), "all containers"
+	if req.Pool != "" {
+		whose = "the pool " + req.Pool
+	}
+	if req.Remove {
+		return a.result(doc, "the policy of %s is removed", whose)
+	}
+	if nodes, err := a.nodes(ctx, ""); err == nil { // the policy is set, and 'verify' tells too
+		nodes = slices.DeleteFunc(nodes, func(n nodeDoc) bool { return req.Pool != "" && n.Labels[cluster.PoolLabel] != req.Pool })
+		if !slices.ContainsFunc(nodes, func(n nodeDoc) bool { return n.KnowsRepository(req.Repository) }) {
+			a.warn("no node for %s has reported the repository %s; check both names, and that the nodes have restic and %[2]s.env", whose, req.Repository)
+		}
+	}
+	return a.result(doc, "the policy of %s is %s to %s", whose, req.Schedule, req.Repository)
+}
+
+func (a *app) listPolicies(ctx context.Context, l *listFlags) error {
+	const standard = "policy,repository,schedule,keep,exclude"
+	type d = cluster.BackupPolicy
+	columns := []cli.Column[d]{
+		{Name: "policy", Title: "POLICY", Help: "all, or pool/NAME", Value: func(p d) any { return p.ID() }},
+		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(p d) any { return p.Repository }},
+		{Name: "schedule", Title: "SCHEDULE", Help: "cron expression", Value: func(p d) any { return p.Schedule }},
+		{Name: "keep", Title: "KEEP", Help: "retention", Value: func(p d) any { return keepText(p.Keep) }},
+		{Name: "exclude", Title: "EXCLUDE", Help: "paths that are left out", Value: func(p d) any { return strings.Join(p.Exclude.List(), ",") }},
+	}
+	if done, err := checkList(a, l, columns, standard); done || err != nil {
+		return err
+	}
+	resp, err := query(ctx, a, vzpb.ClusterClient.ListBackupPolicies, &vzpb.ListBackupPoliciesRequest{})
+	if err != nil {
+		return err
+	}
+	var all []d
+	if err := decode(resp.Json, &all); err != nil {
+		return err
+	}
+	return table(a, l, columns, standard, all)
+}
+
+// requirePolicies fails under a leader that would ignore --exclude or a skip, since it has no policies either.
+func (a *app) requirePolicies(ctx context.Context, needed bool) (err error) {
+	if needed {
+		_, err = query(ctx, a, vzpb.ClusterClient.ListBackupPolicies, &vzpb.ListBackupPoliciesRequest{})
+	}
+	return err
+}
+
+func (a *app) skipScheduleCommand() *cobra.Command {
+	var o order
+	cmd := &cobra.Command{
+		Use:   "skip CTID",
+		Short: "say that a container needs no backups: no policy applies, and 'verify' does not miss them",
+		Args:  operands("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if err := a.requirePolicies(cmd.Context(), true); err != nil {
+				return err
+			}
+			d, err := submitFor(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, &vzpb.RepositoryRequest{OpKey: o.key(), Name: args[0], Skip: true})
+			if err != nil {
+				return err
+			}
+			return a.done(&o, d, "skip", "has no scheduled backups")
+		}),
+		ValidArgsFunction: a.completeContainer,
+	}
+	o.register(cmd.Flags())
+	return cmd
+}

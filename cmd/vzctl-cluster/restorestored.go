@@ -1,0 +1,133 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// storedFlags are those of 'restore-backup' for a backup in a repository.
+type storedFlags struct {
+	query   vzpb.BackupQuery
+	replace bool
+	order   order
+}
+
+var storedFlagNames = []string{"repository", "at", "id", "replace", "op-key"}
+
+func (s *storedFlags) register(f *pflag.FlagSet) {
+	registerBackupQuery(f, &s.query)
+	f.StringVar(&s.query.Id, "id", "", "the backup with this `ID`, as 'backup list' shows it")
+	f.BoolVar(&s.replace, "replace", false, "replace the files of the existing container")
+	s.order.register(f)
+}
+
+// patiently makes a call that waits for restic, and so has no time limit. op is its operation key, if it has one.
+func patiently[Req, Resp any](ctx context.Context, a *app, op string, m method[Req, Resp], req Req) (resp Resp, err error) {
+	if a.stale {
+		return resp, cli.Errorf(cli.Usage, "--stale does not apply: only the leader can have a repository read")
+	}
+	c, err := a.cluster()
+	if err != nil {
+		return resp, err
+	}
+	err = c.Upload(ctx, a.window(mutateTimeout), op, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
+		resp, err = m(stub, ctx, req, opts...)
+		return err
+	})
+	return resp, err
+}
+
+func (a *app) restoreStored(cmd *cobra.Command, s *storedFlags, c *copyFlags, as string) error {
+	if name := firstChanged(cmd, append([]string{"start"}, storedFlagNames...)...); s.replace && name != "" {
+		return hinted(cmd, "--"+name+" is for a new container; with --replace it keeps its parameters")
+	}
+	ctx, o := cmd.Context(), &s.order
+	resp, err := patiently(ctx, a, "", vzpb.ClusterClient.GetBackup, &s.query)
+	if err != nil {
+		return err
+	}
+	b := cluster.StoredBackup{Spec: &cluster.Spec{}}
+	if err := decode(resp.Json, &b); err != nil {
+		return err
+	}
+	req := &vzpb.RestoreStoredRequest{OpKey: o.key(), Repository: b.Repository, Name: s.query.Name, Id: b.ID, Replace: s.replace, As: as, On: c.on}
+	if s.replace {
+		err = a.confirmed("Take container %s back to its backup of %s? What it has written since is lost%s.", req.Name, stamp(b.Taken), alsoExcluded(b))
+	} else {
+		req.SpecJson, err = a.restoredSpec(c, backup.Manifest{CTID: b.CTID, Name: b.Name, Spec: *b.Spec}, as)
+	}
+	if err != nil {
+		return err
+	}
+	d, err := a.beginRestore(ctx, req)
+	if err == nil {
+		d, err = a.awaitRestore(ctx, o, d)
+	}
+	if err != nil {
+		return err
+	}
+	d.Omitted = "" // the task's warning has it
+	if d, err = a.finishCopy(ctx, c, d); err != nil {
+		return err
+	}
+	if !s.replace && d.Backups.Schedule == "" {
+		a.warn("container %s has no backup schedule, since the backup names none; see 'backup-schedule set'", cli.Title(&d.Container))
+	}
+	return a.restored(o, d, b.BackupRef)
+}
+
+func alsoExcluded(b cluster.StoredBackup) string {
+	if len(b.Excluded) == 0 {
+		return ""
+	}
+	return ", and so is " + strings.Join(b.Excluded, ", ")
+}
+
+func (a *app) restored(o *order, d containerDoc, from cluster.BackupRef) error {
+	return a.done(o, d, "restore", fmt.Sprintf("was restored from the backup %.8s of %s and is %s on %s", from.ID, stamp(from.Taken), d.State, d.Node))
+}
+
+func (a *app) beginRestore(ctx context.Context, req *vzpb.RestoreStoredRequest) (containerDoc, error) {
+	resp, err := patiently(ctx, a, req.OpKey, vzpb.ClusterClient.RestoreFromRepository, req)
+	if err != nil {
+		return containerDoc{}, err
+	}
+	return containerOf(resp)
+}
+
+// awaitRestore follows a restore from a repository, and the start that comes with it.
+func (a *app) awaitRestore(ctx context.Context, o *order, d containerDoc) (containerDoc, error) {
+	if d.Task.Source.ID == "" && d.LastRestore != nil {
+		d.Task = *d.LastRestore
+	}
+	title, on := cli.Title(&d.Container), d.Node
+	d, err := a.awaitTask(ctx, o, d)
+	if err != nil {
+		return d, err
+	}
+	if d.Task.Error != "" {
+		if d.State == cluster.ContainerDestroying { // so that the next try finds its name free
+			_ = a.awaitGone(ctx, &order{wait: a.window(mutateTimeout)}, &d.Container)
+		}
+		return d, &cli.Error{Code: cli.Conflict, Op: o.key(), Message: fmt.Sprintf("container %s: its restore failed on %s: %s", title, on, d.Task.Error)}
+	}
+	if d.Task.Warning != "" {
+		a.warn("container %s: %s", title, d.Task.Warning)
+	}
+	if d.Want == cluster.WantRunning {
+		if d, err = a.await(ctx, o, d.CTID, "the start of "+title, cli.RunGoal{Want: cluster.WantRunning, Gen: d.RunGen}.Reached); err != nil {
+			return d, partly(err, "container "+title+" was restored", o.key())
+		}
+	}
+	return d, nil
+}

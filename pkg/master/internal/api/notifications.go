@@ -1,0 +1,97 @@
+package api
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/notify"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// SetNotifyTarget implements the Cluster service.
+func (s *Server) SetNotifyTarget(ctx context.Context, r *vzpb.SetNotifyTargetRequest) (*vzpb.NotifyTargetsResponse, error) {
+	t, err := notify.NewTarget(s.cfg.Seal, r)
+	if err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	hash := hmac.New(sha256.New, s.cfg.Seal[:]) // a plain hash in the operation's record would let its readers try passwords
+	hash.Write([]byte(requestHash(r)))
+	st, _, _, err := s.mutateHash(ctx, s.store.Update, "SetNotifyTarget", r.OpKey, hex.EncodeToString(hash.Sum(nil)), func(tx *store.Tx, now time.Time) (string, error) {
+		tx.NotifyTargets().Watch()
+		was, exists := tx.NotifyTargets().Get(t.Name)
+		if !exists && tx.State().NotifyTargets().Len() >= cluster.MaxNotifyTargets {
+			return "", rpcerr.Refuse("there are %d targets, which is the limit; delete one", cluster.MaxNotifyTargets)
+		}
+		if t.Since = now; slices.Equal(was.Topics, t.Topics) {
+			t.Since = was.Since
+		}
+		tx.NotifyTargets().Put(t)
+		return t.Name, record.RequireFormat(tx.State(), cluster.Format5, "notifications")
+	})
+	if err != nil {
+		return nil, err
+	}
+	return notifyTargets(st)
+}
+
+func unknownTarget(name string) error {
+	return rpcerr.NotFound("target %.80q: unknown; 'notify list' shows the targets", name)
+}
+
+// RemoveNotifyTarget implements the Cluster service.
+func (s *Server) RemoveNotifyTarget(ctx context.Context, r *vzpb.RemoveNotifyTargetRequest) (*vzpb.NotifyTargetsResponse, error) {
+	st, _, _, err := s.mutate(ctx, "RemoveNotifyTarget", r, func(tx *store.Tx, _ time.Time) (string, error) {
+		if _, ok := tx.NotifyTargets().Get(r.Name); !ok {
+			return "", unknownTarget(r.Name)
+		}
+		tx.NotifyTargets().Delete(r.Name)
+		return r.Name, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return notifyTargets(st)
+}
+
+// TestNotifyTarget implements the Cluster service.
+func (s *Server) TestNotifyTarget(ctx context.Context, r *vzpb.TestNotifyTargetRequest) (*vzpb.NotifyTargetsResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	t, ok := st.NotifyTargets().Get(r.Name)
+	if !ok {
+		return nil, unknownTarget(r.Name)
+	}
+	if err := (notify.Sender{Store: s.store, Seal: s.cfg.Seal}).Test(ctx, t); err != nil {
+		return nil, rpcerr.Refuse("target %s: the test from master %s failed: %v", t.Name, s.cfg.ID, err)
+	}
+	return notifyTargets(s.store.View())
+}
+
+// ListNotifyTargets implements the Cluster service.
+func (s *Server) ListNotifyTargets(ctx context.Context, _ *vzpb.ListNotifyTargetsRequest) (*vzpb.NotifyTargetsResponse, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return notifyTargets(st)
+}
+
+func notifyTargets(st *store.State) (*vzpb.NotifyTargetsResponse, error) {
+	all := []cluster.NotifyTarget{}
+	for t := range st.NotifyTargets().All() {
+		t.Sealed, t.Pending = "", len(notify.Pending(st, t.Name))
+		all = append(all, t)
+	}
+	raw, err := record.Encode(all)
+	return &vzpb.NotifyTargetsResponse{Json: raw}, err
+}

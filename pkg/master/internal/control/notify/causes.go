@@ -1,0 +1,59 @@
+package notify
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// lookPeriod is how often the causes that only time brings about are looked for.
+const lookPeriod = 5 * time.Second
+
+// cause is a notification that the present state gives.
+type cause struct {
+	cluster.Notification
+	lasting bool // a condition without a time of its own: it is told once, until it has ended
+	quiet   bool // it is not known whether the condition holds
+}
+
+func event(topic cluster.Topic, object string, at time.Time, detail, format string, args ...any) cause {
+	return cause{Notification: cluster.Notification{Topic: topic, Object: object, Time: at, Title: fmt.Sprintf(format, args...), Detail: detail}}
+}
+
+func causes(st *store.State, seen session.Snapshot, now time.Time) []cause {
+	return slices.Concat(failedBackups(st), failovers(st), endedJobs(st))
+}
+
+func failedBackups(st *store.State) (all []cause) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return !c.BackupFailure.At.IsZero() }) {
+		f := c.BackupFailure
+		all = append(all, event(cluster.TopicBackupFailed, "container/"+c.CTID, f.At, f.Error, "Backup of %s to %s failed", record.Label(c), f.Repository))
+	}
+	return all
+}
+
+func failovers(st *store.State) (all []cause) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return !c.Failover.At.IsZero() }) {
+		f := c.Failover
+		all = append(all, event(cluster.TopicFailover, "container/"+c.CTID, f.At, c.Reason, "Failover of %s from %s to %s", record.Label(c), f.From, c.Node))
+	}
+	return all
+}
+
+// endedJobs leaves out plans that were never applied, and the steps of a rolling job.
+func endedJobs(st *store.State) (all []cause) {
+	for m := range st.Maintenance().Where(func(m *cluster.Maintenance) bool { return !m.State.Open() && !m.Started.IsZero() && m.Rolling == "" }) {
+		detail := fmt.Sprintf("%d of %d moves done. %s", m.Count(cluster.MoveDone, cluster.MoveRehearsed), len(m.Moves), cmp.Or(m.Reason, m.Options.Reason))
+		all = append(all, event(cluster.TopicMaintenanceEnded, "maintenance/"+m.ID, m.Changed, detail, "Job maintenance/%s (%s): %s", m.ID, m.Summary(), m.State))
+	}
+	for r := range st.Rollings().Where(func(r *cluster.Rolling) bool { return !r.State.Open() }) {
+		all = append(all, event(cluster.TopicMaintenanceEnded, "rolling/"+r.ID, r.Changed, r.Reason, "Job rolling/%s: %s", r.ID, r.State))
+	}
+	return all
+}

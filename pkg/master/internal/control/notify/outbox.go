@@ -1,0 +1,60 @@
+// Package notify tells webhooks and mail addresses what needs an operator's attention.
+//
+// A reconciler derives notifications from the records and stores a [cluster.Delivery] for each target; the [Sender] marks it done. A delivery
+// stays for as long as its cause can be seen, so a new leader neither misses nor repeats one, but for a message that was on its way.
+package notify
+
+import (
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// giveUp is how long a delivery is tried.
+const giveUp = 24 * time.Hour
+
+// Outbox is the reconciler of deliveries.
+func Outbox(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+	current := map[string]bool{}
+	var all []cause
+	if st.NotifyTargets().Len() > 0 {
+		all, wake = causes(st, seen, now), now.Add(lookPeriod)
+	}
+	for t := range st.NotifyTargets().All() {
+		for _, c := range all {
+			d := cluster.Delivery{Target: t.Name, Notification: c.Notification, Queued: now.UTC()}
+			if !slices.Contains(t.Topics, c.Topic) || c.Time.Before(t.Since) {
+				continue
+			}
+			current[d.ID()] = true
+			if was, ok := st.Deliveries().Get(d.ID()); c.quiet || ok && (c.lasting || was.Time.Equal(c.Time)) {
+				continue
+			}
+			d.Time, d.Detail = d.Time.UTC(), record.ClipText(d.Detail)
+			steps = append(steps, reconcile.Step{What: "notification " + d.ID(), Do: func(tx *store.Tx) (func(), error) {
+				tx.Deliveries().Put(d)
+				return nil, nil
+			}})
+		}
+	}
+	for d := range st.Deliveries().All() {
+		if _, wanted := st.NotifyTargets().Get(d.Target); !wanted || d.Done && !current[d.ID()] {
+			steps = append(steps, reconcile.Step{What: "end of notification " + d.ID(), Do: func(tx *store.Tx) (func(), error) {
+				tx.Deliveries().Delete(d.ID())
+				return nil, nil
+			}})
+		}
+	}
+	return steps, wake
+}
+
+// Pending lists what a target has yet to be told, the oldest first.
+func Pending(st *store.State, target string) []cluster.Delivery {
+	return slices.SortedStableFunc(st.Deliveries().Where(func(d *cluster.Delivery) bool { return !d.Done && d.Target == target }),
+		func(a, b cluster.Delivery) int { return a.Time.Compare(b.Time) })
+}

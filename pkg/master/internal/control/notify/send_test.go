@@ -1,0 +1,162 @@
+package notify
+
+import (
+	"bytes"
+	"crypto/tls"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"mime/quotedprintable"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/mail"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/emersion/go-sasl"
+	"github.com/emersion/go-smtp"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+const (
+	secret   = "s3cret"
+	userText = "\"}] <!channel> ü\r\n.\r\nBcc: x@example.org"
+)
+
+func sendTo(t *testing.T, r *vzpb.SetNotifyTargetRequest) error {
+	t.Helper()
+	r.Name = "ops"
+	target, err := NewTarget(identity.SealKey{1}, r)
+	if err == nil {
+		n := cluster.Notification{Title: "Backup failed", Detail: userText}
+		err = Sender{Seal: identity.SealKey{1}}.send(t.Context(), target, messageOf("c1", []cluster.Delivery{{Notification: n}}))
+	}
+	if shown := fmt.Sprint(target, err); strings.Contains(shown, secret) {
+		t.Errorf("the secret is shown: %s", shown)
+	}
+	return err
+}
+
+func wantError(t *testing.T, err error, want string) {
+	t.Helper()
+	if err == nil || !strings.Contains(err.Error(), want) {
+		t.Errorf("%v, want %q", err, want)
+	}
+}
+
+func TestWebhook(t *testing.T) {
+	got := make(chan message, 2)
+	srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		var m message
+		switch {
+		case r.URL.Path == "/moved":
+			http.Redirect(w, r, "/"+secret, http.StatusTemporaryRedirect)
+		case r.Header.Get("X-Key") != secret || json.NewDecoder(r.Body).Decode(&m) != nil:
+			http.Error(w, r.URL.Path, http.StatusForbidden)
+		default:
+			got <- m
+		}
+	}))
+	defer srv.Close()
+	hook := func(path string, headers ...string) error {
+		return sendTo(t, &vzpb.SetNotifyTargetRequest{Url: srv.URL + path, Headers: headers})
+	}
+	if err := hook("/"+secret, "X-Key: "+secret); err != nil {
+		t.Fatal(err)
+	}
+	if m := <-got; m.Text != "Backup failed" || m.Notifications[0].Detail != userText {
+		t.Errorf("%+v", m)
+	}
+	wantError(t, hook("/"+secret), "403")
+	wantError(t, hook("/moved", "X-Key: "+secret), "307")
+	wantError(t, hook("/%zz"+secret), "URL cannot be read")
+	wantError(t, hook("/", "X-Key: "+secret+"\r\nOther: x"), "header 1")
+	srv.Close()
+	wantError(t, hook("/"+secret), "refused")
+}
+
+// inbox is a session of a mail server.
+type inbox chan []byte
+
+func (inbox) Reset()                               {}
+func (inbox) Logout() error                        { return nil }
+func (inbox) Mail(string, *smtp.MailOptions) error { return nil }
+func (inbox) Rcpt(string, *smtp.RcptOptions) error { return nil }
+func (inbox) AuthMechanisms() []string             { return []string{sasl.Plain} }
+
+func (inbox) Auth(string) (sasl.Server, error) {
+	return sasl.NewPlainServer(func(_, _, password string) error {
+		if password != secret {
+			return errors.New("not " + password)
+		}
+		return nil
+	}), nil
+}
+
+func (in inbox) Data(r io.Reader) error {
+	raw, err := io.ReadAll(r)
+	in <- raw
+	return err
+}
+
+// trustedTLS returns a certificate for the loopback address, and makes it one of this process's roots.
+func trustedTLS(t *testing.T) *tls.Config {
+	srv := httptest.NewTLSServer(nil)
+	defer srv.Close()
+	file := filepath.Join(t.TempDir(), "roots.pem")
+	if err := os.WriteFile(file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: srv.Certificate().Raw}), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("SSL_CERT_FILE", file)
+	return &tls.Config{Certificates: srv.TLS.Certificates}
+}
+
+func TestMail(t *testing.T) {
+	config := trustedTLS(t)
+	for mode := range smtpPorts {
+		t.Run(mode, func(t *testing.T) {
+			in := make(inbox, 2)
+			srv := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return in, nil }))
+			l, err := net.Listen("tcp", "127.0.0.1:0")
+			if err != nil {
+				t.Fatal(err)
+			}
+			r := &vzpb.SetNotifyTargetRequest{MailFrom: "vz@example.org", MailTo: []string{"ops@example.org"}, SmtpServer: l.Addr().String(), SmtpTls: mode}
+			if mode != noTLS {
+				srv.TLSConfig, r.SmtpUser, r.SmtpPassword = config, "vz", secret
+			}
+			if mode == implicitTLS {
+				l = tls.NewListener(l, config)
+			}
+			go srv.Serve(l)
+			defer srv.Close()
+			if err := sendTo(t, r); err != nil {
+				t.Fatal(err)
+			}
+			m, err := mail.ReadMessage(bytes.NewReader(<-in))
+			if err != nil {
+				t.Fatal(err)
+			}
+			if body, _ := io.ReadAll(quotedprintable.NewReader(m.Body)); m.Header.Get("Subject") != "[vzcluster] Backup failed" || !bytes.Contains(body, []byte(userText)) {
+				t.Errorf("%v\n%s", m.Header, body)
+			}
+			if r.SmtpUser, r.SmtpPassword = "vz", secret+"2"; mode == noTLS {
+				wantError(t, sendTo(t, r), "plain text")
+				r.SmtpTls = startTLS
+				wantError(t, sendTo(t, r), "STARTTLS")
+			} else {
+				wantError(t, sendTo(t, r), "check the user")
+			}
+			r.MailTo[0] += "\r\nBcc: x@example.org"
+			wantError(t, sendTo(t, r), "give one such as")
+		})
+	}
+}

@@ -1,0 +1,69 @@
+package restic
+
+import (
+	"cmp"
+	"net/url"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// What a list of backups shows is kept in restic's tags, as KEY=VALUE. The archive stays one that earlier releases read.
+
+const tagTime = "20060102T150405.000Z"
+
+// tagsOf describes the backup that c's task makes.
+func tagsOf(c cluster.Container) (tags []string) {
+	add := func(key, value string) {
+		if value != "" { // restic splits at commas, and trims spaces
+			tags = append(tags, key+"="+strings.NewReplacer("%2F", "/", "%2A", "*", "%40", "@").Replace(url.QueryEscape(value)))
+		}
+	}
+	add("name", c.Name)
+	if !c.Task.Began.IsZero() { // restic's own time can be long after the files were copied
+		add("taken", c.Task.Began.UTC().Format(tagTime))
+	}
+	for _, p := range c.Task.Exclude.List() {
+		add("excluded", p)
+	}
+	b := c.Backups
+	add("schedule", b.Schedule)
+	add("repository", b.Repository)
+	add("policy", b.Policy)
+	for _, p := range b.Exclude.List() {
+		add("exclude", p)
+	}
+	for _, flag := range b.Keep.Flags() {
+		tags = append(tags, strings.TrimPrefix(flag, "--"))
+	}
+	return tags
+}
+
+// snapshot is an entry of `restic snapshots --json`.
+type snapshot struct {
+	ID, Hostname string
+	Time         time.Time
+	Tags         []string
+}
+
+// backup reports false for what no agent has made.
+func (s snapshot) backup() (b cluster.StoredBackup, ok bool) {
+	tags, _ := url.ParseQuery(strings.Join(s.Tags, "&")) // it passes over the operator's own tags that it cannot read
+	b.ID, b.CTID, b.Taken = s.ID, strings.TrimPrefix(s.Hostname, "ct"), s.Time.UTC()
+	if taken, err := time.Parse(tagTime, tags.Get("taken")); err == nil {
+		b.Taken = taken
+	}
+	b.Name, b.Excluded = tags.Get("name"), tags["excluded"]
+	keep := func(unit string) uint32 {
+		n, _ := strconv.ParseUint(tags.Get("keep-"+unit), 10, 32)
+		return uint32(n)
+	}
+	b.Schedule = cluster.BackupSchedule{Repository: tags.Get("repository"), Schedule: tags.Get("schedule"), Policy: tags.Get("policy"),
+		Keep: cluster.Retention{Last: keep("last"), Hourly: keep("hourly"), Daily: keep("daily"), Weekly: keep("weekly"), Monthly: keep("monthly"), Yearly: keep("yearly")}}
+	b.Schedule.Exclude, _ = cluster.ParseExclusions(tags["exclude"]) // without them, later backups hold more
+	var err error
+	b.Created, err = time.Parse(tagTime, tags.Get("created"))
+	return b, cmp.Or(err, cluster.ValidateCTID(b.CTID), cluster.ValidateBackupID(b.ID)) == nil
+}
