@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -82,6 +83,7 @@ func (a *app) backupListCommand() *cobra.Command {
 			for _, w := range resp.Warnings {
 				a.warn("%s", w)
 			}
+			l.sort = cmp.Or(l.sort, "-taken")
 			return table(a, &l, storedBackupColumns(), standard, all)
 		}),
 		ValidArgsFunction: a.completeContainer,

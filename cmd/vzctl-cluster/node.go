@@ -32,7 +32,7 @@ const nodeStandard = "name,status,lease,gossip,cordoned,running,cpus,ram,disk,cr
 func (a *app) nodeCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "node", Short: "the hosts of the cluster", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.nodeListCommand(), a.nodeShowCommand(), a.cordonCommand(true), a.cordonCommand(false), a.labelCommand(),
-		a.newTokenCommand(identity.Node), a.nodeRemoveCommand())
+		a.newTokenCommand(identity.Node), a.nodeRecoverCommand(), a.nodeRemoveCommand())
 	return cmd
 }
 

@@ -70,10 +70,15 @@ func (c *copyFlags) apply(spec cluster.Spec, name string) (body []byte, err erro
 	return json.Marshal(spec)
 }
 
-// finishCopy gives a container that was just made its name and logins, and starts it if asked to.
+// finishCopy warns of what a new container's files lack, and sets it up.
 func (a *app) finishCopy(ctx context.Context, c *copyFlags, d containerDoc) (containerDoc, error) {
-	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
 	a.warnOmitted(d)
+	return a.setUpCopy(ctx, c, d)
+}
+
+// setUpCopy gives a container that was just made its name and logins, and starts it if asked to.
+func (a *app) setUpCopy(ctx context.Context, c *copyFlags, d containerDoc) (containerDoc, error) {
+	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
 	if node := c.spec.Replica; node != "" && node != d.Spec.Replica {
 		a.warn("node %s cannot take its replica, so it has --replica auto", node)
 	}

@@ -76,8 +76,7 @@ func (a *app) restoreStored(cmd *cobra.Command, s *storedFlags, c *copyFlags, as
 	if err != nil {
 		return err
 	}
-	d.Omitted = "" // the task's warning has it
-	if d, err = a.finishCopy(ctx, c, d); err != nil {
+	if d, err = a.setUpCopy(ctx, c, d); err != nil {
 		return err
 	}
 	if !s.replace && d.Backups.Schedule == "" {

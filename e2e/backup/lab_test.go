@@ -290,4 +290,6 @@ func TestDisasters(t *testing.T) {
 	s := newSite(t, lab.Config{Name: "disasters", Masters: 3, Nodes: 3, SharedStorage: true, Env: env}, "busybox")
 	s.test("Notifications", testNotifications)
 	s.test("RestoreFaults", testRestoreFaults)
+	s.test("FailedRecovery", testFailedRecovery)
+	s.test("LostNode", testLostNode)
 }

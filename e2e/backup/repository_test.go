@@ -104,7 +104,9 @@ func testRestoreFaults(s site) {
 	s.refused("an earlier container", restore+" --replace")
 	s.refused("protected", restore+" --replace --id", first.ID)
 	s.run(0, "set web --protect no")
-	s.run(0, restore+" --replace --id", first.ID)
+	r, err := s.CLI(s.ctx, strings.Fields(restore+" --replace --id "+first.ID)...)
+	if err != nil || r.Code != 0 || strings.Count(r.Stderr, "volume a was left out") != 1 {
+		s.t.Fatalf("%+v, %v", r, err)
+	}
 	s.holds("web", "one", "none")
-	s.contains(s.record("web").Task.Warning, "volume a was left out")
 }

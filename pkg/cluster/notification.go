@@ -74,6 +74,7 @@ type Delivery struct {
 	Notification
 	Queued time.Time `json:"queued"`
 	Done   bool      `json:"done,omitempty"` // sent, or given up
+	Over   bool      `json:"over,omitempty"` // done, and its cause has ended
 }
 
 // ID is the key of the record.

@@ -45,6 +45,8 @@ type Task struct {
 	Exclude *Exclusions `json:"exclude,omitempty"`
 	// Source is the backup that an import reads in the place of a stream, or a [TaskRestoreSnapshot] in the place of a snapshot. Store format 5.
 	Source BackupRef `json:"source,omitzero"`
+	// Lost is set in an import that recovers a container. Store format 5.
+	Lost LostHome `json:"lost,omitzero"`
 
 	NewIdentity bool `json:"new_identity,omitempty"` // an import replaces the machine ID and the SSH host keys
 	// Local: the files stay on the node, and need no archive. A snapshot may be a tree of reflinks; a backup keeps its copy for the imports

@@ -41,6 +41,7 @@ type agent struct {
 	migrations map[string]*vzpb.MigrationReport
 	tasks      []*vzpb.TaskReport
 	prunes     []*vzpb.PruneReport
+	stored     []cluster.StoredBackup
 	templates  []string
 	wanted     *vzpb.Directive   // the last complete one
 	failed     map[string]string // containers that it can't create, and why: reported for as long as they are wanted

@@ -112,7 +112,8 @@ func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 		"maintenance": t.Maintenance.Jobs,
 		"gateways":    (&networks.Gateways{Leases: cfg.Leases}).Reconcile,
 		"backups":     schedule.Backups,
-		"outbox":      notify.Outbox,
+		"outbox":      notify.Outbox{Leases: cfg.Leases}.Reconcile,
+		"returns":     lifecycle.Returns,
 	}
 	if cfg.Gossip != nil {
 		all["keyring"] = m.peers.ReconcileKeyring

@@ -69,6 +69,8 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 		return nil // its files come from an archive
 	case !have:
 		return a.nextCreate(c)
+	case c.Recovering():
+		return nil // the masters may yet return it to its former node
 	case live.State == cluster.CopyFrozen, live.State == cluster.CopyCreating, live.State == cluster.CopyFailed:
 		return nil
 	case live.Epoch < c.Epoch, live.SpecGen < c.SpecGen && !a.failed(ctid, orderSpec, c.SpecGen):

@@ -5849,7 +5849,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xf0Q\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xcfR\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5905,9 +5905,10 @@ const file_cluster_proto_rawDesc = "" +
 	"repositoryB\bscheduleB\aexcludeB\x06remove\x12_\n" +
 	"\x12ListBackupPolicies\x12 .vz.v1.ListBackupPoliciesRequest\x1a\x1d.vz.v1.BackupPoliciesResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12G\n" +
 	"\vListBackups\x12\x12.vz.v1.BackupQuery\x1a\x1a.vz.v1.ListBackupsResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12@\n" +
-	"\tGetBackup\x12\x12.vz.v1.BackupQuery\x1a\x15.vz.v1.BackupResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12\x7f\n" +
-	"\x15RestoreFromRepository\x12\x1b.vz.v1.RestoreStoredRequest\x1a\x18.vz.v1.ContainerResponse\"/\xea\xe0\x18+\b\x020\x02:\x04nameB\n" +
-	"repositoryB\x02atB\x02idB\areplaceB\x02as\x12o\n" +
+	"\tGetBackup\x12\x12.vz.v1.BackupQuery\x1a\x15.vz.v1.BackupResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12\x8a\x01\n" +
+	"\x15RestoreFromRepository\x12\x1b.vz.v1.RestoreStoredRequest\x1a\x18.vz.v1.ContainerResponse\":\xea\xe0\x186\b\x020\x02:\x04nameB\n" +
+	"repositoryB\x02atB\x02idB\areplaceB\x02asB\tlost_node\x12Q\n" +
+	"\fPlanRecovery\x12\x1a.vz.v1.PlanRecoveryRequest\x1a\x1b.vz.v1.PlanRecoveryResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12o\n" +
 	"\x0fSetNotifyTarget\x12\x1d.vz.v1.SetNotifyTargetRequest\x1a\x1c.vz.v1.NotifyTargetsResponse\"\x1f\xea\xe0\x18\x1b\b\x030\x02:\x04nameB\x06topicsB\amail_to\x12d\n" +
 	"\x12RemoveNotifyTarget\x12 .vz.v1.RemoveNotifyTargetRequest\x1a\x1c.vz.v1.NotifyTargetsResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x030\x02:\x04name\x12`\n" +
@@ -6134,53 +6135,55 @@ var file_cluster_proto_goTypes = []any{
 	(*ListBackupPoliciesRequest)(nil),    // 121: vz.v1.ListBackupPoliciesRequest
 	(*BackupQuery)(nil),                  // 122: vz.v1.BackupQuery
 	(*RestoreStoredRequest)(nil),         // 123: vz.v1.RestoreStoredRequest
-	(*SetNotifyTargetRequest)(nil),       // 124: vz.v1.SetNotifyTargetRequest
-	(*RemoveNotifyTargetRequest)(nil),    // 125: vz.v1.RemoveNotifyTargetRequest
-	(*TestNotifyTargetRequest)(nil),      // 126: vz.v1.TestNotifyTargetRequest
-	(*ListNotifyTargetsRequest)(nil),     // 127: vz.v1.ListNotifyTargetsRequest
-	(*WatchTaskRequest)(nil),             // 128: vz.v1.WatchTaskRequest
-	(*RestoreBackupRequest)(nil),         // 129: vz.v1.RestoreBackupRequest
-	(*CloneRequest)(nil),                 // 130: vz.v1.CloneRequest
-	(*FailoverRequest)(nil),              // 131: vz.v1.FailoverRequest
-	(*DropKeptRequest)(nil),              // 132: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),     // 133: vz.v1.PrepareEvacuationRequest
-	(*AddUserRequest)(nil),               // 134: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 135: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 136: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 137: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 138: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 139: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 140: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 141: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 142: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 143: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 144: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 145: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 146: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 147: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 148: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 149: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 150: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 151: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 152: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 153: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 154: vz.v1.RollingResponse
-	(*BackupPoliciesResponse)(nil),       // 155: vz.v1.BackupPoliciesResponse
-	(*ListBackupsResponse)(nil),          // 156: vz.v1.ListBackupsResponse
-	(*BackupResponse)(nil),               // 157: vz.v1.BackupResponse
-	(*NotifyTargetsResponse)(nil),        // 158: vz.v1.NotifyTargetsResponse
-	(*TaskStatus)(nil),                   // 159: vz.v1.TaskStatus
-	(*PrepareEvacuationResponse)(nil),    // 160: vz.v1.PrepareEvacuationResponse
-	(*UserResponse)(nil),                 // 161: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 162: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 163: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 164: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 165: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 166: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 167: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 168: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 169: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 170: vz.v1.GetUsageHistoryResponse
+	(*PlanRecoveryRequest)(nil),          // 124: vz.v1.PlanRecoveryRequest
+	(*SetNotifyTargetRequest)(nil),       // 125: vz.v1.SetNotifyTargetRequest
+	(*RemoveNotifyTargetRequest)(nil),    // 126: vz.v1.RemoveNotifyTargetRequest
+	(*TestNotifyTargetRequest)(nil),      // 127: vz.v1.TestNotifyTargetRequest
+	(*ListNotifyTargetsRequest)(nil),     // 128: vz.v1.ListNotifyTargetsRequest
+	(*WatchTaskRequest)(nil),             // 129: vz.v1.WatchTaskRequest
+	(*RestoreBackupRequest)(nil),         // 130: vz.v1.RestoreBackupRequest
+	(*CloneRequest)(nil),                 // 131: vz.v1.CloneRequest
+	(*FailoverRequest)(nil),              // 132: vz.v1.FailoverRequest
+	(*DropKeptRequest)(nil),              // 133: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 134: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 135: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 136: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 137: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 138: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 139: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 140: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 141: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 142: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 143: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 144: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 145: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 146: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 147: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 148: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 149: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 150: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 151: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 152: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 153: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 154: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 155: vz.v1.RollingResponse
+	(*BackupPoliciesResponse)(nil),       // 156: vz.v1.BackupPoliciesResponse
+	(*ListBackupsResponse)(nil),          // 157: vz.v1.ListBackupsResponse
+	(*BackupResponse)(nil),               // 158: vz.v1.BackupResponse
+	(*PlanRecoveryResponse)(nil),         // 159: vz.v1.PlanRecoveryResponse
+	(*NotifyTargetsResponse)(nil),        // 160: vz.v1.NotifyTargetsResponse
+	(*TaskStatus)(nil),                   // 161: vz.v1.TaskStatus
+	(*PrepareEvacuationResponse)(nil),    // 162: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 163: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 164: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 165: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 166: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 167: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 168: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 169: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 170: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 171: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 172: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -6242,192 +6245,194 @@ var file_cluster_proto_depIdxs = []int32{
 	122, // 56: vz.v1.Cluster.ListBackups:input_type -> vz.v1.BackupQuery
 	122, // 57: vz.v1.Cluster.GetBackup:input_type -> vz.v1.BackupQuery
 	123, // 58: vz.v1.Cluster.RestoreFromRepository:input_type -> vz.v1.RestoreStoredRequest
-	124, // 59: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
-	125, // 60: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
-	126, // 61: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
-	127, // 62: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
-	117, // 63: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
-	128, // 64: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
-	117, // 65: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
-	129, // 66: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
-	130, // 67: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
-	42,  // 68: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
-	44,  // 69: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
-	46,  // 70: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
-	46,  // 71: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
-	48,  // 72: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
-	50,  // 73: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
-	1,   // 74: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
-	4,   // 75: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
-	5,   // 76: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
-	7,   // 77: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
-	8,   // 78: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
-	10,  // 79: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
-	11,  // 80: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
-	13,  // 81: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
-	14,  // 82: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
-	16,  // 83: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
-	51,  // 84: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
-	53,  // 85: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
-	55,  // 86: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
-	57,  // 87: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
-	58,  // 88: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
-	60,  // 89: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
-	62,  // 90: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
-	131, // 91: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
-	132, // 92: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
-	133, // 93: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
-	83,  // 94: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	84,  // 95: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	64,  // 96: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	134, // 97: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	135, // 98: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	136, // 99: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	137, // 100: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	138, // 101: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	139, // 102: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	140, // 103: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	141, // 104: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	142, // 105: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	143, // 106: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	144, // 107: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	144, // 108: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	66,  // 109: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	68,  // 110: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	70,  // 111: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	72,  // 112: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	74,  // 113: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	76,  // 114: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	77,  // 115: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	78,  // 116: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	80,  // 117: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	145, // 118: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	146, // 119: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	81,  // 120: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	86,  // 121: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	30,  // 122: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	87,  // 123: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	89,  // 124: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	89,  // 125: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	91,  // 126: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	92,  // 127: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	94,  // 128: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	95,  // 129: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	19,  // 130: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	21,  // 131: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	22,  // 132: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	147, // 133: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	148, // 134: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	147, // 135: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	149, // 136: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	150, // 137: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	151, // 138: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	152, // 139: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	153, // 140: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	153, // 141: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	153, // 142: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	153, // 143: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	153, // 144: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	154, // 145: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	154, // 146: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	154, // 147: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	25,  // 148: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	26,  // 149: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	28,  // 150: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	31,  // 151: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 152: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	31,  // 153: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 154: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 155: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 156: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 157: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	41,  // 158: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	31,  // 159: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 160: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 161: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 162: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 163: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 164: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 165: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	31,  // 166: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	155, // 167: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	155, // 168: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	156, // 169: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	157, // 170: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	31,  // 171: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	158, // 172: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	158, // 173: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	158, // 174: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	158, // 175: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	31,  // 176: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	159, // 177: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	159, // 178: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	31,  // 179: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	159, // 180: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	43,  // 181: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	45,  // 182: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	47,  // 183: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	47,  // 184: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	49,  // 185: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	47,  // 186: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 187: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 188: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 189: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 190: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 191: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 192: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 193: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 194: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	15,  // 195: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	17,  // 196: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	52,  // 197: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	54,  // 198: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	56,  // 199: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	56,  // 200: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	59,  // 201: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	61,  // 202: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	63,  // 203: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	31,  // 204: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	31,  // 205: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	160, // 206: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	85,  // 207: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	85,  // 208: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	65,  // 209: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	161, // 210: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	161, // 211: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	161, // 212: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	162, // 213: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	163, // 214: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	164, // 215: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	165, // 216: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	166, // 217: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	164, // 218: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	167, // 219: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	168, // 220: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	168, // 221: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	67,  // 222: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	69,  // 223: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	71,  // 224: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	73,  // 225: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	75,  // 226: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 227: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 228: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	79,  // 229: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	79,  // 230: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	169, // 231: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	170, // 232: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	82,  // 233: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	22,  // 234: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	33,  // 235: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	88,  // 236: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	90,  // 237: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	90,  // 238: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	93,  // 239: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 240: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	90,  // 241: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	96,  // 242: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	130, // [130:243] is the sub-list for method output_type
-	17,  // [17:130] is the sub-list for method input_type
+	124, // 59: vz.v1.Cluster.PlanRecovery:input_type -> vz.v1.PlanRecoveryRequest
+	125, // 60: vz.v1.Cluster.SetNotifyTarget:input_type -> vz.v1.SetNotifyTargetRequest
+	126, // 61: vz.v1.Cluster.RemoveNotifyTarget:input_type -> vz.v1.RemoveNotifyTargetRequest
+	127, // 62: vz.v1.Cluster.TestNotifyTarget:input_type -> vz.v1.TestNotifyTargetRequest
+	128, // 63: vz.v1.Cluster.ListNotifyTargets:input_type -> vz.v1.ListNotifyTargetsRequest
+	117, // 64: vz.v1.Cluster.CancelTask:input_type -> vz.v1.TaskRequest
+	129, // 65: vz.v1.Cluster.WatchTask:input_type -> vz.v1.WatchTaskRequest
+	117, // 66: vz.v1.Cluster.Backup:input_type -> vz.v1.TaskRequest
+	130, // 67: vz.v1.Cluster.RestoreBackup:input_type -> vz.v1.RestoreBackupRequest
+	131, // 68: vz.v1.Cluster.Clone:input_type -> vz.v1.CloneRequest
+	42,  // 69: vz.v1.Cluster.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	44,  // 70: vz.v1.Cluster.CheckContainer:input_type -> vz.v1.CheckContainerRequest
+	46,  // 71: vz.v1.Cluster.Migrate:input_type -> vz.v1.MigrateRequest
+	46,  // 72: vz.v1.Cluster.RehearseMigration:input_type -> vz.v1.MigrateRequest
+	48,  // 73: vz.v1.Cluster.ListMigrations:input_type -> vz.v1.ListMigrationsRequest
+	50,  // 74: vz.v1.Cluster.WatchMigration:input_type -> vz.v1.WatchMigrationRequest
+	1,   // 75: vz.v1.Cluster.ListJobs:input_type -> vz.v1.ListJobsRequest
+	4,   // 76: vz.v1.Cluster.CancelJob:input_type -> vz.v1.CancelJobRequest
+	5,   // 77: vz.v1.Cluster.CreateBatch:input_type -> vz.v1.CreateBatchRequest
+	7,   // 78: vz.v1.Cluster.GetMigrationLimits:input_type -> vz.v1.GetMigrationLimitsRequest
+	8,   // 79: vz.v1.Cluster.SetMigrationLimits:input_type -> vz.v1.SetMigrationLimitsRequest
+	10,  // 80: vz.v1.Cluster.GetDefaultLayout:input_type -> vz.v1.GetDefaultLayoutRequest
+	11,  // 81: vz.v1.Cluster.SetDefaultLayout:input_type -> vz.v1.SetDefaultLayoutRequest
+	13,  // 82: vz.v1.Cluster.GetDefaultNetwork:input_type -> vz.v1.GetDefaultNetworkRequest
+	14,  // 83: vz.v1.Cluster.SetDefaultNetwork:input_type -> vz.v1.SetDefaultNetworkRequest
+	16,  // 84: vz.v1.Cluster.WatchEvents:input_type -> vz.v1.WatchEventsRequest
+	51,  // 85: vz.v1.Cluster.GetOperation:input_type -> vz.v1.GetOperationRequest
+	53,  // 86: vz.v1.Cluster.AddMaster:input_type -> vz.v1.AddMasterRequest
+	55,  // 87: vz.v1.Cluster.ListMasters:input_type -> vz.v1.ListMastersRequest
+	57,  // 88: vz.v1.Cluster.RemoveMaster:input_type -> vz.v1.RemoveMasterRequest
+	58,  // 89: vz.v1.Cluster.StepDown:input_type -> vz.v1.StepDownRequest
+	60,  // 90: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
+	62,  // 91: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
+	132, // 92: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
+	133, // 93: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	134, // 94: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	83,  // 95: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	84,  // 96: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	64,  // 97: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	135, // 98: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	136, // 99: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	137, // 100: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	138, // 101: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	139, // 102: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	140, // 103: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	141, // 104: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	142, // 105: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	143, // 106: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	144, // 107: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	145, // 108: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	145, // 109: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	66,  // 110: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	68,  // 111: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	70,  // 112: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	72,  // 113: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	74,  // 114: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	76,  // 115: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	77,  // 116: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	78,  // 117: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	80,  // 118: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	146, // 119: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	147, // 120: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	81,  // 121: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	86,  // 122: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 123: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	87,  // 124: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	89,  // 125: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 126: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	91,  // 127: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	92,  // 128: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	94,  // 129: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	95,  // 130: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 131: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 132: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 133: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	148, // 134: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	149, // 135: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	148, // 136: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	150, // 137: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	151, // 138: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	152, // 139: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	153, // 140: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	154, // 141: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	154, // 142: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	154, // 143: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	154, // 144: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	154, // 145: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	155, // 146: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	155, // 147: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	155, // 148: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 149: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 150: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 151: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 152: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 153: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 154: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 155: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 156: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 157: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 158: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	41,  // 159: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 160: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 161: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 162: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 163: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 164: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 165: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 166: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 167: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	156, // 168: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	156, // 169: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	157, // 170: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	158, // 171: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	31,  // 172: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	159, // 173: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	160, // 174: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	160, // 175: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	160, // 176: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	160, // 177: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	31,  // 178: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	161, // 179: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	161, // 180: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 181: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	161, // 182: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	43,  // 183: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	45,  // 184: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	47,  // 185: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 186: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	49,  // 187: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	47,  // 188: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 189: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 190: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 191: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 192: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 193: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 194: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 195: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 196: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 197: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 198: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	52,  // 199: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	54,  // 200: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	56,  // 201: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	56,  // 202: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	59,  // 203: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	61,  // 204: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	63,  // 205: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	31,  // 206: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	31,  // 207: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	162, // 208: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	85,  // 209: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	85,  // 210: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	65,  // 211: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	163, // 212: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	163, // 213: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	163, // 214: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	164, // 215: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	165, // 216: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	166, // 217: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	167, // 218: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	168, // 219: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	166, // 220: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	169, // 221: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	170, // 222: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	170, // 223: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	67,  // 224: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	69,  // 225: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	71,  // 226: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	73,  // 227: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	75,  // 228: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 229: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 230: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	79,  // 231: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	79,  // 232: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	171, // 233: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	172, // 234: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	82,  // 235: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 236: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 237: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	88,  // 238: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	90,  // 239: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	90,  // 240: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	93,  // 241: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 242: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	90,  // 243: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	96,  // 244: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	131, // [131:245] is the sub-list for method output_type
+	17,  // [17:131] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name

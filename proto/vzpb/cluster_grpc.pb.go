@@ -70,6 +70,7 @@ const (
 	Cluster_ListBackups_FullMethodName              = "/vz.v1.Cluster/ListBackups"
 	Cluster_GetBackup_FullMethodName                = "/vz.v1.Cluster/GetBackup"
 	Cluster_RestoreFromRepository_FullMethodName    = "/vz.v1.Cluster/RestoreFromRepository"
+	Cluster_PlanRecovery_FullMethodName             = "/vz.v1.Cluster/PlanRecovery"
 	Cluster_SetNotifyTarget_FullMethodName          = "/vz.v1.Cluster/SetNotifyTarget"
 	Cluster_RemoveNotifyTarget_FullMethodName       = "/vz.v1.Cluster/RemoveNotifyTarget"
 	Cluster_TestNotifyTarget_FullMethodName         = "/vz.v1.Cluster/TestNotifyTarget"
@@ -213,6 +214,8 @@ type ClusterClient interface {
 	GetBackup(ctx context.Context, in *BackupQuery, opts ...grpc.CallOption) (*BackupResponse, error)
 	// RestoreFromRepository opens a task that restores the newest backup that matches.
 	RestoreFromRepository(ctx context.Context, in *RestoreStoredRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// PlanRecovery says from what each container of an offline node can be brought back.
+	PlanRecovery(ctx context.Context, in *PlanRecoveryRequest, opts ...grpc.CallOption) (*PlanRecoveryResponse, error)
 	SetNotifyTarget(ctx context.Context, in *SetNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error)
 	RemoveNotifyTarget(ctx context.Context, in *RemoveNotifyTargetRequest, opts ...grpc.CallOption) (*NotifyTargetsResponse, error)
 	// TestNotifyTarget sends one message now, and fails if it is not accepted.
@@ -786,6 +789,16 @@ func (c *clusterClient) RestoreFromRepository(ctx context.Context, in *RestoreSt
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ContainerResponse)
 	err := c.cc.Invoke(ctx, Cluster_RestoreFromRepository_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) PlanRecovery(ctx context.Context, in *PlanRecoveryRequest, opts ...grpc.CallOption) (*PlanRecoveryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanRecoveryResponse)
+	err := c.cc.Invoke(ctx, Cluster_PlanRecovery_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -1638,6 +1651,8 @@ type ClusterServer interface {
 	GetBackup(context.Context, *BackupQuery) (*BackupResponse, error)
 	// RestoreFromRepository opens a task that restores the newest backup that matches.
 	RestoreFromRepository(context.Context, *RestoreStoredRequest) (*ContainerResponse, error)
+	// PlanRecovery says from what each container of an offline node can be brought back.
+	PlanRecovery(context.Context, *PlanRecoveryRequest) (*PlanRecoveryResponse, error)
 	SetNotifyTarget(context.Context, *SetNotifyTargetRequest) (*NotifyTargetsResponse, error)
 	RemoveNotifyTarget(context.Context, *RemoveNotifyTargetRequest) (*NotifyTargetsResponse, error)
 	// TestNotifyTarget sends one message now, and fails if it is not accepted.
@@ -1907,6 +1922,9 @@ func (UnimplementedClusterServer) GetBackup(context.Context, *BackupQuery) (*Bac
 }
 func (UnimplementedClusterServer) RestoreFromRepository(context.Context, *RestoreStoredRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RestoreFromRepository not implemented")
+}
+func (UnimplementedClusterServer) PlanRecovery(context.Context, *PlanRecoveryRequest) (*PlanRecoveryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanRecovery not implemented")
 }
 func (UnimplementedClusterServer) SetNotifyTarget(context.Context, *SetNotifyTargetRequest) (*NotifyTargetsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SetNotifyTarget not implemented")
@@ -2865,6 +2883,24 @@ func _Cluster_RestoreFromRepository_Handler(srv interface{}, ctx context.Context
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServer).RestoreFromRepository(ctx, req.(*RestoreStoredRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_PlanRecovery_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanRecoveryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).PlanRecovery(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_PlanRecovery_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).PlanRecovery(ctx, req.(*PlanRecoveryRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -4249,6 +4285,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RestoreFromRepository",
 			Handler:    _Cluster_RestoreFromRepository_Handler,
+		},
+		{
+			MethodName: "PlanRecovery",
+			Handler:    _Cluster_PlanRecovery_Handler,
 		},
 		{
 			MethodName: "SetNotifyTarget",

@@ -197,7 +197,8 @@ type RestoreStoredRequest struct {
 	Replace       bool                   `protobuf:"varint,6,opt,name=replace,proto3" json:"replace,omitempty"` // the existing container `name` gets the backup's files; else a new one is made
 	As            string                 `protobuf:"bytes,7,opt,name=as,proto3" json:"as,omitempty"`            // the name or CTID of the new one; empty: those in the backup
 	On            string                 `protobuf:"bytes,8,opt,name=on,proto3" json:"on,omitempty"`
-	SpecJson      []byte                 `protobuf:"bytes,9,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"` // cluster.Spec of the new one; empty: that in the backup
+	SpecJson      []byte                 `protobuf:"bytes,9,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`  // cluster.Spec of the new one; empty: that in the backup
+	LostNode      string                 `protobuf:"bytes,10,opt,name=lost_node,json=lostNode,proto3" json:"lost_node,omitempty"` // with replace: the container's node, whose host the caller knows to be off. It is restored on another
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -295,6 +296,109 @@ func (x *RestoreStoredRequest) GetSpecJson() []byte {
 	return nil
 }
 
+func (x *RestoreStoredRequest) GetLostNode() string {
+	if x != nil {
+		return x.LostNode
+	}
+	return ""
+}
+
+type PlanRecoveryRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
+	AcceptOlder   bool                   `protobuf:"varint,2,opt,name=accept_older,json=acceptOlder,proto3" json:"accept_older,omitempty"` // take a backup although a newer backup or replica may exist, but cannot be used now
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanRecoveryRequest) Reset() {
+	*x = PlanRecoveryRequest{}
+	mi := &file_recovery_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanRecoveryRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanRecoveryRequest) ProtoMessage() {}
+
+func (x *PlanRecoveryRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_recovery_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanRecoveryRequest.ProtoReflect.Descriptor instead.
+func (*PlanRecoveryRequest) Descriptor() ([]byte, []int) {
+	return file_recovery_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PlanRecoveryRequest) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *PlanRecoveryRequest) GetAcceptOlder() bool {
+	if x != nil {
+		return x.AcceptOlder
+	}
+	return false
+}
+
+type PlanRecoveryResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanRecoveryResponse) Reset() {
+	*x = PlanRecoveryResponse{}
+	mi := &file_recovery_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanRecoveryResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanRecoveryResponse) ProtoMessage() {}
+
+func (x *PlanRecoveryResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_recovery_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanRecoveryResponse.ProtoReflect.Descriptor instead.
+func (*PlanRecoveryResponse) Descriptor() ([]byte, []int) {
+	return file_recovery_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PlanRecoveryResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type NodeBackupsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Repository    string                 `protobuf:"bytes,1,opt,name=repository,proto3" json:"repository,omitempty"`
@@ -305,7 +409,7 @@ type NodeBackupsRequest struct {
 
 func (x *NodeBackupsRequest) Reset() {
 	*x = NodeBackupsRequest{}
-	mi := &file_recovery_proto_msgTypes[4]
+	mi := &file_recovery_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -317,7 +421,7 @@ func (x *NodeBackupsRequest) String() string {
 func (*NodeBackupsRequest) ProtoMessage() {}
 
 func (x *NodeBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_recovery_proto_msgTypes[4]
+	mi := &file_recovery_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -330,7 +434,7 @@ func (x *NodeBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBackupsRequest.ProtoReflect.Descriptor instead.
 func (*NodeBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_recovery_proto_rawDescGZIP(), []int{4}
+	return file_recovery_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeBackupsRequest) GetRepository() string {
@@ -358,7 +462,7 @@ type NodeBackupRequest struct {
 
 func (x *NodeBackupRequest) Reset() {
 	*x = NodeBackupRequest{}
-	mi := &file_recovery_proto_msgTypes[5]
+	mi := &file_recovery_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -370,7 +474,7 @@ func (x *NodeBackupRequest) String() string {
 func (*NodeBackupRequest) ProtoMessage() {}
 
 func (x *NodeBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_recovery_proto_msgTypes[5]
+	mi := &file_recovery_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -383,7 +487,7 @@ func (x *NodeBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeBackupRequest.ProtoReflect.Descriptor instead.
 func (*NodeBackupRequest) Descriptor() ([]byte, []int) {
-	return file_recovery_proto_rawDescGZIP(), []int{5}
+	return file_recovery_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *NodeBackupRequest) GetRepository() string {
@@ -417,7 +521,7 @@ type BackupSpecResponse struct {
 
 func (x *BackupSpecResponse) Reset() {
 	*x = BackupSpecResponse{}
-	mi := &file_recovery_proto_msgTypes[6]
+	mi := &file_recovery_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -429,7 +533,7 @@ func (x *BackupSpecResponse) String() string {
 func (*BackupSpecResponse) ProtoMessage() {}
 
 func (x *BackupSpecResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_recovery_proto_msgTypes[6]
+	mi := &file_recovery_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -442,7 +546,7 @@ func (x *BackupSpecResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupSpecResponse.ProtoReflect.Descriptor instead.
 func (*BackupSpecResponse) Descriptor() ([]byte, []int) {
-	return file_recovery_proto_rawDescGZIP(), []int{6}
+	return file_recovery_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *BackupSpecResponse) GetName() string {
@@ -475,7 +579,7 @@ const file_recovery_proto_rawDesc = "" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"$\n" +
 	"\x0eBackupResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xd8\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xf5\x01\n" +
 	"\x14RestoreStoredRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x1e\n" +
 	"\n" +
@@ -487,7 +591,14 @@ const file_recovery_proto_rawDesc = "" +
 	"\areplace\x18\x06 \x01(\bR\areplace\x12\x0e\n" +
 	"\x02as\x18\a \x01(\tR\x02as\x12\x0e\n" +
 	"\x02on\x18\b \x01(\tR\x02on\x12\x1b\n" +
-	"\tspec_json\x18\t \x01(\fR\bspecJson\"J\n" +
+	"\tspec_json\x18\t \x01(\fR\bspecJson\x12\x1b\n" +
+	"\tlost_node\x18\n" +
+	" \x01(\tR\blostNode\"L\n" +
+	"\x13PlanRecoveryRequest\x12\x12\n" +
+	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
+	"\faccept_older\x18\x02 \x01(\bR\vacceptOlder\"*\n" +
+	"\x14PlanRecoveryResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"J\n" +
 	"\x12NodeBackupsRequest\x12\x1e\n" +
 	"\n" +
 	"repository\x18\x01 \x01(\tR\n" +
@@ -515,15 +626,17 @@ func file_recovery_proto_rawDescGZIP() []byte {
 	return file_recovery_proto_rawDescData
 }
 
-var file_recovery_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_recovery_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_recovery_proto_goTypes = []any{
 	(*BackupQuery)(nil),          // 0: vz.v1.BackupQuery
 	(*ListBackupsResponse)(nil),  // 1: vz.v1.ListBackupsResponse
 	(*BackupResponse)(nil),       // 2: vz.v1.BackupResponse
 	(*RestoreStoredRequest)(nil), // 3: vz.v1.RestoreStoredRequest
-	(*NodeBackupsRequest)(nil),   // 4: vz.v1.NodeBackupsRequest
-	(*NodeBackupRequest)(nil),    // 5: vz.v1.NodeBackupRequest
-	(*BackupSpecResponse)(nil),   // 6: vz.v1.BackupSpecResponse
+	(*PlanRecoveryRequest)(nil),  // 4: vz.v1.PlanRecoveryRequest
+	(*PlanRecoveryResponse)(nil), // 5: vz.v1.PlanRecoveryResponse
+	(*NodeBackupsRequest)(nil),   // 6: vz.v1.NodeBackupsRequest
+	(*NodeBackupRequest)(nil),    // 7: vz.v1.NodeBackupRequest
+	(*BackupSpecResponse)(nil),   // 8: vz.v1.BackupSpecResponse
 }
 var file_recovery_proto_depIdxs = []int32{
 	0, // [0:0] is the sub-list for method output_type
@@ -544,7 +657,7 @@ func file_recovery_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_recovery_proto_rawDesc), len(file_recovery_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

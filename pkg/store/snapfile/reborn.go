@@ -65,6 +65,9 @@ func reborn(key string, value []byte, term uint64) (_ []byte, keep bool, err err
 		return edit(value, func(c *store.Counter) error { c.Value += Jump; return nil })
 	case "container":
 		return edit(value, func(c *cluster.Container) error {
+			if c.Recovering() { // adoption finds out how it has ended
+				c.AbandonRecovery("the cluster was restored from a snapshot", c.Changed)
+			}
 			c.Epoch += Jump
 			c.Adopt = true
 			if c.Task.Open && c.Task.Kind != cluster.TaskImport { // it has probably ended since, and a snapshot must not be restored twice

@@ -38,6 +38,9 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		if err := moving(st.Migrations().Values(), r.Name); err != nil {
 			return nil, err
 		}
+		if err := recovering(st.Containers().Values(), r.Name); err != nil {
+			return nil, err
+		}
 		if err := s.checkGatewayRemoval(ctx, st, r.Name); err != nil {
 			return nil, err
 		}
@@ -59,6 +62,9 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 			return "", rpcerr.UnknownNode(r.Name)
 		}
 		if err := moving(tx.Migrations().All(), r.Name); err != nil {
+			return "", err
+		}
+		if err := recovering(tx.Containers().All(), r.Name); err != nil {
 			return "", err
 		}
 		var owned []string

@@ -33,9 +33,11 @@ func (s *Server) RestoreFromRepository(ctx context.Context, r *vzpb.RestoreStore
 	}
 	q := &vzpb.BackupQuery{Repository: r.Repository, Name: r.Name, At: r.At, Id: r.Id}
 	switch {
+	case !r.Replace && r.LostNode != "":
+		return nil, rpcerr.Invalid("lost_node", r.LostNode, "a new container has none", "set replace")
 	case !r.Replace:
 		return s.restoreNew(ctx, st, r, q)
-	case r.As != "" || len(r.SpecJson) > 0 || r.On != "":
+	case r.As != "" || len(r.SpecJson) > 0 || r.On != "" && r.LostNode == "":
 		return nil, rpcerr.Invalid("replace", "true", "the container keeps its name, its node and its parameters", "leave out as, on and spec")
 	}
 	c, ok := st.FindContainer(r.Name)
@@ -48,6 +50,9 @@ func (s *Server) RestoreFromRepository(ctx context.Context, r *vzpb.RestoreStore
 	b, err := s.chooseBackup(ctx, st, q)
 	if err != nil {
 		return nil, err
+	}
+	if r.LostNode != "" {
+		return s.restoreLost(ctx, r, c, b)
 	}
 	return s.openTask(ctx, restoreMethod, r, c.CTID, func(tx *store.Tx, is cluster.Container) (t cluster.Task, err error) {
 		switch n, _ := tx.Nodes().Get(is.Node); {

@@ -64,7 +64,7 @@ func WithoutRepository(st *store.State, repository string) map[string]string {
 
 // RestoreFailure says why c could not be made from a backup in a repository; empty if that is not so.
 func RestoreFailure(c cluster.Container) string {
-	if c.Task.Kind != cluster.TaskImport || c.Task.Source.ID == "" {
+	if c.Task.Kind != cluster.TaskImport || c.Task.Source.ID == "" || c.Task.Lost.Node != "" {
 		return ""
 	}
 	return c.Task.Error

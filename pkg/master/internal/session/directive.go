@@ -153,7 +153,7 @@ func dead(st *store.State, node string, cp CopyReport, seen Snapshot) bool {
 	if !ok {
 		return destroyed(st, cluster.CopyName{CTID: cp.CTID, Epoch: cp.Epoch})
 	}
-	if c.Adopt || cp.Epoch >= c.Epoch || kept(c, node, cp) {
+	if c.Adopt || c.Recovering() || cp.Epoch >= c.Epoch || kept(c, node, cp) {
 		return false
 	}
 	if c.Node == node && cp.State != cluster.CopyRetired && cp.State != cluster.CopyStaged {

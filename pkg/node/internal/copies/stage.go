@@ -58,7 +58,8 @@ func (s *Store) create(ctx context.Context, c cluster.Container, fill Filler, st
 	if err := s.Stage(rec, stage); err != nil {
 		return err
 	}
-	for _, v := range volumes {
+	made := slices.DeleteFunc(slices.Clone(volumes), func(v storage.Volume) bool { return Survives(c, v) })
+	for _, v := range made {
 		if err := CreateFor(ctx, c, v); err != nil {
 			return err
 		}
@@ -67,7 +68,7 @@ func (s *Store) create(ctx context.Context, c cluster.Container, fill Filler, st
 	if err := fill(volumes, &omitted); err != nil {
 		return err
 	}
-	for _, v := range volumes {
+	for _, v := range made {
 		if err := sys.SyncFS(v.Path); err != nil {
 			return err
 		}
@@ -81,6 +82,9 @@ func (s *Store) create(ctx context.Context, c cluster.Container, fill Filler, st
 	}
 	return s.SyncCommit(c.CTID, stage)
 }
+
+// Survives tells whether a volume of a container that is being created has its files already: they have outlived its former node.
+func Survives(c cluster.Container, v storage.Volume) bool { return c.Recovering() && v.Shared() }
 
 // CreateFor makes an empty volume that belongs to the container's root.
 func CreateFor(ctx context.Context, c cluster.Container, v storage.Volume) error {

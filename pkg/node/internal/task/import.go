@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
@@ -90,7 +91,7 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 	volumes := t.copies.Volumes(t.c)
 	for _, name := range from.Names() {
 		i := slices.IndexFunc(volumes, func(v storage.Volume) bool { return v.Name == name })
-		if i < 0 && from.Skip != nil {
+		if from.Skip != nil && (i < 0 || copies.Survives(t.c, volumes[i])) {
 			if err := from.Skip(name); err != nil {
 				return err
 			}
@@ -116,7 +117,12 @@ func (t *taskRun) fillVolumes(ctx context.Context, from capture.Source, into fun
 		if err := t.fill(ctx, from, targets); err != nil {
 			return err
 		}
-		root = cmp.Or(root, targets[0].dir)
+		if name == "" {
+			root = targets[0].dir
+		}
+	}
+	if root == "" {
+		return nil
 	}
 	return guestnames.Writer{Nameservers: t.cfg.Nameservers}.Update(root, cluster.Container{CTID: from.Manifest.CTID, Spec: from.Manifest.Spec}, t.c)
 }

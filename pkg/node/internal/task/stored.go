@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/restic"
 )
 
@@ -79,7 +80,6 @@ func (t *taskRun) readStored(ctx context.Context, read func(capture.Source) erro
 		t.warnOfGaps(in.Manifest)
 		from := capture.FromArchive(in)
 		from.Skip = func(name string) error {
-			t.warn("the backup's volume " + name + " was left out, since the container has none of this name")
 			for tree := in.Part(backup.VolumeTree(name)); ; {
 				if _, err := tree.Next(); err == io.EOF {
 					return nil
@@ -96,12 +96,17 @@ func (t *taskRun) warnOfGaps(m backup.Manifest) {
 	if paths := t.c.Task.Exclude.List(); len(paths) > 0 {
 		t.warn("the backup was made without " + strings.Join(paths, ", "))
 	}
+	for _, name := range m.Volumes {
+		if _, ok := t.c.Spec.Volume(name); !ok {
+			t.warn("the backup's volume " + name + " was left out, since the container has none of this name")
+		}
+	}
 	outcome := "is empty"
 	if t.c.Task.Kind != cluster.TaskImport {
 		outcome = "stays as it was"
 	}
-	for _, v := range t.c.Spec.Volumes {
-		if !slices.Contains(m.Volumes, v.Name) {
+	for _, v := range t.copies.Volumes(t.c)[1:] {
+		if !slices.Contains(m.Volumes, v.Name) && !copies.Survives(t.c, v) {
 			t.warn("the volume " + v.Name + " is not in the backup, and " + outcome)
 		}
 	}

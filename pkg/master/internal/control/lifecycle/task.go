@@ -29,6 +29,10 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 }
 
 func closeTask(c *cluster.Container, owner cluster.Node, result cluster.TaskResult, now time.Time) {
+	if c.Recovering() {
+		endRecovery(c, owner, result, now.UTC())
+		return
+	}
 	c.CloseTask(result, now.UTC())
 	t := c.Task
 	if t.Kind == cluster.TaskImport && t.Error != "" { // nothing remains, so that it can be tried again

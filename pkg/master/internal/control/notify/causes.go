@@ -26,8 +26,8 @@ func event(topic cluster.Topic, object string, at time.Time, detail, format stri
 	return cause{Notification: cluster.Notification{Topic: topic, Object: object, Time: at, Title: fmt.Sprintf(format, args...), Detail: detail}}
 }
 
-func causes(st *store.State, seen session.Snapshot, now time.Time) []cause {
-	return slices.Concat(failedBackups(st), failovers(st), endedJobs(st))
+func causes(st *store.State, seen session.Snapshot, now time.Time, l session.Leases) []cause {
+	return slices.Concat(failedBackups(st), failovers(st), staleReplicas(st, seen, now, l), endedJobs(st))
 }
 
 func failedBackups(st *store.State) (all []cause) {
@@ -41,7 +41,27 @@ func failedBackups(st *store.State) (all []cause) {
 func failovers(st *store.State) (all []cause) {
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return !c.Failover.At.IsZero() }) {
 		f := c.Failover
-		all = append(all, event(cluster.TopicFailover, "container/"+c.CTID, f.At, c.Reason, "Failover of %s from %s to %s", record.Label(c), f.From, c.Node))
+		all = append(all, event(cluster.TopicFailover, "container/"+c.CTID, f.At, "It goes on with "+cmp.Or(f.Data, "its files on shared storage"),
+			"Failover of %s from %s to %s", record.Label(c), f.From, c.Node))
+	}
+	return all
+}
+
+// staleReplicas takes a replica whose node is offline for stale, since a new leader cannot learn its age.
+func staleReplicas(st *store.State, seen session.Snapshot, now time.Time, l session.Leases) (all []cause) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.Replica != "" }) {
+		s := seen.ReplicaStatus(st, c, now, l)
+		if !s.Stale && s.Age > 0 {
+			continue
+		}
+		detail := s.Problem
+		if s.Age > 0 {
+			detail = fmt.Sprintf("It is %v old. %s", s.Age.Round(time.Second), detail)
+		}
+		n, _ := st.Nodes().Get(s.Node)
+		one := event(cluster.TopicReplicaStale, "container/"+c.CTID, now, detail, "Replica of %s on %s is stale", record.Label(c), s.Node)
+		one.lasting, one.quiet = true, !s.Stale && n.State != cluster.NodeOffline
+		all = append(all, one)
 	}
 	return all
 }

@@ -18,12 +18,18 @@ import (
 // giveUp is how long a delivery is tried.
 const giveUp = 24 * time.Hour
 
-// Outbox is the reconciler of deliveries.
-func Outbox(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+// calm is how long a condition that comes and goes is not told again.
+const calm = time.Hour
+
+// Outbox writes the deliveries.
+type Outbox struct{ Leases session.Leases }
+
+// Reconcile is a [reconcile.Func].
+func (o Outbox) Reconcile(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
 	current := map[string]bool{}
 	var all []cause
 	if st.NotifyTargets().Len() > 0 {
-		all, wake = causes(st, seen, now), now.Add(lookPeriod)
+		all, wake = causes(st, seen, now, o.Leases), now.Add(lookPeriod)
 	}
 	for t := range st.NotifyTargets().All() {
 		for _, c := range all {
@@ -36,14 +42,15 @@ func Outbox(st *store.State, seen session.Snapshot, now time.Time) (steps []reco
 				continue
 			}
 			d.Time, d.Detail = d.Time.UTC(), record.ClipText(d.Detail)
-			steps = append(steps, reconcile.Step{What: "notification " + d.ID(), Do: func(tx *store.Tx) (func(), error) {
-				tx.Deliveries().Put(d)
-				return nil, nil
-			}})
+			steps = append(steps, put(d))
 		}
 	}
 	for d := range st.Deliveries().All() {
-		if _, wanted := st.NotifyTargets().Get(d.Target); !wanted || d.Done && !current[d.ID()] {
+		switch _, wanted := st.NotifyTargets().Get(d.Target); {
+		case wanted && d.Done && !d.Over && !current[d.ID()]:
+			d.Over = true
+			steps = append(steps, put(d))
+		case !wanted || d.Over && now.Sub(d.Queued) >= calm:
 			steps = append(steps, reconcile.Step{What: "end of notification " + d.ID(), Do: func(tx *store.Tx) (func(), error) {
 				tx.Deliveries().Delete(d.ID())
 				return nil, nil
@@ -51,6 +58,13 @@ func Outbox(st *store.State, seen session.Snapshot, now time.Time) (steps []reco
 		}
 	}
 	return steps, wake
+}
+
+func put(d cluster.Delivery) reconcile.Step {
+	return reconcile.Step{What: "notification " + d.ID(), Do: func(tx *store.Tx) (func(), error) {
+		tx.Deliveries().Put(d)
+		return nil, nil
+	}}
 }
 
 // Pending lists what a target has yet to be told, the oldest first.

@@ -1,0 +1,178 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+type recoverFlags struct{ dryRun, hostOff, acceptOlder bool }
+
+func (a *app) nodeRecoverCommand() *cobra.Command {
+	var r recoverFlags
+	cmd := &cobra.Command{
+		Use:   "recover NODE",
+		Short: "bring a lost node's containers back, from shared storage, replicas and backups",
+		Long: `print a plan with the age of each container's data, and bring the containers of an offline node back on others. Those that were running
+are started. Nothing stops a container without high availability on a host that is only cut off: make sure that the host is off, and say so on
+the terminal or with --host-is-off. If the host returns, its copies are kept and never started. What cannot be recovered stays the node's, and
+the command can be repeated.`,
+		Example:           "  vzctl-cluster node recover n3 --dry-run\n  vzctl-cluster node recover n3 --host-is-off",
+		Args:              operands("NODE"),
+		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.recoverNode(cmd.Context(), args[0], r) }),
+		ValidArgsFunction: a.completeNode,
+	}
+	f := cmd.Flags()
+	f.BoolVar(&r.dryRun, "dry-run", false, "only print the plan")
+	f.BoolVar(&r.hostOff, "host-is-off", false, "you have made sure that the host is off")
+	f.BoolVar(&r.acceptOlder, "accept-older", false, "take a backup although a replica or a newer backup may exist that cannot be used now")
+	return cmd
+}
+
+func (a *app) recoverNode(ctx context.Context, node string, r recoverFlags) error {
+	resp, err := patiently(ctx, a, "", vzpb.ClusterClient.PlanRecovery, &vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.acceptOlder})
+	if err != nil {
+		return err
+	}
+	var plan cluster.RecoveryPlan
+	if err := decode(resp.Json, &plan); err != nil {
+		return err
+	}
+	if len(plan.Steps) == 0 {
+		return a.result(plan, "node %s has no containers to recover; 'job list' shows restores that are under way", node)
+	}
+	if err := a.printRecovery(plan); err != nil {
+		return err
+	}
+	outcome, code := "can be recovered; nothing was changed", cli.Conflict
+	if !r.dryRun && recoverable(plan) > 0 {
+		if err := a.confirmRecovery(node, r.hostOff); err != nil {
+			return err
+		}
+		if a.runRecovery(ctx, plan.Steps); ctx.Err() != nil {
+			return cli.Errorf(cli.UnknownOutcome, "interrupted; what has begun goes on (see 'job list'), and 'node recover %s' does the rest", node)
+		}
+		outcome, code = "were recovered", cli.Partial
+	}
+	text := fmt.Sprintf("%d of %d containers of %s %s", recoverable(plan), len(plan.Steps), node, outcome)
+	if recoverable(plan) < len(plan.Steps) {
+		return &cli.Error{Code: code, Message: text, Details: plan}
+	}
+	return a.result(plan, "%s", text)
+}
+
+func recoverable(plan cluster.RecoveryPlan) (n int) {
+	for _, s := range plan.Steps {
+		if s.Problem == "" {
+			n++
+		}
+	}
+	return n
+}
+
+// confirmRecovery does not take --yes for the word that the host is off.
+func (a *app) confirmRecovery(node string, hostOff bool) error {
+	switch {
+	case hostOff:
+		return a.confirmed("Recover them?")
+	case a.yes || !isTerminal(a.in) || !isTerminal(a.err):
+		return cli.Errorf(cli.Conflict, "nothing was changed: containers may still run on %s; make sure that the host is off, then give --host-is-off", node)
+	}
+	return a.confirmed("If %s is only cut off, its containers would run twice. Have you made sure that it is off?", node)
+}
+
+func dataAge(s cluster.RecoveryStep) string {
+	switch {
+	case s.Problem != "":
+		return ""
+	case s.Source == cluster.FromStorage:
+		return "current"
+	case s.Age < 0:
+		return "unknown"
+	}
+	return (s.Age + time.Second - 1).Truncate(time.Second).String()
+}
+
+func dataSource(s cluster.RecoveryStep) string {
+	if s.Source == cluster.FromBackup {
+		return fmt.Sprintf("backup %s/%.8s", s.Backup.Repository, s.Backup.ID)
+	}
+	return s.Source
+}
+
+func (a *app) printRecovery(plan cluster.RecoveryPlan) error {
+	for _, w := range plan.Warnings {
+		a.warn("%s", w)
+	}
+	out := a.out
+	if a.json {
+		out = a.err
+	}
+	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(w, "CTID\tNAME\tFROM\tDATA_AGE\tTO\tNOTES")
+	for _, s := range plan.Steps {
+		cells := []string{s.CTID, s.Name, dataSource(s), dataAge(s), s.To, cmp.Or(s.Problem, strings.Join(s.Warnings, "; "))}
+		for i, cell := range cells {
+			cells[i] = cmp.Or(cli.Line(cell), "-")
+		}
+		fmt.Fprintln(w, strings.Join(cells, "\t"))
+	}
+	return w.Flush()
+}
+
+// runRecovery begins all steps and then waits for each. It writes the outcomes into them.
+func (a *app) runRecovery(ctx context.Context, steps []cluster.RecoveryStep) {
+	var waits []func()
+	for i := range steps {
+		s, o := &steps[i], &order{}
+		if s.Problem != "" || ctx.Err() != nil {
+			continue
+		}
+		d, err := a.beginRecovery(ctx, o, *s)
+		waits = append(waits, func() {
+			if err == nil && s.Source == cluster.FromBackup {
+				d, err = a.awaitRestore(ctx, o, d)
+			} else if err == nil {
+				o.wait = orderWait
+				d, err = a.await(ctx, o, s.CTID, "the failover of "+s.CTID, takenOver(d.RunGen))
+			}
+			if err != nil {
+				s.Problem = cli.AsError(err).Message
+				a.warn("%s: %s", s.CTID, s.Problem)
+			} else if s.To = d.Node; !a.quiet {
+				fmt.Fprintf(a.err, "container %s is %s on %s\n", cli.Title(&d.Container), d.State, d.Node)
+			}
+		})
+	}
+	for _, wait := range waits {
+		if ctx.Err() == nil {
+			wait()
+		}
+	}
+}
+
+func (a *app) beginRecovery(ctx context.Context, o *order, s cluster.RecoveryStep) (containerDoc, error) {
+	if s.Source == cluster.FromBackup {
+		return a.beginRestore(ctx, &vzpb.RestoreStoredRequest{OpKey: o.key(), Name: s.CTID, Repository: s.Backup.Repository, Id: s.Backup.ID, Replace: true, LostNode: s.From})
+	}
+	// High availability may be faster. And the operator's word is about no other host.
+	if d, err := a.container(ctx, s.CTID); err != nil || d.Node != s.From {
+		return d, err
+	}
+	d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.key(), Name: s.CTID, HostIsOff: true})
+	if err != nil {
+		if now, unknown := a.container(ctx, s.CTID); unknown == nil && now.Node != s.From {
+			return now, nil
+		}
+	}
+	return d, err
+}

@@ -1,0 +1,47 @@
+package cluster
+
+import (
+	"time"
+)
+
+// FromBackup is the third source of a [RecoveryStep], beside [FromStorage] and [FromReplica].
+const FromBackup = "backup"
+
+// RecoveryPlan says how the containers of a lost node come back. It is not stored, and reserves nothing.
+type RecoveryPlan struct {
+	Node     string         `json:"node"`
+	Steps    []RecoveryStep `json:"steps"` // in the order in which they were placed
+	Warnings []string       `json:"warnings,omitempty"`
+}
+
+// RecoveryStep is one container's part of a [RecoveryPlan].
+type RecoveryStep struct {
+	FailoverPlan
+	Name    string    `json:"name,omitempty"`
+	Backup  BackupRef `json:"backup,omitzero"`
+	Problem string    `json:"problem,omitempty"` // why it does not come back
+}
+
+// LostHome is where a container was before its recovery from a backup. It returns there if that fails.
+type LostHome struct {
+	Node  string         `json:"node"`
+	State ContainerState `json:"state"`
+}
+
+// Recovering reports whether c's node is making it from a backup. Until that has succeeded, the lost node's copy is the one that counts.
+func (c Container) Recovering() bool { return c.Task.Open && c.Task.Lost.Node != "" }
+
+// BeginRecovery gives c to a node that makes it with the import t. That is a new beginning, and no edge of its states.
+func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
+	t.Lost = LostHome{c.Node, c.State}
+	c.OpenTask(t, now)
+	c.Node, c.State, c.Reason = to, ContainerCreating, ""
+	c.Epoch++
+}
+
+// AbandonRecovery returns c to its lost node. What the other node has made of it has never run, and is of an earlier epoch from now on.
+func (c *Container) AbandonRecovery(why string, now time.Time) {
+	c.CloseTask(TaskResult{Error: why}, now)
+	c.Node, c.State = c.Task.Lost.Node, c.Task.Lost.State
+	c.Epoch++
+}
