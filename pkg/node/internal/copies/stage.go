@@ -37,7 +37,11 @@ func (s *Store) Create(ctx context.Context, c cluster.Container, fill Filler) er
 	if err := s.RemoveStage(stage); err != nil {
 		return err
 	}
-	return errors.Join(s.create(ctx, c, fill, stage), s.RemoveStage(stage))
+	err := errors.Join(s.create(ctx, c, fill, stage), s.RemoveStage(stage))
+	if _, missing := os.Lstat(s.RootDir(c.CTID)); err != nil && errors.Is(missing, fs.ErrNotExist) { // no report has this copy, so no discard would follow
+		err = errors.Join(err, s.Forget(c.CTID))
+	}
+	return err
 }
 
 // heldAs tells whether this host holds a container for exactly c's epoch. A copy of another one is an error.
