@@ -46,7 +46,7 @@ func testLostNode(s site) {
 		if name[0] == 'b' || name == "r1" {
 			s.run(0, "backup --repository lost", name)
 		}
-		s.sh(name, "echo two | tee /data >/a/data")
+		s.sh(name, "echo two | tee /data >/a/data; sync -f /data /a/data")
 	}
 	written := time.Now()
 	s.run(0, "backup-schedule set b1 --repository lost --schedule", "0 0 29 2 *")
@@ -122,7 +122,7 @@ func testFailedRecovery(s site) {
 	s.run(0, "backup web --repository failing")
 	s.run(0, "backup web --repository failing")
 	s.host("sh", "-ec", "rm $0/snapshots/$1*", dir, s.record("web").LastBackup.ID)
-	s.sh("web", "echo two | tee /data >/a/data")
+	s.sh("web", "echo two | tee /data >/a/data; sync -f /data /a/data")
 	s.run(0, "node cordon n3")
 	s.lose("n1")
 
@@ -144,6 +144,7 @@ func testFailedRecovery(s site) {
 	s.contains(wait(8), "n1 is back")
 	check(s.t, trap.Release())
 	s.awaitRunning("web")
+	s.equal("its node", s.record("web").Node, "n1")
 	s.holds("web", "two", "none")
 	s.equal("its shared volume", s.sh("web", "cat /a/data"), "two")
 	s.oneCopy(ctid)
