@@ -93,6 +93,12 @@ var (
 		"DeleteContainerSnapshot": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.DeleteContainerSnapshot(w.ctx, &vzpb.ContainerSnapshotRequest{OpKey: w.opKey(), Name: "priv", Snapshot: "old"}))
 		},
+		"Failover": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.Failover(w.ctx, &vzpb.FailoverRequest{OpKey: w.opKey(), Name: "priv"}))
+		},
+		"DropKept": func(w *world, c vzpb.ClusterClient) error {
+			return errOf(c.DropKept(w.ctx, &vzpb.DropKeptRequest{OpKey: w.opKey(), Name: "priv"}))
+		},
 		"DeleteVolume": func(w *world, c vzpb.ClusterClient) error {
 			return errOf(c.DeleteVolume(w.ctx, &vzpb.DeleteVolumeRequest{OpKey: w.opKey(), Name: "priv", Volume: "data"}))
 		},

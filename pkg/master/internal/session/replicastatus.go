@@ -81,7 +81,7 @@ func (s Snapshot) nodeFault(st *store.State, c cluster.Container) (cluster.Repli
 
 func roundFault(c cluster.Container, h cluster.HeldReplica, failure string) (cluster.ReplicaFault, string) {
 	switch lacks := h.Lacks(c.Spec); {
-	case strings.Contains(failure, "no space left"):
+	case strings.Contains(failure, "no space left") || strings.Contains(failure, "disk quota exceeded"):
 		return cluster.ReplicaDiskFull, "the last round found a disk full: " + failure
 	case failure != "":
 		return cluster.ReplicaFailing, "the last round failed: " + failure
