@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 )
 
 // full is a spec in which every field that can change has a value.
@@ -16,6 +17,7 @@ func full() Spec {
 		BootOrder: 8, Description: "d",
 		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7, FullSandbox: true,
 		Fallback: FallbackStop, AllowInodeChange: true, NoRebalance: true, Nesting: true, Protect: true, UserData: "#cloud-config\n",
+		Replica: "n2", ReplicaInterval: time.Minute, MaxDataLoss: time.Hour,
 		Volumes: []Volume{{Name: "data"}}, Binds: []Bind{{Source: "/srv"}}, Devices: []string{DeviceTun},
 		Net: Network{Bridge: "br0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24"}, Gateway: "10.0.0.1", Nameserver: []string{"10.0.0.1"},
 			Name: "lan", Search: []string{"example.com"}, Rate: 1e6, Interfaces: []Interface{{Name: "eth1"}}},

@@ -145,7 +145,7 @@ var (
 		},
 	}
 	// notAboutOneContainer at most move containers. TestOperatorsTemplate covers the templates.
-	notAboutOneContainer = []string{"CordonNode", "LabelNode", "Evacuate", "RehearseEvacuation", "RestoreNode", "ControlMaintenance", "StartRolling", "ControlRolling",
+	notAboutOneContainer = []string{"CordonNode", "LabelNode", "Evacuate", "PrepareEvacuation", "RehearseEvacuation", "RestoreNode", "ControlMaintenance", "StartRolling", "ControlRolling",
 		"Rebalance", "ProposeRebalance", "ControlPlan", "ImportTemplate", "RemoveTemplate"}
 )
 
