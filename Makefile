@@ -81,7 +81,7 @@ SUITES ?= 2
 ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 # Tests of a minute or more, for make test-long: many moves, long outages, slow rebalancing, a release that does not exist yet, services under load,
 # and faults with etcd in the place of Raft.
-LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestRemovedNode|TestHotNode|TestDisasters|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
+LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestTargetDiesAfterCommit|TestRemovedNode|TestHotNode|TestDisasters|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
 PACKAGES := go list -tags $(GOTAGS)
 
 test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)

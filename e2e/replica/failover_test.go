@@ -63,6 +63,20 @@ func TestPowerCutInMigration(t *testing.T) {
 	}
 }
 
+// The source's files are the newest that are left, although a subvolume would keep them from being a replica.
+func TestTargetDiesAfterCommit(t *testing.T) {
+	g := create(t, small+"--replica n3 --replica-interval 1s --ha yes --max-data-loss 5m")
+	g.run("migrate ct --to n3")
+	g.onHost("n3", "cd /vz/private/"+g.ctid+"; btrfs subvolume create sub; echo kept >sub/file; chown -R --reference=. sub")
+	g.replicated()
+	release := g.hold("n1", failpoint.TargetRelease.Before(), 1)
+	g.run("migrate ct --to n1 --detach")
+	g.reach(release)
+	g.check(c.Lab.Poweroff("n1"))
+	g.failsOver("n3")
+	g.sh("grep kept /sub/file")
+}
+
 // Either agent dies, or its host, at each step by which replica and original change places.
 func TestRolesChangeAfterCrashes(t *testing.T) {
 	g := create(t, small+"--layout image --volume v,mp=/v,size=32M --replica n2 --replica-interval 1s")

@@ -18,7 +18,8 @@ type StandbyEngine interface {
 
 // Demoter is a [SourceEngine] that can end its copy without removing the files. Both methods take the place of Destroy.
 type Demoter interface {
-	// Demote makes the files a replica. They have not changed for age, which is negative if that is not known.
+	// Demote makes the files a replica. They have not changed for age, which is negative if that is not known. a has the record's latest
+	// [cluster.Replica]. Files that cannot be a replica are removed, unless that says Promote: the target has died, and they are needed.
 	Demote(ctx context.Context, a Attempt, age time.Duration) error
 	// SetAside makes them a [cluster.KeptCopy].
 	SetAside(ctx context.Context, a Attempt) error
@@ -39,7 +40,9 @@ func (s *Source) retire(ctx context.Context) error {
 		if !s.frozen.IsZero() {
 			age = time.Since(s.frozen)
 		}
-		return e.Demote(ctx, s.attempt, age)
+		a := s.attempt
+		a.Container.Replica = c.Replica
+		return e.Demote(ctx, a, age)
 	}
 	return s.cfg.Engine.Destroy(ctx, s.attempt)
 }

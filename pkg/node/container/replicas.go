@@ -49,7 +49,7 @@ func (r *Runtime) Keep(ctx context.Context, name cluster.CopyName) error {
 	})
 }
 
-// demote makes a replica of a copy, or removes it if it cannot be one. since is when it last ran; zero: that is not known.
-func (r *Runtime) demote(ctx context.Context, name cluster.CopyName, since time.Time) error {
-	return r.end(ctx, name.CTID, name.Epoch, func(rec Record) (bool, error) { return r.standby.Demote(ctx, rec.Spec, since) })
+// demote makes a replica of a copy, or removes it if it cannot be one and is not needed. since is when it last ran; zero: that is not known.
+func (r *Runtime) demote(ctx context.Context, name cluster.CopyName, since time.Time, needed bool) error {
+	return r.end(ctx, name.CTID, name.Epoch, func(rec Record) (bool, error) { return r.standby.Demote(ctx, rec.Spec, since, needed) })
 }

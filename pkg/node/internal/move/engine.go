@@ -48,7 +48,7 @@ type Lifecycle struct {
 	// Remove removes a copy. With erase, its volumes on shared storage go too.
 	Remove func(ctx context.Context, ctid string, epoch cluster.Epoch, erase bool) error
 	// Demote and Keep end a copy as Remove does, but make its files a replica as of a time, or set them aside.
-	Demote func(context.Context, cluster.CopyName, time.Time) error
+	Demote func(ctx context.Context, name cluster.CopyName, since time.Time, needed bool) error
 	Keep   func(context.Context, cluster.CopyName) error
 	// Forget removes what the host has of a container without a root.
 	Forget func(ctid string) error

@@ -21,12 +21,12 @@ func (e *Engine) Keeper(a migrate.Attempt) (rootcopy.Keeper, bool) {
 
 // Demote implements [migrate.Demoter].
 func (e *Engine) Demote(ctx context.Context, a migrate.Attempt, age time.Duration) error {
-	called := time.Now()
+	var since time.Time
+	if age >= 0 {
+		since = time.Now().Add(-age)
+	}
 	return e.end(ctx, a, func(name cluster.CopyName) error {
-		if age < 0 {
-			return e.lifecycle.Demote(ctx, name, time.Time{})
-		}
-		return e.lifecycle.Demote(ctx, name, called.Add(-age))
+		return e.lifecycle.Demote(ctx, name, since, a.Container.Replica.Promote)
 	})
 }
 

@@ -70,31 +70,32 @@ func (r *replica) promote(ctx context.Context, c cluster.Container) error {
 }
 
 // Demote makes a replica of a copy in which nothing has run since a time. If ok is false it cannot be one, and is as it was. The caller has its lock.
-func (s *Store) Demote(ctx context.Context, c cluster.Container, since time.Time) (ok bool, err error) {
+// One that is needed for a promotion is taken as it is.
+func (s *Store) Demote(ctx context.Context, c cluster.Container, since time.Time, needed bool) (ok bool, err error) {
 	r := s.acquire(c.CTID)
 	defer r.release()
 	begun, err := s.finishMoves(c.CTID)
 	if !begun {
-		err = r.demote(ctx, c, s.instantOf(since))
+		err = r.demote(ctx, c, s.instantOf(since), needed)
 	}
 	switch {
 	case err == nil:
 		return true, r.load(context.WithoutCancel(ctx))
-	case ctx.Err() != nil || sys.Exists(s.movesFile(c.CTID)) || !sys.Exists(s.copies.RootDir(c.CTID)):
+	case needed || ctx.Err() != nil || sys.Exists(s.movesFile(c.CTID)) || !sys.Exists(s.copies.RootDir(c.CTID)):
 		return false, err
 	}
 	s.log.Warn("the former copy cannot be a replica", "ctid", c.CTID, "err", err)
 	return false, r.remove()
 }
 
-func (r *replica) demote(ctx context.Context, c cluster.Container, at instant) error {
+func (r *replica) demote(ctx context.Context, c cluster.Container, at instant, needed bool) error {
 	if err := errors.Join(r.remove(), r.makeDirs()); err != nil {
 		return err
 	}
 	st := state{Container: c, Trees: map[string]string{}, Complete: true, Instant: at, Undo: rand.Text()}
 	moves, hashes := []move{{r.dir("demoted.json"), r.stateFile()}}, map[string]*rootsync.Hashes{}
 	for _, v := range slices.Backward(r.copies.Volumes(c)) {
-		if err := settle(ctx, v); err != nil {
+		if err := settle(ctx, v); err != nil && !needed {
 			return v.Named(err)
 		}
 		st.Trees[v.Name], hashes[v.Name] = rand.Text(), r.loadHashes(c.CTID, v.Name, false)
