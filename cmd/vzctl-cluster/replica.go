@@ -32,7 +32,7 @@ func (s *specFlags) registerReplica(f *pflag.FlagSet) {
 }
 
 const (
-	pendingGuard = "once its node has confirmed it; if an older agent has started it, only after its next start or migration"
+	pendingGuard = "once its node has confirmed it"
 	// guardWait is how long a node is given to put a running container under its guard.
 	guardWait = 5 * time.Second
 )

@@ -51,7 +51,7 @@ func replicas(s *Snapshot, f found) {
 		}
 		if c.HAPending && c.Spec.Replica != "" {
 			f(cluster.Finding{Code: "ha-pending", Object: title(c), Passing: true, Text: "node " + c.Node + " does not guard it, so it would not fail over",
-				Do: "if an older agent has started it, migrate or restart it"})
+				Do: "see the log of its agent"})
 		}
 	}
 }
