@@ -53,15 +53,23 @@ func (p *parking) take(parent int, name string, number uint32) error {
 	if st.Mode&unix.S_IFMT != unix.S_IFREG {
 		return errors.New("only regular files are kept for another name")
 	}
-	return unix.Renameat2(parent, name, p.fd, strconv.FormatUint(uint64(number), 10), unix.RENAME_NOREPLACE)
+	return renameToNew(parent, name, p.fd, strconv.FormatUint(uint64(number), 10))
 }
 
 func (p *parking) give(parent int, name string, number uint32) error {
-	err := unix.Renameat2(p.fd, strconv.FormatUint(uint64(number), 10), parent, name, unix.RENAME_NOREPLACE)
+	err := renameToNew(p.fd, strconv.FormatUint(uint64(number), 10), parent, name)
 	if err != nil {
 		return fmt.Errorf("file that was kept as %d: %w", number, err)
 	}
 	return nil
+}
+
+// renameToNew does without RENAME_NOREPLACE, which NFS and CephFS refuse.
+func renameToNew(fromDir int, from string, toDir int, to string) error {
+	if statAt(toDir, to)(new(unix.Stat_t)) == nil {
+		return unix.EEXIST
+	}
+	return unix.Renameat(fromDir, from, toDir, to)
 }
 
 // close removes what nobody asked for. nil has nothing.
