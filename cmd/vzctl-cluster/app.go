@@ -28,6 +28,8 @@ const (
 
 // app is one invocation: what it reads and writes, and the flags that all commands have.
 type app struct {
+	backsUpList bool // "backup list" names a container, and no command
+
 	in   io.Reader
 	out  io.Writer
 	err  io.Writer
@@ -73,7 +75,10 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 	root.SetOut(a.out)
 	root.SetErr(a.err)
 	a.json = wantsJSON(args) // also for what goes wrong before the flags are read
-	err = root.ExecuteContext(ctx)
+	repeated := a.backsUpList
+	if err = root.ExecuteContext(ctx); a.backsUpList && !repeated {
+		return a.dispatch(ctx, args)
+	}
 	if err == nil {
 		a.renew(ctx)
 	}

@@ -55,7 +55,9 @@ With --repository the container's node runs restic, which stores only what the r
 	cmd.Flags().StringVarP(&output, "output", "o", "", "the `FILE` to write; - is stdout")
 	registerRepository(cmd.Flags(), repo)
 	o.registerTask(cmd.Flags())
-	cmd.AddCommand(a.backupListCommand())
+	if !a.backsUpList {
+		cmd.AddCommand(a.backupListCommand())
+	}
 	return cmd
 }
 

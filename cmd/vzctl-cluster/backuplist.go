@@ -64,13 +64,14 @@ func (a *app) backupListCommand() *cobra.Command {
 		Short: "list the backups in all repositories or in one, the newest first",
 		Args:  optional("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			if a.backsUpList = a.meansContainer(cmd, args); a.backsUpList {
+				return nil
+			}
 			if done, err := checkList(a, &l, storedBackupColumns(), standard); done || err != nil {
 				return err
 			}
 			if len(args) > 0 {
 				q.Name = args[0]
-			} else if err := a.notAContainer(cmd); err != nil {
-				return err
 			}
 			resp, err := patiently(cmd.Context(), a, "", vzpb.ClusterClient.ListBackups, q)
 			if err != nil {
@@ -88,18 +89,21 @@ func (a *app) backupListCommand() *cobra.Command {
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
+	cmd.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
+		var unknown *pflag.NotExistError
+		a.backsUpList = errors.As(err, &unknown) && cmd.Parent().Flags().Lookup(unknown.GetSpecifiedName()) != nil
+		return cmd.Parent().FlagErrorFunc()(cmd, err)
+	})
 	registerBackupQuery(cmd.Flags(), q)
 	l.register(cmd.Flags())
 	return cmd
 }
 
-// notAContainer keeps a script that backs up a container called "list" from succeeding without a backup.
-func (a *app) notAContainer(cmd *cobra.Command) error {
-	if !cmd.Flags().Changed("repository") {
-		return nil
+// meansContainer tells whether the command line backs up a container called "list", as it would any other.
+func (a *app) meansContainer(cmd *cobra.Command, args []string) bool {
+	if len(args) > 0 || cmd.Flags().Changed("repository") == cmd.Flags().Changed("output") || firstChanged(cmd, "repository", "output") != "" {
+		return false
 	}
-	if d, err := a.container(cmd.Context(), cmd.Name()); err == nil {
-		return cli.Errorf(cli.Usage, "container %s is called list too; back it up by its CTID, or list backups without --repository", d.CTID)
-	}
-	return nil
+	_, err := a.container(cmd.Context(), cmd.Name())
+	return err == nil
 }

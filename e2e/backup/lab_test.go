@@ -247,6 +247,11 @@ func TestOwnDisks(t *testing.T) {
 	s.test("VolumeRollback", func(s site) { testVolumeRollback(s, ",layout=image") })
 	s.test("Reflinks/XFS", func(s site) { testReflinks(s, "n2") })
 	s.test("Reflinks/btrfs", func(s site) { testReflinks(s, "n3") })
+	s.test("NamedList", func(s site) {
+		s.small("list")
+		s.contains(s.run(0, "backup list --output", s.file("list.tar.zst")), "paused for")
+		s.contains(s.run(2, "backup list --keep-last 1 --output x"), "is for --repository")
+	})
 	s.test("BadArchives", testBadArchives)
 	s.test("DamagedSnapshots", testDamagedSnapshots)
 	s.test("Killed", testKilled)

@@ -271,7 +271,7 @@ func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot,
 // lacks, and any replica another history.
 func adoptReplicas(c *cluster.Container, was cluster.Container, seen session.Snapshot) {
 	replicated := was.Spec.Replica != "" || was.Replica != cluster.Replica{}
-	if c.Spec.SharedStorage() != "" || len(seen.Nodes[c.Node].CopiesOf(c.CTID)) == 0 || !replicated && (c.Node == was.Node && c.SpecGen == was.SpecGen || c.Migration != "") {
+	if c.Spec.AllShared() || len(seen.Nodes[c.Node].CopiesOf(c.CTID)) == 0 || !replicated && (c.Node == was.Node && c.SpecGen == was.SpecGen || c.Migration != "") {
 		return
 	}
 	c.KeepBelow = c.Epoch
