@@ -159,7 +159,7 @@ func TestAdoptionKeepsLocalVolumes(t *testing.T) {
 	was := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, Spec: cluster.Spec{Storage: "nfs", Volumes: []cluster.Volume{{Name: "local"}}}}
 	c := was
 	c.Node, c.Epoch = "n2", 2
-	found := &session.Report{Copies: []session.CopyReport{{CTID: "101", Epoch: 2, State: cluster.CopyRunning}}}
+	found := reporting("boot", session.CopyReport{CopyInfo: cluster.CopyInfo{CTID: "101", Epoch: 2, State: cluster.CopyRunning}})
 	if adoptReplicas(&c, was, session.Snapshot{Nodes: map[string]*session.Report{"n2": found}}); !c.Keeps("n1", 1) {
 		t.Errorf("the copy on n1 would be discarded: %+v", c)
 	}
