@@ -105,7 +105,7 @@ func refusal(p cluster.Presence, known tables, peak uint64) string {
 		return fmt.Sprintf("its data directory is a copy or an older state: it counts %d starts, the cluster has seen start %d of it. What it has acknowledged since is not in it. "+
 			"'vzctl-cluster master remove %s', then start it with an empty data directory", p.Starts, rec.Starts, p.ID)
 	case p.LastIndex < peak:
-		return fmt.Sprintf("its data directory is an older state: its log ends at %d, and it had applied %d already. "+
+		return fmt.Sprintf("its data directory is a copy or an older state: its log ends at %d, and it had applied %d already. "+
 			"'vzctl-cluster master remove %s', then start it with an empty data directory", p.LastIndex, peak, p.ID)
 	}
 	return ""

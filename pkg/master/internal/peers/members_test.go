@@ -149,7 +149,7 @@ func TestRefusal(t *testing.T) {
 		{"the same start again", func(p *cluster.Presence) { p.Starts, p.Nonce = 5, "n5" }, ""},
 		{"the same start by another process", func(p *cluster.Presence) { p.Starts = 5 }, "copy or an older state"},
 		{"fewer starts", func(p *cluster.Presence) { p.Starts = 3 }, "copy or an older state"},
-		{"a log that ends before what it had applied", func(p *cluster.Presence) { p.LastIndex = 89 }, "older state"},
+		{"a log that ends before what it had applied", func(p *cluster.Presence) { p.LastIndex = 89 }, "copy or an older state"},
 		{"lost its data", func(p *cluster.Presence) { p.Instance, p.ClusterID, p.Starts, p.Empty = "i2", "", 1, true }, "master remove m1"},
 		{"another directory", func(p *cluster.Presence) { p.Instance = "i2" }, "another data directory"},
 		{"of another cluster", func(p *cluster.Presence) { p.ClusterID = "c0" }, "another cluster"},
