@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -66,7 +67,8 @@ func (a *app) run(ctx context.Context, args []string) int { return a.report(a.di
 func (a *app) dispatch(ctx context.Context, args []string) error {
 	root := a.rootCommand()
 	a.json = wantsJSON(args)
-	args, err := a.adapt(root, args)
+	given := args
+	args, err := a.adapt(root, slices.Clone(given))
 	if err != nil {
 		return err
 	}
@@ -77,7 +79,7 @@ func (a *app) dispatch(ctx context.Context, args []string) error {
 	a.json = wantsJSON(args) // also for what goes wrong before the flags are read
 	repeated := a.backsUpList
 	if err = root.ExecuteContext(ctx); a.backsUpList && !repeated {
-		return a.dispatch(ctx, args)
+		return a.dispatch(ctx, given)
 	}
 	if err == nil {
 		a.renew(ctx)
