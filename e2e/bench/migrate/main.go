@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -8,14 +9,11 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
-
-	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // options are the command line.
@@ -26,12 +24,13 @@ type options struct {
 	Setting
 	json string
 	only string
+	lab  string
 }
 
 func main() {
-	o := options{sizes: allSizes}
+	var o options
 	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, about 20 minutes), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
-	flag.Func("sizes", "MiB of data in Redis, `N,N...` (default 0,64,256,1024,4096)", func(v string) (err error) {
+	flag.Func("sizes", "MiB of data in Redis, `N,N...` (default 0,64,256,1024,4096; with -workload 0)", func(v string) (err error) {
 		o.sizes, err = parseSizes(v)
 		return err
 	})
@@ -41,11 +40,19 @@ func main() {
 	flag.IntVar(&o.Processes, "processes", 0, "have so many more processes in the container")
 	flag.IntVar(&o.Clients, "load", 0, "have redis-benchmark read data all the time with so many `CLIENTS`, and tell when it gets as much as before")
 	flag.DurationVar(&o.Limit, "max-downtime", 0, "order our moves, but for the first one, with this limit, and tell how many kept it, and how many were refused")
-	flag.StringVar(&o.Workload, "workload", "", "with -only "+oursName+": run this beside Redis, "+strings.Join(workloads, " or "))
+	flag.StringVar(&o.Workload, "workload", "", "run this beside Redis: "+strings.Join(workloads, " or ")+"; implies -only "+oursName)
 	flag.BoolVar(&o.BackToBack, "back-to-back", false, "wait little between two moves")
 	flag.StringVar(&o.json, "json", "", "write all figures to this `FILE`, too")
 	flag.StringVar(&o.only, "only", "", "measure one `WAY` only: "+strings.Join(wayNames, " or "))
+	flag.StringVar(&o.lab, "lab", "bench", "`NAME` of the lab; runs with different names can share a machine")
 	flag.Parse()
+	sizes := allSizes
+	if o.Workload != "" {
+		o.only, sizes = cmp.Or(o.only, oursName), []int{0}
+	}
+	if o.sizes == nil {
+		o.sizes = sizes
+	}
 	if flag.NArg() > 0 || o.runs < 1 || o.Processes < 0 || o.Clients < 0 || o.Limit < 0 || (o.only != "" && !slices.Contains(wayNames, o.only)) ||
 		(o.Workload != "" && (!slices.Contains(workloads, o.Workload) || o.only != oursName)) || (o.plan == planQuick && o.only != "") ||
 		(o.plan != "" && (!slices.Contains(planNames, o.plan) || o.Setting != idle)) {
@@ -100,7 +107,7 @@ func (o options) parts() ([]part, error) {
 
 // run measures everything and prints it. Its error says that something could not be measured, or that the product broke a promise.
 func run(ctx context.Context, o options) (err error) {
-	template := filepath.Join(harness.TemplateDir(), templateName+".tar")
+	template := templateFile(templateName)
 	if _, err := os.Stat(template); err != nil {
 		return fmt.Errorf("no template: run `make deps` first: %w", err)
 	}

@@ -18,16 +18,16 @@ const (
 	oursContainer = "bench"
 	oursAddress   = "10.77.1.1"
 	netPrefix     = "/16" // of the lab's subnet
-	templateName  = "debian-redis"
 	settleTimeout = time.Minute
 )
 
 // ours is the product, as an operator uses it.
 type ours struct {
-	c      *harness.Cluster
-	on     string
-	moved  bool
-	loaded bool // pgbench's container exists
+	c         *harness.Cluster
+	on        string
+	moved     bool
+	loaded    bool     // pgbench's container exists
+	templates []string // imported so far
 }
 
 func (*ours) name() string    { return oursName }
@@ -36,8 +36,11 @@ func (o *ours) host() string  { return o.on }
 
 func (o *ours) create(ctx context.Context, p part) error {
 	o.on = hosts[0]
-	if p.Workload == postgresWorkload {
-		return o.createGuest(ctx)
+	if p.Workload == postgresWorkload || p.Workload == systemdWorkload {
+		return o.createGuest(ctx, p)
+	}
+	if err := o.importTemplate(ctx, templateName); err != nil {
+		return err
 	}
 	_, err := o.c.Must(ctx, "create", oursContainer, "--ostemplate", templateName, "--ram", fmt.Sprintf("%dM", roomMiB(p.dataMiB())),
 		"--ipadd", oursAddress+netPrefix, "--on", hosts[0], "--start")

@@ -30,7 +30,7 @@ type part struct {
 
 // dataMiB is the data in Redis and in shared memory.
 func (p part) dataMiB() int {
-	if p.Workload == tmpfsWorkload || p.Workload == systemVWorkload {
+	if p.Workload == tmpfsWorkload || p.Workload == systemVWorkload || p.Workload == mappedWorkload {
 		return p.mib + goalMiB
 	}
 	return p.mib

@@ -10,16 +10,13 @@ import (
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
-// labConfig is the lab for both ways. It dies with this process.
-var labConfig = lab.Config{Name: "bench", Masters: 3, Nodes: 3, Ephemeral: true}
-
 // up builds the lab and the ways. Whoever calls it closes b.c.
 func (b *bench) up(ctx context.Context, o options, template string) (err error) {
 	build := harness.Up
 	if o.only != "" && o.only != oursName { // that needs no cluster
 		build = harness.Bare
 	}
-	if b.c, err = build(ctx, labConfig); err != nil {
+	if b.c, err = build(ctx, lab.Config{Name: o.lab, Masters: 3, Nodes: 3, Ephemeral: true}); err != nil {
 		return err
 	}
 	if err := b.prepare(ctx, o, template); err != nil {
@@ -31,9 +28,6 @@ func (b *bench) up(ctx context.Context, o options, template string) (err error) 
 // prepare does what comes once, before the first container.
 func (b *bench) prepare(ctx context.Context, o options, template string) error {
 	if o.only == "" || o.only == oursName {
-		if _, err := b.c.Must(ctx, "template", "import", templateName, template); err != nil {
-			return err
-		}
 		b.ways = append(b.ways, &ours{c: b.c})
 	}
 	for way, ip := range map[string]string{classicName: "10.77.1.2", podmanName: "10.77.1.3"} {

@@ -14,60 +14,66 @@ import (
 const (
 	tmpfsWorkload    = "tmpfs"
 	systemVWorkload  = "sysv"
+	mappedWorkload   = "mapped"     // a file in a tmpfs that a process keeps open and mapped for writing
+	systemdWorkload  = "systemd"    // stock Debian 12
 	postgresWorkload = "postgresql" // in a systemd guest, under pgbench
 	bareWorkload     = "bare"       // nothing, and its root is nearly empty, so that a move takes little time besides the gap
 )
 
-var workloads = []string{tmpfsWorkload, systemVWorkload, postgresWorkload, bareWorkload}
+var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, systemdWorkload, postgresWorkload, bareWorkload}
 
 // workloadScripts put goalMiB of random data into shared memory, where the segment stays attached; or remove the files that nobody has mapped.
 var workloadScripts = map[string]string{
 	bareWorkload: `perl -e 'for (</proc/[0-9]*/maps>) { open M, $_; $keep{(split)[5]} = 1 for <M> }
 		for (qx(find /etc /usr /var/lib -xdev -depth)) { chomp; $keep{$_} or unlink or rmdir }'`,
 	tmpfsWorkload: fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", goalMiB),
+	mappedWorkload: fmt.Sprintf(`mount -t tmpfs tmpfs /mnt; head -c %[1]dM /dev/urandom >/mnt/data
+		setsid -w perl -e 'open F, "+<", "/mnt/data" or die; $at = syscall(%[2]d, 0, %[1]d << 20, %[3]d, %[4]d, fileno F, 0); $at != -1 or die; fork and exit;
+		syscall(%[5]d, $at + 4096 * int rand(%[1]d << 8), 8, 0) while sleep 1' </dev/null >/dev/null 2>&1`,
+		goalMiB, unix.SYS_MMAP, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED, unix.SYS_GETRANDOM),
 	systemVWorkload: fmt.Sprintf(`setsid -w perl -e '$id = shmget(0, %[1]d << 20, 0600) // die; syscall(%[2]d, $id + 0, 0, 0); open R, "/dev/urandom";
 		for (0 .. %[1]d - 1) { read R, $b, 1 << 20; shmwrite $id, $b, $_ << 20, 1 << 20 or die } fork or sleep' </dev/null >/dev/null 2>&1`, goalMiB, unix.SYS_SHMAT),
 }
 
 const (
-	guestTemplate = "systemd-postgresql"
 	loadContainer = "pgbench"
 	loadAddress   = "10.77.1.4"
 )
 
-const guestSetup = `systemctl is-system-running --wait >/dev/null || true
-printf 'bind 0.0.0.0\nprotected-mode no\nenable-debug-command yes\nsave ""\n' >>/etc/redis/redis.conf
-cd /etc/postgresql/*/main; echo "listen_addresses = '*'" >>postgresql.conf; echo 'host all all samenet trust' >>pg_hba.conf
-systemctl restart redis-server postgresql; runuser -u postgres -- pgbench -iq -s 5`
+// databaseSetup does what the installation of Redis would have done, and fills the database.
+const databaseSetup = `useradd --system redis; chown -R redis:redis /etc/redis /var/lib/redis /var/log/redis
+systemctl reset-failed; systemctl restart redis-server; runuser -u postgres -- pgbench -iq -s 5`
 
-// createGuest starts Debian 12 with systemd, PostgreSQL and Redis, and pgbench in a container on the third host.
-func (o *ours) createGuest(ctx context.Context) error {
-	for _, args := range [][]string{
-		{"template", "build", "debian-12", "--name", guestTemplate, "--include", "postgresql,redis-server"},
-		{"create", oursContainer, "--ostemplate", guestTemplate, "--ram", "2G", "--cpus", "unlimited", "--ipadd", oursAddress + netPrefix, "--on", hosts[0], "--start"},
-		{"create", loadContainer, "--ostemplate", guestTemplate, "--init", "/sbin/init --unit=basic.target", "--ipadd", loadAddress + netPrefix, "--on", "n3", "--start"},
-	} {
-		if _, err := o.c.Must(ctx, args...); err != nil {
-			return err
-		}
+// createGuest starts Debian 12 with systemd and Redis. The database's workload adds PostgreSQL, and pgbench in a container on the third host.
+func (o *ours) createGuest(ctx context.Context, p part) error {
+	flags := []string{"--ram", fmt.Sprintf("%dM", 1536+roomMiB(p.mib)), "--cpus", "unlimited", "--ipadd", oursAddress + netPrefix, "--on", hosts[0]}
+	if p.Workload == systemdWorkload {
+		return o.boot(ctx, oursContainer, systemdTemplate, "", flags...)
+	}
+	if err := o.boot(ctx, oursContainer, databaseTemplate, databaseSetup, flags...); err != nil {
+		return err
 	}
 	o.loaded = true
-	for _, step := range [][2]string{
-		{oursContainer, guestSetup},
-		{loadContainer, "setsid pgbench -n -c 4 -T 36000 -h " + oursAddress + " -U postgres postgres </dev/null >/tmp/log 2>&1 &"},
-	} {
-		err := harness.Poll(ctx, "systemd", time.Minute, func() error {
-			_, err := o.c.Must(ctx, "exec", step[0], "--", "systemctl", "list-jobs")
-			return err
-		})
-		if err == nil {
-			_, err = o.c.Must(ctx, "exec", step[0], "--", "sh", "-ec", step[1])
-		}
-		if err != nil {
-			return err
-		}
+	return o.boot(ctx, loadContainer, databaseTemplate, "setsid pgbench -n -c 4 -T 36000 -h "+oursAddress+" -U postgres postgres </dev/null >/tmp/log 2>&1 &",
+		"--init", "/sbin/init --unit=basic.target", "--ipadd", loadAddress+netPrefix, "--on", "n3")
+}
+
+// boot creates a systemd guest, waits for the end of its boot and runs a script in it.
+func (o *ours) boot(ctx context.Context, name, template, script string, flags ...string) error {
+	if err := o.importTemplate(ctx, template); err != nil {
+		return err
 	}
-	return nil
+	if _, err := o.c.Must(ctx, append([]string{"create", name, "--ostemplate", template, "--start"}, flags...)...); err != nil {
+		return err
+	}
+	err := harness.Poll(ctx, "systemd", 2*time.Minute, func() error {
+		_, err := o.c.Must(ctx, "exec", name, "--", "sh", "-c", "systemctl is-system-running --wait | grep -E 'running|degraded'")
+		return err
+	})
+	if err == nil && script != "" {
+		_, err = o.c.Must(ctx, "exec", name, "--", "sh", "-ec", script)
+	}
+	return err
 }
 
 // endLoad removes pgbench's container, and fails unless pgbench has run without an error.
