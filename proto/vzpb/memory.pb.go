@@ -33,6 +33,7 @@ type MemoryBatch struct {
 	Size          uint32                 `protobuf:"varint,4,opt,name=size,proto3" json:"size,omitempty"`            // of the payload when decompressed, in bytes; at most 1 MiB
 	Payload       []byte                 `protobuf:"bytes,5,opt,name=payload,proto3" json:"payload,omitempty"`       // whole pages
 	Duplicates    []*MemoryDuplicate     `protobuf:"bytes,6,rep,name=duplicates,proto3" json:"duplicates,omitempty"` // only to a target that has said that it takes them
+	Segments      *MemorySegments        `protobuf:"bytes,7,opt,name=segments,proto3" json:"segments,omitempty"`     // in the first batch of a round; replaces the earlier list
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -109,6 +110,158 @@ func (x *MemoryBatch) GetDuplicates() []*MemoryDuplicate {
 	return nil
 }
 
+func (x *MemoryBatch) GetSegments() *MemorySegments {
+	if x != nil {
+		return x.Segments
+	}
+	return nil
+}
+
+// MemorySegments lists the shared memory that the container has now, so that the target can make it before the freeze. The images decide what is restored.
+type MemorySegments struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	All           []*MemorySegment       `protobuf:"bytes,1,rep,name=all,proto3" json:"all,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemorySegments) Reset() {
+	*x = MemorySegments{}
+	mi := &file_memory_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemorySegments) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemorySegments) ProtoMessage() {}
+
+func (x *MemorySegments) ProtoReflect() protoreflect.Message {
+	mi := &file_memory_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemorySegments.ProtoReflect.Descriptor instead.
+func (*MemorySegments) Descriptor() ([]byte, []int) {
+	return file_memory_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *MemorySegments) GetAll() []*MemorySegment {
+	if x != nil {
+		return x.All
+	}
+	return nil
+}
+
+type MemorySegment struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	Kind          uint32                 `protobuf:"varint,2,opt,name=kind,proto3" json:"kind,omitempty"` // see memory.SegmentKind
+	Size          uint64                 `protobuf:"varint,3,opt,name=size,proto3" json:"size,omitempty"` // of a System V segment, in bytes
+	Key           int32                  `protobuf:"varint,4,opt,name=key,proto3" json:"key,omitempty"`
+	Uid           uint32                 `protobuf:"varint,5,opt,name=uid,proto3" json:"uid,omitempty"` // of its creator, on the host
+	Gid           uint32                 `protobuf:"varint,6,opt,name=gid,proto3" json:"gid,omitempty"`
+	Source        []byte                 `protobuf:"bytes,7,opt,name=source,proto3" json:"source,omitempty"` // of a file's tmpfs, as in mountinfo
+	Options       []byte                 `protobuf:"bytes,8,opt,name=options,proto3" json:"options,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MemorySegment) Reset() {
+	*x = MemorySegment{}
+	mi := &file_memory_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MemorySegment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MemorySegment) ProtoMessage() {}
+
+func (x *MemorySegment) ProtoReflect() protoreflect.Message {
+	mi := &file_memory_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MemorySegment.ProtoReflect.Descriptor instead.
+func (*MemorySegment) Descriptor() ([]byte, []int) {
+	return file_memory_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *MemorySegment) GetId() uint64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *MemorySegment) GetKind() uint32 {
+	if x != nil {
+		return x.Kind
+	}
+	return 0
+}
+
+func (x *MemorySegment) GetSize() uint64 {
+	if x != nil {
+		return x.Size
+	}
+	return 0
+}
+
+func (x *MemorySegment) GetKey() int32 {
+	if x != nil {
+		return x.Key
+	}
+	return 0
+}
+
+func (x *MemorySegment) GetUid() uint32 {
+	if x != nil {
+		return x.Uid
+	}
+	return 0
+}
+
+func (x *MemorySegment) GetGid() uint32 {
+	if x != nil {
+		return x.Gid
+	}
+	return 0
+}
+
+func (x *MemorySegment) GetSource() []byte {
+	if x != nil {
+		return x.Source
+	}
+	return nil
+}
+
+func (x *MemorySegment) GetOptions() []byte {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
 // MemoryDuplicate is pages of a process that equal others, which some batch of the same round brings.
 type MemoryDuplicate struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -124,7 +277,7 @@ type MemoryDuplicate struct {
 
 func (x *MemoryDuplicate) Reset() {
 	*x = MemoryDuplicate{}
-	mi := &file_memory_proto_msgTypes[1]
+	mi := &file_memory_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -136,7 +289,7 @@ func (x *MemoryDuplicate) String() string {
 func (*MemoryDuplicate) ProtoMessage() {}
 
 func (x *MemoryDuplicate) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[1]
+	mi := &file_memory_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -149,7 +302,7 @@ func (x *MemoryDuplicate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryDuplicate.ProtoReflect.Descriptor instead.
 func (*MemoryDuplicate) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{1}
+	return file_memory_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MemoryDuplicate) GetId() uint64 {
@@ -209,7 +362,7 @@ type MemoryPages struct {
 
 func (x *MemoryPages) Reset() {
 	*x = MemoryPages{}
-	mi := &file_memory_proto_msgTypes[2]
+	mi := &file_memory_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -221,7 +374,7 @@ func (x *MemoryPages) String() string {
 func (*MemoryPages) ProtoMessage() {}
 
 func (x *MemoryPages) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[2]
+	mi := &file_memory_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -234,7 +387,7 @@ func (x *MemoryPages) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryPages.ProtoReflect.Descriptor instead.
 func (*MemoryPages) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{2}
+	return file_memory_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *MemoryPages) GetShared() bool {
@@ -278,7 +431,7 @@ type MemoryRoundEnd struct {
 
 func (x *MemoryRoundEnd) Reset() {
 	*x = MemoryRoundEnd{}
-	mi := &file_memory_proto_msgTypes[3]
+	mi := &file_memory_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -290,7 +443,7 @@ func (x *MemoryRoundEnd) String() string {
 func (*MemoryRoundEnd) ProtoMessage() {}
 
 func (x *MemoryRoundEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[3]
+	mi := &file_memory_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -303,7 +456,7 @@ func (x *MemoryRoundEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryRoundEnd.ProtoReflect.Descriptor instead.
 func (*MemoryRoundEnd) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{3}
+	return file_memory_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MemoryRoundEnd) GetRound() uint32 {
@@ -345,7 +498,7 @@ type MemoryRequest struct {
 
 func (x *MemoryRequest) Reset() {
 	*x = MemoryRequest{}
-	mi := &file_memory_proto_msgTypes[4]
+	mi := &file_memory_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -357,7 +510,7 @@ func (x *MemoryRequest) String() string {
 func (*MemoryRequest) ProtoMessage() {}
 
 func (x *MemoryRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[4]
+	mi := &file_memory_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -370,7 +523,7 @@ func (x *MemoryRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryRequest.ProtoReflect.Descriptor instead.
 func (*MemoryRequest) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{4}
+	return file_memory_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *MemoryRequest) GetOpen() *MemoryOpen {
@@ -397,7 +550,7 @@ type MemoryOpen struct {
 
 func (x *MemoryOpen) Reset() {
 	*x = MemoryOpen{}
-	mi := &file_memory_proto_msgTypes[5]
+	mi := &file_memory_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -409,7 +562,7 @@ func (x *MemoryOpen) String() string {
 func (*MemoryOpen) ProtoMessage() {}
 
 func (x *MemoryOpen) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[5]
+	mi := &file_memory_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -422,7 +575,7 @@ func (x *MemoryOpen) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryOpen.ProtoReflect.Descriptor instead.
 func (*MemoryOpen) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{5}
+	return file_memory_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MemoryOpen) GetMigration() string {
@@ -450,7 +603,7 @@ type MemoryRange struct {
 
 func (x *MemoryRange) Reset() {
 	*x = MemoryRange{}
-	mi := &file_memory_proto_msgTypes[6]
+	mi := &file_memory_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -462,7 +615,7 @@ func (x *MemoryRange) String() string {
 func (*MemoryRange) ProtoMessage() {}
 
 func (x *MemoryRange) ProtoReflect() protoreflect.Message {
-	mi := &file_memory_proto_msgTypes[6]
+	mi := &file_memory_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -475,7 +628,7 @@ func (x *MemoryRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MemoryRange.ProtoReflect.Descriptor instead.
 func (*MemoryRange) Descriptor() ([]byte, []int) {
-	return file_memory_proto_rawDescGZIP(), []int{6}
+	return file_memory_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MemoryRange) GetId() uint64 {
@@ -504,7 +657,7 @@ var File_memory_proto protoreflect.FileDescriptor
 const file_memory_proto_rawDesc = "" +
 	"\n" +
 	"\fmemory.proto\x12\x05vz.v1\x1a\n" +
-	"tree.proto\"\xed\x01\n" +
+	"tree.proto\"\xa0\x02\n" +
 	"\vMemoryBatch\x12\x14\n" +
 	"\x05round\x18\x01 \x01(\rR\x05round\x12(\n" +
 	"\x05pages\x18\x02 \x03(\v2\x12.vz.v1.MemoryPagesR\x05pages\x128\n" +
@@ -513,7 +666,19 @@ const file_memory_proto_rawDesc = "" +
 	"\apayload\x18\x05 \x01(\fR\apayload\x126\n" +
 	"\n" +
 	"duplicates\x18\x06 \x03(\v2\x16.vz.v1.MemoryDuplicateR\n" +
-	"duplicates\"\x95\x01\n" +
+	"duplicates\x121\n" +
+	"\bsegments\x18\a \x01(\v2\x15.vz.v1.MemorySegmentsR\bsegments\"8\n" +
+	"\x0eMemorySegments\x12&\n" +
+	"\x03all\x18\x01 \x03(\v2\x14.vz.v1.MemorySegmentR\x03all\"\xaf\x01\n" +
+	"\rMemorySegment\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
+	"\x04kind\x18\x02 \x01(\rR\x04kind\x12\x12\n" +
+	"\x04size\x18\x03 \x01(\x04R\x04size\x12\x10\n" +
+	"\x03key\x18\x04 \x01(\x05R\x03key\x12\x10\n" +
+	"\x03uid\x18\x05 \x01(\rR\x03uid\x12\x10\n" +
+	"\x03gid\x18\x06 \x01(\rR\x03gid\x12\x16\n" +
+	"\x06source\x18\a \x01(\fR\x06source\x12\x18\n" +
+	"\aoptions\x18\b \x01(\fR\aoptions\"\x95\x01\n" +
 	"\x0fMemoryDuplicate\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x14\n" +
@@ -555,28 +720,32 @@ func file_memory_proto_rawDescGZIP() []byte {
 	return file_memory_proto_rawDescData
 }
 
-var file_memory_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_memory_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_memory_proto_goTypes = []any{
 	(*MemoryBatch)(nil),     // 0: vz.v1.MemoryBatch
-	(*MemoryDuplicate)(nil), // 1: vz.v1.MemoryDuplicate
-	(*MemoryPages)(nil),     // 2: vz.v1.MemoryPages
-	(*MemoryRoundEnd)(nil),  // 3: vz.v1.MemoryRoundEnd
-	(*MemoryRequest)(nil),   // 4: vz.v1.MemoryRequest
-	(*MemoryOpen)(nil),      // 5: vz.v1.MemoryOpen
-	(*MemoryRange)(nil),     // 6: vz.v1.MemoryRange
-	(TreeCompression)(0),    // 7: vz.v1.TreeCompression
+	(*MemorySegments)(nil),  // 1: vz.v1.MemorySegments
+	(*MemorySegment)(nil),   // 2: vz.v1.MemorySegment
+	(*MemoryDuplicate)(nil), // 3: vz.v1.MemoryDuplicate
+	(*MemoryPages)(nil),     // 4: vz.v1.MemoryPages
+	(*MemoryRoundEnd)(nil),  // 5: vz.v1.MemoryRoundEnd
+	(*MemoryRequest)(nil),   // 6: vz.v1.MemoryRequest
+	(*MemoryOpen)(nil),      // 7: vz.v1.MemoryOpen
+	(*MemoryRange)(nil),     // 8: vz.v1.MemoryRange
+	(TreeCompression)(0),    // 9: vz.v1.TreeCompression
 }
 var file_memory_proto_depIdxs = []int32{
-	2, // 0: vz.v1.MemoryBatch.pages:type_name -> vz.v1.MemoryPages
-	7, // 1: vz.v1.MemoryBatch.compression:type_name -> vz.v1.TreeCompression
-	1, // 2: vz.v1.MemoryBatch.duplicates:type_name -> vz.v1.MemoryDuplicate
-	5, // 3: vz.v1.MemoryRequest.open:type_name -> vz.v1.MemoryOpen
-	6, // 4: vz.v1.MemoryRequest.ranges:type_name -> vz.v1.MemoryRange
-	5, // [5:5] is the sub-list for method output_type
-	5, // [5:5] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	4, // 0: vz.v1.MemoryBatch.pages:type_name -> vz.v1.MemoryPages
+	9, // 1: vz.v1.MemoryBatch.compression:type_name -> vz.v1.TreeCompression
+	3, // 2: vz.v1.MemoryBatch.duplicates:type_name -> vz.v1.MemoryDuplicate
+	1, // 3: vz.v1.MemoryBatch.segments:type_name -> vz.v1.MemorySegments
+	2, // 4: vz.v1.MemorySegments.all:type_name -> vz.v1.MemorySegment
+	7, // 5: vz.v1.MemoryRequest.open:type_name -> vz.v1.MemoryOpen
+	8, // 6: vz.v1.MemoryRequest.ranges:type_name -> vz.v1.MemoryRange
+	7, // [7:7] is the sub-list for method output_type
+	7, // [7:7] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_memory_proto_init() }
@@ -591,7 +760,7 @@ func file_memory_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_memory_proto_rawDesc), len(file_memory_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -34,10 +34,14 @@ const FileSegment = 1 << 63
 
 // FileID is the ID of the segment that a file is, by its device and inode; ok is false for one that can't be named so.
 func FileID(dev, inode uint64) (id uint64, ok bool) {
-	const inodeBits = 40
 	minor := uint64(unix.Minor(dev))
 	return FileSegment | minor<<inodeBits | inode, inode < 1<<inodeBits && minor < 1<<(63-inodeBits)
 }
+
+const inodeBits = 40
+
+// FileDevice is the minor number of the device in a [FileID].
+func FileDevice(id uint64) uint32 { return uint32(id &^ FileSegment >> inodeBits) }
 
 // Run is pages that follow one another.
 type Run struct {

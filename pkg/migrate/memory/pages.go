@@ -135,3 +135,12 @@ func (p *Pages) Runs() iter.Seq2[uint64, uint64] {
 		}
 	}
 }
+
+// PagesOf collects runs, each a first page and a number.
+func PagesOf(runs iter.Seq2[uint64, uint64]) *Pages {
+	p := &Pages{}
+	for first, n := range runs {
+		p.Add(first, n)
+	}
+	return p
+}

@@ -131,6 +131,9 @@ func (r *Receiver) Apply(b *vzpb.MemoryBatch) error {
 	if !fits {
 		return errors.New("a round of memory with too many duplicates")
 	}
+	if l, ok := r.store.(SegmentLister); ok && b.Segments != nil {
+		l.List(decodeSegments(b.Segments))
+	}
 	for _, run := range runs {
 		if err := r.store.Put(run); err != nil {
 			return fmt.Errorf("store memory: %w", err)

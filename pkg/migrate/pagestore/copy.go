@@ -14,7 +14,8 @@ const BlockPages = leafPages
 
 // Copy is what somebody has of a process or a segment outside of the store. The zero value has nothing.
 type Copy struct {
-	Pages  memory.Pages // whose content is not, or was not always, zeros
+	Pages  memory.Pages  // whose content is not, or was not always, zeros
+	Only   *memory.Pages // if not nil, an update leaves all other pages for later
 	hashes map[uint64]*[leafPages]uint64
 }
 
@@ -209,7 +210,7 @@ func (s *Store) update(space memory.Space, block uint64, c *Copy, write func([]C
 		if slot, ok := e.slot(); ok && s.slots[slot].hash != hashOfZeros {
 			hash, at = s.slots[slot].hash, int(slot)
 		}
-		if hash == had[page%leafPages] {
+		if hash == had[page%leafPages] || c.Only != nil && !c.Only.Has(page) {
 			continue
 		}
 		had[page%leafPages] = hash

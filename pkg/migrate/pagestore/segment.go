@@ -102,3 +102,47 @@ func (s *Store) Image(id uint64) (path string, pages iter.Seq[memory.Run], ok bo
 		}
 	}, true
 }
+
+// List implements [memory.SegmentLister].
+func (s *Store) List(all []memory.Segment) {
+	listed := map[uint64]memory.Segment{}
+	for _, g := range all[:min(len(all), maxSegments)] {
+		listed[g.ID] = g
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.listed = listed
+}
+
+// Listed returns the source's latest list of segments, by ID. It must not be changed. nil: none has come.
+func (s *Store) Listed() map[uint64]memory.Segment {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.listed
+}
+
+// SegmentVersion changes whenever pages of a segment come.
+func (s *Store) SegmentVersion(id uint64) uint64 {
+	p, _ := s.segment(id, false)
+	if p == nil {
+		return 0
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return 1 + p.puts
+}
+
+// SegmentPages are those that have come, zeros included.
+func (s *Store) SegmentPages(id uint64) *memory.Pages {
+	pages, space := &memory.Pages{}, memory.Space{Shared: true, ID: id}
+	p, _ := s.segment(id, false)
+	if p == nil {
+		return pages
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, r := range append(p.spaces[space].runs(), p.index[space]...) {
+		pages.Add(r.page, uint64(r.n))
+	}
+	return pages
+}

@@ -44,6 +44,8 @@ type Store struct {
 	plain    bool // of a segment: each page keeps its slot, and shares it with none
 	segments map[uint64]*Store
 	name     string // as memory.Run has it
+	puts     uint64 // see SegmentVersion
+	listed   map[uint64]memory.Segment
 }
 
 type slot struct {
@@ -177,6 +179,7 @@ func (s *Store) Put(r memory.Run) error {
 	if s.sealed {
 		return errSealed
 	}
+	s.puts++
 	if err := s.put(r, hashes); err != nil {
 		s.sealed = true // some entries may name what was not written
 		return fmt.Errorf("page store: %w", err)
