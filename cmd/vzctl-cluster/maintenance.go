@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -41,12 +42,25 @@ func maintenanceFlags(f *pflag.FlagSet, defaultFallback cluster.Fallback) *vzpb.
 	f.Var(nanoseconds(&o.MaxDowntimeNs), "max-downtime", "do not freeze a container whose downtime is expected to be longer")
 	f.Var(&param{typ: "SIZE", set: func(v string) (err error) { o.Bwlimit, err = cli.ParseSize(v, cli.Byte); return err }}, "bwlimit",
 		"bytes per second for all moves together")
+	f.VarPF(negated{&o.NoThrottle}, "throttle", "", throttleHelp).NoOptDefVal = "true"
 	f.Int32Var(&o.Parallel, "parallel", 0, "at most `N` moves at a time (default: as many as the cluster's migration limits allow)")
 	f.Var(nanoseconds(&o.DeadlineNs), "deadline", "cancel the moves that have not finished after this time")
 	f.BoolVar(&o.KeepSessions, "keep-sessions", false, "treat open exec and enter sessions as blockers instead of closing them")
 	latitudeFlags(f, &o.NoMakeRoom, func(k cluster.RuleKind) { o.Relax = append(o.Relax, string(k)) })
 	f.StringVarP(&o.Reason, "reason", "m", "", "why, for others to read, `TEXT`")
 	return o
+}
+
+// negated is a boolean flag that stores its opposite.
+type negated struct{ off *bool }
+
+func (negated) Type() string     { return "bool" }
+func (n negated) String() string { return strconv.FormatBool(!*n.off) }
+
+func (n negated) Set(v string) error {
+	on, err := strconv.ParseBool(v)
+	*n.off = !on
+	return err
 }
 
 func nanoseconds(to *int64) *param {

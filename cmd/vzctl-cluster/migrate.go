@@ -21,13 +21,13 @@ import (
 
 // migrateFlags say where and how.
 type migrateFlags struct {
-	to      string
-	mode    string
-	storage string
-	bwlimit uint64 // bytes per second
-	frozen  time.Duration
-	slower  bool
-	with    []string // all that the command names
+	to       string
+	mode     string
+	storage  string
+	bwlimit  uint64 // bytes per second
+	frozen   time.Duration
+	throttle bool
+	with     []string // all that the command names
 
 	closeSessions bool
 	cancel        bool
@@ -92,7 +92,7 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.Var(&param{typ: "NAME|local", set: func(v string) error { m.storage = v; return nonempty(v) }}, "storage",
 		"copy its root and all its volumes to this shared storage, or to the target's own disk")
 	f.BoolVar(&m.closeSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
-	f.BoolVar(&m.slower, "throttle", false, "throttle the container's CPU if pre-copy does not converge")
+	f.BoolVar(&m.throttle, "throttle", true, throttleHelp)
 	f.BoolVar(&m.audit, "audit", false, auditHelp)
 	f.BoolVar(&m.rehearse, "rehearse", false, "do everything up to the vote, then abort, and print the downtime; exit code 0 if it would have moved")
 	o.registerWait(f, 0)
@@ -100,6 +100,8 @@ A migration waits in phase pending, with the container running, until both nodes
 	a.completeNodeFlag(cmd, "to")
 	return cmd
 }
+
+const throttleHelp = "give a container less CPU time if pre-copy would miss the downtime goal; --throttle=false turns that off"
 
 const auditHelp = "compare all that the kernel shows of the frozen source and the restored target, and abort on a difference; lengthens the downtime"
 
@@ -136,7 +138,7 @@ func (m *migrateFlags) setMode(v string) error {
 
 // migrate orders one migration and follows it as o says.
 func (a *app) migrate(ctx context.Context, o *order, m migrateFlags, name string) (migrationDoc, error) {
-	req := &vzpb.MigrateRequest{OpKey: o.key(), Name: name, To: m.to, Mode: m.mode, DryRun: o.dryRun, Bwlimit: m.bwlimit, MaxDowntimeNs: int64(m.frozen), Throttle: m.slower,
+	req := &vzpb.MigrateRequest{OpKey: o.key(), Name: name, To: m.to, Mode: m.mode, DryRun: o.dryRun, Bwlimit: m.bwlimit, MaxDowntimeNs: int64(m.frozen), Throttle: &m.throttle,
 		CloseSessions: m.closeSessions, With: m.with, Storage: m.storage, Audit: m.audit}
 	var resp *vzpb.MigrationResponse
 	call := func(begin method[*vzpb.MigrateRequest, *vzpb.MigrationResponse]) cli.Call {

@@ -288,7 +288,7 @@ func (a *app) printSettings(st cluster.RebalanceStatus) error {
 	s := st.Settings
 	rows := [][2]string{
 		{"mode", string(s.Mode)}, {"threshold", fmt.Sprintf("%d%%", s.Threshold)}, {"cooldown", s.Cooldown.String()},
-		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"verdict", st.Verdict},
+		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)}, {"verdict", st.Verdict},
 	}
 	if !st.Until.IsZero() {
 		rows = append(rows, [2]string{"until", stamp(st.Until)})
@@ -344,12 +344,13 @@ func (a *app) rebalanceSetCommand() *cobra.Command {
 mode=off|advise|auto: do nothing, write recommendations down for 'rebalance approve' (the default), or act;
 threshold=N: a node is hot when its lasting CPU load is above N % (default 80);
 cooldown=DURATION: a container that was moved, other than by maintenance, stays for so long (default 1h);
-budget=N: at most N containers are moved within an hour (default 20).
+budget=N: at most N containers are moved within an hour (default 20);
+throttle=true|false: a move of any plan gives its container less CPU time if it would miss the downtime goal (default true).
 Turning mode=auto off stops what the cluster has begun by itself; migrations that are under way end as usual.`,
 		Example: "  vzctl-cluster rebalance set mode=auto threshold=70",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return hinted(cmd, "KEY=VALUE missing; there are mode, threshold, cooldown and budget")
+				return hinted(cmd, "KEY=VALUE missing; there are mode, threshold, cooldown, budget and throttle")
 			}
 			return nil
 		},
@@ -407,6 +408,12 @@ func parseRebalance(args []string) (r cluster.Rebalance, fields []string, err er
 			if r.Budget, err = strconv.Atoi(value); err != nil {
 				return r, nil, bad("not a number", "for example budget=20")
 			}
+		case "throttle", cluster.FieldNoThrottle:
+			yes, err := strconv.ParseBool(value)
+			if err != nil {
+				return r, nil, bad("neither true nor false", "for example throttle=false")
+			}
+			r.NoThrottle, key = yes == (key == cluster.FieldNoThrottle), cluster.FieldNoThrottle
 		}
 		fields = append(fields, key)
 	}

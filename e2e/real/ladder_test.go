@@ -81,7 +81,7 @@ func TestLadderTakesPostCopy(t *testing.T) {
 	}
 	slowLinks(t, "200mbit")
 	var m cluster.Migration
-	if err := c.JSON(ctx, &m, "migrate", "allows", "--to", "n2"); err != nil {
+	if err := c.JSON(ctx, &m, "migrate", "allows", "--to", "n2", "--throttle=false"); err != nil {
 		t.Fatal(err)
 	}
 	if node := oneCopy(t, ctx, "allows", 30*time.Second); node != "n2" || !m.Late() || m.Stats.MemoryLate == 0 || m.Stats.Why == "" {

@@ -57,7 +57,7 @@ const (
 	minMaintenanceRate  = 64 << 10
 )
 
-// MaintenanceOptions apply to a whole job. The zero value is the default.
+// MaintenanceOptions apply to a whole job.
 type MaintenanceOptions struct {
 	Fallback     Fallback            `json:"fallback,omitempty"`
 	Overrides    map[string]Fallback `json:"overrides,omitempty"` // by CTID
@@ -74,6 +74,8 @@ type MaintenanceOptions struct {
 	Audit bool `json:"audit,omitempty"`
 	// NoRetain: an evacuated node keeps no copies of its containers, not even as their replicas. Since [Format5].
 	NoRetain bool `json:"no_retain,omitempty"`
+	// Throttle is [Migration.Throttle] for each live move. Since [Format5]: a job that was made before never throttles.
+	Throttle bool `json:"throttle,omitempty"`
 }
 
 // Validate returns an [InvalidError] for the first bad option.

@@ -105,6 +105,16 @@ type MigrationStats struct {
 	NotStarted bool `json:"not_started,omitempty"`
 	// PreCopy is stored from [Format4] on. It is replaced, never changed.
 	PreCopy *PreCopy `json:"precopy,omitempty"`
+	// Work is what Expected was made of. Stored from [Format5] on.
+	Work FreezeWork `json:"work,omitzero"`
+}
+
+// FreezeWork is what a source has found to do under the freeze. The estimate is (State + Memory) * [Prediction.Factor] + Transfer.
+type FreezeWork struct {
+	Tasks    uint64        `json:"tasks"`              // processes and threads
+	State    time.Duration `json:"state"`              // for tasks, mappings, descriptors and mounts
+	Memory   time.Duration `json:"memory,omitempty"`   // for memory that is compared or copied even if nothing writes to it
+	Transfer time.Duration `json:"transfer,omitempty"` // for the last changes, and for deleted open files
 }
 
 // PreCopy lists the rounds that were sent while the container ran.
@@ -179,6 +189,9 @@ type Migration struct {
 	Retain bool `json:"retain,omitempty"`
 	// Vacate: it becomes not even the replica. Only with Standby.
 	Vacate bool `json:"vacate,omitempty"`
+	// KeepGoal: the container is not frozen if its estimate exceeds Downtime. Unlike MaxDowntime it has no margin, and ends no freeze that
+	// has begun. From Format5 on.
+	KeepGoal bool `json:"keep_goal,omitempty"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

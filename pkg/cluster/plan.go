@@ -24,6 +24,8 @@ type Rebalance struct {
 	Cooldown time.Duration `json:"cooldown"`
 	// Budget is how many containers may be moved by themselves within an hour.
 	Budget int `json:"budget"`
+	// NoThrottle turns [Migration.Throttle] off for the moves of plans. Stored from [Format5] on; before, they never throttle.
+	NoThrottle bool `json:"no_throttle,omitempty"`
 }
 
 // DefaultRebalance is what holds until an operator says something else: a cluster that was never asked moves nothing by itself.
@@ -31,16 +33,17 @@ var DefaultRebalance = Rebalance{Mode: RebalanceAdvise, Threshold: 80, Cooldown:
 
 // The names of the fields of [Rebalance] in a change.
 const (
-	FieldMode      = "mode"
-	FieldThreshold = "threshold"
-	FieldCooldown  = "cooldown"
-	FieldBudget    = "budget"
+	FieldMode       = "mode"
+	FieldThreshold  = "threshold"
+	FieldCooldown   = "cooldown"
+	FieldBudget     = "budget"
+	FieldNoThrottle = "no_throttle"
 )
 
 // Take returns r with the named fields taken from o, checked. The error is an [InvalidError].
 func (r Rebalance) Take(o Rebalance, fields []string) (Rebalance, error) {
 	if len(fields) == 0 {
-		return r, &InvalidError{"setting", "", "none given", "name at least one: mode, threshold, cooldown, budget"}
+		return r, &InvalidError{"setting", "", "none given", "name at least one: mode, threshold, cooldown, budget, no_throttle"}
 	}
 	for _, f := range fields {
 		switch f {
@@ -52,8 +55,10 @@ func (r Rebalance) Take(o Rebalance, fields []string) (Rebalance, error) {
 			r.Cooldown = o.Cooldown
 		case FieldBudget:
 			r.Budget = o.Budget
+		case FieldNoThrottle:
+			r.NoThrottle = o.NoThrottle
 		default:
-			return r, &InvalidError{"setting", f, "not one of rebalancing", "there are mode, threshold, cooldown, budget"}
+			return r, &InvalidError{"setting", f, "not one of rebalancing", "there are mode, threshold, cooldown, budget, no_throttle"}
 		}
 	}
 	return r, r.Validate()

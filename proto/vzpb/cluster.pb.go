@@ -2746,11 +2746,12 @@ type MigrateRequest struct {
 	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	Bwlimit       uint64                 `protobuf:"varint,6,opt,name=bwlimit,proto3" json:"bwlimit,omitempty"`                                    // bytes per second; 0: no limit
 	MaxDowntimeNs int64                  `protobuf:"varint,7,opt,name=max_downtime_ns,json=maxDowntimeNs,proto3" json:"max_downtime_ns,omitempty"` // the container stays where it is if it is expected to stand still for longer; 0: no limit
-	Throttle      bool                   `protobuf:"varint,8,opt,name=throttle,proto3" json:"throttle,omitempty"`                                  // it may be given less CPU time while its memory is copied, if it would stand still for too long
-	CloseSessions bool                   `protobuf:"varint,9,opt,name=close_sessions,json=closeSessions,proto3" json:"close_sessions,omitempty"`   // warn and close open exec sessions, which otherwise block the migration
-	With          []string               `protobuf:"bytes,10,rep,name=with,proto3" json:"with,omitempty"`                                          // containers that the caller moves too, each by its own request: so an affinity group can leave its node
-	Storage       string                 `protobuf:"bytes,11,opt,name=storage,proto3" json:"storage,omitempty"`                                    // put all its volumes on this shared storage, or with "local" on the target's own disk; empty: as they are
-	Audit         bool                   `protobuf:"varint,12,opt,name=audit,proto3" json:"audit,omitempty"`                                       // compare source and target before the vote. Masters before store format 5 ignore it: see Status
+	// It gets less CPU time while its memory is copied, if it would miss the downtime goal. Unset: true from store format 5 on, false before.
+	Throttle      *bool    `protobuf:"varint,8,opt,name=throttle,proto3,oneof" json:"throttle,omitempty"`
+	CloseSessions bool     `protobuf:"varint,9,opt,name=close_sessions,json=closeSessions,proto3" json:"close_sessions,omitempty"` // warn and close open exec sessions, which otherwise block the migration
+	With          []string `protobuf:"bytes,10,rep,name=with,proto3" json:"with,omitempty"`                                        // containers that the caller moves too, each by its own request: so an affinity group can leave its node
+	Storage       string   `protobuf:"bytes,11,opt,name=storage,proto3" json:"storage,omitempty"`                                  // put all its volumes on this shared storage, or with "local" on the target's own disk; empty: as they are
+	Audit         bool     `protobuf:"varint,12,opt,name=audit,proto3" json:"audit,omitempty"`                                     // compare source and target before the vote. Masters before store format 5 ignore it: see Status
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2835,8 +2836,8 @@ func (x *MigrateRequest) GetMaxDowntimeNs() int64 {
 }
 
 func (x *MigrateRequest) GetThrottle() bool {
-	if x != nil {
-		return x.Throttle
+	if x != nil && x.Throttle != nil {
+		return *x.Throttle
 	}
 	return false
 }
@@ -5699,7 +5700,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\",\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xc1\x02\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xd3\x02\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5707,13 +5708,14 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04mode\x18\x04 \x01(\tR\x04mode\x12\x17\n" +
 	"\adry_run\x18\x05 \x01(\bR\x06dryRun\x12\x18\n" +
 	"\abwlimit\x18\x06 \x01(\x04R\abwlimit\x12&\n" +
-	"\x0fmax_downtime_ns\x18\a \x01(\x03R\rmaxDowntimeNs\x12\x1a\n" +
-	"\bthrottle\x18\b \x01(\bR\bthrottle\x12%\n" +
+	"\x0fmax_downtime_ns\x18\a \x01(\x03R\rmaxDowntimeNs\x12\x1f\n" +
+	"\bthrottle\x18\b \x01(\bH\x00R\bthrottle\x88\x01\x01\x12%\n" +
 	"\x0eclose_sessions\x18\t \x01(\bR\rcloseSessions\x12\x12\n" +
 	"\x04with\x18\n" +
 	" \x03(\tR\x04with\x12\x18\n" +
 	"\astorage\x18\v \x01(\tR\astorage\x12\x14\n" +
-	"\x05audit\x18\f \x01(\bR\x05audit\"T\n" +
+	"\x05audit\x18\f \x01(\bR\x05auditB\v\n" +
+	"\t_throttle\"T\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
 	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"\x81\x01\n" +
@@ -6469,6 +6471,7 @@ func file_cluster_proto_init() {
 		(*ExecResponse_Stderr)(nil),
 		(*ExecResponse_ExitCode)(nil),
 	}
+	file_cluster_proto_msgTypes[46].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -106,6 +106,7 @@ type MaintenanceOptions struct {
 	Relax         []string               `protobuf:"bytes,10,rep,name=relax,proto3" json:"relax,omitempty"`                               // rules that the job may break: anti-affinity, affinity, constraint
 	Audit         bool                   `protobuf:"varint,11,opt,name=audit,proto3" json:"audit,omitempty"`                              // audit each live move. Masters before store format 5 ignore it: see Status
 	NoRetain      bool                   `protobuf:"varint,12,opt,name=no_retain,json=noRetain,proto3" json:"no_retain,omitempty"`        // an evacuated node keeps no copies for the way back
+	NoThrottle    bool                   `protobuf:"varint,13,opt,name=no_throttle,json=noThrottle,proto3" json:"no_throttle,omitempty"`  // no container gets less CPU time to meet the downtime goal. Before store format 5 none does
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -220,6 +221,13 @@ func (x *MaintenanceOptions) GetAudit() bool {
 func (x *MaintenanceOptions) GetNoRetain() bool {
 	if x != nil {
 		return x.NoRetain
+	}
+	return false
+}
+
+func (x *MaintenanceOptions) GetNoThrottle() bool {
+	if x != nil {
+		return x.NoThrottle
 	}
 	return false
 }
@@ -848,7 +856,7 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +
 	"\bfallback\x18\x03 \x01(\tR\bfallback\x12\x1f\n" +
 	"\vdeadline_ns\x18\x04 \x01(\x03R\n" +
-	"deadlineNs\"\xdd\x03\n" +
+	"deadlineNs\"\xfe\x03\n" +
 	"\x12MaintenanceOptions\x12\x1a\n" +
 	"\bfallback\x18\x01 \x01(\tR\bfallback\x12F\n" +
 	"\toverrides\x18\x02 \x03(\v2(.vz.v1.MaintenanceOptions.OverridesEntryR\toverrides\x12&\n" +
@@ -864,7 +872,9 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x05relax\x18\n" +
 	" \x03(\tR\x05relax\x12\x14\n" +
 	"\x05audit\x18\v \x01(\bR\x05audit\x12\x1b\n" +
-	"\tno_retain\x18\f \x01(\bR\bnoRetain\x1a<\n" +
+	"\tno_retain\x18\f \x01(\bR\bnoRetain\x12\x1f\n" +
+	"\vno_throttle\x18\r \x01(\bR\n" +
+	"noThrottle\x1a<\n" +
 	"\x0eOverridesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x01\n" +

@@ -57,7 +57,7 @@ function Orders({ c }: Props) {
     const m = await ok(
       api.POST("/v1/containers/{container}/migrate", {
         ...at,
-        body: { to: v("to"), mode: v("mode"), close_sessions: !!v("close"), ...limits },
+        body: { to: v("to"), mode: v("mode"), close_sessions: !!v("close"), throttle: !!v("throttle"), ...limits },
       }),
     );
     go(`migrations/${m.id}`);
@@ -97,6 +97,7 @@ function Orders({ c }: Props) {
         <Select label="Mode" name="mode" options={running ? modes : { cold: "Copy its files" }} />
         {running && <Field label="Downtime limit (ms)" name="downtime" hint="none" />}
         <Field label="Bandwidth per second" name="bwlimit" hint="no limit, or 50M" />
+        {running && <Check label="Slow it down if it writes too fast" name="throttle" checked />}
         {running && <Check label="Close open terminals" name="close" />}
       </Dialog>
       <Dialog

@@ -2,7 +2,7 @@ import { useState } from "preact/hooks";
 import { api, ok, onID, onNode, type Schema } from "../api";
 import { Alert, Badge, Card, ContainerLink, Meter, MoveMeter, Path, Table, TimelineLink, Warnings } from "../components";
 import { bytes, count, duration, parseNumber, parseSize } from "../format";
-import { Action, Field, Form, Select, type Values } from "../forms";
+import { Action, Check, Field, Form, Select, type Values } from "../forms";
 import { useOperator, usePoll } from "../hooks";
 
 type Job = Schema["MaintenanceStatus"];
@@ -89,6 +89,7 @@ function Planner({ node, kind }: { node: string; kind: "evacuation" | "restore" 
       reason: v("reason"),
       max_downtime_ns: parseNumber(v("downtime") || "0", 1e6),
       bwlimit: parseSize(v("bwlimit") || "0"),
+      no_throttle: !v("throttle"),
     };
     return kind === "restore"
       ? ok(api.POST("/v1/nodes/{node}/restore", { ...onNode(node), body: { options, dry_run, mode: v("mode") } }))
@@ -107,6 +108,7 @@ function Planner({ node, kind }: { node: string; kind: "evacuation" | "restore" 
           <Field label="Downtime limit (ms)" name="downtime" hint="none" />
           <Field label="Bandwidth per second" name="bwlimit" hint="no limit, or 50M" />
           {kind === "evacuation" && <Field label="Reason" name="reason" />}
+          <Check label="Slow down heavy writers" name="throttle" checked />
         </Form>
       </div>
       {preview && (

@@ -17,7 +17,7 @@ import {
   Warnings,
 } from "../components";
 import { bytes, count, duration, parseNumber, time } from "../format";
-import { Action, Dialog, Field, Select } from "../forms";
+import { Action, Check, Dialog, Field, Select } from "../forms";
 import { useAdmin, usePoll } from "../hooks";
 
 type Plan = Schema["Plan"];
@@ -99,6 +99,8 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
         threshold: parseNumber(v("threshold")),
         cooldown: parseNumber(v("cooldown"), 60e9),
         budget: parseNumber(v("budget")),
+        // Only a change is sent: an older leader refuses the name.
+        ...(!v("throttle") !== !!s.no_throttle && { no_throttle: !v("throttle") }),
       };
       await ok(api.PATCH("/v1/rebalance", { body: { settings } }));
     }}
@@ -112,6 +114,7 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
     <Field label="Hot above (%)" name="threshold" value={String(s.threshold)} />
     <Field label="Cooldown (minutes)" name="cooldown" value={String(s.cooldown / 60e9)} />
     <Field label="Moves an hour" name="budget" value={String(s.budget)} />
+    <Check label="Slow down heavy writers" name="throttle" checked={!s.no_throttle} />
   </Dialog>
 );
 

@@ -29,8 +29,8 @@ const (
 )
 
 type migrateOptions struct {
-	live, dryRun, snapshot, times, help bool
-	verbose                             int
+	live, dryRun, snapshot, times, throttle, help bool
+	verbose                                       int
 }
 
 func (o *migrateOptions) flags() *pflag.FlagSet {
@@ -42,6 +42,7 @@ func (o *migrateOptions) flags() *pflag.FlagSet {
 	f.BoolVar(&o.dryRun, "check-only", false, "the same as --dry-run")
 	f.BoolVarP(&o.snapshot, "snapshot", "s", false, "make a snapshot first")
 	f.BoolVarP(&o.times, "times", "t", false, "print how long each stage took")
+	f.BoolVar(&o.throttle, "throttle", true, "give it less CPU time if a live move would miss the downtime goal")
 	f.CountVarP(&o.verbose, "verbose", "v", "the same as --times")
 	f.BoolVarP(&o.help, "help", "h", false, "this text")
 	f.BoolVar(&o.help, "usage", false, "the same as --help")
@@ -121,6 +122,9 @@ func (p *Program) migrate(o migrateOptions, destination, name string) error {
 		kind = "live "
 	} else if c.running() {
 		command = append(command, "--mode=restart")
+	}
+	if !o.throttle {
+		command = append(command, "--throttle=false")
 	}
 	if o.dryRun {
 		return p.Native(p.Stdout, append(command, "--dry-run")...)

@@ -39,7 +39,8 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 	}
 	// Before format 5 no job makes room.
 	o.NoMakeRoom = in.GetNoMakeRoom() && st.FormatInForce() >= cluster.Format5
-	o.NoRetain = in.GetNoRetain() && st.FormatInForce() >= cluster.Format5 // nor retains copies
+	o.NoRetain = in.GetNoRetain() && st.FormatInForce() >= cluster.Format5    // nor retains copies
+	o.Throttle = !in.GetNoThrottle() && st.FormatInForce() >= cluster.Format5 // nor throttles
 	if o.Audit = in.GetAudit(); o.Audit {
 		if err := record.RequireFormat(st, cluster.Format5, "--audit"); err != nil {
 			return o, err

@@ -85,6 +85,11 @@ func (s *Server) SetRebalance(ctx context.Context, r *vzpb.SetRebalanceRequest) 
 		if err != nil {
 			return "", err
 		}
+		if next.NoThrottle {
+			if err := record.RequireFormat(tx.State(), cluster.Format5, "throttle=false"); err != nil {
+				return "", err
+			}
+		}
 		if next.Mode != cluster.RebalanceAuto {
 			// What the cluster has begun by itself ends with the permission.
 			for p := range tx.Plans().All() {

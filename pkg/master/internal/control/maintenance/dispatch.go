@@ -129,7 +129,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 	case mv.Fallback == cluster.FallbackRestart:
 		req.Mode = cluster.ModeRestart
 	default:
-		req.MaxDowntime, req.Audit = o.MaxDowntime, o.Audit
+		req.MaxDowntime, req.Audit, req.Throttle = o.MaxDowntime, o.Audit, o.Throttle
 	}
 	r.tx.Unplan(c.CTID)
 	if req.Target = mv.To; r.job.Kind == cluster.Evacuation {

@@ -196,7 +196,7 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 		m.Stats.PreCopy = nil
 	}
 	if tx.State().FormatInForce() < cluster.Format5 {
-		m.Stats.NotStarted = false
+		m.Stats.NotStarted, m.Stats.Work = false, cluster.FreezeWork{}
 		if c != nil {
 			c.Uncarried = cluster.Uncarried{}
 		}

@@ -68,7 +68,7 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 		to.MemoryRate, to.MemoryDirty = s.MemoryRate, s.MemoryDirty
 	}
 	if s.Expected > 0 { // also where no rate was needed for it
-		to.Expected = s.Expected
+		to.Expected, to.Work = s.Expected, s.Work
 	}
 	if s.Lost != "" {
 		to.Lost, to.MemoryLost, to.NotStarted = s.Lost, s.MemoryLost, s.NotStarted

@@ -191,10 +191,7 @@ func (ctl *Controller) beginStep(tx *placement.Txn, p *cluster.Plan, s cluster.P
 	case c.Spec.NoRebalance:
 		return "", errors.New("it has --rebalance no now")
 	}
-	r := migration.Request{Target: s.To, Plan: p.ID, Priority: cluster.PriorityRebalance, Job: "plan/" + p.ID}
-	if p.Rolling != "" {
-		r.Job = "rolling/" + p.Rolling
-	}
+	r := request(tx.State(), p, s)
 	if _, err := ctl.Mover.Check(tx, c, r, now); err != nil {
 		return "", err
 	}
@@ -203,6 +200,18 @@ func (ctl *Controller) beginStep(tx *placement.Txn, p *cluster.Plan, s cluster.P
 	}
 	m, err := ctl.Mover.Enqueue(tx, c, r, now)
 	return m.ID, err
+}
+
+// request is the migration of a step. Advice that an operator has approved may exceed the downtime goal, like any ordered move.
+func request(st *store.State, p *cluster.Plan, s cluster.PlanStep) migration.Request {
+	set := Settings(st)
+	r := migration.Request{Target: s.To, Plan: p.ID, Priority: cluster.PriorityRebalance, Job: "plan/" + p.ID,
+		Throttle: !set.NoThrottle && st.FormatInForce() >= cluster.Format5, KeepGoal: p.Auto && set.Mode == cluster.RebalanceAuto}
+	if p.Rolling != "" {
+		job, _ := st.Rollings().Get(p.Rolling)
+		r.Job, r.Throttle = "rolling/"+p.Rolling, job.Options.Throttle
+	}
+	return r
 }
 
 func logPlan(was, is cluster.Plan) {
