@@ -151,6 +151,10 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 	if err := s.dump.box.LimitIO(false); err != nil {
 		return err
 	}
+	// A task has to run to be frozen, and one that has used up its quota may wait several periods for that.
+	if err := cgroup.SetCPUQuota(s.dump.cgroup, cgroup.Unlimited); err != nil {
+		return err
+	}
 	// First nothing comes in any more, so that the kernel acknowledges nothing that no process will see. Then the tasks stop. Then nothing
 	// goes out: what they had sent has left, for the frames of a device pair are handed over as they are sent.
 	stop := func() error {
@@ -163,9 +167,6 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 		return failpoint.Do(ctx, failpoint.HostFreeze, func() error { return s.freezeWhole(ctx, before) })
 	}
 	if err := s.carry.Freeze(ctx, stop, s.drain); err != nil {
-		return err
-	}
-	if err := cgroup.SetCPUQuota(s.dump.cgroup, cgroup.Unlimited); err != nil {
 		return err
 	}
 	if err := s.dump.seize(); err != nil {
