@@ -77,8 +77,8 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web p
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
 REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes replica faults backup fidelity generated maintenance web network balance switching pull gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
-# Tests that need the processors to themselves: two whose guest must write faster than a link carries, and one that does the work of 200 hosts.
-ALONE := ^(TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
+# Tests that need the processors to themselves: three whose guest must write faster than a link carries, and one that does the work of 200 hosts.
+ALONE := ^(TestHeavyWriter|TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
 # Tests of a minute or more, for make test-long: many moves, long outages, slow rebalancing, a release that does not exist yet, services under load,
 # and faults with etcd in the place of Raft.
 LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestTargetDiesAfterCommit|TestRemovedNode|TestHotNode|TestDisasters|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$

@@ -146,6 +146,38 @@ func TestHotNode(t *testing.T) {
 	}
 }
 
+// TestAutomaticMoveKeepsTheGoal: a misplaced container with too many processes for the goal is neither copied nor frozen, and then left alone.
+func TestAutomaticMoveKeepsTheGoal(t *testing.T) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	must(t, ctx, "create", "crowd", "--ostemplate", "busybox", "--cpus", "0.3", "--ram", "256M", "--on", "n1", "--start")
+	must(t, ctx, "exec", "crowd", "--", "sh", "-c", "for i in $(seq 400); do setsid sleep 1000 </dev/null >/dev/null 2>&1 & done")
+	must(t, ctx, "node", "label", "n2", "room=large")
+	must(t, ctx, "set", "crowd", "--constraint", "room=large")
+	must(t, ctx, "rebalance", "set", "mode=auto")
+	wait(t, ctx, "the reason", func() error {
+		var st cluster.RebalanceStatus
+		err := c.JSON(ctx, &st, "rebalance", "status")
+		for _, w := range st.Waiting {
+			if w.Name == "crowd" && strings.Contains(w.Why, "exceeds the goal of 500ms") {
+				t.Log(w.Why)
+				return nil
+			}
+		}
+		return fmt.Errorf("%+v, %v", st, err)
+	})
+	var moves []cluster.Migration
+	if err := c.JSON(ctx, &moves, "history", "crowd"); err != nil || len(moves) != 1 {
+		t.Fatalf("%+v, %v", moves, err)
+	}
+	if m := moves[0]; !m.Throttle || m.Stats.Frozen != 0 || m.Stats.Moved() != 0 || m.Stats.Work.Tasks < 400 {
+		t.Errorf("%+v", m)
+	}
+	if node, err := c.OneCopy(ctx, "crowd", 10*time.Second); err != nil || node != "n1" {
+		t.Errorf("it runs on %s: %v", node, err)
+	}
+}
+
 // wait asks until f is content. The pause spares the machine, whose CPUs the test is about.
 func wait(t *testing.T, ctx context.Context, what string, f func() error) {
 	t.Helper()

@@ -23,7 +23,34 @@ func slowLinks(t *testing.T, rate string) {
 	}
 }
 
-// hasty writes 8 MiB of memory over and over: several times as fast as a link of 100 Mbit/s carries, and more slowly with a sixteenth of the CPU time.
+// TestHeavyWriter: without any flag, a Redis that dirties twice what the link carries is slowed down until little is left for the freeze.
+func TestHeavyWriter(t *testing.T) {
+	ctx := testContext(t, 2*time.Minute)
+	const mib, link = 32, 200_000_000 / 8
+	r := redis(t, ctx, "heavy", "10.77.1.183", "n1", mib)
+	p := watch(t, ctx, r)
+	w, err := r.Write(ctx, mib, 2*link/4096)
+	if err != nil {
+		t.Fatal(err)
+	}
+	slowLinks(t, "200mbit")
+	var m cluster.Migration
+	if err := c.JSON(ctx, &m, "migrate", "heavy", "--to", "n2"); err != nil {
+		t.Fatal(err)
+	}
+	s := m.Stats
+	t.Logf("with %v of its CPU time %d KiB were left after %d rounds; frozen for %v", s.Throttled, s.MemoryFinal>>10, s.MemoryRounds, s.Frozen)
+	if s.Throttled == 0 || s.Expected > m.Downtime || float64(s.MemoryFinal) > 1.5*link*m.Downtime.Seconds() {
+		t.Errorf("with a goal of %v: %+v", m.Downtime, s)
+	}
+	if err := w.Stop(); err != nil {
+		t.Error(err)
+	}
+	oneCopy(t, ctx, "heavy", 30*time.Second)
+	alive(t, p)
+}
+
+// hasty writes 8 MiB of memory over and over: several times as fast as a link of 100 Mbit/s carries, and more slowly with a tenth of the CPU time.
 const hasty = `setsid sh -c 'i=0; while :; do dd if=/dev/urandom of=/dev/shm/data bs=64k count=1 seek=$((i % 128)) conv=notrunc; i=$((i + 1)); done' </dev/null >/dev/null 2>&1 &`
 
 // TestThrottled moves a container that writes faster than its memory goes over, and may be slowed down for that: it is, in its cgroup, then stands still
@@ -40,7 +67,7 @@ func TestThrottled(t *testing.T) {
 	must(t, ctx, "migrate", "hasty", "--to", "n2") // so that the cluster knows how long that takes
 	must(t, ctx, "exec", "hasty", "--", "sh", "-c", hasty)
 	slowLinks(t, "100mbit")
-	id := detach(t, ctx, "hasty", "n1", "--max-downtime", limit.String(), "--throttle")
+	id := detach(t, ctx, "hasty", "n1", "--max-downtime", limit.String())
 	poll(t, ctx, "less CPU time", func() bool {
 		now, err := c.CPUQuota("n2", rec.CTID)
 		if m := migration(t, ctx, id); err != nil || m.Phase.Decided() {
@@ -54,7 +81,7 @@ func TestThrottled(t *testing.T) {
 		if try == 3 || !contains(m.Reason, "reached its limit") {
 			break
 		}
-		id = detach(t, ctx, "hasty", "n1", "--max-downtime", limit.String(), "--throttle")
+		id = detach(t, ctx, "hasty", "n1", "--max-downtime", limit.String())
 	}
 	if node := oneCopy(t, ctx, "hasty", 10*time.Second); node != "n1" {
 		t.Fatalf("it runs on %s: %s", node, m.Reason)

@@ -14,6 +14,8 @@ const (
 	// PerDay is how often one container is moved by the cluster itself within a day.
 	PerDay = 2
 	day    = 24 * time.Hour
+	// maxBackoff is the longest that a container is left alone because plans keep failing to move it.
+	maxBackoff = 7 * day
 )
 
 // History is what past migrations say about the next ones.
@@ -28,6 +30,9 @@ type History struct {
 	Factors map[string]float64
 	recent  map[string][]float64 // the last ones, one by one
 	suspect map[string]bool      // the last observation was an outlier
+	// Work is what the sources have last found in containers, by CTID. surveyed lists those, the newest last.
+	Work     map[string]cluster.FreezeWork
+	surveyed []string
 	// Dirty is how many bytes of memory per second containers wrote to when they were moved last, by CTID.
 	Dirty map[string]float64
 	// Rates are the bytes of memory per second that went from node to node: by [Way], and "" of all.
@@ -58,12 +63,22 @@ func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) Histo
 			h.Fixed[ctid], h.until[ctid] = why, until
 		}
 	}
+	h.Work = map[string]cluster.FreezeWork{}
 	today := map[string][]time.Time{}
+	backoff := map[string]time.Duration{} // after the last failure, by CTID
 	for _, m := range all {
 		age := now.Sub(m.Created)
 		moved := m.Phase == cluster.PhaseDone || m.Phase == cluster.PhaseCommitted
 		if moved {
 			h.observe(m)
+			if backoff[m.CTID] > 0 { // it can be moved after all
+				delete(backoff, m.CTID)
+				delete(h.Fixed, m.CTID)
+				delete(h.until, m.CTID)
+			}
+		}
+		if m.Stats.Work.State > 0 { // also of a rehearsal or a refusal
+			h.Work[m.CTID], h.surveyed = m.Stats.Work, append(h.surveyed, m.CTID)
 		}
 		if m.ForMaintenance() || m.Rehearse {
 			continue // it was not to improve the balance, so undoing it is no oscillation
@@ -75,7 +90,15 @@ func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) Histo
 		case moved:
 			hold(m.CTID, fmt.Sprintf("was moved %s ago", age.Round(time.Second)), m.Created.Add(s.Cooldown))
 		case m.Closed:
-			hold(m.CTID, fmt.Sprintf("could not be moved %s ago", age.Round(time.Second)), m.Created.Add(time.Hour))
+			why, wait := fmt.Sprintf("could not be moved %s ago", age.Round(time.Second)), time.Hour
+			if m.Reason != "" {
+				why += " (" + m.Reason + ")"
+			}
+			if m.Plan != "" {
+				wait = min(max(4*backoff[m.CTID], time.Hour), maxBackoff)
+				backoff[m.CTID] = wait
+			}
+			hold(m.CTID, why, m.Created.Add(wait))
 		}
 		if m.Plan == "" || !moved {
 			continue
@@ -112,6 +135,9 @@ func (h *History) observe(m cluster.Migration) {
 		}
 		return
 	}
+	if 2*s.Work.Transfer > s.Expected && len(h.recent[""]) > 0 {
+		return // the fixed work is lost in the error of the transfer's estimate
+	}
 	expected := s.Expected // knows what was written to memory, and so tells more of the rest
 	if expected == 0 {
 		expected = m.Predicted.Frozen
@@ -132,6 +158,20 @@ func (h *History) observe(m cluster.Migration) {
 		learn(h.Factors, f, key)
 		r := append(h.recent[key], f)
 		h.recent[key] = r[max(0, len(r)-memory):]
+	}
+}
+
+// Borrow gives a container that was never moved the Work of a recent one that is like it, without that one's memory.
+func (h History) Borrow(ctid string, alike func(ctid string) bool) {
+	const recent = 50
+	if _, known := h.Work[ctid]; known {
+		return
+	}
+	for _, other := range slices.Backward(h.surveyed[max(0, len(h.surveyed)-recent):]) {
+		if alike(other) {
+			h.Work[ctid] = cluster.FreezeWork{Tasks: h.Work[other].Tasks, State: h.Work[other].State}
+			return
+		}
 	}
 }
 

@@ -113,3 +113,39 @@ func TestRates(t *testing.T) {
 		t.Errorf("one that writes: %+v, one that does not: %+v", busy, idle)
 	}
 }
+
+func TestRefusedMovesBackOff(t *testing.T) {
+	now := time.Now()
+	var past []cluster.Migration
+	for _, hours := range []time.Duration{1, 4, 16, 64, 168, 168} {
+		now = now.Add(maxBackoff)
+		past = append(past, cluster.Migration{CTID: "101", Plan: "1", Phase: cluster.PhaseFailed, Closed: true, Reason: "too slow", Created: now})
+		if h := Remember(past, cluster.DefaultRebalance, now); h.until["101"].Sub(now) != hours*time.Hour || !strings.Contains(h.Fixed["101"], "too slow") {
+			t.Errorf("after %d failures it waits %v: %s", len(past), h.until["101"].Sub(now), h.Fixed["101"])
+		}
+	}
+	past = append(past, cluster.Migration{CTID: "101", Phase: cluster.PhaseDone, Closed: true, Created: now.Add(time.Minute)})
+	if why := Remember(past, cluster.DefaultRebalance, now.Add(2*time.Hour)).Fixed["101"]; why != "" {
+		t.Errorf("after a move that worked: %s", why)
+	}
+}
+
+// What a source has found in one container predicts that one and those like it, and spoils no other prediction.
+func TestWorkIsRemembered(t *testing.T) {
+	const ms = time.Millisecond
+	large := cluster.Migration{CTID: "101", Phase: cluster.PhaseDone, Predicted: cluster.Prediction{Factor: 1},
+		Stats: cluster.MigrationStats{Expected: 300 * ms, Frozen: 600 * ms, Work: cluster.FreezeWork{Tasks: 10, State: 200 * ms, Memory: 100 * ms}}}
+	writer := cluster.Migration{CTID: "104", Phase: cluster.PhaseDone, Created: time.Unix(1, 0), Predicted: cluster.Prediction{Factor: 2},
+		Stats: cluster.MigrationStats{Expected: 500 * ms, Frozen: 200 * ms, Work: cluster.FreezeWork{State: 50 * ms, Transfer: 400 * ms}}}
+	h := Remember([]cluster.Migration{large, writer}, cluster.DefaultRebalance, time.Now())
+	h.Borrow("102", func(ctid string) bool { return ctid == "101" })
+	for _, c := range []struct {
+		ctid  string
+		tasks uint64
+		want  time.Duration
+	}{{"101", 10, 600 * ms}, {"101", 0, 600 * ms}, {"101", 30, 1000 * ms}, {"102", 10, 400 * ms}, {"103", 10, 120 * ms}} {
+		if got := Cost(h).Predict(scheduler.Container{ID: c.ctid, Processes: c.tasks}).Base; got.Round(ms) != c.want {
+			t.Errorf("%s with %d tasks: %v, want %v", c.ctid, c.tasks, got, c.want)
+		}
+	}
+}

@@ -179,6 +179,7 @@ func Profile(r cluster.Rebalance) scheduler.Profile {
 func Cost(h History) scheduler.CostModel {
 	c := scheduler.DefaultCost
 	c.Correct = h.Factor
+	c.Work = func(ctid string) cluster.FreezeWork { return h.Work[ctid] }
 	c.Dirty = func(ctid string) float64 { return h.Dirty[ctid] }
 	if r := h.Rates[""]; r > 0 {
 		c.Rate = r

@@ -1,6 +1,9 @@
 package migrate
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // pace works out of the rounds of memory how many bytes per second go over, and how many the container writes to: each round but the first
 // has what was written to during the one before it. 0: not known.
@@ -29,5 +32,33 @@ func forecast(base time.Duration, rounds []Round) time.Duration {
 		return base
 	}
 	last := rounds[len(rounds)-1]
-	return base + min(seconds(last.Bytes, rate), last.Took)
+	return base + max(min(seconds(last.Bytes, rate), last.Took), onLink(last, rounds))
+}
+
+// onLink is how long the link needs for a round, which may compress worse than the others. Smaller rounds say nothing of that: they may
+// have gone in one burst.
+func onLink(r Round, all []Round) time.Duration {
+	if r.Wire == 0 {
+		return 0
+	}
+	took := r.Took
+	for _, o := range all {
+		if o.Wire >= r.Wire {
+			took = min(took, time.Duration(float64(o.Took)*float64(r.Wire)/float64(o.Wire)))
+		}
+	}
+	return took
+}
+
+// filesLeft is how long the last changes of files will take under the freeze; 0: they are so few that the dump hides them.
+func (s *Source) filesLeft() time.Duration {
+	n := len(s.rounds)
+	if n == 0 || s.rounds[n-1].Wire <= budgetBytes {
+		return 0
+	}
+	return onLink(s.rounds[n-1], slices.Concat(s.rounds, s.mem.rounds))
+}
+
+func seconds(bytes uint64, rate float64) time.Duration {
+	return time.Duration(float64(bytes) / rate * float64(time.Second))
 }

@@ -42,9 +42,9 @@ func TestForecastOfUnwatched(t *testing.T) {
 		want time.Duration
 	}{
 		"nothing":                   {memory.Sent{Bytes: 1 << 30}, 50 * time.Millisecond},
-		"files in memory":           {memory.Sent{FileBytes: 1400 << 20}, (50 + 2000 + 700) * time.Millisecond},
-		"shared, and made before":   {memory.Sent{SharedBytes: 4000 << 20}, (50 + 2000) * time.Millisecond},
-		"shared, and no room for 2": {memory.Sent{SharedBytes: 7000 << 20}, (50 + 3500 + 10000) * time.Millisecond},
+		"files in memory":           {memory.Sent{FileBytes: 1400 << 20}, (50 + 2000 + 350) * time.Millisecond},
+		"shared, and made before":   {memory.Sent{SharedBytes: 4000 << 20}, (50 + 1000) * time.Millisecond},
+		"shared, and no room for 2": {memory.Sent{SharedBytes: 7000 << 20}, (50 + 1750 + 10000) * time.Millisecond},
 		"read directly, or locked":  {memory.Sent{DumpBytes: 6000 << 20}, (50 + 2000) * time.Millisecond},
 	} {
 		s := &Source{}
@@ -52,5 +52,33 @@ func TestForecastOfUnwatched(t *testing.T) {
 		if got := forecast(s.base(m), nil); got != c.want {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
+	}
+}
+
+// Memory that compressed well does not make the link look fast for changes that do not.
+func TestForecastOfIncompressibleChanges(t *testing.T) {
+	rounds := []Round{{Bytes: 1000 << 20, Wire: 100 << 20, Took: time.Second}, {Bytes: 100 << 20, Wire: 100 << 20, Took: time.Second}}
+	if got := forecast(0, rounds); got != time.Second {
+		t.Errorf("%v, want 1s", got)
+	}
+}
+
+func TestForecastOfFiles(t *testing.T) {
+	for wire, want := range map[uint64]time.Duration{budgetBytes: 0, 50 << 20: time.Second / 2} {
+		s := &Source{rounds: []Round{{Wire: 100 << 20, Took: time.Second}, {Wire: wire, Took: time.Second}}}
+		if got := s.filesLeft(); got != want {
+			t.Errorf("%d bytes: %v, want %v", wire, got, want)
+		}
+	}
+}
+
+// The census replaces the masters' count, and their factor scales all but the transfer.
+func TestEstimateFromCensus(t *testing.T) {
+	s := &Source{census: Census{Processes: 8, Threads: 12, MountNamespaces: 3, Mounts: 93}}
+	s.mem.sent.DumpBytes = dumpRate
+	s.expect(cluster.Migration{Predicted: cluster.Prediction{Base: time.Hour, Factor: 2}}, time.Minute)
+	want := cluster.FreezeWork{Tasks: 12, State: s.census.cost(), Memory: time.Second, Transfer: time.Minute}
+	if s.stats.Work != want || s.stats.Expected != 2*(want.State+want.Memory)+want.Transfer {
+		t.Errorf("%v from %+v", s.stats.Expected, s.stats.Work)
 	}
 }

@@ -12,7 +12,7 @@ import (
 //
 //	more streams       a connection may be the limit, and not the link
 //	another round      what a container writes comes in bursts
-//	less CPU time      if that is allowed
+//	less CPU time      unless that is turned off
 //	post-copy          if that is allowed
 //	freeze, or refuse  as was ordered
 type ladder struct {
@@ -20,6 +20,12 @@ type ladder struct {
 	strict   bool          // rather not at all than longer
 	throttle bool
 	postcopy bool
+
+	rounds   int           // made so far
+	tries    int           // those of them before throttling that followed one without progress
+	cuts     int           // how many of shares were used
+	settling bool          // the next round has what was written before the last cut or pause, and proves nothing
+	left     time.Duration // what the transfer under the freeze would have taken before the last round
 }
 
 // unasked is for how long a container may stand still that nobody has allowed more, or ordered to be copied under the freeze.
@@ -32,9 +38,9 @@ func longOrdered(m cluster.Migration) bool {
 
 func ladderOf(m cluster.Migration) ladder {
 	if m.MaxDowntime > 0 {
-		return ladder{m.MaxDowntime, true, m.Throttle, m.PostCopy}
+		return ladder{limit: m.MaxDowntime, strict: true, throttle: m.Throttle, postcopy: m.PostCopy}
 	}
-	return ladder{m.Downtime, false, m.Throttle, m.PostCopy}
+	return ladder{limit: m.Downtime, strict: m.KeepGoal, throttle: m.Throttle, postcopy: m.PostCopy}
 }
 
 // rung is what to do next.
@@ -47,41 +53,52 @@ type rung struct {
 const (
 	// strictTries and easyTries are how many more rounds are made before anything else is tried. Each costs bytes.
 	strictTries, easyTries = 5, 2
-	// settling is how many rounds are made with each share: the first one still has what was written before.
-	settling = 2
+	// maxLadderRounds ends the ladder whatever the container does.
+	maxLadderRounds = 40
+	// A round makes progress if it leaves at most this part of what the one before left. When nothing else is left to try, slowProgress will do.
+	progress, slowProgress = .75, .9
 )
 
-// shares of its CPU time that a container is left, one after the other.
-var shares = []float64{.5, .25, .12, .06}
+// shares of its CPU time that a container is left, one after the other. The steps are steep, since each costs two rounds, and a server that
+// falls behind works in larger batches: it writes more than half as much with half the time.
+var shares = []float64{.3, .1, .03, .01}
 
 // bound is the longest freeze that there may be.
-func (l ladder) bound() time.Duration {
+func (l *ladder) bound() time.Duration {
 	if l.strict {
 		return l.limit
 	}
 	return unasked
 }
 
-// next decides after so many more rounds. base is the part of the expected freeze that no rung makes shorter. Pure.
-func (l ladder) next(expected, base time.Duration, rounds int) rung {
-	if expected <= l.limit || l.limit == 0 && expected <= unasked {
+// aim is the estimate that ends the ladder. Where the fixed work takes all of a wish or nearly all, no container is slowed down for the
+// little that it could gain.
+func (l *ladder) aim(base time.Duration) time.Duration {
+	switch {
+	case l.limit == 0:
+		return unasked
+	case l.strict:
+		return l.limit
+	case base > l.limit:
+		return max(l.limit, min(2*base, unasked))
+	}
+	return max(l.limit, min(base+base/4, unasked))
+}
+
+// next decides what follows a round. base is the part of the expected freeze that no rung makes shorter.
+func (l *ladder) next(expected, base time.Duration) rung {
+	if expected <= l.aim(base) {
+		l.settling = true // if it is asked again, then after a pause in the rounds
+		if l.strict && l.cuts == 0 {
+			l.tries = 0 // a burst of writing is no reason to give up
+		}
 		return rung{freeze: true}
 	}
-	if !l.strict && base > l.limit && expected < min(2*base, unasked) {
-		return rung{freeze: true} // and the wish is beyond reach
-	}
-	tries := easyTries
-	if l.strict {
-		tries = strictTries
-	}
-	if rounds < tries {
-		return rung{widen: rounds == 0}
-	}
-	if slow := rounds - tries; l.throttle && slow < settling*len(shares) {
-		if slow%settling > 0 {
-			return rung{}
+	if base < l.aim(base) && l.rounds < maxLadderRounds {
+		if r, ok := l.climb(expected - base); ok {
+			l.rounds++
+			return r
 		}
-		return rung{share: shares[slow/settling]}
 	}
 	if l.postcopy {
 		return rung{post: true}
@@ -90,16 +107,48 @@ func (l ladder) next(expected, base time.Duration, rounds int) rung {
 	return rung{freeze: !refuse, refuse: refuse}
 }
 
+// climb chooses how the next round is made, if another one may help. It stays on a rung while the rounds make progress.
+func (l *ladder) climb(left time.Duration) (r rung, ok bool) {
+	tries, enough := easyTries, progress
+	if l.strict {
+		tries = strictTries
+	}
+	if l.cuts == len(shares) {
+		enough = slowProgress
+	}
+	stay := l.settling || float64(left) <= enough*float64(l.left)
+	l.left, l.settling, r.widen = left, false, l.rounds == 0
+	switch {
+	case stay:
+	case l.tries < tries:
+		l.tries++
+	case l.throttle && l.cuts < len(shares):
+		r.share, l.settling = shares[l.cuts], true
+		l.cuts++
+	default:
+		return r, false
+	}
+	return r, true
+}
+
 // TooLongError says why a container was not frozen.
 type TooLongError struct {
 	Expected, Limit time.Duration // Expected is what nine of ten freezes keep
 	Base            time.Duration // the part of Expected that does not depend on what the container writes
 	Dirty           float64       // bytes of memory per second that it writes to
-	Throttled       bool          // and that although it had less CPU time
+	Throttled       bool          // throttling was allowed
 	Guess           bool          // no migration has told yet how fast this cluster is
+	Goal            bool          // Limit is the cluster's goal, and Expected has no margin: see [cluster.Migration.KeepGoal]
 }
 
 func (e *TooLongError) Error() string {
+	if e.Goal {
+		why := fmt.Sprintf("it writes to %.0f MiB of memory per second", e.Dirty/(1<<20))
+		if e.Expected < 2*e.Base {
+			why = fmt.Sprintf("%v of that do not depend on what it writes", e.Base.Round(time.Millisecond))
+		}
+		return missesGoal(e.Expected, e.Limit, why).Error()
+	}
 	advice := "raise --max-downtime"
 	switch {
 	case e.Guess:
@@ -107,71 +156,99 @@ func (e *TooLongError) Error() string {
 	case e.Expected > 2*e.Base:
 		advice = fmt.Sprintf("raise --max-downtime, or move it when it writes to less than %.0f MiB of memory per second", e.Dirty/(1<<20))
 		if !e.Throttled {
-			advice += ", or give --throttle"
+			advice += ", or leave out --throttle=false"
 		}
 	}
 	return fmt.Sprintf("the estimated downtime is up to %v, and %v is the limit; %s", e.Expected.Round(time.Millisecond), e.Limit, advice)
 }
 
+// missesGoal refuses a move that nobody has ordered.
+func missesGoal(expected, goal time.Duration, why string) error {
+	return fmt.Errorf("the estimated downtime of %v exceeds the goal of %v: %s; migrate it yourself, or raise the masters' --migration-downtime",
+		expected.Round(time.Millisecond), goal, why)
+}
+
 // burden says what makes the freeze long.
-func (s *Source) burden(m cluster.Migration, dirty float64) string {
-	if sent := s.mem.sent; s.stats.Expected < 2*s.base(m) && sent.FileBytes+sent.SharedBytes+sent.DumpBytes > 0 {
+func (s *Source) burden(m cluster.Migration) string {
+	sent, base := s.mem.sent, s.base(m)
+	switch {
+	case s.stats.Expected < 2*base && s.stats.Work.Memory > s.stats.Work.State:
 		return fmt.Sprintf("it has %d MiB of shared memory and files in memory, and %d MiB that can't be watched",
 			(sent.FileBytes+sent.SharedBytes)>>20, sent.DumpBytes>>20)
+	case s.stats.Expected < 2*base && s.unlinkedDowntime() > base/2:
+		return fmt.Sprintf("it has %d MiB of deleted files open", s.unlinked>>20)
+	case s.stats.Expected < 2*base && s.census.Processes > 0:
+		return "it has " + s.census.String()
+	case s.filesLeft() > forecast(0, s.mem.rounds):
+		return "it writes to its files faster than they are copied"
 	}
-	return fmt.Sprintf("it writes to %.0f MiB of memory per second", dirty/(1<<20))
+	return fmt.Sprintf("it writes to %.0f MiB of memory per second", float64(s.stats.MemoryDirty)/(1<<20))
+}
+
+// worst adds the margin to an estimate if the freeze has a deadline.
+func worst(m cluster.Migration, expected time.Duration) time.Duration {
+	if m.MaxDowntime > 0 {
+		return m.Predicted.Worst(expected)
+	}
+	return expected
+}
+
+// tooLong refuses the freeze for what is expected of it.
+func (s *Source) tooLong(m cluster.Migration) error {
+	return s.nameUnlinked(&TooLongError{Expected: worst(m, s.stats.Expected), Limit: s.ladder.bound(), Base: worst(m, s.base(m)),
+		Dirty: float64(s.stats.MemoryDirty), Throttled: m.Throttle, Guess: m.Predicted.Guess, Goal: m.KeepGoal})
+}
+
+// withinReach refuses a container whose fixed work alone exceeds a strict limit.
+func (s *Source) withinReach(m cluster.Migration) error {
+	if s.expect(m, 0); s.ladder.strict && worst(m, s.stats.Expected) > s.ladder.limit {
+		return s.tooLong(m)
+	}
+	return nil
 }
 
 // stoppedInTime is inTime for a container whose memory goes over under the freeze: only the masters can tell how long that takes.
-func (s *Source) stoppedInTime(m cluster.Migration, l ladder) error {
+func (s *Source) stoppedInTime(m cluster.Migration) error {
 	way, known := m.Predicted.Of(cluster.ModeStopCopy)
-	way.Frozen += s.unlinkedDowntime()
-	s.stats.Expected = way.Frozen
-	worst := m.Predicted.Worst(way.Frozen)
+	s.expect(m, max(0, way.Frozen-m.Predicted.Base))
+	l, expected := s.ladder, s.stats.Expected
+	why := fmt.Sprintf("its memory can't be copied while it runs (%s)", s.stats.Why)
 	switch {
 	case l.strict && !known:
-		return fmt.Errorf("the downtime is limited and cannot be estimated: its memory can't be copied while it runs (%s)", s.stats.Why)
-	case l.strict && worst > l.limit, !longOrdered(m) && way.Frozen > unasked:
-		return fmt.Errorf("the estimated downtime is up to %v, and %v is the limit: its memory can't be copied while it runs (%s); raise --max-downtime",
-			worst.Round(time.Millisecond), l.bound(), s.stats.Why)
+		return fmt.Errorf("the downtime is limited and cannot be estimated: %s", why)
+	case m.KeepGoal && expected > l.limit:
+		return missesGoal(expected, l.limit, why)
+	case l.strict && worst(m, expected) > l.limit, !longOrdered(m) && expected > unasked:
+		return fmt.Errorf("the estimated downtime is up to %v, and %v is the limit: %s; raise --max-downtime",
+			m.Predicted.Worst(expected).Round(time.Millisecond), l.bound(), why)
 	}
 	return nil
 }
 
 // inTime returns when the container may be frozen, and notes what is expected of that. An error refuses it.
 func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
-	l := ladderOf(m)
-	worst := func(expected time.Duration) time.Duration { // a limit is to be kept, a wish only nearly
-		if l.strict {
-			return m.Predicted.Worst(expected)
+	for s.mem.source != nil {
+		if err := s.withinReach(m); err != nil || s.post {
+			return err
 		}
-		return expected
-	}
-	if base := worst(s.base(m)); l.strict && base > l.limit && s.mem.source != nil { // whatever becomes of its memory
-		_, dirty := pace(s.mem.rounds)
-		return s.nameUnlinked(&TooLongError{Expected: base, Limit: l.limit, Base: base, Dirty: dirty, Guess: m.Predicted.Guess})
-	}
-	if s.post {
-		s.stats.Expected = s.base(m)
-		return nil
-	}
-	if s.mem.source == nil {
-		return s.nameUnlinked(s.stoppedInTime(m, l))
-	}
-	for ; ; s.rungs++ { // a freeze that was near is off again if the container writes more by then
 		rate, dirty := pace(s.mem.rounds)
-		s.stats.MemoryRate, s.stats.MemoryDirty, s.stats.Expected = uint64(rate), uint64(dirty), forecast(s.base(m), s.mem.rounds)
-		r := l.next(worst(s.stats.Expected), worst(s.base(m)), s.rungs)
+		if s.stats.MemoryRate = uint64(rate); s.stats.Throttled == 0 { // the masters learn from it how the container writes when left alone
+			s.stats.MemoryDirty = uint64(dirty)
+		}
+		s.expect(m, forecast(s.filesLeft(), s.mem.rounds))
+		l := s.ladder
+		l.postcopy = m.PostCopy && worst(m, s.base(m)+s.filesLeft()) <= l.bound() && forecast(0, s.mem.rounds) > s.filesLeft() // files can't come later
+		r := l.next(worst(m, s.stats.Expected), worst(m, s.base(m)))
 		switch {
 		case r.post:
-			s.post, s.stats.Way, s.stats.Expected = true, cluster.ModePostCopy, s.base(m)
-			s.stats.Why = fmt.Sprintf("it writes to %.0f MiB of memory per second", dirty/(1<<20))
+			s.post, s.stats.Way, s.stats.Why = true, cluster.ModePostCopy, s.burden(m)
+			s.expect(m, s.filesLeft())
 			return nil
 		case r.refuse:
-			return s.nameUnlinked(&TooLongError{worst(s.stats.Expected), l.bound(), worst(s.base(m)), dirty, s.stats.Throttled > 0, m.Predicted.Guess})
+			return s.tooLong(m)
 		case r.freeze:
-			if l.limit > 0 && s.stats.Expected > l.limit {
-				s.stats.Why = fmt.Sprintf("%v was aimed at, and %s", l.limit, s.burden(m, dirty))
+			if s.stats.Why = ""; l.limit > 0 && s.stats.Expected > l.limit {
+				s.stats.Why = fmt.Sprintf("%v was aimed at, and %s", l.limit, s.burden(m))
 				s.log.Warn("the estimated downtime exceeds the target", "expected", s.stats.Expected, "aim", l.limit, "dirty", uint64(dirty), "rate", uint64(rate))
 			}
 			return nil
@@ -181,14 +258,22 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 			}
 			s.stats.Widened = s.out.Streams()
 		case r.share > 0:
-			s.log.Info("the container is slowed down", "share", r.share, "expected", s.stats.Expected, "limit", l.limit)
-			if err := s.cfg.Engine.Throttle(ctx, s.attempt, r.share); err != nil {
-				return err
-			}
-			s.stats.Throttled = r.share
+			s.throttle(ctx, r.share)
 		}
-		if err := s.memoryRound(ctx); err != nil {
+		if err := s.catchUp(ctx); err != nil {
 			return err
 		}
 	}
+	return s.nameUnlinked(s.stoppedInTime(m))
+}
+
+// throttle slows the container down. If the host cannot, the ladder goes on without that rung.
+func (s *Source) throttle(ctx context.Context, share float64) {
+	if err := s.cfg.Engine.Throttle(ctx, s.attempt, share); err != nil {
+		s.log.Warn("the container cannot be slowed down", "err", err)
+		s.ladder.throttle = false
+		return
+	}
+	s.log.Info("the container is slowed down", "share", share, "expected", s.stats.Expected, "limit", s.ladder.limit)
+	s.stats.Throttled = share
 }

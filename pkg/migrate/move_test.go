@@ -92,6 +92,19 @@ func TestMaxDowntime(t *testing.T) {
 	}
 }
 
+// A move that nobody has ordered keeps the goal by its estimate: it has neither a margin nor a deadline.
+func TestKeepGoal(t *testing.T) {
+	for frozen, want := range map[time.Duration]cluster.Phase{1: cluster.PhaseDone, time.Second: cluster.PhaseFailed} {
+		s := newStage(t)
+		s.rec.Mode, s.rec.KeepGoal, s.rec.Downtime = cluster.ModeStopCopy, true, 2
+		s.rec.Predicted = cluster.Prediction{Margin: 10, Ways: []cluster.WayCost{{Way: cluster.ModeStopCopy, Frozen: frozen}}}
+		m, refused := s.until("the end", over), want == cluster.PhaseFailed
+		if m.Phase != want || strings.Contains(m.Reason, "exceeds the goal") != refused || slices.Contains(s.src.Calls(), "Freeze 101") == refused {
+			t.Errorf("estimated at %v, it ended in %s: %s; %v", frozen, m.Phase, m.Reason, s.src.Calls())
+		}
+	}
+}
+
 // An agent that dies between its vote and the report of it says the same afterwards: how the memory went, too. After a post-copy the masters would else let
 // the source go before the target has all of it.
 func TestVoteOutlivesAgent(t *testing.T) {

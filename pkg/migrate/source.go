@@ -62,7 +62,9 @@ type Source struct {
 	way       headway        // with mu held
 	snapshots *vzpb.Progress // with mu held; nil: none are sent
 	listed    atomic.Uint64  // pieces of the target's listing
-	rungs     int            // of the ladder
+	ladder    *ladder        // nil: no round was made yet
+	census    Census         // zero: the engine takes none
+	resumed   bool           // an earlier life of the agent began the attempt
 	unlinked  uint64         // bytes: see Carrier
 	stats     cluster.MigrationStats
 	withdraw  func() // see VolumeSource.Offer
@@ -90,7 +92,7 @@ func NewSource(cfg SourceConfig, a Attempt) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	if len(s.had) == 0 {
+	if s.resumed = len(s.had) > 0; !s.resumed {
 		s.logStep(s.log, stepBegin)
 	}
 	if r, ok := s.had[stepShipped]; ok {
@@ -271,7 +273,7 @@ func (s *Source) finish(ctx context.Context, step string, end cluster.SourceStep
 	stats := s.watch.withRounds(s.stats)
 	s.set(func(st *Status) {
 		st.Step, st.Error = string(end), ""
-		if stats.Rounds > 0 {
+		if stats.Rounds > 0 || stats.Expected > 0 {
 			st.Stats = &stats
 		}
 	})

@@ -21,11 +21,6 @@ import (
 func (s *Source) copy(ctx context.Context, a Assignment) error {
 	end := s.watch.begin(StageCopy)
 	defer end()
-	if a.Migration.Throttle && s.live() { // a former life of this agent may have done so
-		if err := s.cfg.Engine.Throttle(ctx, s.attempt, 1); err != nil {
-			return err
-		}
-	}
 	if err := s.copyRounds(ctx, a); err != nil {
 		return err
 	}
@@ -35,6 +30,11 @@ func (s *Source) copy(ctx context.Context, a Assignment) error {
 }
 
 func (s *Source) copyRounds(ctx context.Context, a Assignment) error {
+	if s.ladder == nil && s.live() {
+		if err := s.beginLadder(ctx, a.Migration); err != nil {
+			return err
+		}
+	}
 	defer s.tellProgress()()
 	for wait := 100 * time.Millisecond; ; wait = min(2*wait, 5*time.Second) {
 		err := s.sendSnapshots(ctx, a)
@@ -52,6 +52,30 @@ func (s *Source) copyRounds(ctx context.Context, a Assignment) error {
 			return err
 		}
 	}
+}
+
+// beginLadder comes before the first round of a live migration in this life of the agent.
+func (s *Source) beginLadder(ctx context.Context, m cluster.Migration) error {
+	s.ladder = new(ladderOf(m))
+	if m.Throttle && s.resumed { // the former life may have slowed it down
+		if err := s.cfg.Engine.Throttle(ctx, s.attempt, 1); err != nil {
+			return err
+		}
+	}
+	if s.takeCensus(); m.KeepGoal { // nothing is copied in vain
+		return s.withinReach(m)
+	}
+	return nil
+}
+
+// catchUp makes a round of memory, and beside it one of files if they change much.
+func (s *Source) catchUp(ctx context.Context) error {
+	g, gctx := errgroup.WithContext(ctx)
+	if s.filesLeft() > 0 {
+		g.Go(func() error { return s.round(gctx) })
+	}
+	g.Go(func() error { return s.memoryRound(gctx) })
+	return g.Wait()
 }
 
 // runningRounds sends files, and beside them all memory once; then what changes in memory, which ages faster, until the container may be frozen.
@@ -106,7 +130,7 @@ func (s *Source) round(ctx context.Context) error {
 		return err
 	}
 	s.count(sent)
-	s.rounds = append(s.rounds, Round{Files: sent.Files, Bytes: sent.Bytes, Took: sent.Took})
+	s.rounds = append(s.rounds, Round{Files: sent.Files, Bytes: sent.Bytes, Wire: sent.Wire, Took: sent.Took})
 	s.watch.round("files", sent.Bytes, sent.Took)
 	s.log.Info("round", "number", s.stats.Rounds, "entries", sent.Files, "bytes", sent.Bytes, "reused", sent.Reused, "wire", sent.Wire, "took", sent.Took)
 	return nil
@@ -220,6 +244,7 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 	if err := s.updateCarrier(ctx); err != nil {
 		return err
 	}
+	s.takeCensus()
 	g, gctx := errgroup.WithContext(ctx)
 	// Whatever changed until now is not left for the freeze. With a change tracker that costs little.
 	g.Go(func() error { return s.round(gctx) })
@@ -233,12 +258,9 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 	}
 	// What was written meanwhile is little, and so is what will be written during this round. If not, another one would leave as much.
 	if n := len(s.mem.rounds); n > 0 && s.mem.rounds[n-1].Took < time.Second {
-		if err := s.memoryRound(ctx); err != nil {
+		if err := s.catchUp(ctx); err != nil {
 			return err
 		}
-	}
-	if s.stats.Throttled == 0 && a.Migration.MaxDowntime > 0 {
-		s.rungs = 0 // it was in time before: a burst of writing is no reason to give up
 	}
 	if err := s.checkRoom(s.mem.source != nil); err != nil { // again: it may have turned out that memory can't be copied beforehand
 		return err

@@ -40,27 +40,6 @@ func (s *Source) expected() time.Duration {
 	return forecast(s.base(s.latest.Migration), s.mem.rounds)
 }
 
-// Bytes per second under the freeze, measured on two processors where page faults are slow (docs/benchmarks.md).
-const (
-	placeRate   = 700 << 20  // the target puts files into a tmpfs, and fills shared memory
-	dumpRate    = 3000 << 20 // CRIU reads memory, which is then compared with what was sent
-	compareRate = 2000 << 20 // shared memory is compared
-)
-
-// base is the part of the freeze that does not depend on what the container writes.
-func (s *Source) base(m cluster.Migration) time.Duration {
-	sent := s.mem.sent
-	placed := sent.FileBytes
-	if 2*sent.SharedBytes > m.Reserved.MemoryBytes { // there is no room to make it beforehand: see sharedmem.Make
-		placed += sent.SharedBytes
-	}
-	return m.Predicted.Base + s.unlinkedDowntime() + seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
-}
-
-func seconds(bytes uint64, rate float64) time.Duration {
-	return time.Duration(float64(bytes) / rate * float64(time.Second))
-}
-
 func (p *memoryProgress) progress() *vzpb.Progress {
 	bytes := p.round.Done.Load() * memory.PageSize
 	out := &vzpb.Progress{
@@ -161,7 +140,7 @@ func (s *Source) memoryRound(ctx context.Context) error {
 	s.mem.source.Confirm()
 	s.mem.last, s.mem.sent = r.Number, sent
 	took := time.Since(start)
-	s.mem.rounds = append(s.mem.rounds, Round{Bytes: sent.Bytes, Elided: sent.Elided, Took: took})
+	s.mem.rounds = append(s.mem.rounds, Round{Bytes: sent.Bytes, Elided: sent.Elided, Wire: s.out.MemoryWire() - wire, Took: took})
 	s.countMemory(sent, s.out.MemoryWire()-wire)
 	s.watch.round("memory", sent.Bytes, took)
 	s.log.Info("round of memory", "number", len(s.mem.rounds), "bytes", sent.Bytes, "elided", sent.Elided, "took", took)

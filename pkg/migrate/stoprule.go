@@ -16,6 +16,7 @@ const (
 type Round struct {
 	Files, Bytes uint64
 	Elided       uint64 // the part of Bytes that took no room on the link
+	Wire         uint64 // what did, after compression
 	Took         time.Duration
 }
 

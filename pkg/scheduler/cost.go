@@ -1,6 +1,7 @@
 package scheduler
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -15,8 +16,10 @@ type CostModel struct {
 	PerProcess time.Duration // on top for each process
 	Rest       time.Duration // pre-copy stops when what is left takes no longer
 	Rounds     int           // and after so many rounds
-	// Correct multiplies the predictions for a container: observed / predicted of its last migrations. nil: 1.
+	// Correct multiplies the fixed work of a container: observed / predicted of its last migrations. nil: 1.
 	Correct func(container string) float64
+	// Work is what the source of a container's last migration has found in it. nil or zero: only its processes count.
+	Work func(container string) cluster.FreezeWork
 	// Dirty is how many bytes per second a container wrote to when it was moved last, for one of which nothing newer is known. nil: 0.
 	Dirty func(container string) float64
 	// Horizon is how long the present load is expected to last; a plan must gain more over it than it costs. 0: a plan costs nothing.
@@ -26,7 +29,7 @@ type CostModel struct {
 }
 
 // DefaultCost has the constants for CRIU 4 on a 10 Gbit/s link. The leader replaces them by what it observes.
-var DefaultCost = CostModel{Rate: 600e6, Fixed: 60 * time.Millisecond, PerProcess: 5 * time.Millisecond, Rest: 100 * time.Millisecond, Rounds: 8,
+var DefaultCost = CostModel{Rate: 600e6, Fixed: 30 * time.Millisecond, PerProcess: 3 * time.Millisecond, Rest: 4 * time.Millisecond, Rounds: 8,
 	PerFrozen: 0.5, PerByte: 1e-11}
 
 func (m CostModel) withDefaults() CostModel {
@@ -57,7 +60,7 @@ func (m CostModel) withDefaults() CostModel {
 //
 //	left(0) = memory, t(k) = left(k)/rate, left(k+1) = min(memory, dirty t(k))
 //
-// until the rest is small, a round doesn't shrink it, or there were too many. Frozen = fixed + processes + left(K)/rate.
+// until the rest is small, a round doesn't shrink it, or there were too many. Frozen = factor * fixed work + left(K)/rate.
 func (m CostModel) Predict(c Container) Cost {
 	m = m.withDefaults()
 	memory := memoryOf(c)
@@ -78,11 +81,21 @@ func (m CostModel) Predict(c Container) Cost {
 		}
 		left = next
 	}
-	base := m.Fixed.Seconds() + float64(c.Processes)*m.PerProcess.Seconds()
-	frozen := base + left/m.Rate
 	factor := m.factor(c)
-	return Cost{Frozen: duration(factor * frozen), Duration: duration(factor * (seconds + frozen)), Bytes: uint64(sent + left),
-		Base: duration(factor * base), Factor: factor}
+	base := factor * m.work(c)
+	frozen := base + left/m.Rate
+	return Cost{Frozen: duration(frozen), Duration: duration(seconds + frozen), Bytes: uint64(sent + left), Base: duration(base), Factor: factor}
+}
+
+// work is the fixed work of a freeze in seconds. What a source has found grows and shrinks with the number of tasks since.
+func (m CostModel) work(c Container) float64 {
+	byTasks := func(n uint64) float64 { return m.Fixed.Seconds() + float64(n)*m.PerProcess.Seconds() }
+	if m.Work != nil {
+		if w := m.Work(c.ID); w.State > 0 {
+			return w.State.Seconds()*byTasks(cmp.Or(c.Processes, w.Tasks))/byTasks(w.Tasks) + w.Memory.Seconds()
+		}
+	}
+	return byTasks(c.Processes)
 }
 
 // memoryOf is what has to go over, in bytes.
@@ -106,7 +119,7 @@ func (m CostModel) factor(c Container) float64 {
 // the container runs at the target; a post-copy does until everything is there, but leaves no memory to the freeze.
 func (m CostModel) Ways(c Container, p Cost) []cluster.WayCost {
 	// The factor is learned from short freezes, which fixed costs dominate. It says little about a bulk transfer.
-	all := duration(min(m.factor(c), 2) * memoryOf(c) / m.withDefaults().Rate)
+	all := duration(min(max(m.factor(c), 1), 2) * memoryOf(c) / m.withDefaults().Rate)
 	return []cluster.WayCost{
 		{Way: cluster.ModePreCopy, Frozen: p.Frozen, Duration: p.Duration},
 		{Way: cluster.ModeStopCopy, Frozen: p.Base + all, Duration: p.Base + all},

@@ -198,12 +198,16 @@ const assumedTasks = 8
 func (q *Queue) Estimate(tx *placement.Txn, c cluster.Container, to string, now time.Time) cluster.Prediction {
 	past := slices.Collect(tx.State().Migrations().Where(func(m *cluster.Migration) bool { return m.Phase.Decided() }))
 	h := balance.Remember(past, cluster.DefaultRebalance, now)
+	h.Borrow(c.CTID, func(ctid string) bool {
+		other, ok := tx.Containers().Get(ctid)
+		return ok && other.Spec.Template == c.Spec.Template
+	})
 	cost := balance.Cost(h)
 	if r := h.Rate(c.Node, to); r > 0 {
 		cost.Rate = r
 	}
 	moved := tx.Measured(c)
-	moved.Processes = assumedTasks
+	moved.Processes = cmp.Or(h.Work[c.CTID].Tasks, assumedTasks)
 	if u := q.Usage(c); u != nil {
 		moved.Processes = u.Pids
 		if least := float64(1 << 20); moved.Load.Memory < least && u.MemoryBytes > 0 { // less would count as not measured

@@ -1,0 +1,95 @@
+package migrate
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Census counts what has to be dumped and restored one by one.
+type Census struct {
+	Processes, Threads, Mappings int
+	Descriptors                  int
+	Sockets                      int // each once, however many descriptors it has
+	MountNamespaces, Mounts      int
+}
+
+// CensusTaker is an optional interface of a source's engine. Without it the masters' prediction of the fixed work stands.
+type CensusTaker interface {
+	// Census looks at the running container.
+	Census(a Attempt) (Census, error)
+}
+
+func (c Census) String() string {
+	return fmt.Sprintf("%d processes, %d threads, %d mappings, %d descriptors, %d sockets and %d mounts",
+		c.Processes, c.Threads, c.Mappings, c.Descriptors, c.Sockets, c.Mounts)
+}
+
+// What the work under the freeze takes where both hosts share two processors. Only the proportions matter once a cluster has moved
+// something: [cluster.Prediction.Factor] scales them all.
+const (
+	perFreeze         = 17 * time.Millisecond
+	perProcess        = 1700 * time.Microsecond
+	perThread         = 600 * time.Microsecond
+	perMapping        = 20 * time.Microsecond
+	perDescriptor     = 100 * time.Microsecond
+	perSocket         = 300 * time.Microsecond
+	perMountNamespace = 5 * time.Millisecond
+	perMount          = 300 * time.Microsecond
+
+	// Bytes per second.
+	placeRate   = 700 << 20  // the target puts files into a tmpfs, and fills shared memory
+	dumpRate    = 3000 << 20 // CRIU reads memory, which is then compared with what was sent
+	compareRate = 4000 << 20 // shared memory is compared
+)
+
+func (c Census) cost() time.Duration {
+	times := func(n int, each time.Duration) time.Duration { return time.Duration(n) * each }
+	return perFreeze + times(c.Processes, perProcess) + times(c.Threads, perThread) + times(c.Mappings, perMapping) +
+		times(c.Descriptors, perDescriptor) + times(c.Sockets, perSocket) + times(c.MountNamespaces, perMountNamespace) + times(c.Mounts, perMount)
+}
+
+// takeCensus keeps the last one if it fails: an estimate is no reason to abort.
+func (s *Source) takeCensus() {
+	taker, ok := optional[CensusTaker](s.cfg.Engine)
+	if !ok {
+		return
+	}
+	c, err := taker.Census(s.attempt)
+	if err != nil {
+		s.log.Warn("the container's processes cannot be counted", "err", err)
+		return
+	}
+	s.census = c
+	s.log.Info("census", "found", c, "work", c.cost())
+}
+
+// memoryWork is what the freeze does with memory that nothing writes to.
+func (s *Source) memoryWork(m cluster.Migration) time.Duration {
+	sent := s.mem.sent
+	placed := sent.FileBytes
+	if 2*sent.SharedBytes > m.Reserved.MemoryBytes { // there is no room to make it beforehand: see sharedmem.Make
+		placed += sent.SharedBytes
+	}
+	return seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
+}
+
+// base is the part of the freeze that does not depend on what the container writes.
+func (s *Source) base(m cluster.Migration) time.Duration {
+	learned := func(d time.Duration) time.Duration { return time.Duration(float64(d) * cmp.Or(m.Predicted.Factor, 1)) }
+	state := m.Predicted.Base
+	if s.census.Processes > 0 {
+		state = learned(s.census.cost())
+	}
+	return state + learned(s.memoryWork(m)) + s.unlinkedDowntime()
+}
+
+// expect notes the estimate of a freeze in which the last changes take so long, and its parts for the masters to learn from.
+func (s *Source) expect(m cluster.Migration, transfer time.Duration) {
+	s.stats.Expected = s.base(m) + transfer
+	if s.census.Processes > 0 {
+		s.stats.Work = cluster.FreezeWork{Tasks: uint64(s.census.Threads), State: s.census.cost(), Memory: s.memoryWork(m), Transfer: transfer + s.unlinkedDowntime()}
+	}
+}
