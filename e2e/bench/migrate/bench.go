@@ -176,7 +176,14 @@ func outcome(m Move) string {
 	if !m.good() {
 		return fmt.Sprintf("FAILED: lost increments: %d; %s", m.Lost, m.Err)
 	}
-	return fmt.Sprintf("gap %s, frozen %s, total %s", millis(m.Gap), millis(m.Frozen), millis(m.Total))
+	line := fmt.Sprintf("gap %s, frozen %s, total %s", millis(m.Gap), millis(m.Frozen), millis(m.Total))
+	if m.Expected > 0 {
+		line += ", estimated " + millis(m.Expected)
+	}
+	if m.Throttled > 0 {
+		line += ", throttled to " + percent(m.Throttled)
+	}
+	return line
 }
 
 // fresh makes and fills a container and takes the digest of its data.
@@ -195,7 +202,7 @@ func (b *bench) fresh(ctx context.Context, t *row) (err error) {
 			return fmt.Errorf("%s: start %d processes: %w", t.way.name(), more, err)
 		}
 	}
-	if script := workloadScripts[b.part.Workload]; script != "" {
+	if script := b.part.script(); script != "" {
 		if err := t.way.run(ctx, "set -e; "+script); err != nil {
 			return fmt.Errorf("%s: fill %s: %w", t.way.name(), b.part.Workload, err)
 		}

@@ -5,6 +5,8 @@ import (
 	"io"
 	"text/tabwriter"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 // The goals of live migration, numbered as in the table that is printed.
@@ -19,6 +21,8 @@ const (
 	goalKept         = 0.9                    // 5: share of the moves with a limit that keep it, of those that were not refused
 	goalCrowdedGap   = 250 * time.Millisecond // 6: median, with 20 more processes
 	goalCrowdedRatio = 1.0 / 2                // 6: gap by the classic way's
+	goalTail         = 2.5                    // 7: gap, p99 by the median
+	goalPeak         = 1.25                   // 8: memory of a target that has little, by the container's
 	goalMiB          = 1024
 )
 
@@ -66,6 +70,11 @@ func goals(results []Result) []goal {
 	c := find(results, 0, crowded)
 	atMost(6, "20 more processes: gap, median", c.Ours.GapMedian, goalCrowdedGap)
 	share(6, "the same: by the classic way's", gapRatio(c), goalCrowdedRatio)
+	tail := find(results, 0, backToBack)
+	gaps := stats.Column(completed(tail.Moves[oursName]), func(m Move) time.Duration { return m.Gap })
+	share(7, fmt.Sprintf("%d moves: gap, p99 by the median", len(gaps)), float64(stats.Quantile(gaps, 0.99))/float64(max(1, stats.Median(gaps))), goalTail)
+	peaks := stats.Column(completed(find(results, lowMemoryMiB, lowMemory).Moves[oursName]), func(m Move) float64 { return m.Peak })
+	share(8, "low memory: the target's peak, by the container's", stats.Max(peaks), goalPeak)
 	return out
 }
 

@@ -19,24 +19,33 @@ func TestGoals(t *testing.T) {
 		}
 		return r
 	}
+	tail := func(p99 time.Duration) Result {
+		moves := append(slices.Repeat([]Move{{Gap: 40 * ms}}, 197), Move{Gap: p99}, Move{Gap: time.Second}, Move{Gap: time.Second})
+		return Result{Setting: backToBack, Moves: map[string][]Move{oursName: moves}}
+	}
+	peak := func(share float64) Result {
+		return Result{MiB: lowMemoryMiB, Setting: lowMemory, Moves: map[string][]Move{oursName: {{Peak: share}, {Peak: 9, Err: "failed"}}}}
+	}
 	few := []time.Duration{200 * ms, 201 * ms}
 	for _, tc := range []struct {
 		name    string
 		results []Result
 		want    string // by goal: reached, missed, or not measured
 	}{
-		{"nothing", nil, "1? 2? 2? 3? 3? 4? 4? 5? 6? 6?"},
+		{"nothing", nil, "1? 2? 2? 3? 3? 4? 4? 5? 6? 6? 7? 8?"},
 		{"all just reached", []Result{
 			result(0, idle, 60*ms, 0), result(1024, idle, 180*ms, 0), result(1024, slowLink, 100*ms, 800*ms), result(1024, slowWriting, 100*ms, 500*ms),
 			result(1024, reading, ms, 0), withLimit(0, append(make([]time.Duration, 8), few...)...), result(0, crowded, 250*ms, 500*ms),
-		}, "1+ 2+ 2+ 3+ 3+ 4+ 4+ 5+ 6+ 6+"},
+			tail(100 * ms), peak(1.25),
+		}, "1+ 2+ 2+ 3+ 3+ 4+ 4+ 5+ 6+ 6+ 7+ 8+"},
 		{"all missed", []Result{
 			result(0, idle, 61*ms, 0), result(1024, idle, 182*ms, 0), result(1024, slowLink, 101*ms, 800*ms),
 			{MiB: 1024, Setting: slowWriting, Ours: Summary{GapMedian: 101 * ms, Wire: 2<<30 + 1}, Classic: Summary{GapMedian: 500 * ms}},
 			{MiB: 1024, Setting: reading, Ours: Summary{StallWorst: 51 * ms, Back: 2001 * ms}}, withLimit(0, make([]time.Duration, 8)...), withLimit(1024, few...),
 			withLimit(1024, few...), result(0, crowded, 251*ms, 500*ms),
-		}, "1- 2- 2- 3- 3- 4- 4- 5- 6- 6-"},
-		{"no classic way, and other sizes", []Result{result(64, idle, ms, ms), result(1024, slowLink, ms, 0), result(0, crowded, ms, 0)}, "1? 2? 2? 3? 3? 4? 4? 5? 6+ 6?"},
+			tail(101 * ms), peak(1.3),
+		}, "1- 2- 2- 3- 3- 4- 4- 5- 6- 6- 7- 8-"},
+		{"no classic way, and other sizes", []Result{result(64, idle, ms, ms), result(1024, slowLink, ms, 0), result(0, crowded, ms, 0)}, "1? 2? 2? 3? 3? 4? 4? 5? 6+ 6? 7? 8?"},
 	} {
 		var got []string
 		for _, g := range goals(tc.results) {
@@ -54,14 +63,14 @@ func TestGoals(t *testing.T) {
 
 // The goals' parts are in every plan, with more than one of our moves, and the classic way where it is compared with.
 func TestPlansHaveTheGoals(t *testing.T) {
-	for _, plan := range planNames {
+	for _, plan := range []string{planShort, planFull} {
 		parts, err := planned(plan, allSizes, 10, wayNames)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var results []Result
 		for _, p := range parts {
-			r := Result{MiB: p.mib, Setting: p.Setting, Moves: map[string][]Move{oursName: make([]Move, p.runs[oursName])}}
+			r := Result{MiB: p.mib, Setting: p.Setting, Moves: map[string][]Move{oursName: slices.Repeat([]Move{{Gap: ms, Peak: 1}}, p.runs[oursName])}}
 			if p.runs[oursName] > 1 {
 				r.Ours = Summary{GapMedian: ms, Wire: 1, StallWorst: ms, Back: ms}
 			}
@@ -82,20 +91,32 @@ func TestPlansHaveTheGoals(t *testing.T) {
 }
 
 func TestQuickGoals(t *testing.T) {
-	tail := append(slices.Repeat([]Move{{Gap: 40 * ms}}, 197), Move{Gap: 100 * ms}, Move{Gap: time.Second}, Move{Gap: time.Second})
-	results := []Result{
-		{Setting: manyProcesses, Ours: Summary{GapMedian: 250 * ms}, Classic: Summary{GapMedian: time.Second}},
-		{Setting: database, Ours: Summary{GapMedian: 126 * ms, CRIU: 100 * ms}},
-		{Setting: inTmpfs, Ours: Summary{GapMedian: 121 * ms}},
-		{MiB: goalMiB, Ours: Summary{GapMedian: 60 * ms}},
-		{Setting: backToBack, Moves: map[string][]Move{oursName: tail}},
-		{MiB: lowMemoryMiB, Setting: lowMemory, Moves: map[string][]Move{oursName: {{Peak: 1.3}, {Peak: 9, Err: "failed"}}}},
+	gaps := []time.Duration{151, 50, 150, 276, 60, 90, 0, 500}
+	var results []Result
+	for i, p := range quickParts(10) {
+		r := Result{MiB: p.mib, Setting: p.Setting, Ours: Summary{GapMedian: gaps[i] * ms, GapWorst: 2 * gaps[i] * ms}}
+		if p.runs[classicName] >= 5 {
+			r.Classic.GapMedian = 500 * ms
+		}
+		results = append(results, r)
 	}
 	var got []string
 	for _, g := range quickGoals(results) {
-		got = append(got, fmt.Sprint(g.got, " ", g.within))
+		got = append(got, fmt.Sprint(strings.Fields(g.got)[0], " ", g.within))
 	}
-	if want := []string{"0.25 true", "1.26 false", "2.02 false", "- false", "2.50 true", "1.30 false"}; !slices.Equal(got, want) {
+	if want := []string{"0.100 true", "0.302 false", "3.000 true", "5.520 false", "1.500 true", "- false", "2.000 true"}; !slices.Equal(got, want) {
 		t.Errorf("%q, want %q", got, want)
+	}
+}
+
+func TestEstimateGoals(t *testing.T) {
+	var results []Result
+	for _, p := range estimateParts(10) {
+		moves := slices.Repeat([]Move{{Frozen: 150 * ms, Expected: 100 * ms, Predicted: 300 * ms}}, p.runs[oursName])
+		moves[0].Err, moves[1].Predicted, moves[2].Predicted = "failed", 99*ms, 301*ms
+		results = append(results, Result{Moves: map[string][]Move{oursName: moves}})
+	}
+	if g := estimateGoals(results); g[0].got != "92 of 100" || !g[0].within || g[1].got != "76 of 100" || g[1].within {
+		t.Errorf("%+v", g)
 	}
 }

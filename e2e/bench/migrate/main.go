@@ -29,7 +29,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, about 20 minutes), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
+	flag.StringVar(&o.plan, "plan", "", "measure all that is asked of a migration, and tell what was reached; `PLAN` is quick (real guests, about 10 minutes), estimates (100 moves of mixed guests), short (about an hour) or full (hours). -runs makes it smaller, and -sizes and -only the latter two")
 	flag.Func("sizes", "MiB of data in Redis, `N,N...` (default 0,64,256,1024,4096; with -workload 0)", func(v string) (err error) {
 		o.sizes, err = parseSizes(v)
 		return err
@@ -54,7 +54,7 @@ func main() {
 		o.sizes = sizes
 	}
 	if flag.NArg() > 0 || o.runs < 1 || o.Processes < 0 || o.Clients < 0 || o.Limit < 0 || (o.only != "" && !slices.Contains(wayNames, o.only)) ||
-		(o.Workload != "" && (!slices.Contains(workloads, o.Workload) || o.only != oursName)) || (o.plan == planQuick && o.only != "") ||
+		(o.Workload != "" && (!slices.Contains(workloads, o.Workload) || o.only != oursName)) || ((o.plan == planQuick || o.plan == planEstimates) && o.only != "") ||
 		(o.plan != "" && (!slices.Contains(planNames, o.plan) || o.Setting != idle)) {
 		flag.Usage()
 		os.Exit(2)
@@ -90,6 +90,9 @@ func (o options) parts() ([]part, error) {
 	}
 	if o.plan == planQuick {
 		return quickParts(o.runs), nil
+	}
+	if o.plan == planEstimates {
+		return estimateParts(o.runs), nil
 	}
 	if o.plan != "" {
 		return planned(o.plan, o.sizes, o.runs, ways)
@@ -162,9 +165,12 @@ func run(ctx context.Context, o options) (err error) {
 		}
 	}
 	broken = append(broken, writeOverview(os.Stdout, report.Results), save(o.json, report))
-	if o.plan == planQuick {
+	switch o.plan {
+	case planEstimates:
+		broken = append(broken, writeEstimates(os.Stdout, report.Results), writeGoals(os.Stdout, estimateGoals(report.Results)))
+	case planQuick:
 		broken = append(broken, writeGoals(os.Stdout, quickGoals(report.Results)))
-	} else if o.plan != "" {
+	case planShort, planFull:
 		broken = append(broken, writeGoals(os.Stdout, goals(report.Results)))
 	}
 	return errors.Join(broken...)

@@ -36,7 +36,7 @@ func (o *ours) host() string  { return o.on }
 
 func (o *ours) create(ctx context.Context, p part) error {
 	o.on = hosts[0]
-	if p.Workload == postgresWorkload || p.Workload == systemdWorkload {
+	if p.systemd() {
 		return o.createGuest(ctx, p)
 	}
 	if err := o.importTemplate(ctx, templateName); err != nil {

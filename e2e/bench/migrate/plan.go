@@ -15,20 +15,29 @@ var (
 	reading     = Setting{Clients: 16}
 	crowded     = Setting{Processes: 20}
 	limited     = Setting{Limit: 200 * time.Millisecond}
+	backToBack  = Setting{BackToBack: true, Workload: bareWorkload}
+	lowMemory   = Setting{LowMemory: true}
+)
+
+const (
+	tailMoves    = 200
+	lowMemoryMiB = 400
 )
 
 var allSizes = []int{0, 64, 256, 1024, 4096}
 
 // The plans.
 const (
-	planQuick = "quick" // real guests: see quick.go
-	planShort = "short" // what there is time for while somebody waits
-	planFull  = "full"
+	planQuick     = "quick"     // real guests: see quick.go
+	planEstimates = "estimates" // see estimates.go
+	planShort     = "short"     // what there is time for while somebody waits
+	planFull      = "full"
 )
 
-var planNames = []string{planQuick, planShort, planFull}
+var planNames = []string{planQuick, planEstimates, planShort, planFull}
 
-// planned is the whole matrix of a plan, as far as sizes and ways have it, and with no more than most moves of each way.
+// planned is the whole matrix of a plan, as far as sizes and ways have it, and with no more than most moves of each way, or 20 times as
+// many back to back.
 func planned(plan string, sizes []int, most int, ways []string) ([]part, error) {
 	var out []part
 	add := func(s Setting, mib int, compared bool) {
@@ -62,6 +71,9 @@ func planned(plan string, sizes []int, most int, ways []string) ([]part, error) 
 	add(crowded, 0, true)
 	add(reading, goalMiB, false)
 	add(limited, 256, false)
+	if slices.Contains(ways, oursName) && slices.Contains(sizes, 0) {
+		out = append(out, oursOnly(backToBack, 0, min(tailMoves, 20*most)), oursOnly(lowMemory, lowMemoryMiB, 1))
+	}
 	if len(out) == 0 {
 		return nil, fmt.Errorf("the plan has nothing of the kind for %v: its sizes are %v", ways, allSizes)
 	}

@@ -3,51 +3,56 @@ package main
 import (
 	"fmt"
 	"time"
-
-	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 )
 
 // The settings of the quick plan: what real guests pay for.
 var (
 	manyProcesses = Setting{Processes: 60}
+	stockGuest    = Setting{Workload: systemdWorkload}
 	database      = Setting{Workload: postgresWorkload}
 	inTmpfs       = Setting{Workload: tmpfsWorkload}
 	inSystemV     = Setting{Workload: systemVWorkload}
-	backToBack    = Setting{BackToBack: true, Workload: bareWorkload}
-	lowMemory     = Setting{LowMemory: true}
+	heavyWriter   = Setting{Rate: "400mbit", Dirty: 100} // of heavyMiB: twice the link's 47.7 MiB/s
 )
 
 const (
-	tailMoves    = 200
-	lowMemoryMiB = 400
+	heavyMiB = 96
+	// downtimeGoal is the default of the masters' --migration-downtime.
+	downtimeGoal = 500 * time.Millisecond
 )
 
-// quickParts has at most so many moves in a part, and 20 times as many for the tail.
-func quickParts(most int) []part {
-	ours := func(s Setting, mib, runs int) part {
-		return part{Setting: s, mib: mib, runs: map[string]int{oursName: min(runs, most)}}
-	}
-	crowd, tail := ours(manyProcesses, 0, 5), ours(backToBack, 0, 0)
-	crowd.runs[classicName], tail.runs[oursName] = min(3, most), min(tailMoves, 20*most)
-	return []part{crowd, ours(database, 0, 3), ours(idle, goalMiB, 3), ours(inTmpfs, 0, 3), ours(inSystemV, 0, 3), tail, ours(lowMemory, lowMemoryMiB, 1)}
+// oursOnly is a part without another way.
+func oursOnly(s Setting, mib, runs int) part {
+	return part{Setting: s, mib: mib, runs: map[string]int{oursName: runs}}
 }
 
-// quickGoals are all ratios to a baseline of the same run. Pure.
+// quickParts has at most so many moves in a part. The idle Redis has more than the others, since three goals depend on it.
+func quickParts(most int) []part {
+	n := min(5, most)
+	empty, crowd := oursOnly(idle, 0, min(9, most)), oursOnly(manyProcesses, 0, n)
+	empty.runs[classicName], crowd.runs[classicName] = n, n
+	return []part{crowd, empty, oursOnly(stockGuest, 0, n), oursOnly(database, 0, n),
+		oursOnly(idle, goalMiB, n), oursOnly(inTmpfs, 0, n), oursOnly(inSystemV, 0, n), oursOnly(heavyWriter, heavyMiB, n)}
+}
+
+// quickGoals are ratios to a baseline of the same run, or to the downtime goal. Pure.
 func quickGoals(results []Result) []goal {
 	var out []goal
-	add := func(what string, got, base, limit float64) {
-		g := goal{number: len(out) + 1, what: what, limit: fmt.Sprintf("%.2f", limit), got: ratio(got, base), known: got > 0 && base > 0}
-		g.within = g.known && got <= limit*base
+	add := func(what string, got, base time.Duration, limit float64) {
+		g := goal{number: len(out) + 1, what: what, limit: fmt.Sprintf("%.2f", limit), got: "-", known: got > 0 && base > 0}
+		if g.known {
+			share := float64(got) / float64(base)
+			g.got, g.within = fmt.Sprintf("%.3f (%s by %s)", share, millis(got), millis(base)), share <= limit
+		}
 		out = append(out, g)
 	}
-	gap := func(mib int, s Setting) float64 { return float64(find(results, mib, s).Ours.GapMedian) }
-	moves := func(mib int, s Setting) []Move { return completed(find(results, mib, s).Moves[oursName]) }
-	add("60 more processes: gap, by that of runc + rsync", gap(0, manyProcesses), float64(find(results, 0, manyProcesses).Classic.GapMedian), 0.25)
-	add("systemd and PostgreSQL: gap, by CRIU's own time", gap(0, database), float64(find(results, 0, database).Ours.CRIU), 1.25)
-	add("1024 MiB in a tmpfs: gap, by that of private memory", gap(0, inTmpfs), gap(goalMiB, idle), 2)
-	add("1024 MiB of System V: gap, by that of private memory", gap(0, inSystemV), gap(goalMiB, idle), 2)
-	gaps := stats.Column(moves(0, backToBack), func(m Move) time.Duration { return m.Gap })
-	add(fmt.Sprintf("%d moves: gap, p99 by the median", len(gaps)), float64(stats.Quantile(gaps, 0.99)), float64(stats.Median(gaps)), 2.5)
-	add("low memory: the target's peak, by the container's", stats.Max(stats.Column(moves(lowMemoryMiB, lowMemory), func(m Move) float64 { return m.Peak })), 1, 1.25)
+	gap := func(mib int, s Setting) time.Duration { return find(results, mib, s).Ours.GapMedian }
+	add("idle Redis, by runc + rsync", gap(0, idle), find(results, 0, idle).Classic.GapMedian, 0.10)
+	add("60 more processes, by runc + rsync", gap(0, manyProcesses), find(results, 0, manyProcesses).Classic.GapMedian, 0.30)
+	add("stock systemd guest, by the idle Redis", gap(0, stockGuest), gap(0, idle), 3)
+	add("systemd and pgbench -c 4, by the idle Redis", gap(0, database), gap(0, idle), 5.5)
+	add("1 GiB in a tmpfs, by 1 GiB of private memory", gap(0, inTmpfs), gap(goalMiB, idle), 1.5)
+	add("1 GiB of System V, by 1 GiB of private memory", gap(0, inSystemV), gap(goalMiB, idle), 1.5)
+	add("writing twice what the link carries: worst gap, by the goal", find(results, heavyMiB, heavyWriter).Ours.GapWorst, downtimeGoal, 2)
 	return out
 }

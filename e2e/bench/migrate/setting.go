@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -15,6 +16,8 @@ type Setting struct {
 	Limit     time.Duration `json:"limit_ns,omitempty"`  // of the time that our containers may stand still
 	// These are for our containers only.
 	Workload   string `json:"workload,omitempty"`     // one of workloads, beside Redis
+	SharedMiB  int    `json:"shared_mib,omitempty"`   // of a workload with shared memory; 0: goalMiB
+	Lean       bool   `json:"lean,omitempty"`         // files that nothing uses are removed, so that a move takes little time besides the gap
 	BackToBack bool   `json:"back_to_back,omitempty"` // little time passes between two moves
 	LowMemory  bool   `json:"low_memory,omitempty"`   // the target has no room for two copies of the memory
 }
@@ -31,7 +34,7 @@ type part struct {
 // dataMiB is the data in Redis and in shared memory.
 func (p part) dataMiB() int {
 	if p.Workload == tmpfsWorkload || p.Workload == systemVWorkload || p.Workload == mappedWorkload {
-		return p.mib + goalMiB
+		return p.mib + cmp.Or(p.SharedMiB, goalMiB)
 	}
 	return p.mib
 }
@@ -52,6 +55,8 @@ func name(mib int, s Setting) string {
 	add(s.Clients > 0, "%d readers", s.Clients)
 	add(s.Limit > 0, "limit %v", s.Limit)
 	add(s.Workload != "", "%s", s.Workload)
+	add(s.SharedMiB > 0, "%d MiB shared", s.SharedMiB)
+	add(s.Lean, "lean root")
 	add(s.BackToBack, "back to back")
 	add(s.LowMemory, "low memory")
 	return strings.Join(words, ", ")

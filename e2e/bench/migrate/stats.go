@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Stage is one timed part of a move. At is its start, counted from the moment when the container was stopped: stages of before
@@ -31,6 +32,12 @@ type Move struct {
 	Lost    int64             `json:"lost"` // increments lost, or, if negative, repeated
 	// CRIU is its own time for our dump and restore, which leave memory out: without what it has waited for the agents.
 	CRIU time.Duration `json:"criu_ns,omitempty"`
+	// Expected is the source's estimate of Frozen, Work what it was made of, and Predicted the masters' estimate.
+	Expected  time.Duration      `json:"expected_ns,omitempty"`
+	Work      cluster.FreezeWork `json:"work,omitzero"`
+	Predicted time.Duration      `json:"predicted_ns,omitempty"`
+	// Throttled is the share of its CPU time that the container was left with; 0: all.
+	Throttled float64 `json:"throttled,omitempty"`
 	// Peak is the most memory that the target has used, as a share of the container's; 0: not measured.
 	Peak float64 `json:"peak,omitempty"`
 	// Refused: the container would have stood still for longer than was allowed, and was not moved.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -22,17 +23,34 @@ const (
 
 var workloads = []string{tmpfsWorkload, systemVWorkload, mappedWorkload, systemdWorkload, postgresWorkload, bareWorkload}
 
-// workloadScripts put goalMiB of random data into shared memory, where the segment stays attached; or remove the files that nobody has mapped.
-var workloadScripts = map[string]string{
-	bareWorkload: `perl -e 'for (</proc/[0-9]*/maps>) { open M, $_; $keep{(split)[5]} = 1 for <M> }
-		for (qx(find /etc /usr /var/lib -xdev -depth)) { chomp; $keep{$_} or unlink or rmdir }'`,
-	tmpfsWorkload: fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", goalMiB),
-	mappedWorkload: fmt.Sprintf(`mount -t tmpfs tmpfs /mnt; head -c %[1]dM /dev/urandom >/mnt/data
+// removeUnused removes what find lists with some arguments, unless a process has it mapped or open.
+const removeUnused = `perl -e 'for (</proc/[0-9]*/maps>) { open M, $_; $keep{(split)[5]} = 1 for <M> } $keep{+readlink} = 1 for </proc/[0-9]*/fd/*>;
+	for (qx(find %s)) { chomp; $keep{$_} or unlink or rmdir }'`
+
+// script puts random data into shared memory, where a segment stays attached, and makes the root lean. Empty: there is nothing to do.
+func (s Setting) script() string {
+	mib := cmp.Or(s.SharedMiB, goalMiB)
+	script := map[string]string{
+		tmpfsWorkload: fmt.Sprintf("mount -t tmpfs tmpfs /mnt; head -c %dM /dev/urandom >/mnt/data", mib),
+		mappedWorkload: fmt.Sprintf(`mount -t tmpfs tmpfs /mnt; head -c %[1]dM /dev/urandom >/mnt/data
 		setsid -w perl -e 'open F, "+<", "/mnt/data" or die; $at = syscall(%[2]d, 0, %[1]d << 20, %[3]d, %[4]d, fileno F, 0); $at != -1 or die; fork and exit;
 		syscall(%[5]d, $at + 4096 * int rand(%[1]d << 8), 8, 0) while sleep 1' </dev/null >/dev/null 2>&1`,
-		goalMiB, unix.SYS_MMAP, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED, unix.SYS_GETRANDOM),
-	systemVWorkload: fmt.Sprintf(`setsid -w perl -e '$id = shmget(0, %[1]d << 20, 0600) // die; syscall(%[2]d, $id + 0, 0, 0); open R, "/dev/urandom";
-		for (0 .. %[1]d - 1) { read R, $b, 1 << 20; shmwrite $id, $b, $_ << 20, 1 << 20 or die } fork or sleep' </dev/null >/dev/null 2>&1`, goalMiB, unix.SYS_SHMAT),
+			mib, unix.SYS_MMAP, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED, unix.SYS_GETRANDOM),
+		systemVWorkload: fmt.Sprintf(`setsid -w perl -e '$id = shmget(0, %[1]d << 20, 0600) // die; syscall(%[2]d, $id + 0, 0, 0); open R, "/dev/urandom";
+		for (0 .. %[1]d - 1) { read R, $b, 1 << 20; shmwrite $id, $b, $_ << 20, 1 << 20 or die } fork or sleep' </dev/null >/dev/null 2>&1`, mib, unix.SYS_SHMAT),
+	}[s.Workload]
+	switch {
+	case s.Lean && s.systemd():
+		script += "\n" + fmt.Sprintf(removeUnused, "/usr/share /usr/lib/*/gconv /usr/lib/*/perl* /var/lib/dpkg /var/cache -xdev -depth | grep -v dbus")
+	case s.Lean, s.Workload == bareWorkload:
+		script += "\n" + fmt.Sprintf(removeUnused, "/etc /usr /var/lib -xdev -depth")
+	}
+	return script
+}
+
+// systemd tells whether the guest boots with it.
+func (s Setting) systemd() bool {
+	return s.Workload == systemdWorkload || s.Workload == postgresWorkload
 }
 
 const (
