@@ -6,34 +6,16 @@ package proc
 
 import (
 	"fmt"
-	"os"
 	"strconv"
 	"strings"
 
-	"golang.org/x/sys/unix"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // ReadFile reads a file of /proc, with half the system calls of [os.ReadFile].
-func ReadFile(path string) (string, error) {
-	fd, err := unix.Open(path, unix.O_RDONLY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return "", &os.PathError{Op: "open", Path: path, Err: err}
-	}
-	defer unix.Close(fd)
-	var buf [4096]byte
-	var all strings.Builder
-	for {
-		n, err := unix.Read(fd, buf[:])
-		switch {
-		case err == unix.EINTR:
-		case err != nil:
-			return "", &os.PathError{Op: "read", Path: path, Err: err}
-		case n == 0:
-			return all.String(), nil
-		default:
-			all.Write(buf[:n])
-		}
-	}
+func ReadFile(path string) (text string, err error) {
+	err = quick.Read(path, func(b []byte) error { text = string(b); return nil })
+	return text, err
 }
 
 // Read reads a file of a process or thread.
@@ -43,9 +25,15 @@ func Read(pid int, name string) (string, error) {
 
 // Field returns the value of a "name: value" line, as in status, smaps and fdinfo.
 func Field(text, name string) string {
-	for line := range strings.Lines(text) {
-		if v, ok := strings.CutPrefix(line, name); ok && strings.HasPrefix(v, ":") {
-			return strings.TrimSpace(v[1:])
+	for at := 0; at < len(text); at++ {
+		i := strings.Index(text[at:], name)
+		if i < 0 {
+			break
+		}
+		at += i
+		if rest, ok := strings.CutPrefix(text[at+len(name):], ":"); ok && (at == 0 || text[at-1] == '\n') {
+			value, _, _ := strings.Cut(rest, "\n")
+			return strings.TrimSpace(value)
 		}
 	}
 	return ""
