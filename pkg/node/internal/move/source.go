@@ -78,7 +78,10 @@ func (e *Engine) ReadMemory(a migrate.Attempt) (func(id, first uint64, buf []byt
 }
 
 // Arm implements [migrate.SourceEngine].
-func (e *Engine) Arm(ctx context.Context, a migrate.Attempt) error { return e.source(a).Arm(ctx) }
+func (e *Engine) Arm(ctx context.Context, a migrate.Attempt) error {
+	defer e.beforeFreeze()
+	return e.source(a).Arm(ctx)
+}
 
 // Throttle implements [migrate.SourceEngine].
 func (e *Engine) Throttle(ctx context.Context, a migrate.Attempt, share float64) error {

@@ -63,6 +63,7 @@ func (e *Engine) prepare(ctx context.Context, a migrate.Attempt, memory *pagesto
 func (e *Engine) AwaitMemory(ctx context.Context, a migrate.Attempt) error {
 	defer e.copies.Lock(a.Container.CTID)()
 	if t, _ := e.target(a); t != nil {
+		defer e.beforeFreeze()
 		return t.AwaitMemory(ctx)
 	}
 	return nil
