@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // UnsupportedError names a cgroup that cannot be carried.
@@ -178,12 +179,12 @@ func containerPid(pid int) (id int, ok bool) {
 }
 
 func read(dir, name string) (string, error) {
-	b, err := os.ReadFile(filepath.Join(dir, name))
-	return strings.TrimSpace(string(b)), err
+	text, err := proc.ReadFile(filepath.Join(dir, name))
+	return strings.TrimSpace(text), err
 }
 
 func write(dir, name string, value any) error {
-	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY, 0)
+	f, err := quick.Open(filepath.Join(dir, name), os.O_WRONLY)
 	if err != nil {
 		return err
 	}

@@ -1,24 +1,29 @@
 package cgtree
 
 import (
+	"context"
 	"errors"
+	"sync"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 // Unit migrates the tree.
 type Unit struct {
 	Tree Tree // nil: nothing was delegated
 
-	locate Locate
+	locate  Locate
+	endWarm func() // of keepWarm
 }
 
 // Locate returns a container's v2 cgroup on this node, and whether the container was started with it delegated.
 type Locate func(cluster.Container) (dir string, delegated bool)
 
 // NewUnit returns a unit for one migration.
-func NewUnit(locate Locate) *Unit { return &Unit{locate: locate} }
+func NewUnit(locate Locate) *Unit { return &Unit{locate: locate, endWarm: func() {}} }
 
 // Name implements [carry.Unit].
 func (*Unit) Name() string { return "cgroups" }
@@ -50,14 +55,20 @@ func (u *Unit) Save(g *carry.Guest) (err error) {
 
 // Restore implements [carry.Restorer].
 func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
-	if u.Tree == nil || stage != carry.Mounted && stage != carry.Held {
+	if u.Tree == nil || stage < carry.Mounted || stage > carry.Held {
 		return nil
 	}
 	dir, _ := u.locate(g.Container)
 	if dir == "" {
 		return errors.New("this node has no cgroup v2 hierarchy")
 	}
-	if stage == carry.Held {
+	switch stage {
+	case carry.Restored:
+		u.endWarm = keepWarm(u.Tree.Leaf(dir), g.Init)
+		g.Defer(u.endWarm)
+		return nil
+	case carry.Held:
+		u.endWarm()
 		return u.Tree.Populate(dir)
 	}
 	first, last := int(g.Container.IDBase), int(g.Container.IDBase)+cluster.IDRange-1
@@ -71,4 +82,17 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 		return err
 	}
 	return u.Tree.Make(dir)
+}
+
+// keepWarm moves a process to the cgroup that it is in, again and again until end has returned. The first move on a host waits for an RCU
+// grace period, 10 ms and more, and those that follow it closely do not.
+func keepWarm(dir string, pid int) (end func()) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil && write(dir, "cgroup.procs", pid) == nil {
+			sys.Sleep(ctx, 3*time.Millisecond)
+		}
+	})
+	return func() { cancel(); running.Wait() }
 }
