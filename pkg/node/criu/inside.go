@@ -14,9 +14,12 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/inventory"
 	ipc_var "github.com/checkpoint-restore/go-criu/v7/crit/images/ipc-var"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/utsns"
-	"github.com/vzcluster/vzcluster/pkg/node/thread"
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // A CRIU that is in the same namespace as what it dumps takes that for the world, and dumps nothing of it. Else it forks a process for each, and looks
@@ -30,9 +33,12 @@ var inside = []struct {
 	flag int
 }{{"net", unix.CLONE_NEWNET}, {"ipc", unix.CLONE_NEWIPC}, {"uts", unix.CLONE_NEWUTS}}
 
-// enter moves this thread into those namespaces of a process.
-func enter(pid int) error {
+// enter moves this thread into those namespaces of a process; with butIPC, only into the other two.
+func enter(pid int, butIPC bool) error {
 	for _, ns := range inside {
+		if butIPC && ns.flag == unix.CLONE_NEWIPC {
+			continue
+		}
 		fd, err := unix.Open(fmt.Sprintf("/proc/%d/ns/%s", pid, ns.name), unix.O_RDONLY|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return fmt.Errorf("namespace %s: %w", ns.name, err)
@@ -66,10 +72,10 @@ func systemV() error {
 	return nil
 }
 
-// MayEnter tells why a CRIU can't dump from inside the namespaces of a process, nil if it can.
+// MayEnter tells why a CRIU can't dump from inside the namespaces of a process, nil if it can. After [ErrSystemV] it can with Config.DumpsIPC.
 func MayEnter(pid int) error {
 	return thread.Do(func() error {
-		if err := enter(pid); err != nil {
+		if err := enter(pid, false); err != nil {
 			return err
 		}
 		return systemV()
@@ -79,21 +85,26 @@ func MayEnter(pid int) error {
 // Namespaces is what a CRIU that was started with Config.Inside leaves out of its images.
 type Namespaces struct {
 	uts *utsns.UtsnsEntry
-	ipc *ipc_var.IpcVarEntry
+	ipc *ipc_var.IpcVarEntry // nil: CRIU has dumped that namespace
 }
 
 // LookAround looks at the namespaces of a process that stands still, as it has to until the dump is complete.
-func LookAround(pid int) (*Namespaces, error) {
+func LookAround(pid int) (*Namespaces, error) { return lookAround(pid, false) }
+
+// LookAround is [LookAround] for the namespaces that this CRIU is in.
+func (w *Worker) LookAround() (*Namespaces, error) { return lookAround(w.cfg.Inside, w.cfg.DumpsIPC) }
+
+func lookAround(pid int, butIPC bool) (*Namespaces, error) {
 	var n Namespaces
 	err := thread.Do(func() error {
-		err := enter(pid)
-		if err == nil {
-			err = systemV()
-		}
+		err := enter(pid, butIPC)
 		if err == nil {
 			n.uts, err = utsOf()
 		}
-		if err == nil {
+		if err != nil || butIPC {
+			return err
+		}
+		if err = systemV(); err == nil {
 			n.ipc, err = ipcOf()
 		}
 		return err
@@ -144,12 +155,14 @@ func (n *Namespaces) complete(dir string) error {
 	}
 	uts, ipc := host.GetUtsNsId(), host.GetIpcNsId()
 	inv.RootIds = proto.Clone(host).(*criu_core.TaskKobjIdsEntry)
-	for _, id := range []*uint32{inv.RootIds.NetNsId, inv.RootIds.IpcNsId, inv.RootIds.UtsNsId} {
-		*id += foreign
+	*inv.RootIds.NetNsId += foreign
+	*inv.RootIds.UtsNsId += foreign
+	if n.ipc != nil {
+		*inv.RootIds.IpcNsId += foreign
+		err = writeImage(filepath.Join(dir, fmt.Sprintf("ipcns-var-%d.img", ipc)), n.ipc, imageCommon, imageIPC)
 	}
-	return errors.Join(
+	return errors.Join(err,
 		writeImage(filepath.Join(dir, fmt.Sprintf("utsns-%d.img", uts)), n.uts, imageCommon, imageUTS),
-		writeImage(filepath.Join(dir, fmt.Sprintf("ipcns-var-%d.img", ipc)), n.ipc, imageCommon, imageIPC),
 		writeImage(path, &inv, imageInventory),
 	)
 }
@@ -163,7 +176,7 @@ func writeImage(path string, entry proto.Message, magic ...uint32) error {
 	for _, n := range append(magic, uint32(len(b))) {
 		raw = binary.LittleEndian.AppendUint32(raw, n)
 	}
-	return os.WriteFile(path, append(raw, b...), 0o600)
+	return quick.WriteFile(path, append(raw, b...), 0o600)
 }
 
 // utsOf is what CRIU would write of this thread's UTS namespace.
@@ -179,12 +192,12 @@ func utsOf() (*utsns.UtsnsEntry, error) {
 func ipcOf() (*ipc_var.IpcVarEntry, error) {
 	var errs []error
 	read := func(name string) (out []uint64) {
-		b, err := os.ReadFile("/proc/sys/" + name)
+		b, err := proc.ReadFile("/proc/sys/" + name)
 		if err != nil {
 			errs = append(errs, err)
 			return []uint64{0}
 		}
-		for _, word := range strings.Fields(string(b)) {
+		for _, word := range strings.Fields(b) {
 			n, err := strconv.ParseInt(word, 10, 64)
 			if err != nil {
 				var u uint64

@@ -44,6 +44,8 @@ type Config struct {
 	Hold bool
 	// Inside is a process whose network, IPC and UTS namespaces this CRIU is put into; 0: it stays in ours. See [LookAround].
 	Inside int
+	// DumpsIPC keeps it out of that IPC namespace, which it then dumps itself.
+	DumpsIPC bool
 	// Dumps is the first process of what this CRIU is to dump. CRIU joins its AppArmor namespace, and so finds no label to record. 0: none.
 	Dumps int
 	// Without are features that CRIU is to turn off although it lists them. Only tests have a use for that.
@@ -121,7 +123,7 @@ func start(cfg Config, features []string) (*Worker, error) {
 		}
 	}
 	if cfg.Inside > 0 {
-		if err := enter(cfg.Inside); err != nil {
+		if err := enter(cfg.Inside, cfg.DumpsIPC); err != nil {
 			return nil, err
 		}
 	}

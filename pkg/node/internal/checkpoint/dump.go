@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -49,6 +50,7 @@ type dump struct {
 	opts    *rpc.CriuOpts
 	early   *criu.TaskImages
 	ready   atomic.Pointer[func(image string) error] // for early
+	done    atomic.Int64                             // processes that CRIU has dumped
 
 	seizing bool // CRIU takes hold of the tasks, and thaws their cgroup for that
 	begun   bool
@@ -87,10 +89,10 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 		}
 	}()
 	cfg := criu.Config{Pages: memory != nil, Dumps: pid}
-	if err := criu.MayEnter(pid); err != nil {
+	if err := criu.MayEnter(pid); err != nil && !errors.Is(err, criu.ErrSystemV) {
 		s.log.Info("the freeze takes somewhat longer", "reason", err)
 	} else {
-		d.inside, cfg.Inside = true, pid
+		d.inside, cfg.Inside, cfg.DumpsIPC = true, pid, err != nil
 	}
 	if d.worker, err = s.worker(ctx, s.id, roleSource, cfg); err != nil {
 		return nil, err
@@ -143,6 +145,9 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 	defer stop(nil)
 	edits := d.calls.Edits(d.images)
 	d.ready.Store(new(func(image string) error {
+		if strings.HasPrefix(filepath.Base(image), "mm-") {
+			d.done.Add(1)
+		}
 		if err := edits.One(filepath.Base(image)); err != nil {
 			return err
 		}
@@ -235,7 +240,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 		g.Go(func() (err error) {
 			defer close(looked)
 			<-held
-			around, err = criu.LookAround(d.pid)
+			around, err = d.worker.LookAround()
 			return err
 		})
 	} else {
@@ -274,16 +279,16 @@ func (d *dump) await(step <-chan struct{}) error {
 	}
 }
 
-// showMappings reads the mappings of all processes until the dump is complete. CRIU begins with the first, this with the last.
+// showMappings reads the mappings of processes for CRIU. That begins with the first and this with the last, until they meet.
 func (d *dump) showMappings(complete <-chan struct{}) {
 	all, _ := cgroup.Pids(d.cgroup) // CRIU reads them as well
 	slices.Sort(all)
-	for _, pid := range slices.Backward(all) {
+	for i := len(all) - 1; i > int(d.done.Load()); i-- {
 		select {
 		case <-complete:
 			return
 		default:
-			_ = d.worker.ShowMappings(pid)
+			_ = d.worker.ShowMappings(all[i])
 		}
 	}
 }
