@@ -11,12 +11,13 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/zeebo/blake3"
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/wire"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
-	"github.com/zeebo/blake3"
-	"golang.org/x/sys/unix"
 )
 
 const (
@@ -154,6 +155,11 @@ func (s *fileSender) images(ctx context.Context, dir string, sent []File) ([]Fil
 	if err != nil {
 		return nil, err
 	}
+	had := make(map[string]bool, len(sent))
+	for _, f := range sent {
+		had[f.Name] = true
+	}
+	list = slices.DeleteFunc(list, func(e os.DirEntry) bool { return had[e.Name()] })
 	sizes := make(map[string]int64, len(list))
 	for _, e := range list {
 		info, err := e.Info()
@@ -163,15 +169,8 @@ func (s *fileSender) images(ctx context.Context, dir string, sent []File) ([]Fil
 		sizes[e.Name()] = info.Size()
 	}
 	slices.SortFunc(list, func(a, b os.DirEntry) int { return int(min(max(sizes[b.Name()]-sizes[a.Name()], -1), 1)) })
-	files := append(make([]File, 0, len(list)), sent...)
-	had := make(map[string]bool, len(sent))
-	for _, f := range sent {
-		had[f.Name] = true
-	}
+	files := append(make([]File, 0, len(sent)+len(list)), sent...)
 	for _, e := range list {
-		if had[e.Name()] {
-			continue
-		}
 		f, err := s.file(ctx, filepath.Join(dir, e.Name()), SetImages, e.Name(), 0)
 		if err != nil {
 			return nil, err

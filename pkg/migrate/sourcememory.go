@@ -155,7 +155,7 @@ func (s *Source) countMemory(sent memory.Sent, wire uint64) {
 
 // dumpMemory dumps. What is in memory and not at the target yet goes there beside the images.
 func (s *Source) dumpMemory(ctx context.Context, dir string) error {
-	const taskImages = 4 // of a process with one thread; they share a frame
+	const taskImages = 24 // of four processes with one thread each; they share a frame
 	out := s.files()
 	ready := func(image string) error { // goes over while CRIU is busy with the next task
 		f, err := out.file(ctx, image, SetImages, filepath.Base(image), 0)

@@ -50,7 +50,7 @@ func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to st
 			return nil, nil, err
 		}
 		if whole != nil {
-			if p.begun = whole.begun(p.name, p.pages); p.begun != nil {
+			if p.begun = whole.begun(p.name, p.space, p.pages); p.begun != nil {
 				defer p.begun.f.Close() // if it does not come to its plan
 			}
 		}

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"sync"
 
+	"golang.org/x/sys/unix"
+
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
@@ -81,6 +83,10 @@ func (w *Whole) Begin(path string) error {
 	if err != nil {
 		return err
 	}
+	return w.begin(name, id, m)
+}
+
+func (w *Whole) begin(name string, id uint64, m pagemap.Map) (err error) {
 	i := w.expected[id]
 	if i == nil {
 		i, err = newPagesImage(pagesPath(w.dir, m), memory.Space{ID: id}, m)
@@ -109,8 +115,11 @@ func (w *Whole) Complete(images string, store *pagestore.Store) error {
 	return nil
 }
 
-// begun returns the image that Begin has made for a pagemap, if it was this one.
-func (w *Whole) begun(name string, m pagemap.Map) *pagesImage {
+// begun returns the image that Expect or Begin has made for a pagemap, if it was this one.
+func (w *Whole) begun(name string, space memory.Space, m pagemap.Map) *pagesImage {
+	if !space.Shared && w.early[name] == nil && w.expected[space.ID] != nil {
+		_ = w.begin(name, space.ID, m) // the plan finds the same fault
+	}
 	i := w.early[name]
 	delete(w.early, name)
 	if i != nil && (i.pages.PagesID != m.PagesID || !slices.Equal(i.pages.Entries, m.Entries)) {
@@ -188,7 +197,10 @@ func (i *pagesImage) become(path string, m pagemap.Map) error {
 	}
 	same, page := parting(i.pages.Entries, m.Entries)
 	i.has.Forget(page)
-	if err := errors.Join(i.f.Truncate(int64(same*pageSize)), i.f.Truncate(int64(n*pageSize)), os.Rename(i.path, path)); err != nil {
+	if page < mostMemory/pageSize {
+		err = errors.Join(i.f.Truncate(int64(same*pageSize)), i.f.Truncate(int64(n*pageSize)))
+	}
+	if err := errors.Join(err, os.NewSyscallError("rename", unix.Rename(i.path, path))); err != nil {
 		return err
 	}
 	i.path, i.pages, i.first = path, m, first

@@ -72,9 +72,11 @@ func TestBegunEarly(t *testing.T) {
 		}
 		image := filepath.Join(images, "pagemap-7.img")
 		check(m.Write(image))
-		check(early.Begin(image))
-		if len(early.early) != 1 {
-			t.Fatal("nothing was begun")
+		if rapid.Bool().Draw(t, "the pagemap comes early") {
+			check(early.Begin(image))
+			if len(early.early) != 1 {
+				t.Fatal("nothing was begun")
+			}
 		}
 		change("after")
 		for _, e := range m.Entries { // nothing is missing in the end
