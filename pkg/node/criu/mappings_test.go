@@ -19,7 +19,7 @@ func TestOfMappings(t *testing.T) {
 			n++
 		}
 	}
-	lines := strings.Split(strings.TrimSpace(string(ofMappings(string(smaps)))), "\n")
+	lines := strings.Split(strings.TrimSpace(string(ofMappings(bytes.Clone(smaps)))), "\n")
 	if n < 10 || len(lines) != 2*n {
 		t.Fatalf("%d lines of %d mappings", len(lines), n)
 	}

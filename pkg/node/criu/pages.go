@@ -1,6 +1,7 @@
 package criu
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/binary"
@@ -13,14 +14,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // PageRun is pages of a dump that follow one another.
@@ -131,7 +131,7 @@ func (w *Worker) Show(pid int, pages, guards iter.Seq2[uint64, uint64]) error {
 			b = binary.NativeEndian.AppendUint64(b, v)
 		}
 	}
-	if err := os.WriteFile(filepath.Join(w.shownDir(), strconv.Itoa(pid)), b, 0o600); err != nil {
+	if err := quick.WriteFile(filepath.Join(w.shownDir(), strconv.Itoa(pid)), b, 0o600); err != nil {
 		return fmt.Errorf("show pages: %w", err)
 	}
 	return nil
@@ -144,15 +144,12 @@ func (w *Worker) ShowMappings(pid int) error {
 		return nil
 	}
 	file := filepath.Join(w.shownDir(), fmt.Sprintf("smaps-%d", pid))
-	all, err := proc.Read(pid, "smaps")
+	err := w.makeShownDir()
 	if err == nil {
-		err = w.makeShownDir()
+		err = quick.Read(fmt.Sprintf("/proc/%d/smaps", pid), func(all []byte) error { return quick.WriteFile(file+".new", ofMappings(all), 0o600) })
 	}
 	if err == nil {
-		err = os.WriteFile(file+".new", ofMappings(all), 0o600)
-	}
-	if err == nil {
-		err = os.Rename(file+".new", file)
+		err = unix.Rename(file+".new", file)
 	}
 	if err != nil {
 		return fmt.Errorf("show mappings: %w", err)
@@ -161,10 +158,10 @@ func (w *Worker) ShowMappings(pid int) error {
 }
 
 // ofMappings keeps of smaps what CRIU reads: where each mapping is, its flags and any protection key. The lines between say how much memory it has.
-func ofMappings(smaps string) []byte {
-	out := make([]byte, 0, len(smaps)/4)
-	for line := range strings.Lines(smaps) {
-		if line[0] < 'A' || line[0] > 'Z' || strings.HasPrefix(line, "VmFlags:") || strings.HasPrefix(line, "ProtectionKey:") && !strings.HasSuffix(line, " 0\n") {
+func ofMappings(smaps []byte) []byte {
+	out := smaps[:0] // in place
+	for line := range bytes.Lines(smaps) {
+		if line[0] < 'A' || line[0] > 'Z' || bytes.HasPrefix(line, []byte("VmFlags:")) || bytes.HasPrefix(line, []byte("ProtectionKey:")) && !bytes.HasSuffix(line, []byte(" 0\n")) {
 			out = append(out, line...)
 		}
 	}
@@ -179,7 +176,7 @@ func (w *Worker) HideSegment(f *os.File) error {
 		err = w.makeShownDir()
 	}
 	if err == nil {
-		err = os.WriteFile(filepath.Join(w.shownDir(), fmt.Sprintf("%d:%d", st.Dev, st.Ino)), nil, 0o600)
+		err = quick.WriteFile(filepath.Join(w.shownDir(), fmt.Sprintf("%d:%d", st.Dev, st.Ino)), nil, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("hide segment: %w", err)
@@ -202,7 +199,7 @@ func (w *Worker) HideFiles(files []File) error {
 	}
 	err := w.makeShownDir()
 	if err == nil {
-		err = os.WriteFile(filepath.Join(w.shownDir(), "files"), []byte(list), 0o600)
+		err = quick.WriteFile(filepath.Join(w.shownDir(), "files"), []byte(list), 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("hide files: %w", err)

@@ -3,7 +3,6 @@ package criu
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -75,9 +74,9 @@ func (t servedTaker) Take(r PageRun, content *PageContent) error {
 
 // Attaching returns the thread that the worker sleeps to attach to, or 0.
 func (w *Worker) Attaching() (tid int) {
-	b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/syscall", w.pid))
+	line, _ := proc.Read(w.pid, "syscall")
 	var call, request int
-	if _, err := fmt.Sscan(string(b), &call, &request, &tid); err != nil || call != unix.SYS_PTRACE || request != unix.PTRACE_SEIZE {
+	if _, err := fmt.Sscan(line, &call, &request, &tid); err != nil || call != unix.SYS_PTRACE || request != unix.PTRACE_SEIZE {
 		return 0
 	}
 	return tid

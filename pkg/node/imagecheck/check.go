@@ -22,6 +22,8 @@ import (
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/pstree"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/seccomp"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/userns"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
 // Allowed is what a container's record allows its processes.
@@ -58,13 +60,14 @@ func Check(dir fs.FS, a Allowed, others ...string) error {
 	if err != nil {
 		return err
 	}
-	c := checker{dir: dir, allowed: a}
+	c := checker{dir: dir, allowed: a, names: map[string][]string{}}
 	for _, e := range entries {
 		if name := e.Name(); !slices.Contains(others, name) {
-			if kind := kindOf(name); !slices.Contains(images, kind) {
+			kind := kindOf(name)
+			if !slices.Contains(images, kind) {
 				return forbidden(name, "this kind of image")
 			}
-			c.names = append(c.names, name)
+			c.names[kind] = append(c.names[kind], name)
 		}
 	}
 	return errors.Join(c.tasks(), c.mounts(), c.userNamespace(), c.files())
@@ -89,18 +92,9 @@ func kindOf(name string) string {
 type checker struct {
 	dir      fs.FS
 	allowed  Allowed
-	names    []string
-	root     *mnt.MntEntry   // of the first mount namespace
-	external []*mnt.MntEntry // the volumes, and what else the host provides
-}
-
-func (c *checker) of(kind string) (names []string) {
-	for _, n := range c.names {
-		if kindOf(n) == kind {
-			names = append(names, n)
-		}
-	}
-	return names
+	names    map[string][]string // by kind
+	root     *mnt.MntEntry       // of the first mount namespace
+	external []*mnt.MntEntry     // the volumes, and what else the host provides
 }
 
 // tasks checks in which namespaces every task lives, and what it may do.
@@ -117,8 +111,8 @@ func (c *checker) tasks() error {
 		return forbidden("pstree.img", "a first process that is not its init")
 	}
 	cores := map[string]*criu_core.CoreEntry{}
-	for _, name := range c.of("core") { // of threads too
-		if cores[name], err = one(c.dir, name, &criu_core.CoreEntry{}); err != nil {
+	for _, name := range c.names["core"] { // of threads too
+		if cores[name], err = one(c.dir, name, &criu_core.CoreEntry{}, criuimg.Processor, criuimg.SignalActions); err != nil {
 			return err
 		}
 		if err := c.credentials(name, cores[name].GetThreadCore()); err != nil {
@@ -221,7 +215,7 @@ func (n namespaces) own(host namespaces, user bool) error {
 var remade = []mnt.Fstype{mnt.Fstype_PROC, mnt.Fstype_SYSFS, mnt.Fstype_DEVTMPFS, mnt.Fstype_TMPFS, mnt.Fstype_DEVPTS, mnt.Fstype_MQUEUE, mnt.Fstype_CGROUP, mnt.Fstype_CGROUP2}
 
 func (c *checker) mounts() error {
-	names := c.of("mountpoints")
+	names := c.names["mountpoints"]
 	if len(names) == 0 {
 		return forbidden("mountpoints", "0 mount namespaces")
 	}
@@ -283,7 +277,7 @@ func below(dir, root string) bool {
 }
 
 func (c *checker) userNamespace() error {
-	names := c.of("userns")
+	names := c.names["userns"]
 	if c.allowed.IDs == 0 {
 		if len(names) > 0 {
 			return forbidden(names[0], "a user namespace")

@@ -1,9 +1,11 @@
 package imagecheck
 
 import (
+	"bytes"
 	"fmt"
 	"io"
 	"io/fs"
+	"sync"
 
 	"google.golang.org/protobuf/proto"
 
@@ -12,21 +14,29 @@ import (
 
 const maxImage = 64 << 20 // bytes; what is read here describes processes and holds no memory
 
-// read decodes an image.
-func read[M proto.Message](dir fs.FS, name string, entry M) ([]M, error) {
+var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
+
+// read decodes an image, but for the fields to skip.
+func read[M proto.Message](dir fs.FS, name string, entry M, skip ...criuimg.Field) ([]M, error) {
 	f, err := dir.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	defer f.Close()
-	raw, err := io.ReadAll(io.LimitReader(f, maxImage+1))
-	if err != nil {
+	buf := buffers.Get().(*bytes.Buffer)
+	defer buffers.Put(buf)
+	buf.Reset()
+	if _, err := buf.ReadFrom(io.LimitReader(f, maxImage+1)); err != nil {
 		return nil, err
 	}
-	if len(raw) > maxImage {
+	if buf.Len() > maxImage {
 		return nil, fmt.Errorf("image %s: longer than %d bytes", name, maxImage)
 	}
-	out, err := criuimg.Decode(raw, entry)
+	var out []M
+	raw, err := criuimg.Without(buf.Bytes(), skip...)
+	if err == nil {
+		out, err = criuimg.Decode(raw, entry)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("image %s: %w", name, err)
 	}
@@ -34,8 +44,8 @@ func read[M proto.Message](dir fs.FS, name string, entry M) ([]M, error) {
 }
 
 // one reads an image that has one entry.
-func one[M proto.Message](dir fs.FS, name string, entry M) (m M, err error) {
-	all, err := read(dir, name, entry)
+func one[M proto.Message](dir fs.FS, name string, entry M, skip ...criuimg.Field) (m M, err error) {
+	all, err := read(dir, name, entry, skip...)
 	if err == nil && len(all) != 1 {
 		err = fmt.Errorf("image %s: %d entries", name, len(all))
 	}

@@ -10,13 +10,13 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"os"
 	"slices"
 	"sort"
 
 	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // Flags of an entry.
@@ -93,10 +93,10 @@ var errImage = errors.New("not an image of this kind, or damaged")
 
 // records calls f with each record of an image. Some images begin with a word that all have, and then their own.
 func records(path string, magic uint32, f func(i int, record []byte) error) error {
-	b, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
+	return quick.Read(path, func(b []byte) error { return eachRecord(path, b, magic, f) })
+}
+
+func eachRecord(path string, b []byte, magic uint32, f func(i int, record []byte) error) error {
 	le := binary.LittleEndian
 	if len(b) >= 8 && le.Uint32(b) == imgMagic {
 		b = b[4:]
@@ -195,7 +195,7 @@ func (m Map) Write(path string) error {
 		msg = number(msg, 4, uint64(e.Flags))
 		record(number(msg, 5, e.Pages))
 	}
-	return os.WriteFile(path, b, 0o644) // CRIU reads it as the container's own user, too
+	return quick.WriteFile(path, b, 0o644) // CRIU reads it as the container's own user, too
 }
 
 // Of mappings: MAP_ flags of Linux, and what CRIU says of their kind (vsyscall, vdso, vvar).

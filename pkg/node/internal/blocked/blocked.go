@@ -12,14 +12,14 @@
 package blocked
 
 import (
-	"fmt"
 	"maps"
-	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // position is where a thread is blocked, as /proc/TID/syscall tells it.
@@ -52,16 +52,17 @@ func read(tid int, name string) string {
 }
 
 // Threads lists the threads of processes.
-func Threads(pids []int) (tids []int) {
-	for _, pid := range pids {
-		entries, _ := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid)) // none if it has exited
-		for _, e := range entries {
-			if tid, err := strconv.Atoi(e.Name()); err == nil {
+func Threads(pids []int) []int {
+	return slices.Concat(quick.Map(pids, func(pid int) (tids []int) {
+		names, _ := quick.Names("/proc/" + strconv.Itoa(pid) + "/task") // none if it has exited
+		slices.Sort(names)
+		for _, name := range names {
+			if tid, err := strconv.Atoi(name); err == nil {
 				tids = append(tids, tid)
 			}
 		}
-	}
-	return tids
+		return tids
+	})...)
 }
 
 // Stopped tells whether a signal has stopped a thread. Unlike its state, this shows in a frozen cgroup too.
@@ -120,44 +121,61 @@ type call struct {
 
 // Interrupted looks at the threads again, now that they are frozen or stopped. v1Freezer tells what has stopped them.
 func (before Sleepers) Interrupted(tids []int, v1Freezer bool) Calls {
+	return before.Visit(tids, v1Freezer, func(int, string) {})
+}
+
+// Visit is Interrupted that also shows each thread's /proc/TID/syscall to see, which is called concurrently.
+func (before Sleepers) Visit(tids []int, v1Freezer bool, see func(tid int, line string)) Calls {
+	found := quick.Map(tids, func(tid int) *call {
+		line := read(tid, "syscall")
+		see(tid, line)
+		return before.interrupted(tid, line, v1Freezer)
+	})
 	calls := Calls{}
-	for _, tid := range tids {
-		p, ok := parsePosition(read(tid, "syscall"))
-		if !ok {
-			continue
+	for i, c := range found {
+		if c != nil {
+			calls[tids[i]] = *c
 		}
-		c, s := call{position: p, reported: p.nr}, before[tid]
-		if s.position == p {
-			c.nr = s.original
-		}
-		if s.position != p || !s.whole {
-			c.rest = restOf(tid, p)
-		}
-		t, ok := timeoutOf(c.nr, c.args)
-		if c.repeats = ok || failsToRestart(tid, c.nr); !c.repeats && c.rest.goal == 0 {
-			continue
-		}
-		status := read(tid, "status")
-		if signalled(status) { // then EINTR is right
-			continue
-		}
-		if ids := proc.IDs(status); len(ids) > 0 {
-			c.id = ids[len(ids)-1]
-		}
-		// Stopping a thread wakes it once, unless the v1 freezer takes it asleep. After one more switch it may be in another call.
-		wakes := uint64(1)
-		if v1Freezer && t.freezable {
-			wakes = 0
-		}
-		var slept time.Duration
-		if s.position == p && !s.since.IsZero() && parseSchedule(read(tid, "sched")).switches-s.sched.switches <= wakes {
-			slept = time.Since(s.since)
-		}
-		c.shorten(tid, t, slept, wakes == 0)
-		c.anew = c.anew || t.form != asIs && s.position == p && s.sched == schedule{}
-		calls[tid] = c
 	}
 	return calls
+}
+
+// interrupted returns nil for a thread that needs no help.
+func (before Sleepers) interrupted(tid int, line string, v1Freezer bool) *call {
+	p, ok := parsePosition(line)
+	if !ok {
+		return nil
+	}
+	c, s := call{position: p, reported: p.nr}, before[tid]
+	if s.position == p {
+		c.nr = s.original
+	}
+	if s.position != p || !s.whole {
+		c.rest = restOf(tid, p)
+	}
+	t, ok := timeoutOf(c.nr, c.args)
+	if c.repeats = ok || failsToRestart(tid, c.nr); !c.repeats && c.rest.goal == 0 {
+		return nil
+	}
+	status := read(tid, "status")
+	if signalled(status) { // then EINTR is right
+		return nil
+	}
+	if ids := proc.IDs(status); len(ids) > 0 {
+		c.id = ids[len(ids)-1]
+	}
+	// Stopping a thread wakes it once, unless the v1 freezer takes it asleep. After one more switch it may be in another call.
+	wakes := uint64(1)
+	if v1Freezer && t.freezable {
+		wakes = 0
+	}
+	var slept time.Duration
+	if t.form != remainder && s.position == p && !s.since.IsZero() && parseSchedule(read(tid, "sched")).switches-s.sched.switches <= wakes {
+		slept = time.Since(s.since)
+	}
+	c.shorten(tid, t, slept, wakes == 0)
+	c.anew = c.anew || t.form != asIs && s.position == p && s.sched == schedule{}
+	return &c
 }
 
 // Recurring is for a freeze that comes again and again, and has no CRIU: a timeout that started again each time would never end. Such calls are

@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/ptrace"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -41,7 +42,7 @@ const (
 type memory struct{ *os.File }
 
 func openMemory(tid int) (memory, error) {
-	f, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", tid), os.O_RDWR, 0)
+	f, err := quick.Open(fmt.Sprintf("/proc/%d/mem", tid), os.O_RDWR)
 	return memory{f}, err
 }
 

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	criu_core "github.com/checkpoint-restore/go-criu/v7/crit/images/criu-core"
+	core_x86 "github.com/checkpoint-restore/go-criu/v7/crit/images/core-x86"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
@@ -68,29 +68,22 @@ func (e Edits) All() error {
 
 func (c call) edit(image string) error {
 	const syscallLength = 2
-	img, err := criuimg.Open(image, &criu_core.CoreEntry{})
+	err := criuimg.Edit(image, criuimg.Registers, &core_x86.UserX86RegsEntry{}, func(r *core_x86.UserX86RegsEntry) bool {
+		regs := registers{r.GetCs(), r.OrigAx, r.Ax, r.Ip, r.Cx, r.R11}
+		if c.cutShort(regs) && c.finish(regs) {
+			return true
+		}
+		if !c.startsAgain(regs) {
+			return false
+		}
+		*r.Ax, *r.Ip = c.nr, c.ip-syscallLength
+		*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+		return true
+	})
 	if carry.Gone(err) { // it was killed
 		return nil
 	}
-	if err != nil {
-		return err
-	}
-	for _, core := range img.Entries {
-		r := core.GetThreadInfo().GetGpregs()
-		if r == nil {
-			continue
-		}
-		regs := registers{r.GetCs(), r.OrigAx, r.Ax, r.Ip, r.Cx, r.R11}
-		if c.cutShort(regs) && c.finish(regs) {
-			return img.Save()
-		}
-		if c.startsAgain(regs) {
-			*r.Ax, *r.Ip = c.nr, c.ip-syscallLength
-			*r.Di, *r.Si, *r.Dx, *r.R10, *r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
-			return img.Save()
-		}
-	}
-	return nil
+	return err
 }
 
 // traceLimit bounds each half of [Calls.Thaw]. After it the remaining threads get EINTR.

@@ -3,10 +3,8 @@ package blocked
 import (
 	"bytes"
 	"encoding/binary"
-	"fmt"
 	"io"
 	"math"
-	"os"
 	"runtime"
 	"strconv"
 	"strings"
@@ -120,7 +118,7 @@ func (c *call) shorten(tid int, t timeout, slept time.Duration, asleep bool) {
 	if t.form == asIs || t.form != remainder && slept < negligible {
 		return
 	}
-	mem, err := os.OpenFile(fmt.Sprintf("/proc/%d/mem", tid), os.O_RDWR, 0)
+	mem, err := openMemory(tid)
 	if err != nil {
 		return
 	}
@@ -133,7 +131,7 @@ func (c *call) shorten(tid int, t timeout, slept time.Duration, asleep bool) {
 	switch arg := &c.args[t.arg]; t.form {
 	case remainder:
 		if asleep { // the kernel writes it when CRIU attaches, maybe after the last look at memory: have the page dirty and valid by then
-			if _, err := io.Copy(io.NewOffsetWriter(mem, int64(c.args[t.arg+1])), io.NewSectionReader(mem, int64(*arg), 16)); err != nil {
+			if _, err := io.CopyBuffer(io.NewOffsetWriter(mem, int64(c.args[t.arg+1])), io.NewSectionReader(mem, int64(*arg), 16), make([]byte, 16)); err != nil {
 				return
 			}
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // Process is a live process of the container.
@@ -52,17 +53,21 @@ func (g *Guest) Processes() ([]*Process, error) {
 		if err != nil {
 			return nil, err
 		}
+		type result struct {
+			*Process
+			err error
+		}
 		var all []*Process
-		for _, pid := range pids {
-			p, err := readProcess(pid, depth)
-			if Gone(err) {
-				continue
+		for _, r := range quick.Map(pids, func(pid int) result { p, err := readProcess(pid, depth); return result{p, err} }) {
+			if r.err == nil {
+				g.onRefresh = append(g.onRefresh, func() { unix.Close(r.pidfd); r.pidfd = -1 })
+				all = append(all, r.Process)
+			} else if !Gone(r.err) {
+				err = r.err
 			}
-			if err != nil {
-				return nil, err
-			}
-			g.onRefresh = append(g.onRefresh, func() { unix.Close(p.pidfd); p.pidfd = -1 })
-			all = append(all, p)
+		}
+		if err != nil {
+			return nil, err
 		}
 		slices.SortFunc(all, func(a, b *Process) int { return a.PID - b.PID })
 		return all, nil

@@ -5,12 +5,10 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"runtime"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -40,10 +38,14 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		if err != nil {
 			return err
 		}
-		var noted sync.WaitGroup
-		noted.Go(func() { s.calls = before.Interrupted(blocked.Threads(all), !fr.V2) })
-		who := vforking(all)
-		if noted.Wait(); who == 0 {
+		var vforking atomic.Int64
+		s.calls = before.Visit(blocked.Threads(all), !fr.V2, func(tid int, line string) {
+			if isVfork(line, func(addr uint64) (uint64, error) { return peek(tid, addr) }) {
+				vforking.Store(int64(tid))
+			}
+		})
+		who := vforking.Load()
+		if who == 0 {
 			return nil
 		}
 		if try == vforkTries {
@@ -57,20 +59,6 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		}
 		before = blocked.Observe(cgroup.Threads(m))
 	}
-}
-
-// vforking returns a process with a thread that waits for a child which shares its memory, 0 if there is none.
-func vforking(pids []int) int {
-	for _, pid := range pids {
-		tasks := fmt.Sprintf("/proc/%d/task", pid)
-		threads, _ := os.ReadDir(tasks) // none if it has ended
-		for _, t := range threads {
-			if b, err := os.ReadFile(filepath.Join(tasks, t.Name(), "syscall")); err == nil && isVfork(string(b), func(addr uint64) (uint64, error) { return peek(pid, addr) }) {
-				return pid
-			}
-		}
-	}
-	return 0
 }
 
 // isVfork reads a line of /proc/PID/syscall: the call's number and its arguments. peek reads a word of the process's memory.

@@ -124,7 +124,7 @@ func isReplaced(path string) bool {
 
 // removeMounts returns the id of the mount below each one that it has removed.
 func removeMounts(images string) (below map[uint32]uint32, err error) {
-	names, err := filepath.Glob(filepath.Join(images, "mountpoints-*.img"))
+	names, err := criuimg.Glob(images, "mountpoints")
 	var all []*criuimg.Image[*mnt.MntEntry]
 	devices := map[uint32]bool{}
 	for _, name := range names {

@@ -6,7 +6,6 @@ import (
 	"path/filepath"
 	"slices"
 
-	"github.com/checkpoint-restore/go-criu/v7/crit/images/fdinfo"
 	"github.com/checkpoint-restore/go-criu/v7/crit/images/fsnotify"
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
@@ -92,20 +91,14 @@ func (u *LinkWatches) Dumped(_ *carry.Guest, images string) error {
 	if len(u.Watches) == 0 {
 		return nil
 	}
-	img, err := criuimg.Open(filepath.Join(images, "files.img"), &fdinfo.FileEntry{})
-	if err != nil {
-		return err
-	}
 	ours := map[watchID]bool{}
 	for _, w := range u.Watches {
 		ours[w.id] = true
 	}
-	for _, e := range img.Entries {
-		if e.Ify != nil {
-			e.Ify.Wd = slices.DeleteFunc(e.Ify.Wd, func(w *fsnotify.InotifyWdEntry) bool { return ours[watchID{w.GetWd(), w.GetSDev(), w.GetIIno()}] })
-		}
-	}
-	return img.Save()
+	return criuimg.Edit(filepath.Join(images, "files.img"), criuimg.Inotify, &fsnotify.InotifyFileEntry{}, func(e *fsnotify.InotifyFileEntry) bool {
+		e.Wd = slices.DeleteFunc(e.Wd, func(w *fsnotify.InotifyWdEntry) bool { return ours[watchID{w.GetWd(), w.GetSDev(), w.GetIIno()}] })
+		return true
+	})
 }
 
 // Restore implements [carry.Restorer].

@@ -1,6 +1,7 @@
 package mappings
 
 import (
+	"cmp"
 	"path/filepath"
 	"slices"
 
@@ -10,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // Adapt marks large private mappings in the images as MAP_NORESERVE. CRIU maps even a PROT_NONE reservation writable for a moment,
@@ -20,17 +22,15 @@ func Adapt(images string) error {
 		return err
 	}
 	large := host.Totalram * uint64(host.Unit) / 2
-	files, err := filepath.Glob(filepath.Join(images, "mm-*.img"))
-	for _, file := range files {
+	files, err := criuimg.Glob(images, "mm")
+	failures := quick.Map(files, func(file string) error {
 		areas, err := pagemap.Areas(file) // quicker than a whole decoding, which few images need
 		if err == nil && slices.ContainsFunc(areas, func(a pagemap.Area) bool { return a.End-a.Start > large }) {
 			err = unreserve(file, large)
 		}
-		if err != nil {
-			return err
-		}
-	}
-	return err
+		return err
+	})
+	return cmp.Or(err, cmp.Or(failures...))
 }
 
 func unreserve(file string, large uint64) error {

@@ -21,7 +21,7 @@ type image = criuimg.Image[*mnt.MntEntry]
 
 // edit calls change for the image of each mount namespace, and saves those for which it returns true.
 func edit(images string, change func(*image) bool) error {
-	files, err := filepath.Glob(filepath.Join(images, "mountpoints-*.img"))
+	files, err := criuimg.Glob(images, "mountpoints")
 	for _, file := range files {
 		img, err := criuimg.Open(file, &mnt.MntEntry{})
 		if err == nil && change(img) {
@@ -83,7 +83,7 @@ func Adapt(images string) error {
 
 // RootFlags returns the mount flags that the container's root had, as MS_* bits: those that all its namespaces have.
 func RootFlags(images string) (flags uint32, err error) {
-	files, _ := filepath.Glob(filepath.Join(images, "mountpoints-*.img")) // the pattern is valid
+	files, _ := criuimg.Glob(images, "mountpoints") // then there is no root
 	flags = math.MaxUint32
 	for _, file := range files {
 		img, err := criuimg.Open(file, &mnt.MntEntry{})

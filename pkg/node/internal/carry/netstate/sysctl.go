@@ -159,8 +159,11 @@ func (u *Sysctls) Save(g *carry.Guest) error {
 
 // asEth0 returns the name of the same setting of eth0, if this is one of another device.
 func (s setting) asEth0() string {
-	if p := strings.Split(s.Name, "/"); len(p) == 4 && (p[1] == "conf" || p[1] == "neigh") && p[2] != "all" && p[2] != "default" && p[2] != "lo" {
-		return path.Join(p[0], p[1], device, p[3])
+	family, rest, _ := strings.Cut(s.Name, "/")
+	table, rest, _ := strings.Cut(rest, "/")
+	of, name, ok := strings.Cut(rest, "/")
+	if ok && !strings.Contains(name, "/") && (table == "conf" || table == "neigh") && of != "all" && of != "default" && of != "lo" && of != device {
+		return path.Join(family, table, device, name)
 	}
 	return s.Name
 }
@@ -174,7 +177,7 @@ func (s setting) stage() carry.Stage {
 		return carry.Mounted
 	case s.Name == pingGroups:
 		return carry.Restored
-	case strings.Contains(s.asEth0(), "/neigh/"+device+"/") && (base == "retrans_time_ms" || base == "mcast_solicit"):
+	case (base == "retrans_time_ms" || base == "mcast_solicit") && strings.Contains(s.asEth0(), "/neigh/"+device+"/"):
 		return carry.Released // package network uses them until then
 	}
 	return carry.Network
@@ -190,7 +193,7 @@ func (u *Sysctls) Restore(g *carry.Guest, stage carry.Stage) error {
 		return nil
 	}
 	// Writing a value in conf can change others there, so then all of them are compared.
-	spreads := slices.ContainsFunc(u.Values, func(s setting) bool { return strings.Contains(s.Name, "/conf/") && u.differs(s) && s.stage() == stage })
+	spreads := slices.ContainsFunc(u.Values, func(s setting) bool { return s.stage() == stage && strings.Contains(s.Name, "/conf/") && u.differs(s) })
 	for _, s := range u.Values {
 		switch {
 		case s.Name == pingGroups && stage == carry.Network && u.differs(s): // CRIU creates ping sockets as the container's root

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -96,7 +95,7 @@ func (u *Binds) Dumped(_ *carry.Guest, images string) error {
 	if len(u.Mounts) == 0 {
 		return nil
 	}
-	names, err := filepath.Glob(filepath.Join(images, "mountpoints-*.img"))
+	names, err := criuimg.Glob(images, "mountpoints")
 	for _, name := range names {
 		image, err := criuimg.Open(name, &mnt.MntEntry{})
 		if err != nil {
