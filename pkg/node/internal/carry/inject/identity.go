@@ -30,11 +30,16 @@ func (t *Task) Become(id Identity) error {
 	if *t.identity == id {
 		return nil
 	}
+	was := *t.identity
 	t.identity = &id
-	err := errors.Join(
-		t.Do(unix.SYS_SETRESUID, -1, 0, -1),
-		t.Do(unix.SYS_SETGROUPS, len(id.Groups)/4, []byte(id.Groups)),
-		t.Do(unix.SYS_SETRESGID, -1, id.GID, -1))
+	var err error
+	if was.UID != 0 {
+		err = t.Do(unix.SYS_SETRESUID, -1, 0, -1)
+	}
+	if was.Groups != id.Groups {
+		err = errors.Join(err, t.Do(unix.SYS_SETGROUPS, len(id.Groups)/4, []byte(id.Groups)))
+	}
+	err = errors.Join(err, t.Do(unix.SYS_SETRESGID, -1, id.GID, -1))
 	if err != nil || id.UID == 0 {
 		return err
 	}

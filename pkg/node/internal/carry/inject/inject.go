@@ -91,11 +91,14 @@ func (t *Task) Call(number uintptr, args ...any) (int, error) {
 		return 0, unix.E2BIG
 	}
 	var result uintptr
-	_, err := unix.ProcessVMWritev(t.Host, local, remote, 0)
+	var err error
+	if local != nil {
+		_, err = unix.ProcessVMWritev(t.Host, local, remote, 0)
+	}
 	if err == nil {
 		result, err = t.tracee.Call(number, words[:]...)
 	}
-	if err == nil {
+	if err == nil && local != nil {
 		_, err = unix.ProcessVMReadv(t.Host, local, remote, 0)
 	}
 	if err != nil {

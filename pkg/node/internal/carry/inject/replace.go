@@ -78,7 +78,11 @@ func (s *Session) Replace(holders []carry.File, fd int) error {
 		}
 		flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 32)
 		dup := func() error {
-			return t.Lend(fd, func(fd int) error { return t.Do(unix.SYS_DUP3, fd, f.FD, int(flags)&unix.O_CLOEXEC) })
+			from := func(fd int) error { return t.Do(unix.SYS_DUP3, fd, f.FD, int(flags)&unix.O_CLOEXEC) }
+			if i > 0 && holders[i-1].Process == f.Process {
+				return from(holders[i-1].FD)
+			}
+			return t.Lend(fd, from)
 		}
 		if i == 0 && flags&unix.O_ASYNC != 0 {
 			err = keepingSignals(t, f.FD, int(flags), dup)
