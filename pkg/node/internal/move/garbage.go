@@ -5,6 +5,7 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"sync"
+	"time"
 )
 
 // freezeGarbage is how many bytes more than usual the agent may allocate around a freeze before it collects them.
@@ -16,12 +17,13 @@ var postponed struct {
 	restore func()
 }
 
-// beforeFreeze keeps the garbage collector out of the freeze that is about to begin.
+// beforeFreeze keeps the garbage collector and the measuring of disks out of the freeze that is about to begin.
 func (e *Engine) beforeFreeze() {
 	e.mu.Lock()
 	e.over() // its timer must not expire just now
 	e.mu.Unlock()
 	postponeCollection()
+	e.meters.PauseWalks(time.Second)
 }
 
 // postponeCollection collects now, and next only after freezeGarbage. From then on the usual setting holds again.

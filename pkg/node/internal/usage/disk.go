@@ -4,6 +4,7 @@ import (
 	"context"
 	"runtime"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -22,6 +23,8 @@ const (
 type diskMeter struct {
 	mu sync.Mutex
 	m  map[string]diskFigure
+
+	pausedUntil atomic.Pointer[time.Time]
 }
 
 type diskFigure struct {
@@ -40,6 +43,10 @@ func (d *diskMeter) usage(ctid, root string, stopped bool, cpu uint64) diskFigur
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	f, start := d.m[ctid], time.Now()
+	if f.stopped && !stopped && start.Sub(f.at) < diskInterval && f.next.Sub(start) < never/2 { // it was walked just before its start
+		f.stopped = false
+		d.put(ctid, f)
+	}
 	idle := cpu-f.cpu < uint64(idleCPU) && start.Sub(f.at) < diskIdle
 	if walking := f.next.Sub(start) > never/2; walking || (idle || start.Before(f.next)) && f.stopped == stopped {
 		return f
@@ -52,7 +59,7 @@ func (d *diskMeter) usage(ctid, root string, stopped bool, cpu uint64) diskFigur
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
 		before := threadCPU()
-		if u, err := fstree.MeasureDir(context.Background(), root); err == nil { // else the last figure stays
+		if u, err := fstree.MeasureDir(pausing{context.Background(), d}, root); err == nil { // else the last figure stays
 			next.bytes, next.inodes = u.Bytes, u.Inodes
 		}
 		next.cost = threadCPU() - before
@@ -68,6 +75,26 @@ func (d *diskMeter) usage(ctid, root string, stopped bool, cpu uint64) diskFigur
 		}
 	}()
 	return f
+}
+
+// pausing is the context of a walk, which asks it after each entry.
+type pausing struct {
+	context.Context
+	meter *diskMeter
+}
+
+func (p pausing) Err() error {
+	if until := p.meter.pausedUntil.Load(); until != nil {
+		time.Sleep(time.Until(*until))
+	}
+	return nil
+}
+
+// PauseWalks has all walks rest for a while, also those that are under way. They go on for half as long before they rest again.
+func (ms *Meters) PauseWalks(d time.Duration) {
+	if until := ms.disk.pausedUntil.Load(); until == nil || time.Since(*until) > d/2 {
+		ms.disk.pausedUntil.Store(new(time.Now().Add(d)))
+	}
 }
 
 func threadCPU() time.Duration {
