@@ -17,6 +17,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/launch"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
@@ -48,11 +49,11 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 	if err := b.SetUp(ctx); err != nil {
 		return nil, nil, err
 	}
-	req := launchRequest{StateRoot: h.StateRoot(), CTID: b.CTID, Config: b.config(), Args: initArgs(b.Container), Env: initEnv(b.Container)}
+	req := launch.Request{StateRoot: h.StateRoot(), CTID: b.CTID, Config: b.config(), Args: initArgs(b.Container), Env: initEnv(b.Container)}
 	if b.boots != nil {
 		req.Env = append(req.Env, b.boots.Env()...)
 	}
-	output, err := createInit(req, h.StatusFile(b.CTID), h.SetApart)
+	output, err := launch.CreateInit(req, h.StatusFile(b.CTID), h.SetApart)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -69,7 +70,7 @@ func (b *Box) Assemble(ctx context.Context) (*libcontainer.Container, *libcontai
 	if err := b.Attach(ctx); err != nil {
 		return nil, nil, err
 	}
-	if err := connectOutput(output); err != nil || b.Mode == Trial {
+	if err := launch.ConnectOutput(output); err != nil || b.Mode == Trial {
 		return lc, s, err
 	}
 	return lc, s, os.Remove(markIncomplete.path(b.DeviceDir()))
@@ -133,9 +134,10 @@ func (h *Host) WantsReboot(rec copies.Record, patience time.Duration) bool {
 
 // survivesStart watches a new init for a moment.
 func survivesStart(ctx context.Context, pid int, startTime uint64) bool {
-	for begin := time.Now(); sys.Alive(pid, startTime); sys.Sleep(ctx, 20*time.Millisecond) {
+	begin := time.Now()
+	for sys.Sleep(ctx, minStartWatch); sys.Alive(pid, startTime); sys.Sleep(ctx, 20*time.Millisecond) {
 		st, _ := system.Stat(pid)
-		if age := time.Since(begin); ctx.Err() != nil || age > maxStartWatch || age > minStartWatch && st.State == system.Sleeping && sys.Living(pid) {
+		if ctx.Err() != nil || time.Since(begin) > maxStartWatch || st.State == system.Sleeping && sys.Living(pid) {
 			return true
 		}
 	}

@@ -1,4 +1,7 @@
-package sandbox
+// Package launch creates a container's init, and is the main function of the two helper processes that this takes.
+//
+// They run from this package's init function. It imports little, so that most of the program's other packages are not initialized for them.
+package launch
 
 import (
 	"encoding/json"
@@ -24,14 +27,15 @@ import (
 // launcherEnv marks this program as a launcher. Descriptor 3 is its socket to the agent, descriptor 4 becomes init's descriptor 3.
 const launcherEnv = "_VZ_LAUNCHER"
 
-type launchRequest struct {
+// Request describes the init to create.
+type Request struct {
 	StateRoot, CTID string
 	Config          *configs.Config
 	Args, Env       []string
 }
 
-// createInit returns when init waits to be executed. Pass output to [connectOutput] once the container has its console, then close it.
-func createInit(req launchRequest, statusFile string, moveThread func()) (output *os.File, err error) {
+// CreateInit returns when init waits to be executed. Pass output to [ConnectOutput] once the container has its console, then close it.
+func CreateInit(req Request, statusFile string, moveThread func()) (output *os.File, err error) {
 	conn, theirConn, err := socketPair()
 	if err != nil {
 		return nil, err
@@ -42,7 +46,7 @@ func createInit(req launchRequest, statusFile string, moveThread func()) (output
 		return nil, errors.Join(err, theirConn.Close())
 	}
 	cmd := exec.Command("/proc/self/exe", "launcher")
-	cmd.Dir, cmd.Env, cmd.ExtraFiles = "/", []string{launcherEnv + "=1"}, []*os.File{theirConn, theirOutput}
+	cmd.Dir, cmd.Env, cmd.ExtraFiles = "/", []string{launcherEnv + "=1", "GOMAXPROCS=1", "GOGC=off"}, []*os.File{theirConn, theirOutput}
 	var waitEnd func()
 	err = thread.Do(func() (err error) {
 		moveThread()
@@ -82,7 +86,7 @@ func runLauncher() {
 	unix.CloseOnExec(4)
 	conn, output := os.NewFile(3, "agent"), os.NewFile(4, "output")
 	err := thread.Do(func() error {
-		var req launchRequest
+		var req Request
 		if err := json.NewDecoder(conn).Decode(&req); err != nil {
 			return err
 		}
@@ -104,9 +108,9 @@ func runLauncher() {
 	os.Exit(0)
 }
 
-// connectOutput has the waiting init open the console as its standard output and error. A descriptor from the agent would belong to a
+// ConnectOutput has the waiting init open the console as its standard output and error. A descriptor from the agent would belong to a
 // mount of the host, which CRIU cannot dump.
-func connectOutput(output *os.File) error {
+func ConnectOutput(output *os.File) error {
 	err := output.SetDeadline(time.Now().Add(time.Minute))
 	if err == nil {
 		_, err = output.Write([]byte{1})
@@ -120,7 +124,7 @@ func connectOutput(output *os.File) error {
 	return nil
 }
 
-// awaitConsole is init's side of connectOutput. It runs beside libcontainer's set-up.
+// awaitConsole is init's side of ConnectOutput. It runs beside libcontainer's set-up.
 func awaitConsole() {
 	agent := os.NewFile(3, "agent")
 	defer agent.Close()
