@@ -91,6 +91,7 @@ type Agent struct {
 	ctx   context.Context // of Run
 
 	refreshing turn.Turn // so that a later look is never overwritten by an earlier one
+	nextLook   time.Time // that workers have agreed on; guarded by mu
 	jobsSeen   uint64    // jobsEnded when the last successful look began; guarded by refreshing
 
 	mu         sync.Mutex
@@ -136,6 +137,7 @@ type failure struct {
 type wanted struct {
 	c       cluster.Container
 	destroy bool
+	json    []byte // of c
 }
 
 // New checks the configuration and opens the agent's state.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -46,8 +47,31 @@ func (a *Agent) refresh(ctx context.Context) (changed bool) {
 	return a.refreshLocked(ctx)
 }
 
+// A look, its report and the answer take time for every container of the node. So a worker waits for others to end: this long for each that
+// is still at work, up to a limit.
+const gatherEach, gatherMost = 5 * time.Millisecond, 500 * time.Millisecond
+
+// untilLook tells a worker that has ended how long to wait.
+func (a *Agent) untilLook() time.Duration {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	var patience time.Duration
+	for _, j := range a.busy {
+		if !j.ended {
+			patience += gatherEach
+		}
+	}
+	if now := time.Now(); !a.nextLook.After(now) {
+		a.nextLook = now.Add(min(patience, gatherMost))
+	}
+	return time.Until(a.nextLook)
+}
+
 // refreshAfter is refresh for a worker, whose job was the nth to end. Workers that end at about the same time share one.
 func (a *Agent) refreshAfter(ctx context.Context, nth uint64) {
+	if d := a.untilLook(); d > 0 {
+		_ = wait.Sleep(ctx, d) // the lock fails too
+	}
 	if a.refreshing.LockContext(ctx) != nil {
 		return
 	}

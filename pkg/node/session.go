@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -12,10 +13,11 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
-	"google.golang.org/grpc/status"
 )
 
 const (
@@ -269,16 +271,21 @@ func (a *Agent) take(d *vzpb.Directive) error {
 	if err := cmp.Or(a.reserve(d.ReservedJson), a.defineNetworks(d.NetworksJson)); err != nil {
 		return err
 	}
+	a.mu.Lock()
+	before := a.wanted // it is replaced, never changed
+	a.mu.Unlock()
 	want := make(map[string]wanted, len(d.Containers))
 	for _, as := range d.Containers {
 		var c cluster.Container
-		if err := json.Unmarshal(as.Json, &c); err != nil {
+		if w, ok := before[as.Ctid]; ok && bytes.Equal(w.json, as.Json) {
+			c = w.c
+		} else if err := json.Unmarshal(as.Json, &c); err != nil {
 			return fmt.Errorf("container %q: %w", as.Ctid, err)
 		}
 		if err := cluster.ValidateCTID(as.Ctid); err != nil || c.CTID != as.Ctid || uint64(c.Epoch) != as.Epoch || c.Node != a.cfg.Name {
 			return fmt.Errorf("container %q: the record is of another", as.Ctid)
 		}
-		want[c.CTID] = wanted{c, as.Destroy}
+		want[c.CTID] = wanted{c, as.Destroy, as.Json}
 	}
 	moves := make(map[string]desiredMigration, len(d.Migrations))
 	for _, m := range d.Migrations {

@@ -58,6 +58,8 @@ func (r *Runtime) liveCopies() ([]node.Copy, error) {
 // liveCopy looks at one copy. The record first: a start is noted in it once init runs, so the new generation together with "stopped" means that
 // the container has run and ended.
 func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
+	stamp := stampOf(r.copies.ConfPath(ctid))
+	settled := stamp.settled()
 	rec, ok, err := r.copies.Held(ctid)
 	if err != nil {
 		r.log.Warn("a copy cannot be read", "ctid", ctid, "err", err)
@@ -66,13 +68,23 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	if !ok {
 		return c, false
 	}
-	_, wasStarting := r.starting.Load(ctid)
-	lc, st, pid, err := r.boxes.Running(ctid)
+	again := func() (Record, bool) {
+		if settled && stamp.current() {
+			return rec, true
+		}
+		now, ok, _ := r.copies.Held(ctid)
+		return now, ok
+	}
+	var lc *libcontainer.Container
+	st, pid := libcontainer.Stopped, 0
+	if _, starting := r.starting.Load(ctid); !starting {
+		lc, st, pid, err = r.boxes.Running(ctid)
+	}
 	if err != nil {
 		r.log.Warn("a copy's state cannot be read", "ctid", ctid, "err", err)
 	}
 	c = node.Copy{CTID: ctid, Epoch: rec.Epoch, RunGen: rec.RunGen, SpecGen: rec.SpecGen, State: cluster.CopyStopped, Omitted: rec.Omitted}
-	if _, starting := r.starting.Load(ctid); starting || wasStarting {
+	if _, starting := r.starting.Load(ctid); starting {
 		st, lc = libcontainer.Stopped, nil // the start may still fail
 	}
 	switch st {
@@ -83,7 +95,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 		}
 		if r.boxes.WantsReboot(rec, patience) {
 			c.RunGen--
-		} else if now, ok, _ := r.copies.Held(ctid); ok { // the restart after a reboot may have begun since the first look
+		} else if now, ok := again(); ok { // the restart after a reboot may have begun since the first look
 			c.RunGen = min(c.RunGen, now.RunGen)
 		}
 	case libcontainer.Running:
@@ -91,7 +103,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	case libcontainer.Paused:
 		c.State, c.Pid = cluster.CopyFrozen, pid
 	}
-	if now, ok, _ := r.copies.Held(ctid); ok { // a warning is recorded before the state that it is about
+	if now, ok := again(); ok { // a warning is recorded before the state that it is about
 		c.Warning = now.Warning
 	}
 	c.Torn = c.State == cluster.CopyStopped && lazypages.Lost(r.boxes.MemoryRecord(ctid))
