@@ -12,7 +12,7 @@ import (
 )
 
 // stateless are the patches and units that carry no state of a container.
-var stateless = strings.Fields(`wait-to-seize vfork shown-pages shown-mappings ready-segments populate join-time inherited-memory hold hidden-segments
+var stateless = strings.Fields(`prepared wait-to-seize vfork shown-pages shown-mappings ready-segments populate join-time inherited-memory hold hidden-segments
 	hidden-files`)
 
 // elsewhere are those whose loss no program here can show, and the reason.

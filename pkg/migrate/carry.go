@@ -69,10 +69,17 @@ func optional[T any](engine any) (T, bool) {
 	return c, ok
 }
 
-// updateCarrier exchanges with the engine what has to be known before the freeze.
-func (s *Source) updateCarrier(ctx context.Context) (err error) {
+// introduceTarget tells the engine what the target restores.
+func (s *Source) introduceTarget() {
 	if c, ok := carrierOf(s.cfg.Engine); ok {
 		c.TargetCarries(s.attempt, s.out.Carries())
+	}
+}
+
+// updateCarrier exchanges with the engine what has to be known before the freeze.
+func (s *Source) updateCarrier(ctx context.Context) (err error) {
+	s.introduceTarget()
+	if c, ok := carrierOf(s.cfg.Engine); ok {
 		s.unlinked, err = c.UnlinkedBytes(ctx, s.attempt)
 	}
 	return err

@@ -64,6 +64,7 @@ func (s *Source) startMemory(ctx context.Context, mode string) {
 	err := errors.New("that was asked for")
 	if mode != cluster.ModeStopCopy {
 		if err = errors.New("the target does not support pre-copy"); s.out.TakesMemory() {
+			s.introduceTarget()
 			s.mem.source, err = s.cfg.Engine.CopyMemory(ctx, s.attempt)
 		}
 	}

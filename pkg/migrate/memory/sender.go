@@ -44,9 +44,10 @@ type Sent struct {
 	Bytes  uint64 // of those pages, before compression
 	Elided uint64 // the part of Bytes that was only named: zeros and duplicates
 	// What the freeze will have to do with memory even if nothing changes in it any more, in bytes:
-	FileBytes   uint64 // files in memory and System V segments that the target cannot fill beforehand: compared, and put into their place
-	SharedBytes uint64 // other shared memory whose writes are not tracked: compared
-	DumpBytes   uint64 // private memory that nobody watches, or that is locked: dumped
+	FileBytes     uint64 // files in memory and System V segments that the target cannot fill beforehand: compared, and put into their place
+	SharedBytes   uint64 // anonymous shared memory and memfds: compared
+	ComparedBytes uint64 // files and System V segments that are filled beforehand, but whose writes are not tracked
+	DumpBytes     uint64 // private memory that nobody watches, or that is locked: dumped
 }
 
 // Source copies the memory of a running container. The engine has it; the migration says when.

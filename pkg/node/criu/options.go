@@ -14,7 +14,11 @@ const (
 	FeatureHold            = "hold"             // see [Config].Hold
 	FeatureInheritedMemory = "inherited-memory" // see [Config].Inherit
 	FeatureReadySegments   = "ready-segments"   // see [SegmentSocket]
+	FeaturePrepared        = "prepared"         // see [PreparedSocket]
 )
+
+// PreparedSocket is the name of a socket among the images, at which a CRIU that restores asks for namespaces and tmpfs mounts to adopt.
+const PreparedSocket = "prepared.socket"
 
 // SegmentSocket is the name of a socket among the images, at which a CRIU that restores asks for shared segments: see package sharedmem.
 const SegmentSocket = "shared-memory.socket"

@@ -19,6 +19,11 @@ import (
 
 // Copier copies one container's memory. Its methods are called one after the other; Begin may still run when Take is called first.
 type Copier struct {
+	// Homes describes the file systems of the files, by minor device number, so that the target can make them beforehand. It may be nil.
+	Homes func() map[uint32]memory.Segment
+	// Prefills tells that the target does so, and makes System V segments too. It only changes the forecast in [memory.Sent].
+	Prefills bool
+
 	pids   func() ([]int, error)
 	files  func() []*os.File
 	track  *memtrack.Tracker
@@ -26,6 +31,10 @@ type Copier struct {
 	seed   uint64 // of the hashes: no container can make two pages that look the same
 	spaces map[memory.Space]*space
 	shared []segment // as the last round has seen them, with open files
+
+	writers   writers
+	read      bool // the last round has read all that it should
+	confirmed bool // and the target has it
 
 	last *last // under the freeze
 }
@@ -40,6 +49,7 @@ type space struct {
 	same   memory.Pages // as they are here; the tracker would name them
 	todo   memory.Pages // watched, and not there as they are
 	hashes pageHashes   // of what was sent of the other pages
+	unread bool         // a round could not read a page
 
 	// In the round that is not confirmed yet:
 	sent       memory.Pages
@@ -55,12 +65,14 @@ func New(pids func() ([]int, error), files func() []*os.File, opener []string, l
 // Close implements [memory.Source].
 func (c *Copier) Close() {
 	c.track.Close()
+	c.writers.close()
 	closeAll(c.shared)
 	c.shared = nil
 }
 
 // Copy implements [memory.Source].
 func (c *Copier) Copy(ctx context.Context, r *memory.Round) (memory.Sent, error) {
+	c.read, c.confirmed = false, false
 	var work []piece
 	dumped := uint64(0)
 	pids, err := c.pids()
@@ -78,36 +90,31 @@ func (c *Copier) Copy(ctx context.Context, r *memory.Round) (memory.Sent, error)
 		work = appendPieces(work, piece{id: id, s: s, compare: true}, unwatched(p))
 		dumped += s.dumped(p)
 	}
-	closeAll(c.shared)
-	c.shared = segments(pids, c.log)
-	if c.files != nil {
-		c.shared = appendFiles(c.shared, c.files())
+	if err := c.findSegments(ctx, r, pids); err != nil {
+		return memory.Sent{}, fmt.Errorf("copy memory: %w", err)
 	}
 	for _, g := range c.shared {
 		here[g.id] = true
+		work = c.compare(work, g, g.pages, false)
 	}
 	for id := range c.spaces {
 		if !here[id] {
 			delete(c.spaces, id)
 		}
 	}
-	sent, err := c.send(ctx, r, c.compare(work, c.shared, false))
+	sent, err := c.send(ctx, r, work)
 	if err != nil {
 		return sent, fmt.Errorf("copy memory: %w", err)
 	}
 	sent.DumpBytes = dumped * memory.PageSize
-	for _, g := range c.shared {
-		if bytes := g.pages.Len() * memory.PageSize; g.name == "" {
-			sent.FileBytes += bytes
-		} else {
-			sent.SharedBytes += bytes
-		}
-	}
+	c.read = true
+	c.forecast(&sent, pids)
 	return sent, nil
 }
 
 // Confirm implements [memory.Source].
 func (c *Copier) Confirm() {
+	c.confirmed = c.read
 	for _, s := range c.spaces {
 		for first, n := range s.sent.Runs() {
 			s.same.Add(first, n)
@@ -120,6 +127,7 @@ func (c *Copier) Confirm() {
 
 // Forget implements [memory.Source].
 func (c *Copier) Forget() {
+	c.read, c.confirmed = false, false
 	for _, s := range c.spaces {
 		for first, n := range s.same.Runs() {
 			s.todo.Add(first, n)

@@ -41,6 +41,10 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
+	if len(os.Args) == 2 && os.Args[1] == "segments" {
+		holdSegments()
+		return
+	}
 	if os.Getenv("VZ_MEMCOPY") != "" {
 		if err := behave(); err != nil {
 			fmt.Fprintln(os.Stderr, err)
@@ -375,7 +379,7 @@ func (d *target) compare(t *testing.T, pid int, file string) (pages uint64) {
 
 func (d *target) compareSegment(t *testing.T, pid int, id memory.Space) {
 	t.Helper()
-	all := segments([]int{pid}, slog.Default())
+	all := segments([]int{pid}, nil, slog.Default())
 	defer closeAll(all)
 	i := slices.IndexFunc(all, func(g segment) bool { return g.id == id })
 	if i < 0 {

@@ -107,15 +107,17 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 	}
 	for i := range c.shared { // newer ones come with the dump
 		g := &c.shared[i]
-		if g.pages, err = data(g.file); err == nil && g.id.ID&memory.FileSegment == 0 { // a file that was deleted since, and is open, CRIU has to see
+		changed, err := c.changed(g, pids)
+		if err == nil && !g.isFile() { // a file that was deleted since, and is open, CRIU has to see
 			err = v.HideSegment(g.file)
 		}
 		if err != nil {
 			return nil, err
 		}
 		l.hidden[g.id] = g.pages
+		work = c.compare(work, *g, changed, true)
 	}
-	return c.compare(work, c.shared, true), nil
+	return work, nil
 }
 
 // hide has CRIU not look at pages that the target has, or is about to get from here.

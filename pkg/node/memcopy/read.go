@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"iter"
 	"os"
+	"runtime/debug"
 	"slices"
 
 	"github.com/zeebo/xxh3"
@@ -20,6 +21,7 @@ type piece struct {
 	id      memory.Space
 	s       *space
 	file    *os.File    // of a segment; nil: they are a process's
+	view    []byte      // of the file, if it may be read that way
 	runs    [][2]uint64 // first page, number
 	pages   uint64
 	compare bool // nobody watches them: only what differs from what was sent goes
@@ -69,6 +71,9 @@ type worker struct {
 }
 
 func (w *worker) piece(ctx context.Context, p piece) error {
+	if last := p.runs[len(p.runs)-1]; (last[0]+last[1])*memory.PageSize <= uint64(len(p.view)) {
+		return w.viewed(ctx, p)
+	}
 	var got []bool
 	if p.file != nil {
 		got = readFile(p.file, p.runs, w.buf)
@@ -82,6 +87,9 @@ func (w *worker) piece(ctx context.Context, p piece) error {
 				return fmt.Errorf("page %#x of segment %d can't be read", page, p.id.ID)
 			}
 			if !got[i] { // it has gone meanwhile. If not, the dump has it
+				p.s.mu.Lock()
+				p.s.unread = true
+				p.s.mu.Unlock()
 				i++
 				continue
 			}
@@ -92,6 +100,26 @@ func (w *worker) piece(ctx context.Context, p piece) error {
 		}
 	}
 	return nil
+}
+
+// viewed compares a piece in place.
+func (w *worker) viewed(ctx context.Context, p piece) (err error) {
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		switch cause := recover(); cause.(type) {
+		case nil:
+		case interface{ Addr() uintptr }: // a process of the host has truncated it, or its swap device fails
+			err = fmt.Errorf("segment %d can't be read: %v", p.id.ID, cause)
+		default:
+			panic(cause)
+		}
+	}()
+	for _, run := range p.runs {
+		for page := run[0]; page < run[0]+run[1] && err == nil; page++ {
+			err = w.compared(ctx, p.id, p.s, page, p.view[page*memory.PageSize:][:memory.PageSize])
+		}
+	}
+	return err
 }
 
 func (w *worker) page(ctx context.Context, p piece, page uint64, content []byte) error {

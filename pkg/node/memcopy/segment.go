@@ -1,12 +1,14 @@
 package memcopy
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
@@ -14,15 +16,65 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
+	"github.com/vzcluster/vzcluster/pkg/node/memtrack"
 )
 
-// segment is shared memory that is no file of the container's: anonymous, of System V, or a memfd. Nobody can say who writes to it, so it is compared.
+// segment is shared memory that is no file of the container's: anonymous, of System V, or a memfd.
 type segment struct {
-	id    memory.Space // CRIU's images call it by its inode
-	name  string       // see memory.Run
-	file  *os.File     // the whole of it
-	pages *memory.Pages
+	id      memory.Space // CRIU's images call it by its inode
+	name    string       // see memory.Run
+	file    *os.File     // the whole of it
+	pages   *memory.Pages
+	about   memory.Segment
+	systemV *systemV // nil: it is another kind
+	watch   watch
 }
+
+func (g *segment) isFile() bool { return g.id.ID&memory.FileSegment != 0 }
+
+func ownPath(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd()) }
+
+// findSegments replaces the previous round's segments, and tells the target of the new ones.
+func (c *Copier) findSegments(ctx context.Context, r *memory.Round, pids []int) error {
+	before := c.shared
+	defer closeAll(before)
+	c.shared = segments(pids, before, c.log)
+	if c.files != nil {
+		c.shared = appendFiles(c.shared, c.files())
+	}
+	if len(before)+len(c.shared) == 0 {
+		return nil
+	}
+	watches := map[memory.Space]*watch{}
+	for i, g := range before {
+		watches[g.id] = &before[i].watch
+	}
+	var homes map[uint32]memory.Segment
+	if c.Homes != nil {
+		homes = c.Homes()
+	}
+	var list []memory.Segment
+	for i := range c.shared {
+		g := &c.shared[i]
+		switch v := g.systemV; {
+		case g.isFile():
+			g.about = homes[memory.FileDevice(g.id.ID)]
+		case g.name != "":
+			g.about.Kind = memory.MemfdSegment
+		case v != nil && v.state.Size >= sysvshm.Large:
+			g.about = memory.Segment{Kind: memory.SystemVSegment, Size: v.state.Size, Key: v.state.Key, UID: v.state.CreatorUID, GID: v.state.CreatorGID}
+		}
+		if g.about.ID = g.id.ID; g.about.Kind != memory.OtherSegment && len(list) < mostListed {
+			list = append(list, g.about)
+		}
+		c.beginWatch(g, watches[g.id])
+	}
+	return r.List(ctx, list)
+}
+
+// mostListed is as many segments as a page store takes.
+const mostListed = 1 << 12
 
 // sharedMemory is the device of the kernel's own tmpfs, where all of these are; but for those of huge pages, which come with the dump.
 var sharedMemory = sync.OnceValues(func() (uint64, error) {
@@ -37,7 +89,7 @@ var sharedMemory = sync.OnceValues(func() (uint64, error) {
 })
 
 // segments opens those that the processes have mapped or open. What can't be looked at comes with the dump. Close them with closeAll.
-func segments(pids []int, log *slog.Logger) (all []segment) {
+func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 	dev, err := sharedMemory()
 	if err != nil {
 		return nil
@@ -58,6 +110,7 @@ func segments(pids []int, log *slog.Logger) (all []segment) {
 	}
 	init := initOf(pids)
 	own := ipcNamespace(init)
+	table, err := listSystemV(init)
 	for _, pid := range pids {
 		maps, _ := proc.Maps(pid) // none if it has ended
 		for m := range maps {
@@ -66,6 +119,9 @@ func segments(pids []int, log *slog.Logger) (all []segment) {
 			}
 			if strings.HasPrefix(m.Path, "/SYSV") && ipcNamespace(pid) != own { // its number may mean another one here
 				continue
+			}
+			if id, _ := strconv.Atoi(m.Inode); strings.HasPrefix(m.Path, "/SYSV") && table[id] != nil && m.Offset == 0 {
+				table[id].mappings = append(table[id].mappings, memtrack.SharedMapping{Pid: pid, Start: m.Start, End: m.End})
 			}
 			if inode := m.Device + " " + m.Inode; !seen[inode] {
 				seen[inode] = true
@@ -80,7 +136,17 @@ func segments(pids []int, log *slog.Logger) (all []segment) {
 			}
 		}
 	}
-	if err := detached(init, open); err != nil {
+	for _, v := range table {
+		if v.state.Mappings == 0 {
+			err = errors.Join(err, detached(init, v.state, before, open))
+		}
+	}
+	for i, g := range all {
+		if g.name == "" {
+			all[i].systemV = table[int(g.id.ID)]
+		}
+	}
+	if err != nil {
 		log.Debug("shared memory that nobody uses is left to the dump", "err", err)
 	}
 	return all
@@ -88,7 +154,7 @@ func segments(pids []int, log *slog.Logger) (all []segment) {
 
 // nameOf is the name of a memfd. Memory that is shared without any CRIU makes anew as one with the name that the kernel shows for it.
 func nameOf(f *os.File) string {
-	to, err := os.Readlink(fmt.Sprintf("/proc/self/fd/%d", f.Fd()))
+	to, err := os.Readlink(ownPath(f))
 	to = strings.TrimSuffix(to, " (deleted)")
 	if name, ok := strings.CutPrefix(to, memfd); ok && err == nil {
 		return name
@@ -101,12 +167,12 @@ func nameOf(f *os.File) string {
 
 // appendSegment adds the one that f is the whole of, and closes f if that can't be read.
 func appendSegment(all []segment, id uint64, name string, f *os.File) []segment {
-	pages, err := data(f)
+	pages, err := data(f, &memory.Pages{})
 	if err != nil {
 		f.Close()
 		return all
 	}
-	return append(all, segment{memory.Space{Shared: true, ID: id}, name, f, pages})
+	return append(all, segment{id: memory.Space{Shared: true, ID: id}, name: name, file: f, pages: pages})
 }
 
 // appendFiles adds files as segments.
@@ -143,41 +209,53 @@ const (
 
 func closeAll(all []segment) {
 	for _, g := range all {
+		g.watch.end()
 		g.file.Close()
 	}
 }
 
-// data returns the pages that a segment has. Others must not be read: that would give it some.
-func data(f *os.File) (*memory.Pages, error) {
-	pages := &memory.Pages{}
-	for at := int64(0); ; {
-		from, err := f.Seek(at, unix.SEEK_DATA)
-		if errors.Is(err, unix.ENXIO) {
-			return pages, nil
+// data returns the pages that a segment has. Others must not be read: that would give it some. The kernel visits each page to find a hole, so it is
+// not asked about those that are known to be there.
+func data(f *os.File, known *memory.Pages) (*memory.Pages, error) {
+	fi, err := f.Stat()
+	if err != nil {
+		return nil, err
+	}
+	pages, last := &memory.Pages{}, wholePages(uint64(fi.Size()))
+	for end := uint64(0); end < last; {
+		at, err := f.Seek(int64(end*memory.PageSize), unix.SEEK_DATA)
+		first := uint64(at) / memory.PageSize
+		if err == nil && first < last && known.Has(first) {
+			_, n := known.Run(first, last-first)
+			end = first + n
+		} else if err == nil {
+			at, err = f.Seek(at, unix.SEEK_HOLE)
+			end = wholePages(uint64(at))
 		}
-		if err == nil {
-			at, err = f.Seek(from, unix.SEEK_HOLE)
+		if errors.Is(err, unix.ENXIO) {
+			break
 		}
 		if err != nil {
 			return nil, err
 		}
-		first, end := uint64(from)/memory.PageSize, (uint64(at)+memory.PageSize-1)/memory.PageSize
 		pages.Add(first, end-first)
 	}
+	return pages, nil
 }
 
-// compare adds the pages of segments to the work. With must, one that can't be read is an error.
-func (c *Copier) compare(work []piece, segments []segment, must bool) []piece {
-	for _, g := range segments {
-		s := c.spaces[g.id]
-		if s == nil {
-			s = &space{}
-			c.spaces[g.id] = s
-		}
-		s.sentHashes = pageHashes{}
-		work = appendPieces(work, piece{id: g.id, s: s, file: g.file, compare: true, must: must}, g.pages.Runs())
+// compare adds pages of a segment to the work. If the container is frozen, one that can't be read is an error.
+func (c *Copier) compare(work []piece, g segment, pages *memory.Pages, frozen bool) []piece {
+	s := c.spaces[g.id]
+	if s == nil {
+		s = &space{}
+		c.spaces[g.id] = s
 	}
-	return work
+	s.sentHashes, s.unread = pageHashes{}, false
+	like := piece{id: g.id, s: s, file: g.file, compare: true, must: frozen}
+	if frozen {
+		like.view = g.watch.view
+	}
+	return appendPieces(work, like, pages.Runs())
 }
 
 // readFile reads runs of a segment's pages into buf, and tells which it got. What is behind the end of its last page is zeros.

@@ -31,7 +31,7 @@ func TestDetachedSegmentIsFound(t *testing.T) {
 	if err := unix.SysvShmDetach(b); err != nil {
 		t.Fatal(err)
 	}
-	all := segments([]int{os.Getpid()}, slog.Default())
+	all := segments([]int{os.Getpid()}, nil, slog.Default())
 	defer closeAll(all)
 	if !slices.ContainsFunc(all, func(g segment) bool {
 		got := make([]byte, memory.PageSize)
@@ -39,7 +39,7 @@ func TestDetachedSegmentIsFound(t *testing.T) {
 	}) {
 		t.Errorf("not among the %d segments", len(all))
 	}
-	if list, err := os.ReadFile("/proc/sysvipc/shm"); err != nil || !slices.Contains(idle(string(list)), id) {
-		t.Errorf("it is attached now: %v\n%s", err, list)
+	if list, err := listSystemV(os.Getpid()); err != nil || list[id].state.Mappings != 0 {
+		t.Errorf("it is attached now: %v\n%+v", err, list[id])
 	}
 }

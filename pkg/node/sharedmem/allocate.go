@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
@@ -127,11 +126,7 @@ func Allocate() error {
 	for range min(runtime.NumCPU(), mostThreads) {
 		g.Go(func() (err error) {
 			for i := taken.Add(1); i <= int64(len(steps)) && err == nil; i = taken.Add(1) {
-				if s := steps[i-1]; s.From != noFile {
-					err = copyContent(fd, s)
-				} else {
-					err = unix.Fallocate(int(s.To), 0, int64(s.First*memory.PageSize), int64(s.Pages*memory.PageSize))
-				}
+				err = steps[i-1].do(fd)
 			}
 			return err
 		})

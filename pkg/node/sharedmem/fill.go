@@ -30,13 +30,41 @@ func Fill(ctx context.Context, extents []Extent, cgroup string, command []string
 	return o.run(ctx, cgroup, command)
 }
 
-// fewPages is the number below which mapping them costs more than it saves.
-const fewPages = 64
+// FewPages is how many pages are not worth a process under the freeze: see [Write].
+const FewPages = 256
+
+// Write is [Fill] without a process. The pages are charged to the caller.
+func Write(extents []Extent) error {
+	for _, e := range extents {
+		s := step{To: int64(e.To.Fd()), From: noFile, At: e.At, First: e.First, Pages: e.Pages}
+		if e.From != nil {
+			s.From = int64(e.From.Fd())
+		}
+		if err := s.do(noFile); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s step) do(fd uffd.FD) error {
+	if s.From != noFile {
+		return copyContent(fd, s)
+	}
+	for {
+		if err := unix.Fallocate(int(s.To), 0, int64(s.First*memory.PageSize), int64(s.Pages*memory.PageSize)); err != unix.EINTR {
+			return os.NewSyscallError("fallocate", err)
+		}
+	}
+}
+
+// leastMapped is the number below which mapping them costs more than it saves.
+const leastMapped = 64
 
 // copyContent does a step that has content.
 func copyContent(fd uffd.FD, s step) error {
 	at, size := int64(s.First*memory.PageSize), int(s.Pages*memory.PageSize)
-	if s.Pages < fewPages {
+	if s.Pages < leastMapped {
 		content := make([]byte, size)
 		if n, err := unix.Pread(int(s.From), content, s.At); n != size {
 			return os.NewSyscallError("read", cmp.Or(err, io.ErrUnexpectedEOF))

@@ -9,7 +9,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -19,59 +18,86 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 )
 
+// Config says for which container segments are made.
+type Config struct {
+	Cgroup  string   // the directory of the memory cgroup that is charged
+	Limit   int64    // of that, in bytes; 0 or less: none
+	Owner   int      // of memfds, a user of this host
+	Command []string // runs [Allocate]
+	// Create makes an empty segment that is no memfd. discard, if not nil, removes what closing f would leave. Without Create there are only memfds.
+	Create func(memory.Segment) (f *os.File, discard func(), err error)
+	// Failed is told why a segment is left to the freeze. It may be nil.
+	Failed func(error)
+}
+
 // Segments are those of one container. Its methods are called one after the other; nil has none.
 type Segments struct {
+	cfg    Config
+	store  *pagestore.Store
 	all    map[uint64]*segment
+	failed map[memory.Segment]bool
 	listen *net.UnixListener
-	owner  int
+
+	follower
 }
 
 type segment struct {
-	f     *os.File // a memfd such as CRIU would make
-	has   pagestore.Copy
-	ready bool // it is complete
+	about   memory.Segment
+	f       *os.File
+	discard func()
+	has     pagestore.Copy // Only is the pages that are charged
+	ordered memory.Pages   // and those that may be
+	come    *memory.Pages  // into the store
+	counted uint64         // its version then
+	version uint64         // in the store, of what it has
+	ready   bool           // a memfd that is complete
 }
 
-// Make makes a copy of every segment that the store has by now, charged to a memory cgroup and owned by a user of this host. command runs [Allocate]. An
-// error leaves nothing behind. CRIU may want none of them, and make its own beside them: so there are none (nil) if twice as much is more than limit bytes, which
-// the cgroup may have; 0 or less: it has no limit.
+func newSegments(store *pagestore.Store, cfg Config) *Segments {
+	return &Segments{cfg: cfg, store: store, all: map[uint64]*segment{}, failed: map[memory.Segment]bool{}}
+}
+
+// Make is [Follow] for the memfds that the store has by now, without the following. An error leaves nothing behind. There are none (nil) if they do not fit.
 func Make(ctx context.Context, store *pagestore.Store, cgroup string, limit int64, owner int, command []string) (*Segments, error) {
-	s := &Segments{all: map[uint64]*segment{}, owner: owner}
-	ids := slices.DeleteFunc(store.Segments(), func(id uint64) bool { return id&memory.FileSegment != 0 || store.SegmentName(id) == "" })
-	sum := uint64(0)
-	for _, id := range ids {
-		sum += store.SegmentBytes(id)
-	}
-	if limit > 0 && 2*sum > uint64(limit) {
+	var failed error
+	s := newSegments(store, Config{Cgroup: cgroup, Limit: limit, Owner: owner, Command: command, Failed: func(err error) { failed = err }})
+	if !s.memfdsFit() {
 		return nil, nil
 	}
-	for _, id := range ids {
-		if err := s.make(ctx, store, id, cgroup, command); err != nil {
-			s.Close()
-			return nil, fmt.Errorf("make shared memory: %w", err)
-		}
+	s.cfg.Limit = 0 // nothing else is made beforehand
+	err := s.catchUp(ctx, 1)
+	if err := errors.Join(err, failed); err != nil {
+		s.Close()
+		return nil, fmt.Errorf("make shared memory: %w", err)
 	}
 	return s, nil
 }
 
-func (s *Segments) make(ctx context.Context, store *pagestore.Store, id uint64, cgroup string, command []string) error {
-	f, err := newMemfd(store.SegmentName(id))
-	if err != nil {
-		return err
+func (s *Segments) create(about memory.Segment) (g *segment, err error) {
+	g = &segment{about: about, has: pagestore.Copy{Only: &memory.Pages{}}}
+	if about.Kind != memory.MemfdSegment {
+		g.f, g.discard, err = s.cfg.Create(about)
+		return g, err
 	}
-	g := &segment{f: f}
-	s.all[id] = g
-	if err := f.Chown(s.owner, s.owner); err != nil {
-		return err
+	if g.f, err = newMemfd(s.store.SegmentName(about.ID)); err != nil {
+		return nil, err
 	}
-	var now pagestore.Copy
-	if err := store.Update(space(id), &now, func([]pagestore.Change) error { return nil }); err != nil {
-		return err
+	if err := g.f.Chown(s.cfg.Owner, s.cfg.Owner); err != nil {
+		g.f.Close()
+		return nil, err
 	}
-	if err := Charge(ctx, []Part{{f, now.Pages.Runs()}}, cgroup, command); err != nil {
-		return err
+	return g, nil
+}
+
+func (s *Segments) drop(g *segment) {
+	delete(s.all, g.about.ID)
+	g.close()
+}
+
+func (g *segment) close() {
+	if g.f.Close(); g.discard != nil {
+		g.discard()
 	}
-	return store.Update(space(id), &g.has, g.write)
 }
 
 func space(id uint64) memory.Space { return memory.Space{Shared: true, ID: id} }
@@ -87,13 +113,10 @@ func newMemfd(name string) (*os.File, error) {
 
 func (g *segment) write(changes []pagestore.Change) error {
 	for _, c := range changes {
-		var err error
-		if c.Content == nil {
-			err = g.punch(c.First, c.Pages)
-		} else {
-			_, err = g.f.WriteAt(c.Content, int64(c.First*memory.PageSize))
+		if c.Content == nil { // a hole would lose its charge
+			c.Content = make([]byte, c.Pages*memory.PageSize)
 		}
-		if err != nil {
+		if _, err := g.f.WriteAt(c.Content, int64(c.First*memory.PageSize)); err != nil {
 			return err
 		}
 	}
@@ -106,21 +129,60 @@ func (g *segment) punch(first, pages uint64) error {
 	return os.NewSyscallError("fallocate", err)
 }
 
-// Complete brings everything up to date with the sealed store and the images of the frozen container. Segments that have come later are CRIU's.
+// update writes what has changed in the pages that are charged.
+func (g *segment) update(store *pagestore.Store) error {
+	version := store.SegmentVersion(g.about.ID)
+	if version == g.version {
+		return nil
+	}
+	g.version = version
+	return store.Update(space(g.about.ID), &g.has, g.write)
+}
+
+// trim removes all but some pages.
+func (g *segment) trim(keep *memory.Pages) error {
+	for first, n := range g.ordered.Except(keep) {
+		if err := g.punch(first, n); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Take hands over a segment that is no memfd, up to date with the sealed store, if fits accepts it. It has no other pages than those asked for, and of these it
+// still lacks missing. The caller sets its size. f is nil if there is no such segment.
+func (s *Segments) Take(id uint64, pages *memory.Pages, fits func(memory.Segment) bool) (f *os.File, missing *memory.Pages) {
+	if s == nil {
+		return nil, pages
+	}
+	s.Stop()
+	g := s.all[id]
+	if g == nil || g.about.Kind == memory.MemfdSegment || !fits(g.about) {
+		return nil, pages
+	}
+	if err := errors.Join(g.update(s.store), g.trim(pages)); err != nil {
+		s.fail(g.about, err)
+		return nil, pages
+	}
+	delete(s.all, id)
+	return g.f, memory.PagesOf(pages.Except(g.has.Only))
+}
+
+// Complete brings the memfds up to date with the sealed store and the images of the frozen container, and frees all else that was not taken. Segments
+// that have come later are CRIU's.
 func (s *Segments) Complete(store *pagestore.Store, images string) error {
 	if s == nil {
 		return nil
 	}
+	s.Stop()
 	for id, g := range s.all {
 		m, err := pagemap.Read(filepath.Join(images, fmt.Sprintf("pagemap-shmem-%d.img", id)))
-		if errors.Is(err, fs.ErrNotExist) {
-			continue // it has gone
+		if g.about.Kind != memory.MemfdSegment || errors.Is(err, fs.ErrNotExist) {
+			s.drop(g)
+			continue
 		}
 		if err == nil {
-			err = store.Update(space(id), &g.has, g.write)
-		}
-		if err == nil {
-			err = g.complete(m)
+			err = s.complete(store, g, m.Pages())
 		}
 		if err != nil {
 			return fmt.Errorf("complete shared memory %d: %w", id, err)
@@ -129,14 +191,25 @@ func (s *Segments) Complete(store *pagestore.Store, images string) error {
 	return nil
 }
 
-func (g *segment) complete(m pagemap.Map) error {
-	for first, n := range g.has.Pages.Except(m.Pages()) {
-		if err := g.punch(first, n); err != nil {
+func (s *Segments) complete(store *pagestore.Store, g *segment, pages *memory.Pages) error {
+	missing := memory.PagesOf(pages.Except(g.has.Only))
+	if missing.Len() > FewPages {
+		if err := Charge(context.Background(), []Part{{g.f, missing.Runs()}}, s.cfg.Cgroup, s.cfg.Command); err != nil {
 			return err
 		}
 	}
-	g.ready = true
-	return nil
+	g.charged(missing)
+	err := errors.Join(g.update(store), g.trim(pages))
+	g.ready = err == nil
+	return err
+}
+
+// charged lets the next update write some more pages.
+func (g *segment) charged(pages *memory.Pages) {
+	for first, n := range pages.Runs() {
+		g.has.Only.Add(first, n)
+		g.version = 0
+	}
 }
 
 // Serve answers a CRIU that restores from the images in dir.
@@ -144,17 +217,8 @@ func (s *Segments) Serve(dir string) error {
 	if s == nil || len(s.all) == 0 {
 		return nil
 	}
-	d, err := os.Open(dir) // the path of a socket may have 107 bytes
-	if err != nil {
-		return fmt.Errorf("serve shared memory: %w", err)
-	}
-	defer d.Close()
-	at := fmt.Sprintf("/proc/self/fd/%d/%s", d.Fd(), criu.SegmentSocket)
-	if s.listen, err = net.ListenUnix("unixpacket", &net.UnixAddr{Name: at, Net: "unixpacket"}); err != nil {
-		return fmt.Errorf("serve shared memory: %w", err)
-	}
-	s.listen.SetUnlinkOnClose(false)            // it goes with the images
-	if err := os.Chmod(at, 0o666); err != nil { // CRIU asks with the ids of the container
+	var err error
+	if s.listen, err = criu.ListenAmongImages(dir, criu.SegmentSocket, 0o666); err != nil { // CRIU asks with the ids of the container
 		return fmt.Errorf("serve shared memory: %w", err)
 	}
 	go func() {
@@ -188,10 +252,11 @@ func (s *Segments) Close() {
 	if s == nil {
 		return
 	}
+	s.Stop()
 	if s.listen != nil {
 		s.listen.Close()
 	}
 	for _, g := range s.all {
-		g.f.Close()
+		g.close()
 	}
 }

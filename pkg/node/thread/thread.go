@@ -2,6 +2,7 @@
 package thread
 
 import (
+	"errors"
 	"runtime"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +13,18 @@ func Do(f func() error) error {
 	done := make(chan error, 1)
 	start(func() { done <- f() })
 	return <-done
+}
+
+// AsOwner is [Do] with id as the file system's user and group, and the caller's capabilities. A file system of a user namespace refuses new entries from
+// an ID that is not mapped into it.
+func AsOwner(id int, f func() error) error {
+	return Do(func() error {
+		header, caps := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
+		if err := errors.Join(unix.Capget(&header, &caps[0]), unix.Setfsgid(id), unix.Setfsuid(id), unix.Capset(&header, &caps[0])); err != nil {
+			return err
+		}
+		return f()
+	})
 }
 
 func start(f func()) {

@@ -26,6 +26,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/devdir"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
+	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // devicesImage is, among CRIU's images, a tar of what is in the container's /dev and /dev/shm: they are external mounts for CRIU. It omits
@@ -232,6 +233,7 @@ func readExtents(h *tar.Header, in io.Reader) (size int64, all []fstree.Extent, 
 type deviceUnpacker struct {
 	image   *os.File
 	granted []devdir.Node
+	ahead   *sharedmem.Segments
 	trial   bool // files stay empty
 	writer  *fstree.Writer
 	cursor  *fstree.Cursor
@@ -244,13 +246,17 @@ type deviceUnpacker struct {
 
 // unpackDevices puts the content of the tar into a device directory that [devdir.Fill] made. Nothing outside of it is touched,
 // whatever the tar says. store has what was copied beforehand; nil: nothing was. Without fill it is a trial that leaves the files empty.
-func unpackDevices(file, dir string, granted []devdir.Node, store *pagestore.Store, fill filler) (_ []network.Neighbour, err error) {
+func unpackDevices(file, dir string, granted []devdir.Node, store *pagestore.Store, fill filler) ([]network.Neighbour, error) {
+	return (&deviceUnpacker{granted: granted}).unpack(file, dir, store, fill)
+}
+
+func (u *deviceUnpacker) unpack(file, dir string, store *pagestore.Store, fill filler) (_ []network.Neighbour, err error) {
 	defer func() {
 		if err != nil {
 			err = fmt.Errorf("unpack devices: %w", err)
 		}
 	}()
-	u := deviceUnpacker{granted: granted, trial: fill == nil, paths: fstree.Parser{Index: new(fstree.Index)}}
+	u.trial, u.paths = fill == nil, fstree.Parser{Index: new(fstree.Index)}
 	if u.image, err = os.Open(file); err != nil {
 		return nil, err
 	}
@@ -377,8 +383,13 @@ func (u *deviceUnpacker) file(h *tar.Header, e *fstree.Entry, content io.Reader)
 	if c.f = os.NewFile(uintptr(fd), h.Name); !reference {
 		c.content = io.NewSectionReader(u.image, at, h.Size)
 	}
+	dir, err := u.cursor.To(e.Path.Parent())
+	if err == nil {
+		ahead := takePrefilled(u.ahead, c.runs, func(made memory.Segment) bool { return made.Kind == memory.DeviceFile })
+		err = ahead.replace(&c, dir, e.Path.Name())
+	}
 	u.later = append(u.later, c)
-	return nil
+	return err
 }
 
 // checkBasicDevices refuses, before the freeze, what a target without [extendedDevices] cannot take. precopy: large files go ahead.

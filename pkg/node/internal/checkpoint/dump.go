@@ -133,7 +133,7 @@ func (d *dump) seize() error {
 }
 
 // run dumps, and returns when the images are complete: CRIU still has to let go of the tasks.
-func (d *dump) run(ctx context.Context, last *memory.Round, devices string, ready func(string) error) (sent memory.Sent, err error) {
+func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, ready func(string) error) (sent memory.Sent, err error) {
 	// A killed CRIU harms the tasks. So when ctx ends, the next hook or page fails and CRIU cleans up. It is killed only if it stalls.
 	life, kill := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
 	var stalled atomic.Bool
@@ -186,7 +186,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 			if err := errors.Join(d.memory.Looked(ctx), d.carry.Seized()); err != nil {
 				return err
 			}
-			files, err := packTmpfs(filepath.Join(d.images, tmpfsImage), d.pid, devices, d.memory.File)
+			files, err := tmpfs.pack(filepath.Join(d.images, tmpfsImage), d.pid, d.memory.File)
 			if len(files) > 0 {
 				err = d.worker.HideFiles(files)
 			}
@@ -228,7 +228,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, devices string, read
 			packer.beforehand = d.memory.File
 		}
 		packer.neighbours, _ = network.Neighbours(d.pid) // without them it has to ask, and if it has no device there are none
-		return packDevices(filepath.Join(d.images, devicesImage), devices, packer)
+		return packDevices(filepath.Join(d.images, devicesImage), tmpfs.devices, packer)
 	})
 	g.Go(func() error {
 		<-held
@@ -344,7 +344,7 @@ func (s *Dumper) Dump(ctx context.Context, dir string, last *memory.Round, ready
 		return sent, errors.Join(err, errors.New("it is not frozen"))
 	}
 	s.dump.calls = s.calls
-	sent, err = s.dump.run(ctx, last, s.boxes.DeviceDir(s.c.CTID), ready)
+	sent, err = s.dump.run(ctx, last, s.ownTmpfs(), ready)
 	if err == nil {
 		err = sys.EmptyDir(dir)
 	}

@@ -74,16 +74,23 @@ func (s *Dumper) CopyMemory() (memory.Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	devices := s.boxes.DeviceDir(s.c.CTID)
-	files := func() []*os.File {
-		all := largeDevices(devices)
-		if tasks, err := cgroup.Pids(m); err == nil {
-			all = append(all, largeInTmpfs(sys.FindInit(tasks), devices)...)
-		}
-		return all
+	tmpfs := s.ownTmpfs()
+	init := func() int {
+		tasks, _ := cgroup.Pids(m) // the round fails for that
+		return sys.FindInit(tasks)
 	}
+	files := func() []*os.File { return append(largeDevices(tmpfs.devices), tmpfs.large(init())...) }
 	s.memory = memcopy.New(func() ([]int, error) { return cgroup.Pids(m) }, files, s.cfg.MemoryOpener, s.log)
+	s.memory.Homes, s.memory.Prefills = func() map[uint32]memory.Segment { return tmpfs.homes(init()) }, s.targetPrepares()
 	return s.memory, nil
+}
+
+func (s *Dumper) targetPrepares() bool {
+	return slices.Contains(s.Readers, carry.CRIUFeature(criu.FeaturePrepared))
+}
+
+func (s *Dumper) ownTmpfs() ownTmpfs {
+	return ownTmpfs{devices: s.boxes.DeviceDir(s.c.CTID), readOnly: s.targetPrepares()}
 }
 
 // Arm starts whatever can be started before the freeze. Idempotent.

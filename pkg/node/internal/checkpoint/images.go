@@ -85,7 +85,10 @@ func packReference(tw *tar.Writer, h *tar.Header, segment uint64, pages *memory.
 		list.Add(segment, first, n)
 	}
 	where := list.Encode()
-	h.PAXRecords = map[string]string{sizeRecord: strconv.FormatInt(h.Size, 10)}
+	if h.PAXRecords == nil {
+		h.PAXRecords = map[string]string{}
+	}
+	h.PAXRecords[sizeRecord] = strconv.FormatInt(h.Size, 10)
 	h.Size = int64(len(where))
 	if err := tw.WriteHeader(h); err != nil {
 		return err

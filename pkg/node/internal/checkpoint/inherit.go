@@ -53,6 +53,7 @@ func (t *Restorer) dropInherited() {
 // AwaitMemory waits until [Restorer.MakeAhead] has caught up, or ctx ends. It is an error if there is no room for the memory.
 func (t *Restorer) AwaitMemory(ctx context.Context) error {
 	t.inherit.Await(ctx)
+	t.shared.segments.Await(ctx)
 	err := t.whole.Expect()
 	if errors.Is(err, unix.ENOSPC) { // nor will there be room under the freeze
 		return fmt.Errorf("images of its memory: %w: enlarge the tmpfs at %s, or choose another target", err, t.cfg.RunDir)

@@ -18,7 +18,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
-	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // Restore restores from the images in dir, and returns when every task is held before its first instruction: see TargetEngine.Restore in
@@ -43,9 +42,6 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 	// Side by side: all of it but t.writePages is done before CRIU sees anything.
 	var g errgroup.Group
 	checked := dir
-	fill := func(extents []sharedmem.Extent) error {
-		return sharedmem.Fill(ctx, extents, cgroup.ChargedDir(t.box.Cgroups, t.box.Init), t.cfg.MemoryAllocator)
-	}
 	g.Go(func() error { return t.box.RefreshShared(ctx) })
 	g.Go(func() error { return checkImages(t.box, checked) })
 	g.Go(func() error {
@@ -55,11 +51,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 		}
 		return t.box.KeepRootFlags(flags)
 	})
-	g.Go(func() error {
-		neighbours, err := unpackDevices(filepath.Join(checked, devicesImage), t.box.DeviceDir(), t.box.PortableNodes(), memory, fill)
-		t.neighbours = neighbours
-		return err
-	})
+	g.Go(func() error { return t.claimShared(ctx, checked, memory) })
 	g.Go(func() (err error) {
 		dir, err = t.withMemory(checked, memory)
 		return err
@@ -72,34 +64,21 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 		return nil
 	})
 	defer t.dropInherited()
-	defer t.dropShared()
-	g.Go(func() error {
-		if memory == nil {
-			t.dropShared()
-		} else if err := t.shared.Complete(memory, checked); err != nil {
-			t.log.Warn("shared memory is made under the freeze", "err", err)
-			t.dropShared()
-		}
-		return nil
-	})
+	defer t.shared.close()
 	if err := g.Wait(); err != nil {
 		return err
 	}
 	if err := errors.Join(mounts.Adapt(dir), mappings.Adapt(dir)); err != nil {
 		return err
 	}
-	var segments []sysvSegment
-	if memory != nil {
-		var err error
-		if segments, err = emptyLargeSegments(dir); err != nil {
-			return err
-		}
+	if err := t.shared.emptySystemV(dir); err != nil {
+		return err
 	}
 	if err := openToInit(dir); err != nil {
 		return err
 	}
-	if err := t.shared.Serve(dir); err != nil { // then CRIU makes it
-		t.log.Warn("shared memory is made under the freeze", "err", err)
+	if err := t.offerShared(dir); err != nil {
+		return err
 	}
 	if lazy := memory != nil && t.pages != nil; dir != t.images || lazy != t.opts.GetLazyPages() { // CRIU was asked for something else
 		t.worker.Kill()
@@ -137,10 +116,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 		if err := t.checkHeld(); err != nil {
 			return err
 		}
-		if err := unpackTmpfs(filepath.Join(checked, tmpfsImage), t.box.Init, memory, fill); err != nil {
-			return err
-		}
-		if err := fillSegments(segments, t.box.Init, memory, fill); err != nil {
+		if err := t.shared.finish(t.box.Init); err != nil {
 			return err
 		}
 		if err := t.postCopyFits(checked, dir); err != nil {
@@ -157,7 +133,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 		return errors.Join(t.audit(limit), endHeadroom())
 	case err := <-t.result:
 		t.result <- nil // for end
-		return errors.Join(err, errors.New("nothing was held"))
+		return errors.Join(t.shared.why(), err, errors.New("nothing was held"))
 	case <-limit.Done():
 		return limit.Err()
 	}

@@ -19,10 +19,10 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/prepared"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
-	"github.com/vzcluster/vzcluster/pkg/node/sharedmem"
 )
 
 // Restorer is a restore that waits for its request, or for the verdict. It dies with the agent: CRIU then kills what it restored.
@@ -34,7 +34,7 @@ type Restorer struct {
 	pages     *lazypages.Keeper // nil: it is small, or this host can't do that
 	whole     *lazypages.Whole  // then
 	endBegin  func()            // ends the beginning of images, and waits for it
-	shared    *sharedmem.Segments
+	shared    sharedMemory
 	inherit   *inherit.Memory
 	carry     *carry.Target
 	files     *imageFiles   // where CRIU reads the images
@@ -70,6 +70,9 @@ func (e *Engine) Restorer(ctx context.Context, id string, b *sandbox.Box, memory
 	if t.carry, err = carry.Prepare(e.guest(b, stableUnless(false)), append(e.units(b), e.auditUnit(b))); err != nil {
 		return nil, err
 	}
+	if t.has(criu.FeaturePrepared) {
+		t.shared.prepared = prepared.New(b.IDBase, b.DeviceDir())
+	}
 	if t.small = small(memory); !t.small {
 		t.reserveMemory(memory)
 	}
@@ -101,16 +104,11 @@ func (e *Engine) Restorer(ctx context.Context, id string, b *sandbox.Box, memory
 func (t *Restorer) Restoring() bool { return t.box.Init != 0 }
 
 // MakeAhead puts the memory that has come so far where the restored processes will have it. It may be repeated.
-func (t *Restorer) MakeAhead(ctx context.Context, memory *pagestore.Store) {
+func (t *Restorer) MakeAhead(memory *pagestore.Store) {
 	if t.kill != nil {
 		return
 	}
-	if t.has(criu.FeatureReadySegments) && memory != nil && t.shared == nil {
-		var err error
-		if t.shared, err = sharedmem.Make(ctx, memory, cgroup.MemoryDir(t.box.Cgroups), t.memoryLimit(), int(t.c.IDBase), t.cfg.MemoryAllocator); err != nil {
-			t.log.Warn("shared memory is made under the freeze", "err", err)
-		}
-	}
+	t.followShared(memory)
 	t.inherits(t.inherit.Fill(t.worker.Pid()))
 }
 
@@ -190,7 +188,7 @@ func (t *Restorer) restoreOptions(dir string, lazy bool) (*rpc.CriuOpts, error) 
 func (t *Restorer) End() {
 	t.endBegin()
 	t.whole.Close()
-	t.dropShared()
+	t.shared.close()
 	t.dropInherited()
 	if t.kill != nil {
 		t.kill()
@@ -208,12 +206,6 @@ func (t *Restorer) End() {
 	}
 	t.carry.Close()
 	t.endLazyPages()
-}
-
-// dropShared lets go of shared memory that was made beforehand. What CRIU has taken stays the container's.
-func (t *Restorer) dropShared() {
-	t.shared.Close()
-	t.shared = nil
 }
 
 // EndRestore kills what a former agent's restore has left, and removes its files.

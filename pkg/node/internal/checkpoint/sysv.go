@@ -2,30 +2,29 @@ package checkpoint
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 
 	ipcshm "github.com/checkpoint-restore/go-criu/v7/crit/images/ipc-shm"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
-	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
 )
 
-// largeSegment is the size in bytes from which a filler's several processors make up for its start.
-const largeSegment = 16 << 20
-
-// sysvSegment is System V shared memory that CRIU restores empty.
+// sysvSegment is System V shared memory that the agent fills in CRIU's place.
 type sysvSegment struct {
-	id   uint32
-	size int64
-	runs []memory.Run
+	copiedFile
+	id    uint32
+	ahead prefilled
 }
 
-// emptyLargeSegments takes the pages of large segments out of the images that were completed from a page store. [fillSegments] has to follow.
-func emptyLargeSegments(images string) (all []sysvSegment, err error) {
+func segmentImage(images string, id uint32) string {
+	return filepath.Join(images, fmt.Sprintf("pagemap-shmem-%d.img", id))
+}
+
+// claimSystemV finds the large segments in images whose pages are in the store.
+func (m *sharedMemory) claimSystemV(images string, idBase uint32) error {
 	lists, _ := filepath.Glob(filepath.Join(images, "ipcns-shm-*.img")) // without a match CRIU fills them
 	var entries []*ipcshm.IpcShmEntry
 	for _, name := range lists {
@@ -35,50 +34,52 @@ func emptyLargeSegments(images string) (all []sysvSegment, err error) {
 		}
 	}
 	for _, e := range entries {
-		if e.GetSize() < largeSegment || !e.GetInPagemaps() || e.GetHugetlbFlag() != 0 {
+		if e.GetSize() < sysvshm.Large || !e.GetInPagemaps() || e.GetHugetlbFlag() != 0 {
 			continue
 		}
-		s := sysvSegment{id: e.GetDesc().GetId(), size: int64(e.GetSize())}
-		image := filepath.Join(images, fmt.Sprintf("pagemap-shmem-%d.img", s.id))
-		m, err := pagemap.Read(image)
-		if err == nil {
-			err = pagemap.Map{PagesID: m.PagesID}.Write(image)
-		}
+		d := e.GetDesc()
+		s := &sysvSegment{copiedFile: copiedFile{name: fmt.Sprintf("segment %d of System V", d.GetId()), size: int64(e.GetSize())}, id: d.GetId()}
+		pages, err := pagemap.Read(segmentImage(images, s.id))
 		if err != nil {
-			return nil, fmt.Errorf("segment %d of System V: %w", s.id, err)
+			return fmt.Errorf("%s: %w", s.name, err)
 		}
-		for first, n := range m.Pages().Runs() {
-			s.runs = append(s.runs, memory.Run{Space: memory.Space{Shared: true, ID: uint64(s.id)}, First: first, Pages: n})
+		want := memory.Segment{
+			ID: uint64(s.id), Kind: memory.SystemVSegment, Size: e.GetSize(), Key: int32(d.GetKey()), UID: idBase + d.GetCuid(), GID: idBase + d.GetCgid(),
 		}
-		all = append(all, s)
+		s.runs = runsOf(want.ID, pages.Pages())
+		s.ahead = takePrefilled(m.segments, s.runs, func(made memory.Segment) bool { return made == want })
+		m.systemV = append(m.systemV, s)
 	}
-	return all, nil
+	return nil
 }
 
-// fillSegments puts those pages in their place. The container is restored, and held.
-func fillSegments(segments []sysvSegment, pid int, store *pagestore.Store, fill filler) error {
-	if len(segments) == 0 {
-		return nil
-	}
-	var files []copiedFile
-	err := sysvshm.Inside(pid, func() error {
-		for _, s := range segments {
-			err := sysvshm.WithPath(int(s.id), func(path string) error {
-				f, err := os.OpenFile(path, os.O_RDWR, 0)
-				if err == nil {
-					files = append(files, copiedFile{name: fmt.Sprintf("segment %d of System V", s.id), f: f, size: s.size, runs: s.runs})
-				}
-				return err
-			})
-			if err != nil {
-				return err
-			}
+// emptySystemV takes their pages out of the images that CRIU reads.
+func (m *sharedMemory) emptySystemV(images string) error {
+	for _, s := range m.systemV {
+		image := segmentImage(images, s.id)
+		pages, err := pagemap.Read(image)
+		if err == nil {
+			err = pagemap.Map{PagesID: pages.PagesID}.Write(image)
 		}
-		return nil
-	})
-	if err != nil {
-		closeCopied(files)
-		return fmt.Errorf("open System V segments: %w", err)
+		if err != nil {
+			return fmt.Errorf("%s: %w", s.name, err)
+		}
 	}
-	return fillFiles(files, store, fill)
+	return nil
+}
+
+// finishSystemV gives them what they lack. adopted: the container has those that were made beforehand.
+func (m *sharedMemory) finishSystemV(init int, adopted bool) error {
+	var files []copiedFile
+	for _, s := range m.systemV {
+		if adopted && s.ahead.f != nil {
+			s.ahead.become(&s.copiedFile)
+		} else if err := sysvshm.Inside(init, func() (err error) { s.f, err = sysvshm.Open(int(s.id)); return err }); err != nil {
+			closeCopied(files)
+			return fmt.Errorf("open %s: %w", s.name, err)
+		}
+		s.ahead.drop()
+		files = append(files, s.copiedFile)
+	}
+	return fillFiles(files, m.store, m.fill)
 }

@@ -4,17 +4,17 @@ import (
 	"archive/tar"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/prepared"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -25,54 +25,79 @@ const tmpfsImage = "vz-tmpfs.tar"
 // rootOf opens the root of a process. Nothing outside of it can be reached by that.
 func rootOf(pid int) (*os.Root, error) { return os.OpenRoot(fmt.Sprintf("/proc/%d/root", pid)) }
 
-// ownTmpfs lists by their devices where in its root a container has mounted a tmpfs itself: not those that lie on the agent's, whose directory for it is devices.
-func ownTmpfs(pid int, devices string) map[uint64]string {
-	var agents unix.Stat_t
-	if err := unix.Stat(devices, &agents); err != nil {
-		return nil
-	}
-	paths := map[uint64]string{}
-	all, _ := sys.Mounts(pid)
-	for _, m := range all {
-		if dev := unix.Mkdev(uint32(m.Major), uint32(m.Minor)); m.FSType == "tmpfs" && m.Root == "/" && m.Mountpoint != "/" && dev != agents.Dev {
-			paths[dev] = strings.TrimPrefix(m.Mountpoint, "/")
-		}
-	}
-	return paths
+// mountRecord is in the header of such a file: the beginning of its name that is the mount point.
+const mountRecord = "VZCLUSTER.mount"
+
+// ownTmpfs finds the tmpfs mounts that a container has made itself.
+type ownTmpfs struct {
+	devices  string // the agent's directory for it, whose tmpfs is none of them
+	readOnly bool   // such ones count: the target fills files before CRIU makes them read-only
 }
 
-// eachLargeInTmpfs is eachLarge for a container's own tmpfs. Paths are relative to its root.
-func eachLargeInTmpfs(pid int, devices string, visit func(path string, f *os.File, st *unix.Stat_t)) error {
+// list returns them by device.
+func (o ownTmpfs) list(pid int) map[uint64]*mountinfo.Info {
+	var agents unix.Stat_t
+	if err := unix.Stat(o.devices, &agents); err != nil {
+		return nil
+	}
+	mounts := map[uint64]*mountinfo.Info{}
+	all, _ := sys.Mounts(pid)
+	for _, m := range all {
+		dev, fillable := unix.Mkdev(uint32(m.Major), uint32(m.Minor)), o.readOnly || strings.HasPrefix(m.Options, "rw") && strings.HasPrefix(m.VFSOptions, "rw")
+		if m.FSType == "tmpfs" && m.Root == "/" && m.Mountpoint != "/" && dev != agents.Dev && fillable {
+			mounts[dev] = m
+		}
+	}
+	return mounts
+}
+
+// homes is for [memcopy.Copier].
+func (o ownTmpfs) homes(pid int) map[uint32]memory.Segment {
+	all := map[uint32]memory.Segment{}
+	if agents := new(unix.Stat_t); unix.Stat(o.devices, agents) == nil {
+		all[unix.Minor(agents.Dev)] = memory.Segment{Kind: memory.DeviceFile}
+	}
+	for dev, m := range o.list(pid) {
+		if prepared.CanMake(m.Source, m.VFSOptions) {
+			all[unix.Minor(dev)] = memory.Segment{Kind: memory.TmpfsFile, Source: m.Source, Options: m.VFSOptions}
+		}
+	}
+	return all
+}
+
+// eachLarge visits their large files. mount is relative to the container's root, and path to mount.
+func (o ownTmpfs) eachLarge(pid int, visit func(mount, path string, f *os.File, st *unix.Stat_t)) error {
 	root, err := rootOf(pid)
 	if err != nil {
 		return err
 	}
 	defer root.Close()
-	for dev, tree := range ownTmpfs(pid, devices) {
+	for dev, m := range o.list(pid) {
+		tree := strings.TrimPrefix(m.Mountpoint, "/")
 		top, err := root.OpenFile(tree, unix.O_PATH|unix.O_DIRECTORY, 0)
 		if err != nil {
 			continue // it is covered
 		}
 		var st unix.Stat_t
 		if fd := int(top.Fd()); unix.Fstat(fd, &st) == nil && st.Dev == dev {
-			eachLarge(carry.OwnPath(fd), func(p string, f *os.File, st *unix.Stat_t) { visit(tree+"/"+p, f, st) })
+			eachLarge(carry.OwnPath(fd), func(p string, f *os.File, st *unix.Stat_t) { visit(tree, p, f, st) })
 		}
 		top.Close()
 	}
 	return nil
 }
 
-// largeInTmpfs opens the large files in a container's own tmpfs.
-func largeInTmpfs(pid int, devices string) (files []*os.File) {
-	_ = eachLargeInTmpfs(pid, devices, func(_ string, f *os.File, _ *unix.Stat_t) { files = append(files, f) }) // it has ended
+// large opens them.
+func (o ownTmpfs) large(pid int) (files []*os.File) {
+	_ = o.eachLarge(pid, func(_, _ string, f *os.File, _ *unix.Stat_t) { files = append(files, f) }) // it has ended
 	return files
 }
 
-// packTmpfs writes the image, if there is anything to say, and returns the files that it is about. The container is frozen.
-func packTmpfs(image string, pid int, devices string, beforehand copiedFiles) (files []criu.File, err error) {
+// pack writes the image, if there is anything to say, and returns the files that it is about. The container is frozen.
+func (o ownTmpfs) pack(image string, pid int, beforehand copiedFiles) (files []criu.File, err error) {
 	var packed strings.Builder
 	tw := tar.NewWriter(&packed)
-	gone := eachLargeInTmpfs(pid, devices, func(p string, f *os.File, st *unix.Stat_t) {
+	gone := o.eachLarge(pid, func(mount, p string, f *os.File, st *unix.Stat_t) {
 		defer f.Close()
 		file := criu.File{Dev: st.Dev, Inode: st.Ino}
 		segment, pages, ok := beforehand(st.Dev, st.Ino)
@@ -80,7 +105,8 @@ func packTmpfs(image string, pid int, devices string, beforehand copiedFiles) (f
 			return
 		}
 		files = append(files, file)
-		err = packReference(tw, &tar.Header{Name: p, Typeflag: tar.TypeReg, Size: st.Size, Format: tar.FormatPAX}, segment, pages)
+		h := &tar.Header{Name: mount + "/" + p, Typeflag: tar.TypeReg, Size: st.Size, Format: tar.FormatPAX, PAXRecords: map[string]string{mountRecord: mount}}
+		err = packReference(tw, h, segment, pages)
 	})
 	if gone != nil {
 		return nil, gone
@@ -102,69 +128,4 @@ func isProgram(f *os.File) bool {
 	var magic [4]byte
 	_, err := f.ReadAt(magic[:], 0)
 	return err == nil && string(magic[:]) == "\x7fELF"
-}
-
-// unpackTmpfs puts the content of those files in its place. The container is restored, and held.
-func unpackTmpfs(image string, pid int, store *pagestore.Store, fill filler) error {
-	f, err := os.Open(image)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("unpack tmpfs: %w", err)
-	}
-	defer f.Close()
-	root, err := rootOf(pid)
-	if err != nil {
-		return fmt.Errorf("unpack tmpfs: %w", err)
-	}
-	defer root.Close()
-	var all []copiedFile
-	tr := tar.NewReader(f)
-	h, err := tr.Next()
-	for ; err == nil; h, err = tr.Next() {
-		var c copiedFile
-		if c, err = openTmpfsFile(root, h, tr); err != nil {
-			break
-		}
-		if all = append(all, c); len(all) > criu.MaxHiddenFiles {
-			err = errors.New("too many files")
-			break
-		}
-	}
-	if err == io.EOF {
-		err = fillFiles(all, store, fill)
-	} else {
-		closeCopied(all)
-	}
-	if err != nil {
-		return fmt.Errorf("unpack tmpfs: %w", err)
-	}
-	return nil
-}
-
-// openTmpfsFile opens what an entry names. Another host says that: so it must be a file in a tmpfs, and not one in /proc that would do something.
-func openTmpfsFile(root *os.Root, h *tar.Header, where io.Reader) (copiedFile, error) {
-	size, runs, err := readReference(h, where)
-	if err != nil {
-		return copiedFile{}, err
-	}
-	at, err := root.OpenFile(h.Name, unix.O_PATH|unix.O_NOFOLLOW, 0) // which does nothing yet, whatever it is
-	if err != nil {
-		return copiedFile{}, err
-	}
-	defer at.Close()
-	var st unix.Statfs_t
-	fi, err := at.Stat()
-	if err == nil {
-		err = unix.Fstatfs(int(at.Fd()), &st)
-	}
-	if err == nil && (!fi.Mode().IsRegular() || st.Type != unix.TMPFS_MAGIC) {
-		err = fmt.Errorf("%q is no file in a tmpfs", h.Name)
-	}
-	if err != nil {
-		return copiedFile{}, err
-	}
-	f, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", at.Fd()), os.O_RDWR, 0)
-	return copiedFile{name: h.Name, f: f, size: size, runs: runs, mtime: fi.ModTime()}, err
 }

@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"archive/tar"
 	"os"
 	"path/filepath"
 	"strings"
@@ -39,8 +38,8 @@ func TestOnlyTmpfsFilesAreWritten(t *testing.T) {
 		in + "/file": true, in + "/fifo": false, in + "/link": false, in + "/none": false, in: false,
 		in + "/up/sys/kernel/hostname": false, "proc/sys/kernel/hostname": false, "dev/null": false, "../" + in + "/file": false,
 	} {
-		h := &tar.Header{Name: name, PAXRecords: map[string]string{sizeRecord: "7"}}
-		f, err := openTmpfsFile(root, h, strings.NewReader(""))
+		var f tmpfsFile
+		err := f.open(root, name)
 		if (err == nil) != ok {
 			t.Errorf("%s: %v", name, err)
 		}

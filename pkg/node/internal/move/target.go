@@ -22,7 +22,7 @@ func (e *Engine) Prepare(ctx context.Context, a migrate.Attempt, memory *pagesto
 	defer e.copies.Lock(a.Container.CTID)()
 	t, err := e.prepare(ctx, a, memory)
 	if err == nil {
-		t.MakeAhead(ctx, memory)
+		t.MakeAhead(memory)
 	}
 	return failed("prepare", a, err)
 }

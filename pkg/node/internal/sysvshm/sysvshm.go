@@ -19,6 +19,11 @@ func Inside(pid int, f func() error) error {
 		return err
 	}
 	defer ns.Close()
+	return In(ns, f)
+}
+
+// In is [Inside] for an open namespace.
+func In(ns *os.File, f func() error) error {
 	return thread.Do(func() error {
 		if err := unix.Setns(int(ns.Fd()), unix.CLONE_NEWIPC); err != nil {
 			return os.NewSyscallError("setns", err)

@@ -102,13 +102,4 @@ func denied(root *carry.Process, name string, mode uint32) bool {
 }
 
 // asGuestRoot calls f with the file system IDs of the container's root, and the agent's capabilities.
-func asGuestRoot(g *carry.Guest, f func() error) error {
-	return thread.Do(func() error {
-		header, caps := unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, [2]unix.CapUserData{}
-		root := int(g.IDBase())
-		if err := errors.Join(unix.Capget(&header, &caps[0]), unix.Setfsgid(root), unix.Setfsuid(root), unix.Capset(&header, &caps[0])); err != nil {
-			return err
-		}
-		return f()
-	})
-}
+func asGuestRoot(g *carry.Guest, f func() error) error { return thread.AsOwner(int(g.IDBase()), f) }

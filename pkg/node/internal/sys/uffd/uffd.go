@@ -63,6 +63,11 @@ func (fd FD) Unregister(start, end uint64) error {
 	return ioctl(fd, 0x8010aa01, &[2]uint64{start, end - start})
 }
 
+// Protect write-protects pages, also those that are not there yet.
+func (fd FD) Protect(start, end uint64) error {
+	return ioctl(fd, 0xc018aa06, &[3]uint64{start, end - start, 1})
+}
+
 // Unprotect removes the write protection of pages.
 func (fd FD) Unprotect(start, end uint64) error {
 	return ioctl(fd, 0xc018aa06, &[3]uint64{start, end - start})
