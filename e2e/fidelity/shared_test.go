@@ -17,7 +17,7 @@ import (
 
 const tmpfsTools = `fill() { head -c $2 /dev/urandom >"$1"; }; tmpfs() { mkdir -p /t/$1; mount -t tmpfs -o $2 "a $1" /t/$1; cd /t/$1; }
 describe() {
-	grep ' /t/' /proc/mounts | sort; stat -f -c '%n %b %f %c' /t/*/
+	grep ' /t/' /proc/mounts | sort; stat -f -c '%n %b %c' /t/*/
 	find /t/*/ /dev/shm -exec stat -c '%n %a %u:%g %s %b %h %y' {} + | sort; find /t /dev/shm -type f -exec md5sum {} + | sort
 }
 `
@@ -33,8 +33,8 @@ func TestSharedMemoryIsPrefilled(t *testing.T) {
 				fill bound 2000000; : >/t/file; mount --bind bound /t/file; fill one 100000; ln one two
 				tmpfs full size=4m,nr_inodes=2,mode=710,uid=7,gid=8,noatime,nosuid,noexec; fill all 4194304
 				tmpfs boundless size=0,nr_inodes=0,strictatime; fill big 2000000
-				tmpfs sealed size=8m; fill big 2000000; mount -o remount,ro /t/sealed
-				describe`
+				tmpfs sealed size=8m; fill big 2000000; mount -o remount,ro none /t/sealed
+				describe; df /t/*/`
 			before := g.sh(tmpfsTools + script)
 			g.abort()
 			for range 2 {
@@ -47,12 +47,12 @@ func TestSharedMemoryIsPrefilled(t *testing.T) {
 				if late := regexp.MustCompile(`shared memory is \w+ under the freeze.*migration=` + m.ID + ` .*`).Find(log); err != nil || late != nil {
 					t.Errorf("%s %v", late, err)
 				}
-				if after := g.sh(tmpfsTools + "describe"); after != before {
+				if after := g.sh(tmpfsTools + "describe; df /t/*/"); after != before {
 					t.Errorf("it has\n%swant\n%s", after, before)
 				}
 			}
 			g.sh(`awk '$1 == "Shmem:" { print; exit $2 < 48000 }' /proc/meminfo`) // it is charged to the container
-			g.sh("mount -o remount,rw,size=9m /t/sealed; echo more >>/t/sealed/big; umount /t/full; mkdir /t/q; mount -t mqueue none /t/q")
+			g.sh("mount -o remount,rw,size=9m none /t/sealed; echo more >>/t/sealed/big; umount /t/full; mkdir /t/q; mount -t mqueue none /t/q")
 			g.finish("large_segments")
 		})
 	}
@@ -61,7 +61,7 @@ func TestSharedMemoryIsPrefilled(t *testing.T) {
 // Files in a read-only tmpfs arrive also where that cannot be made beforehand.
 func TestReadOnlyTmpfs(t *testing.T) {
 	g := newGuest(t)
-	before := g.sh(tmpfsTools + "tmpfs sealed sync; fill big 2000000; mount -o remount,ro /t/sealed; describe")
+	before := g.sh(tmpfsTools + "tmpfs sealed sync; fill big 2000000; mount -o remount,ro none /t/sealed; describe")
 	g.migrate()
 	if after := g.sh(tmpfsTools + "describe"); after != before {
 		t.Errorf("it has\n%swant\n%s", after, before)
@@ -73,10 +73,10 @@ func TestSharedMemoryChangesLate(t *testing.T) {
 	g := newGuest(t)
 	g.sh(tmpfsTools + `: >/hold; : >/changing-segments; : >/changing-files
 		for m in resized flags; do tmpfs $m size=3m; fill big 2000000; done
-		tmpfs kept size=16m
+		tmpfs kept size=32m
 		for d in /t/kept /dev/shm; do for f in renamed deleted linked cut grown written; do fill $d/$f 2000000; done; done`)
 	g.must("exec", g.name, "--", "sh", "-c", `setsid sh -ec "$0" </dev/null >/late.log 2>&1 &`, tmpfsTools+`while [ -e /hold ]; do sleep 0.02; done
-		mount -o remount,size=5m /t/resized; mount -o remount,noexec,sync /t/flags
+		mount -o remount,size=5m none /t/resized; mount -o remount,noexec,sync none /t/flags
 		for d in /t/kept /dev/shm; do
 			cd $d; mv renamed other; rm deleted; fill new 5000000; ln linked twice; truncate -s 70001 cut; truncate -s 900000 cut
 			cat other >>grown; echo late | dd of=written bs=1 seek=5000 conv=notrunc

@@ -76,7 +76,7 @@ func TestFill(t *testing.T) {
 func BenchmarkFill(b *testing.B) {
 	const pages = 1 << 16
 	from := memfdWith(b, make([]byte, pages*memory.PageSize))
-	for _, length := range []uint64{1, leastMapped / 2, fewPages, pages} {
+	for _, length := range []uint64{1, leastMapped / 2, leastMapped, pages} {
 		b.Run(fmt.Sprint(length), func(b *testing.B) {
 			for b.Loop() {
 				to := memfdWith(b, nil)
