@@ -73,7 +73,7 @@ func (s *Source) memoryWork(m cluster.Migration) time.Duration {
 	if 2*sent.SharedBytes > m.Reserved.MemoryBytes { // there is no room to make it beforehand: see sharedmem.Make
 		placed += sent.SharedBytes
 	}
-	return seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
+	return seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes+sent.ComparedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
 }
 
 // base is the part of the freeze that does not depend on what the container writes.

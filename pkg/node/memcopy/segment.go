@@ -142,7 +142,7 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 		}
 	}
 	for i, g := range all {
-		if g.name == "" {
+		if link, _ := os.Readlink(ownPath(g.file)); strings.HasPrefix(link, "/SYSV") {
 			all[i].systemV = table[int(g.id.ID)]
 		}
 	}
