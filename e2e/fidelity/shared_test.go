@@ -104,3 +104,10 @@ func TestSharedMemoryChangesLate(t *testing.T) {
 	}
 	g.finish("late_segments")
 }
+
+func TestSegmentWithNumberOfMemfd(t *testing.T) {
+	g := newGuest(t)
+	g.start("segment_with_number_of_memfd")
+	g.refused("same number as System V segment")
+	g.finish("segment_with_number_of_memfd")
+}

@@ -61,3 +61,19 @@ FIXTURE(late_segments)
 	all[2] = large_segment(1, 'y');
 	migrate_segments(all, 3);
 }
+
+/* CRIU names a segment by its ID, and other shared memory by its inode. */
+FIXTURE(segment_with_number_of_memfd)
+{
+	int memfd = SYS(memfd_create("twin", 0)), next = SYS(open("/proc/sys/kernel/shm_next_id", O_WRONLY));
+	char text[6] = "", *segment;
+	struct stat st;
+
+	put(memfd, "memfd"), SYS(ftruncate(memfd, 4096)), SYS(fstat(memfd, &st));
+	SYS(dprintf(next, "%lu", st.st_ino)), close(next);
+	CHECK(shmget(IPC_PRIVATE, 4096, 0600) == (int)st.st_ino);
+	strcpy(segment = (char *)SYS(shmat(st.st_ino, NULL, 0)), "segment");
+	migration();
+	CHECK(pread(memfd, text, 5, 0) == 5 && !strcmp(text, "memfd"));
+	CHECK(!strcmp(segment, "segment"));
+}

@@ -35,6 +35,9 @@ var kernelMappings = []string{"[vdso]", "[vvar]", "[vvar_vclock]", "[vsyscall]"}
 // Detect implements [carry.Detector].
 func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Processes()
+	if err == nil {
+		found, err = sameNumbers(g, all)
+	}
 	for _, p := range all {
 		smaps, _ := proc.Smaps(p.Host) // none if it has exited
 		s := survey{process: p, settings: g.CRIUHas("memory-settings"), anyCode: g.CRIUHas("shared-code")}
