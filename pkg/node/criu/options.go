@@ -31,6 +31,7 @@ const (
 	optInherit
 	optSegments
 	optJoinTime
+	optShareFilter
 )
 
 // Notifications of the patches. They get no answer.
@@ -70,6 +71,9 @@ func (w *Worker) withOwnOptions(t rpc.CriuReqType, opts *rpc.CriuOpts) *rpc.Criu
 	}
 	if w.pages != nil && w.cfg.Inside > 0 && w.has("join-time") {
 		number(optJoinTime, 1)
+	}
+	if w.cfg.ShareFilter && w.has("shared-filter") {
+		number(optShareFilter, 1)
 	}
 	opts.ProtoReflect().SetUnknown(b)
 	return opts

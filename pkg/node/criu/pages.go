@@ -89,6 +89,7 @@ func (w *Worker) pageSocket() (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+	_ = unix.SetsockoptInt(fds[1], unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, 1<<20) // CRIU waits less; it works without
 	w.pages = os.NewFile(uintptr(fds[0]), "pages")
 	return os.NewFile(uintptr(fds[1]), "pages"), nil
 }

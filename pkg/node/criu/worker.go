@@ -42,6 +42,9 @@ type Config struct {
 	Inherit string
 	// Hold is for a CRIU with [FeatureHold] that restores: see [Worker.LetGo].
 	Hold bool
+	// ShareFilter promises that every restored process has a seccomp filter, and that the oldest denies no call of a restore but userfaultfd and
+	// pidfd_open. CRIU may then install it once, before it forks the tasks.
+	ShareFilter bool
 	// Inside is a process whose network, IPC and UTS namespaces this CRIU is put into; 0: it stays in ours. See [LookAround].
 	Inside int
 	// DumpsIPC keeps it out of that IPC namespace, which it then dumps itself.

@@ -117,7 +117,7 @@ func (t *Restorer) memoryLimit() int64 { return cgroup.Resources(t.c.Spec).Memor
 
 func (t *Restorer) startRestorer(ctx context.Context) (err error) {
 	parent := monitor.Config{StatusFile: t.boxes.StatusFile(t.c.CTID), Cgroups: cgroup.Dirs(t.box.Cgroups), NewCgroupNS: true}
-	cfg := criu.Config{Move: t.boxes.SetApart, Hold: true, Spawn: func(cmd *exec.Cmd) (int, func(), error) { return monitor.Start(parent, cmd) }}
+	cfg := criu.Config{Move: t.boxes.SetApart, Hold: true, ShareFilter: true, Spawn: func(cmd *exec.Cmd) (int, func(), error) { return monitor.Start(parent, cmd) }}
 	if t.inherit != nil {
 		cfg.Inherit = t.inheritFile()
 	}

@@ -32,6 +32,7 @@ var deniedSyscalls = []string{
 var missingSyscalls = []string{"io_uring_setup", "io_uring_enter", "io_uring_register", "landlock_create_ruleset"}
 
 // seccompFilter is the filter of a container. With fullSandbox it lets through what is denied only for the sake of live migration.
+// Most of a restore runs under it: see criu.Config.ShareFilter.
 func seccompFilter(fullSandbox bool) *configs.Seccomp {
 	f := &configs.Seccomp{DefaultAction: configs.Allow, Architectures: seccompArchs()}
 	deny := func(names []string, errno unix.Errno) {
