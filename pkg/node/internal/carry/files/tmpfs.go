@@ -26,6 +26,7 @@ type tmpfsMount struct {
 type attributes struct {
 	Name         string
 	Atime, Mtime int64
+	FarTimes     []unix.Timespec // both again, if nanoseconds since 1970 cannot hold one of them
 	Xattrs       map[string][]byte
 	Socket       *socketFile
 }
@@ -126,6 +127,9 @@ func (u *Tmpfs) read(g *carry.Guest, m *tmpfsMount, device uint64) error {
 			return nil
 		}
 		a := attributes{Name: name, Atime: st.Atim.Nano(), Mtime: st.Mtim.Nano()}
+		if unix.NsecToTimespec(a.Atime) != st.Atim || unix.NsecToTimespec(a.Mtime) != st.Mtim {
+			a.FarTimes = []unix.Timespec{st.Atim, st.Mtim}
+		}
 		if st.Mode&unix.S_IFMT == unix.S_IFSOCK {
 			a.Socket = &socketFile{st.Uid, st.Gid, st.Mode}
 		}
@@ -227,7 +231,11 @@ func (a attributes) restore(top int) error {
 	if err := writeXattrs(carry.OwnPath(fd), a.Xattrs); err != nil {
 		return err
 	}
-	err = unix.UtimesNanoAt(fd, "", []unix.Timespec{unix.NsecToTimespec(a.Atime), unix.NsecToTimespec(a.Mtime)}, unix.AT_EMPTY_PATH)
+	times := a.FarTimes
+	if times == nil {
+		times = []unix.Timespec{unix.NsecToTimespec(a.Atime), unix.NsecToTimespec(a.Mtime)}
+	}
+	err = unix.UtimesNanoAt(fd, "", times, unix.AT_EMPTY_PATH)
 	if errors.Is(err, unix.EROFS) {
 		return nil
 	}
