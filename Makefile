@@ -147,10 +147,10 @@ soak: deps build ## move containers about for MINUTES (30) while hosts, links an
 demo: deps build ## a cluster of three on this machine; a Redis under systemd migrates, is evacuated and is restored (root)
 	bin/vzdemo
 
-# make bench-migrate PLAN=quick, or PLAN=full
+# make bench-migrate PLAN=quick, PLAN=estimates or PLAN=full
 PLAN ?= short
 bench-migrate: deps build ## what a client sees of a migration, beside runc checkpoint + rsync + restore, and podman (root)
-	@scripts/podman.sh
+	$(if $(filter short full,$(PLAN)),@scripts/podman.sh)
 	bin/vzbench -plan $(PLAN)
 
 bench-queue: deps build ## downtime of 20 migrations ordered at once, beside the same ones one by one (root)

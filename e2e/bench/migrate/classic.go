@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -77,7 +78,8 @@ func (c *byHand) command(ctx context.Context, host string, wrap []string, args .
 		return nil, err
 	}
 	cmd.Dir = "/"
-	cmd.Env = append(cmd.Env, "CLASSIC_CGROUP="+c.lab.CgroupParent(host), "CLASSIC_TEMPLATE="+c.template)
+	cmd.Env = append(cmd.Env, "CLASSIC_CGROUP="+c.lab.CgroupParent(host), "CLASSIC_TEMPLATE="+c.template,
+		"CLASSIC_CRIU_DIR="+filepath.Join(harness.TemplateDir(), "../criu/stock"))
 	return cmd, nil
 }
 
@@ -137,7 +139,14 @@ func (c *byHand) move(ctx context.Context, to string, _ time.Duration) (Move, er
 	return m, nil
 }
 
-func (c *byHand) settle(context.Context) (bool, error) { return !c.lost, nil }
+// settle has our CRIU probe the kernel again: the stock one has replaced its cached result, and our next move is not to pay for that.
+func (c *byHand) settle(ctx context.Context) (alive bool, err error) {
+	for _, h := range hosts {
+		_, failed := c.lab.Exec(ctx, h, "sh", "-c", "/opt/vz/criu/bin/criu check || test -e /run/criu.kdat")
+		err = errors.Join(err, failed)
+	}
+	return !c.lost, err
+}
 
 func (c *byHand) destroy(ctx context.Context) error {
 	var errs []error

@@ -22,7 +22,7 @@ RUN=${CLASSIC_RUN:-/run/classic}          # runc's state and the images: a tmpfs
 BRIDGE=${CLASSIC_BRIDGE:-vzbr0}           # the bridge that the container's link is put into
 CGROUP=${CLASSIC_CGROUP:-}                # parent cgroup
 PORT=${CLASSIC_PORT:-8730}                # of the target's rsync daemon
-CRIU_DIR=${CLASSIC_CRIU_DIR:-/opt/vz/criu/bin}
+CRIU_DIR=${CLASSIC_CRIU_DIR:-/var/cache/vzcluster/criu/stock} # without our patches
 RUNC=${CLASSIC_RUNC:-runc}
 export PATH=$CRIU_DIR:$PATH LC_ALL=C
 
@@ -61,11 +61,11 @@ answer() {
 }
 
 # config: the bundle's config.json, as `runc spec` writes it but for: network namespace and cgroup by name, the
-# template's own init, capabilities as docker gives them, no cgroup mount, and CRIU's lock by nftables (Debian 12 has no
-# iptables unless asked for).
+# template's own init, capabilities as docker gives them, no cgroup mount, and CRIU's lock by iptables (it is built
+# without libnftables).
 config() {
 	local caps='"CAP_CHOWN","CAP_DAC_OVERRIDE","CAP_FSETID","CAP_FOWNER","CAP_MKNOD","CAP_NET_RAW","CAP_SETGID","CAP_SETUID","CAP_SETFCAP","CAP_SETPCAP","CAP_NET_BIND_SERVICE","CAP_SYS_CHROOT","CAP_KILL","CAP_AUDIT_WRITE"'
-	echo 'network-lock nftables' >"$bundle/criu.conf"
+	echo 'network-lock iptables' >"$bundle/criu.conf"
 	cat >"$bundle/config.json" <<-JSON
 		{ "ociVersion": "1.0.2", "hostname": "$name",
 		  "annotations": { "org.criu.config": "$bundle/criu.conf" },

@@ -44,6 +44,7 @@ var notes = []string{
 	"For the classic way's good, there are: images on tmpfs, no ssh (so no encryption), all preparations and a first rsync before the checkpoint,",
 	"no user namespace (ours has one), and redis as root: CRIU cannot dump another user's process where CAP_SYS_RESOURCE is missing, without",
 	"a user namespace. Nothing of it is agreed on by anybody (no quorum, no votes) nor checked by digest; ours is.",
+	"It runs the same release of CRIU without our patches, which locks the network with iptables.",
 	"podman (container checkpoint --export, the archive over the same link, container restore --import) has the same favours.",
 	"All share this machine's processors and memory with the rest of the lab: compare within a table, not between machines.",
 }
