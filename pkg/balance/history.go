@@ -135,7 +135,7 @@ func (h *History) observe(m cluster.Migration) {
 		}
 		return
 	}
-	if 2*s.Work.Transfer > s.Expected && len(h.recent[""]) > 0 {
+	if 2*s.Work.Transfer > max(s.Expected, s.Frozen) && len(h.recent[""]) > 0 {
 		return // the fixed work is lost in the error of the transfer's estimate
 	}
 	expected := s.Expected // knows what was written to memory, and so tells more of the rest
@@ -150,7 +150,11 @@ func (h *History) observe(m cluster.Migration) {
 	if h.outlier(m.CTID, f) {
 		return
 	}
-	for _, key := range []string{m.CTID, ""} {
+	keys := []string{m.CTID, ""}
+	if s.Work.Memory > s.Work.State && len(h.recent[""]) > 0 {
+		keys = keys[:1] // it says little about containers without such memory
+	}
+	for _, key := range keys {
 		if len(h.recent[key]) == 1 && h.Factors[key] > outlierRatio*f { // the first observation was the outlier
 			delete(h.Factors, key)
 			delete(h.recent, key)

@@ -137,7 +137,9 @@ func TestWorkIsRemembered(t *testing.T) {
 		Stats: cluster.MigrationStats{Expected: 300 * ms, Frozen: 600 * ms, Work: cluster.FreezeWork{Tasks: 10, State: 200 * ms, Memory: 100 * ms}}}
 	writer := cluster.Migration{CTID: "104", Phase: cluster.PhaseDone, Created: time.Unix(1, 0), Predicted: cluster.Prediction{Factor: 2},
 		Stats: cluster.MigrationStats{Expected: 500 * ms, Frozen: 200 * ms, Work: cluster.FreezeWork{State: 50 * ms, Transfer: 400 * ms}}}
-	h := Remember([]cluster.Migration{large, writer}, cluster.DefaultRebalance, time.Now())
+	shared := writer
+	shared.Stats.Work = cluster.FreezeWork{State: 50 * ms, Memory: 200 * ms}
+	h := Remember([]cluster.Migration{large, writer, shared}, cluster.DefaultRebalance, time.Now())
 	h.Borrow("102", func(ctid string) bool { return ctid == "101" })
 	for _, c := range []struct {
 		ctid  string

@@ -109,7 +109,7 @@ type MigrationStats struct {
 	Work FreezeWork `json:"work,omitzero"`
 }
 
-// FreezeWork is what a source has found to do under the freeze. The estimate is (State + Memory) * [Prediction.Factor] + Transfer.
+// FreezeWork is what a source has found to do under the freeze. The estimate is the sum, after [Prediction.Factor] has scaled State, and Memory by at most 2.
 type FreezeWork struct {
 	Tasks    uint64        `json:"tasks"`              // processes and threads
 	State    time.Duration `json:"state"`              // for tasks, mappings, descriptors and mounts

@@ -72,13 +72,13 @@ func TestForecastOfFiles(t *testing.T) {
 	}
 }
 
-// The census replaces the masters' count, and their factor scales all but the transfer.
+// The census replaces the masters' count, and the factor of a busy cluster scales memory less, and the transfer not at all.
 func TestEstimateFromCensus(t *testing.T) {
 	s := &Source{census: Census{Processes: 8, Threads: 12, MountNamespaces: 3, Mounts: 93}}
 	s.mem.sent.DumpBytes = dumpRate
-	s.expect(cluster.Migration{Predicted: cluster.Prediction{Base: time.Hour, Factor: 2}}, time.Minute)
+	s.expect(cluster.Migration{Predicted: cluster.Prediction{Base: time.Hour, Factor: 10}}, time.Minute)
 	want := cluster.FreezeWork{Tasks: 12, State: s.census.cost(), Memory: time.Second, Transfer: time.Minute}
-	if s.stats.Work != want || s.stats.Expected != 2*(want.State+want.Memory)+want.Transfer {
+	if s.stats.Work != want || s.stats.Expected != 10*want.State+2*want.Memory+want.Transfer {
 		t.Errorf("%v from %+v", s.stats.Expected, s.stats.Work)
 	}
 }

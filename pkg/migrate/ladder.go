@@ -174,7 +174,7 @@ func (s *Source) burden(m cluster.Migration) string {
 	switch {
 	case s.stats.Expected < 2*base && s.stats.Work.Memory > s.stats.Work.State:
 		return fmt.Sprintf("it has %d MiB of shared memory and files in memory, and %d MiB that can't be watched",
-			(sent.FileBytes+sent.SharedBytes)>>20, sent.DumpBytes>>20)
+			(sent.FileBytes+sent.SharedBytes+sent.ComparedBytes)>>20, sent.DumpBytes>>20)
 	case s.stats.Expected < 2*base && s.unlinkedDowntime() > base/2:
 		return fmt.Sprintf("it has %d MiB of deleted files open", s.unlinked>>20)
 	case s.stats.Expected < 2*base && s.census.Processes > 0:

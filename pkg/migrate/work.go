@@ -28,21 +28,25 @@ func (c Census) String() string {
 }
 
 // What the work under the freeze takes where both hosts share two processors. Only the proportions matter once a cluster has moved
-// something: [cluster.Prediction.Factor] scales them all.
+// something: [cluster.Prediction.Factor] scales them.
 const (
 	perFreeze         = 17 * time.Millisecond
 	perProcess        = 1700 * time.Microsecond
 	perThread         = 600 * time.Microsecond
-	perMapping        = 20 * time.Microsecond
+	perMapping        = 25 * time.Microsecond
 	perDescriptor     = 100 * time.Microsecond
-	perSocket         = 300 * time.Microsecond
+	perSocket         = 500 * time.Microsecond
 	perMountNamespace = 5 * time.Millisecond
-	perMount          = 300 * time.Microsecond
+	perMount          = 400 * time.Microsecond
 
 	// Bytes per second.
 	placeRate   = 700 << 20  // the target puts files into a tmpfs, and fills shared memory
 	dumpRate    = 3000 << 20 // CRIU reads memory, which is then compared with what was sent
 	compareRate = 4000 << 20 // shared memory is compared
+	scanRate    = 40 << 30   // page tables are searched for written pages
+
+	// maxMemoryFactor bounds the factor for those rates. A busy host delays each of CRIU's many small steps, and bulk work far less.
+	maxMemoryFactor = 2
 )
 
 func (c Census) cost() time.Duration {
@@ -73,17 +77,20 @@ func (s *Source) memoryWork(m cluster.Migration) time.Duration {
 	if 2*sent.SharedBytes > m.Reserved.MemoryBytes { // there is no room to make it beforehand: see sharedmem.Make
 		placed += sent.SharedBytes
 	}
-	return seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes+sent.ComparedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
+	var all uint64
+	if len(s.mem.rounds) > 0 {
+		all = s.mem.rounds[0].Bytes
+	}
+	return seconds(all, scanRate) + seconds(placed, placeRate) + seconds(sent.FileBytes+sent.SharedBytes+sent.ComparedBytes, compareRate) + seconds(sent.DumpBytes, dumpRate)
 }
 
 // base is the part of the freeze that does not depend on what the container writes.
 func (s *Source) base(m cluster.Migration) time.Duration {
-	learned := func(d time.Duration) time.Duration { return time.Duration(float64(d) * cmp.Or(m.Predicted.Factor, 1)) }
-	state := m.Predicted.Base
+	factor, state := cmp.Or(m.Predicted.Factor, 1), m.Predicted.Base
 	if s.census.Processes > 0 {
-		state = learned(s.census.cost())
+		state = time.Duration(factor * float64(s.census.cost()))
 	}
-	return state + learned(s.memoryWork(m)) + s.unlinkedDowntime()
+	return state + time.Duration(min(factor, maxMemoryFactor)*float64(s.memoryWork(m))) + s.unlinkedDowntime()
 }
 
 // expect notes the estimate of a freeze in which the last changes take so long, and its parts for the masters to learn from.

@@ -82,20 +82,23 @@ func (m CostModel) Predict(c Container) Cost {
 		left = next
 	}
 	factor := m.factor(c)
-	base := factor * m.work(c)
+	base := m.work(c, factor)
 	frozen := base + left/m.Rate
 	return Cost{Frozen: duration(frozen), Duration: duration(seconds + frozen), Bytes: uint64(sent + left), Base: duration(base), Factor: factor}
 }
 
+// maxBulkFactor bounds the factor for work on memory: it is learned from short freezes, which many small steps dominate.
+const maxBulkFactor = 2
+
 // work is the fixed work of a freeze in seconds. What a source has found grows and shrinks with the number of tasks since.
-func (m CostModel) work(c Container) float64 {
+func (m CostModel) work(c Container, factor float64) float64 {
 	byTasks := func(n uint64) float64 { return m.Fixed.Seconds() + float64(n)*m.PerProcess.Seconds() }
 	if m.Work != nil {
 		if w := m.Work(c.ID); w.State > 0 {
-			return w.State.Seconds()*byTasks(cmp.Or(c.Processes, w.Tasks))/byTasks(w.Tasks) + w.Memory.Seconds()
+			return factor*w.State.Seconds()*byTasks(cmp.Or(c.Processes, w.Tasks))/byTasks(w.Tasks) + min(factor, maxBulkFactor)*w.Memory.Seconds()
 		}
 	}
-	return byTasks(c.Processes)
+	return factor * byTasks(c.Processes)
 }
 
 // memoryOf is what has to go over, in bytes.
@@ -118,8 +121,7 @@ func (m CostModel) factor(c Container) float64 {
 // Ways says what each way of moving c live costs, the safest first, with p from [CostModel.Predict]. Pre-copy and stop-and-copy need nothing of the source once
 // the container runs at the target; a post-copy does until everything is there, but leaves no memory to the freeze.
 func (m CostModel) Ways(c Container, p Cost) []cluster.WayCost {
-	// The factor is learned from short freezes, which fixed costs dominate. It says little about a bulk transfer.
-	all := duration(min(max(m.factor(c), 1), 2) * memoryOf(c) / m.withDefaults().Rate)
+	all := duration(min(max(m.factor(c), 1), maxBulkFactor) * memoryOf(c) / m.withDefaults().Rate)
 	return []cluster.WayCost{
 		{Way: cluster.ModePreCopy, Frozen: p.Frozen, Duration: p.Duration},
 		{Way: cluster.ModeStopCopy, Frozen: p.Base + all, Duration: p.Base + all},
