@@ -157,13 +157,19 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 	dumped, complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
 	holds := sync.OnceFunc(func() { close(held) })
 	save := sync.OnceValue(d.carry.Save)
-	admit := sync.OnceValue(func() error { return d.admitStopped(held) })
-	go func() { _ = admit() }()                 // the PostDump hook reports its error
-	admitted := func() { holds(); _ = admit() } // CRIU goes on to read the cgroups of every thread
+	admitting, endAdmitting := context.WithCancel(life)
+	defer endAdmitting()
+	admit := sync.OnceValue(func() error { return d.admitStopped(admitting.Done()) })
+	go func() { _ = admit() }() // the PostDump hook reports its error
+	seized := func() error {
+		endAdmitting()
+		_ = admit() // from here on the cgroups of every thread are read
+		return errors.Join(ctx.Err(), d.carry.Seized())
+	}
 	hooks := criu.Hooks{
 		criu.QueryExtFiles: func(context.Context, int) error {
-			defer admitted()
-			return errors.Join(ctx.Err(), d.carry.Seized())
+			defer holds()
+			return seized()
 		},
 		criu.PostDump: func(context.Context, int) error {
 			close(dumped)
@@ -182,8 +188,12 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 	if last != nil {
 		d.memory.Begin(copying, last, d.worker)
 		hooks[criu.QueryExtFiles] = func(context.Context, int) error {
-			defer admitted()
-			if err := errors.Join(d.memory.Looked(ctx), d.carry.Seized()); err != nil {
+			defer holds()
+			if err := seized(); err != nil {
+				return err
+			}
+			go func() { _ = save() }() // on the processor that CRIU leaves idle until this hook returns
+			if err := d.memory.Looked(ctx); err != nil {
 				return err
 			}
 			files, err := tmpfs.pack(filepath.Join(d.images, tmpfsImage), d.pid, d.memory.File)
