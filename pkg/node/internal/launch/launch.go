@@ -98,7 +98,8 @@ func runLauncher() {
 		if err != nil {
 			return err
 		}
-		return lc.Start(&libcontainer.Process{Args: req.Args, Env: req.Env, Cwd: "/", Init: true, ExtraFiles: []*os.File{output}})
+		const warnings = "3" // a level of logrus; without one, init sends dozens of lines for debugging
+		return lc.Start(&libcontainer.Process{Args: req.Args, Env: req.Env, Cwd: "/", Init: true, LogLevel: warnings, ExtraFiles: []*os.File{output}})
 	})
 	var failure string
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"unicode"
 
 	"github.com/opencontainers/runc/libcontainer"
-	"github.com/opencontainers/runc/libcontainer/system"
 
 	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -20,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/launch"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
@@ -136,8 +136,8 @@ func (h *Host) WantsReboot(rec copies.Record, patience time.Duration) bool {
 func survivesStart(ctx context.Context, pid int, startTime uint64) bool {
 	begin := time.Now()
 	for sys.Sleep(ctx, minStartWatch); sys.Alive(pid, startTime); sys.Sleep(ctx, 20*time.Millisecond) {
-		st, _ := system.Stat(pid)
-		if ctx.Err() != nil || time.Since(begin) > maxStartWatch || st.State == system.Sleeping && sys.Living(pid) {
+		st, _ := proc.ReadStat(pid)
+		if ctx.Err() != nil || time.Since(begin) > maxStartWatch || st.State == "S" && sys.Living(pid) {
 			return true
 		}
 	}

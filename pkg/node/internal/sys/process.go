@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/moby/sys/mountinfo"
-	"github.com/opencontainers/runc/libcontainer/system"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
@@ -22,8 +21,8 @@ func Alive(pid int, startTime uint64) bool {
 	if pid <= 0 {
 		return false
 	}
-	st, err := system.Stat(pid)
-	return err == nil && st.StartTime == startTime && st.State != system.Zombie && st.State != system.Dead
+	st, err := proc.ReadStat(pid)
+	return err == nil && st.Start == startTime && st.State != "Z" && st.State != "X"
 }
 
 // status is empty for a process that has ended.
