@@ -118,7 +118,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 			ctl.balance.say("plan "+p.ID+" is being carried out", now)
 			return
 		}
-		if p.Auto && p.State == cluster.PlanDone && !cluster.Come(p.Changed.Add(pace.settling()), now, pace.settling()) {
+		if p.Auto && p.State == cluster.PlanDone && !allFailed(p) && !cluster.Come(p.Changed.Add(pace.settling()), now, pace.settling()) {
 			ctl.balance.judge = balance.Judge{}
 			ctl.balance.note(balance.Decision{Verdict: "the load is settling after plan " + p.ID, Until: p.Changed.Add(pace.settling())}, now)
 			return
@@ -158,6 +158,11 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	}}); err != nil {
 		slog.Warn("rebalancing plan not stored", "err", err)
 	}
+}
+
+// allFailed tells whether every move of a plan was tried in vain. Then no load has to settle, and the history keeps the next plan from repeating them.
+func allFailed(p cluster.Plan) bool {
+	return !slices.ContainsFunc(p.Steps, func(s cluster.PlanStep) bool { return s.State != cluster.StepFailed })
 }
 
 // openMaintenance names a job that is evacuating or restoring nodes; empty if there is none.
