@@ -50,8 +50,8 @@ func TestHeavyWriter(t *testing.T) {
 	alive(t, p)
 }
 
-// hasty writes 8 MiB of memory over and over: several times as fast as a link of 100 Mbit/s carries, and more slowly with a tenth of the CPU time.
-const hasty = `setsid sh -c 'i=0; while :; do dd if=/dev/urandom of=/dev/shm/data bs=64k count=1 seek=$((i % 128)) conv=notrunc; i=$((i + 1)); done' </dev/null >/dev/null 2>&1 &`
+// hasty writes 8 MiB of memory over and over: several times as fast as a link of 100 Mbit/s carries, and more slowly with a few per cent of the CPU time.
+const hasty = `setsid sh -c 'i=0; while :; do dd if=/dev/urandom of=/dev/shm/data bs=256k count=1 seek=$((i % 32)) conv=notrunc; i=$((i + 1)); done' </dev/null >/dev/null 2>&1 &`
 
 // TestThrottled moves a container that writes faster than its memory goes over, and may be slowed down for that: it is, in its cgroup, then stands still
 // for as long as allowed, and has all its CPU time again afterwards.
