@@ -139,7 +139,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		return
 	}
 	p := Record(plan, now)
-	p.Warnings = append(p.Warnings, ctl.balance.screening.Warnings()...)
+	p.Warnings = append(p.Warnings, ctl.balance.screening.Warnings(plan)...)
 	p.Nodes = Effect(st, v.Snapshot, p.Steps)
 	p.Auto, p.Cause, p.State = true, d.Cause, cluster.PlanAdvised
 	if set.Mode == cluster.RebalanceAuto {

@@ -24,16 +24,17 @@ func (ctl *Controller) Propose(ctx context.Context, st *store.State, maxMoves in
 	}
 	var screening Screening
 	whyNot := ""
-	plan := Record(ctl.Screened(ctx, st, &screening, v, func(v balance.View) *scheduler.Plan {
+	moves := ctl.Screened(ctx, st, &screening, v, func(v balance.View) *scheduler.Plan {
 		o := scheduler.Options{Seed: v.Seed, MaxMoves: maxMoves, Stop: v.Stop, Cost: balance.Cost(v.History)}
 		p := scheduler.Balance(scheduler.NewModelFor(v.Snapshot, prof), o)
 		if len(p.Moves) == 0 {
 			whyNot = balance.WhyNoMoves(v.Snapshot, prof, o)
 		}
 		return p
-	}), now)
+	})
+	plan := Record(moves, now)
 	plan.Reason = whyNot
-	plan.Warnings = append(plan.Warnings, screening.Warnings()...)
+	plan.Warnings = append(plan.Warnings, screening.Warnings(moves)...)
 	plan.Nodes = Effect(st, v.Snapshot, plan.Steps)
 	return plan
 }

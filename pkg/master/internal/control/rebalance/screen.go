@@ -2,22 +2,27 @@ package rebalance
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 const (
 	screenRounds = 4
-	screenTime   = 5 * time.Second // for all questions; a container that was not asked about is checked when its migration begins
+	screenTime   = 12 * time.Second // for all questions; with planTime, less than a client waits for an answer
+	checksAtOnce = 16
 	recheckAfter = 2 * time.Minute
 )
 
@@ -28,19 +33,32 @@ type Screening struct {
 }
 
 type answer struct {
-	blockers string // empty: none
-	at       time.Time
+	blockers string    // empty: none
+	failure  string    // why they are not known
+	at       time.Time // zero: it holds for one plan only
 }
 
-// Warnings names the containers that were left out.
-func (s *Screening) Warnings() (out []string) {
-	const most = 20
+// Warnings names the containers that were left out of p, and those in it that could not be checked.
+func (s *Screening) Warnings(p *scheduler.Plan) []string {
+	var blocked, unchecked []string
 	for _, ctid := range slices.Sorted(maps.Keys(s.answers)) {
-		if why := s.answers[ctid].blockers; why != "" && len(out) < most {
-			out = append(out, "container "+ctid+" cannot be moved live: "+why)
+		a := s.answers[ctid]
+		if a.blockers != "" {
+			blocked = append(blocked, "container "+ctid+" cannot be moved live: "+a.blockers)
+		} else if a.failure != "" && slices.ContainsFunc(p.Moves, func(m scheduler.Move) bool { return m.Container == ctid }) {
+			unchecked = append(unchecked, "container "+ctid+" was not checked for blockers ("+a.failure+"), so its migration may be refused")
 		}
 	}
-	return out
+	return append(abridge(blocked, "cannot be moved live"), abridge(unchecked, "were not checked for blockers")...)
+}
+
+// abridge replaces the end of a long list of containers by a count.
+func abridge(lines []string, what string) []string {
+	const most = 20
+	if len(lines) <= most+1 {
+		return lines
+	}
+	return append(lines[:most], fmt.Sprintf("%d more containers %s", len(lines)-most, what))
 }
 
 // Screened calls plan until it moves no container that has blockers. plan may return nil.
@@ -52,8 +70,9 @@ func (ctl *Controller) Screened(ctx context.Context, st *store.State, s *Screeni
 	}
 	maps.DeleteFunc(s.answers, func(_ string, a answer) bool { return time.Since(a.at) > recheckAfter })
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return len(c.Remembered()) > 0 }) {
-		s.answers[c.CTID] = answer{blockers: c.Remembered().Error()} // without a time: the record is read again next time
+		s.answers[c.CTID] = answer{blockers: c.Remembered().Error()} // the record is read again next time
 	}
+	var troubled []string // nodes from which the last plan moved a container with blockers
 	for round := 1; ; round++ {
 		for i, c := range v.Snapshot.Containers {
 			if c.Fixed == "" && s.answers[c.ID].blockers != "" {
@@ -64,31 +83,68 @@ func (ctl *Controller) Screened(ctx context.Context, st *store.State, s *Screeni
 		if p == nil {
 			return nil
 		}
-		ctl.ask(ctx, st, s, p.Moves)
-		blocked := slices.IndexFunc(p.Moves, func(m scheduler.Move) bool { return s.answers[m.Container].blockers != "" })
-		if blocked < 0 {
+		ctl.ask(ctx, st, s, s.questions(p, v.Snapshot, troubled))
+		isBlocked := func(m scheduler.Move) bool { return s.answers[m.Container].blockers != "" }
+		first := slices.IndexFunc(p.Moves, isBlocked)
+		if first < 0 {
 			return p
 		}
 		if round == screenRounds {
-			return balance.Cut(p, blocked)
+			return balance.Cut(p, first)
+		}
+		troubled = nil
+		for _, m := range p.Moves {
+			if isBlocked(m) {
+				troubled = append(troubled, m.From)
+			}
 		}
 		end := time.Now().Add(planTime / 2)
 		v.Stop = func() bool { return time.Now().After(end) }
 	}
 }
 
-func (ctl *Controller) ask(ctx context.Context, st *store.State, s *Screening, moves []scheduler.Move) {
+// question is a container to ask its node about.
+type question struct{ ctid, node string }
+
+// questions lists the unasked containers that p moves. A check that finds a blocker takes a second or more, so free places among the
+// concurrent checks go to other containers of the troubled nodes: they are the next plan's choice.
+func (s *Screening) questions(p *scheduler.Plan, snapshot scheduler.Snapshot, troubled []string) (out []question) {
+	add := func(q question) {
+		if _, asked := s.answers[q.ctid]; !asked && !slices.Contains(out, q) {
+			out = append(out, q)
+		}
+	}
+	for _, m := range p.Moves {
+		add(question{m.Container, m.From})
+	}
+	for _, c := range snapshot.Containers {
+		if len(out) > 0 && len(out) < checksAtOnce && c.Fixed == "" && slices.Contains(troubled, c.Node) {
+			add(question{c.ID, c.Node})
+		}
+	}
+	return out
+}
+
+func (ctl *Controller) ask(ctx context.Context, st *store.State, s *Screening, questions []question) {
 	var g errgroup.Group
-	g.SetLimit(16)
-	for _, m := range slices.DeleteFunc(slices.Clone(moves), func(m scheduler.Move) bool { return s.answers[m.Container] != answer{} }) {
+	g.SetLimit(checksAtOnce)
+	for _, q := range questions {
 		g.Go(func() error {
-			n, _ := st.Nodes().Get(m.From)
-			found, err := ctl.Blockers(ctx, n, m.Container)
-			if err == nil {
-				s.mu.Lock()
-				defer s.mu.Unlock()
-				s.answers[m.Container] = answer{found.Error(), time.Now()}
+			n, _ := st.Nodes().Get(q.node)
+			var a answer
+			switch found, err := ctl.Blockers(ctx, n, q.ctid); {
+			case err == nil:
+				a = answer{blockers: found.Error(), at: time.Now()}
+			case ctx.Err() != nil:
+				a.failure = "node " + q.node + " did not answer in time"
+			case status.Code(err) == codes.Unimplemented:
+				a.failure = "the agent of " + q.node + " is too old"
+			default:
+				a.failure = rpcerr.Message(err)
 			}
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			s.answers[q.ctid] = a
 			return nil
 		})
 	}
