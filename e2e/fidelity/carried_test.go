@@ -134,6 +134,16 @@ func TestCarried(t *testing.T) {
 	}
 }
 
+// A race between two restored processes, so it has a container to itself.
+func TestFilesKeepTheirMountNamespace(t *testing.T) {
+	g := newGuest(t)
+	g.start("files_beside_foreign_sockets")
+	for range 3 {
+		g.migrate()
+	}
+	g.finish("files_beside_foreign_sockets")
+}
+
 // These cases stay root: dumping another user of a privileged container takes CAP_SYS_RESOURCE.
 func TestCarriedPrivileged(t *testing.T) {
 	cases := []string{"renamed_socket", "options", "accept_queue_ipv4", "locks_on_mapped_file", "sem_undo", "message_queue"}

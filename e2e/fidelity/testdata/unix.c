@@ -117,6 +117,37 @@ CASE(mounted_socket)
 	CHECK(statvfs("log", &fs) == 0 && fs.f_flag & ST_RDONLY);
 }
 
+/* To bind its sockets, one process keeps entering another mount namespace. Meanwhile a second one opens files in the namespace that it has left. */
+FIXTURE(files_beside_foreign_sockets)
+{
+	enum { COUNT = 300, FIRST = 400 };
+	const char *texts[] = { "outer", "inner" };
+	char name[16];
+
+	SYS(mkdir("private", 0755));
+	for (int i = 0; i < COUNT; i++)
+		sprintf(name, "s%d", i), bound(SOCK_DGRAM, name, 0);
+	for (int inner = 0; inner < 2; inner++) {
+		if (inner) {
+			SYS(unshare(CLONE_NEWNS)), SYS(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+			SYS(mount("none", "private", "tmpfs", 0, NULL));
+		}
+		int fd = SYS(creat("private/file", 0600));
+		put(fd, texts[inner]), close(fd);
+		for (int i = inner; i < 2 * COUNT; i += 2)
+			fd = SYS(open("private/file", O_RDONLY)), SYS(dup2(fd, FIRST + i)), close(fd);
+	}
+	if (SYS(fork())) {
+		SYS(close_range(FIRST, ~0U, 0));
+		for (;;)
+			pause();
+	}
+	SYS(close_range(3, FIRST - 1, 0));
+	migration();
+	for (int i = 0; i < 2 * COUNT; i++)
+		CHECK(got(FIRST + i, texts[i % 2]));
+}
+
 FIXTURE(unix_unaccepted)
 {
 	bound(SOCK_STREAM, "/run/unaccepted", 0), put(connected(SOCK_STREAM, "/run/unaccepted", 0), "request");
