@@ -72,6 +72,9 @@ func (e *Engine) Restorer(ctx context.Context, id string, b *sandbox.Box, memory
 	}
 	if t.has(criu.FeaturePrepared) {
 		t.shared.prepared = prepared.New(b.IDBase, b.DeviceDir())
+		if err := t.shared.prepared.MakeNamespaces(t.boxes.SetApart); err != nil {
+			t.log.Warn("namespaces are made under the freeze", "err", err)
+		}
 	}
 	if t.small = small(memory); !t.small {
 		t.reserveMemory(memory)

@@ -93,11 +93,15 @@ func (t *Restorer) offerShared(dir string) error {
 	if err := m.segments.Serve(dir); err != nil { // then CRIU makes it
 		t.notPrefilled(err)
 	}
-	if m.prepared == nil || len(m.tmpfs)+len(m.systemV) == 0 {
+	if m.prepared == nil {
 		return nil
 	}
+	unpacked := m.unpacked
+	if len(m.tmpfs) == 0 {
+		unpacked = nil
+	}
 	m.failure = make(chan error, 1)
-	return m.prepared.Serve(dir, m.unpacked, func(err error) { m.failure <- err })
+	return m.prepared.Serve(dir, unpacked, func(err error) { m.failure <- err })
 }
 
 // why explains a failed restore, or returns nil.

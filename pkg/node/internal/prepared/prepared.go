@@ -1,18 +1,15 @@
-// Package prepared makes, before the freeze, what an arriving container's shared memory lives in: its user and IPC namespaces, its tmpfs mounts and its
-// System V segments. Linux cannot move pages into them later, so our CRIU adopts them in the place of new ones.
+// Package prepared makes, before the freeze, an arriving container's user, IPC, network and mount namespaces, its tmpfs mounts and its System V segments.
+// Our CRIU adopts them in the place of new ones: Linux cannot move pages into a tmpfs or a segment later.
 package prepared
 
 import (
 	"errors"
 	"fmt"
 	"os"
-	"runtime"
 	"strconv"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sysvshm"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
@@ -20,11 +17,11 @@ import (
 
 // Set is what was made for one container. Only descriptors keep it, so nothing is left of it when the agent dies. Not safe for concurrent use.
 type Set struct {
-	idBase    uint32
-	devices   string
-	user, ipc *os.File // nil: not needed so far. A privileged container has no user
-	mounts    map[uint32]*tmpfs
-	endServe  func()
+	idBase  uint32
+	devices string
+	namespaces
+	mounts   map[uint32]*tmpfs
+	endServe func()
 }
 
 // New makes nothing yet. idBase is the container's root on this host, and devices the tmpfs with its /dev and /dev/shm.
@@ -38,8 +35,8 @@ func (s *Set) Create(g memory.Segment) (f *os.File, discard func(), err error) {
 		f, err = unnamedFile(s.idBase, unix.AT_FDCWD, s.devices)
 		return f, nil, err
 	}
-	if err := s.makeNamespaces(); err != nil {
-		return nil, nil, fmt.Errorf("make namespaces: %w", err)
+	if s.ipc == nil {
+		return nil, nil, errors.New("there are no namespaces")
 	}
 	switch g.Kind {
 	case memory.SystemVSegment:
@@ -49,40 +46,6 @@ func (s *Set) Create(g memory.Segment) (f *os.File, discard func(), err error) {
 		return f, nil, err
 	}
 	return nil, nil, fmt.Errorf("unknown kind %d", g.Kind)
-}
-
-// makeNamespaces takes them from a process that never runs: a traced one stops at its exec.
-func (s *Set) makeNamespaces() error {
-	if s.ipc != nil {
-		return nil
-	}
-	attr := &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWIPC, Ptrace: true, Pdeathsig: unix.SIGKILL}
-	if s.idBase != 0 {
-		ids := []syscall.SysProcIDMap{{HostID: int(s.idBase), Size: cluster.IDRange}}
-		attr.Cloneflags, attr.UidMappings, attr.GidMappings, attr.GidMappingsEnableSetgroups = unix.CLONE_NEWIPC|unix.CLONE_NEWUSER, ids, ids, true
-	}
-	runtime.LockOSThread() // the tracer
-	defer runtime.UnlockOSThread()
-	p, err := os.StartProcess("/bin/true", []string{"true"}, &os.ProcAttr{Sys: attr})
-	if err != nil {
-		return err
-	}
-	defer func() {
-		_ = p.Kill()
-		for status := unix.WaitStatus(0); ; { // p.Wait would take the stop for the end
-			if _, err := unix.Wait4(p.Pid, &status, 0, nil); err != unix.EINTR && (err != nil || !status.Stopped()) {
-				break
-			}
-		}
-		_ = p.Release()
-	}()
-	if s.idBase != 0 {
-		if s.user, err = os.Open(fmt.Sprintf("/proc/%d/ns/user", p.Pid)); err != nil {
-			return err
-		}
-	}
-	s.ipc, err = os.Open(fmt.Sprintf("/proc/%d/ns/ipc", p.Pid))
-	return err
 }
 
 // systemV makes a segment with all that cannot be changed later: its ID, key, size and creator.
@@ -142,8 +105,7 @@ func (s *Set) Close() {
 		return
 	}
 	s.endServe()
-	s.user.Close()
-	s.ipc.Close()
+	s.namespaces.close()
 	for _, m := range s.mounts {
 		m.root.Close()
 	}

@@ -14,15 +14,19 @@ import (
 )
 
 // CRIU's questions, from criu/vz/prepared.c. Each is two numbers: one of these, and a device. The answer is a byte, with a descriptor if there is one.
+// The byte is 1 if CRIU is to ask no more.
 const (
 	askUser = iota
 	askIPC
 	askTmpfs
 	tellUnpacked // with the root of a tmpfs
+	askNet
+	askMounts // the last of the namespaces
 )
 
 // Serve answers the CRIU that restores from the images in dir, until Close. unpacked is called when CRIU has unpacked a tmpfs, made here or not, and before it
-// makes that read-only or uses its files. It must leave none of them open. An error ends the restore, and is given to failed.
+// makes that read-only or uses its files. It must leave none of them open. An error ends the restore, and is given to failed. unpacked is nil if no
+// tmpfs has files to be filled.
 func (s *Set) Serve(dir string, unpacked func(device uint32, root int) error, failed func(error)) error {
 	listener, err := criu.ListenAmongImages(dir, criu.PreparedSocket, 0o600)
 	if err != nil {
@@ -60,11 +64,18 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 	device := binary.NativeEndian.Uint32(question[4:])
 	m := s.mounts[device]
 	var give *os.File
+	var last byte
 	switch binary.NativeEndian.Uint32(question) {
 	case askUser:
 		give = s.user
 	case askIPC:
 		give = s.ipc
+	case askNet:
+		give = s.net
+	case askMounts:
+		if give = s.mount; unpacked == nil {
+			last = 1
+		}
 	case askTmpfs:
 		if m != nil {
 			give = m.root
@@ -74,7 +85,10 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 			return errors.New("CRIU has not passed a tmpfs")
 		}
 		root := int(binary.NativeEndian.Uint32(control[unix.CmsgLen(0):]))
-		if err = unpacked(device, root); err == nil && m != nil {
+		if unpacked != nil {
+			err = unpacked(device, root)
+		}
+		if err == nil && m != nil {
 			err = m.limit(0)
 		}
 		s.dropTmpfs(device)
@@ -86,7 +100,7 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 	if give != nil {
 		rights = unix.UnixRights(int(give.Fd()))
 	}
-	if _, _, err := c.WriteMsgUnix([]byte{0}, rights, nil); err != nil {
+	if _, _, err := c.WriteMsgUnix([]byte{last}, rights, nil); err != nil {
 		return errOver
 	}
 	return nil
