@@ -401,11 +401,11 @@ func TestLoneVote(t *testing.T) {
 			}
 			w.settle(time.Millisecond)
 		}
-		w.settle(migration.NewsRest / 2)
+		w.settle(migration.SwitchRest / 2)
 		if got := w.migration(m.ID); !voted() || got.From.Step == cluster.SourceShipped {
 			t.Fatalf("voted: %v; stored early: %+v", voted(), got)
 		}
-		w.settle(migration.NewsRest)
+		w.settle(migration.SwitchRest)
 		if got := w.migration(m.ID); got.From.Step != cluster.SourceShipped {
 			t.Fatalf("still not stored: %+v", got)
 		}

@@ -38,12 +38,18 @@ func (a ages) own(m cluster.Migration, now time.Time, t migrate.Timeouts) age {
 // something does by then, both are stored at once. That spares the masters an agreement while a container stands still, and hosts may share processors with them.
 const NewsRest = 100 * time.Millisecond
 
+// SwitchRest takes its place during a switchover, most of which then store nothing before their commit.
+const SwitchRest = time.Second
+
 // storeNews says when what the sides have reported of a migration is to be stored though nothing follows from it.
 func (a ages) storeNews(id string, now time.Time) time.Time {
 	is := a[id]
 	if is.news.IsZero() {
 		is.news = now
 		a[id] = is
+	}
+	if is.phase == cluster.PhaseSwitch {
+		return is.news.Add(SwitchRest)
 	}
 	return is.news.Add(NewsRest)
 }
