@@ -9,9 +9,12 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
@@ -86,12 +89,17 @@ func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to st
 		}
 	}
 	return out, func() error {
+		var g errgroup.Group
+		g.SetLimit(runtime.GOMAXPROCS(0))
 		for _, p := range all {
-			if err := p.writeRest(); err != nil {
-				return fmt.Errorf("%s: %w", p.name, err)
-			}
+			g.Go(func() error {
+				if err := p.writeRest(); err != nil {
+					return fmt.Errorf("%s: %w", p.name, err)
+				}
+				return nil
+			})
 		}
-		return nil
+		return g.Wait()
 	}, nil
 }
 

@@ -150,6 +150,11 @@ func (c *Copier) note(p memtrack.Process) (memory.Space, *space) {
 		return memory.Space{}, nil // it has ended
 	}
 	id := memory.Space{ID: n}
+	return id, c.noteAs(id, p)
+}
+
+// noteAs is note for a process whose id is known.
+func (c *Copier) noteAs(id memory.Space, p memtrack.Process) *space {
 	s := c.spaces[id]
 	if s == nil || p.Anew || s.pid != p.Pid {
 		s = &space{pid: p.Pid}
@@ -165,7 +170,7 @@ func (c *Copier) note(p memtrack.Process) (memory.Space, *space) {
 			s.todo.Remove(ch.First, ch.Pages)
 		}
 	}
-	return id, s
+	return s
 }
 
 // dumped is how many pages of a process CRIU will look at under the freeze, whatever was copied before.

@@ -77,22 +77,20 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 			c.spaces[id] = s
 		}
 	}
+	read := readFrozen(pids)
 	for _, p := range c.track.Last(pids) {
-		n, err := idInContainer(p.Pid)
-		if err != nil {
-			return nil, err
+		f := read()[p.Pid]
+		if f.idErr != nil {
+			return nil, f.idErr
 		}
-		id := memory.Space{ID: n}
+		id := memory.Space{ID: f.id}
 		if s := before[id]; s != nil {
 			c.spaces[id] = s // the others have gone, or share their memory with one that is here: all of it comes with the dump
 		}
-		id, s := c.note(p)
-		if s == nil {
-			continue
-		}
+		s := c.noteAs(id, p)
 		switch {
 		case v.Shows() && c.track.TellsOwn():
-			if err := l.hide(p, id, s, v); err != nil {
+			if err := l.hide(p, f, id, s, v); err != nil {
 				return nil, err
 			}
 		case s.same.Len() == 0 && s.todo.Len() == 0:
@@ -121,9 +119,8 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 }
 
 // hide has CRIU not look at pages that the target has, or is about to get from here.
-func (l *last) hide(p memtrack.Process, id memory.Space, s *space, v Viewer) error {
-	need, err := needed(p.Pid)
-	if err != nil {
+func (l *last) hide(p memtrack.Process, f frozen, id memory.Space, s *space, v Viewer) error {
+	if f.neededErr != nil {
 		return nil // CRIU sees and sends everything: that takes longer, and is as good
 	}
 	hidden, visible := &memory.Pages{}, &memory.Pages{}
@@ -142,7 +139,7 @@ func (l *last) hide(p memtrack.Process, id memory.Space, s *space, v Viewer) err
 			first, left = first+n, left-n
 		}
 	}
-	for _, page := range need {
+	for _, page := range f.needed {
 		if hidden.Has(page) {
 			hidden.Remove(page, 1)
 			visible.Add(page, 1)

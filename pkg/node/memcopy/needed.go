@@ -6,10 +6,35 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
+
+// frozen is what the last round needs to know of a process, beside what its tracker sees.
+type frozen struct {
+	id               uint64
+	needed           []uint64
+	idErr, neededErr error
+}
+
+// readFrozen reads the processes on another processor. The function that it returns waits for them.
+func readFrozen(pids []int) func() map[int]frozen {
+	read := sync.OnceValue(func() map[int]frozen {
+		all := make(map[int]frozen, len(pids))
+		for _, pid := range pids {
+			var f frozen
+			f.id, f.idErr = idInContainer(pid)
+			f.needed, f.neededErr = needed(pid)
+			all[pid] = f
+		}
+		return all
+	})
+	go read()
+	return read
+}
 
 // errLocked: CRIU restores locked memory before the process runs, and has to see it for that.
 var errLocked = errors.New("the process has locked memory")
@@ -31,11 +56,11 @@ func needed(pid int) (pages []uint64, err error) {
 		return nil, err
 	}
 	for _, t := range threads {
-		b, err := os.ReadFile(dir + "/" + t.Name() + "/syscall")
+		call, err := stoppedIn(dir + "/" + t.Name() + "/syscall")
 		if err != nil {
 			return nil, err
 		}
-		f := strings.Fields(string(b)) // ... stack pointer, program counter
+		f := strings.Fields(call) // ... stack pointer, program counter
 		if len(f) < 3 {
 			return nil, fmt.Errorf("thread %s is not frozen", t.Name())
 		}
@@ -46,4 +71,17 @@ func needed(pid int) (pages []uint64, err error) {
 		pages = append(pages, sp/memory.PageSize)
 	}
 	return pages, nil
+}
+
+// seizeLimit is how long a thread may be on its way from the freezer to CRIU's hold.
+const seizeLimit = time.Second
+
+// stoppedIn reads a thread's file "syscall", which tells nothing while it is on that way.
+func stoppedIn(file string) (string, error) {
+	for end := time.Now().Add(seizeLimit); ; time.Sleep(100 * time.Microsecond) {
+		b, err := proc.ReadFile(file)
+		if err != nil || !strings.HasPrefix(b, "running") || time.Now().After(end) {
+			return b, err
+		}
+	}
 }

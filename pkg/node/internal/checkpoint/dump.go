@@ -192,7 +192,6 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 			if err := seized(); err != nil {
 				return err
 			}
-			go func() { _ = save() }() // on the processor that CRIU leaves idle until this hook returns
 			if err := d.memory.Looked(ctx); err != nil {
 				return err
 			}

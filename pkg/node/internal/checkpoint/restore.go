@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"sync"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
@@ -18,6 +20,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/netstate"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // Restore restores from the images in dir, and returns when every task is held before its first instruction: see TargetEngine.Restore in
@@ -226,14 +229,16 @@ func openToInit(dir string) error {
 	if err := os.Chmod(dir, 0o711); err != nil {
 		return err
 	}
-	files, err := os.ReadDir(dir)
+	d, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
-	for _, f := range files {
-		if err := os.Chmod(filepath.Join(dir, f.Name()), 0o644); err != nil {
-			return err
-		}
+	defer d.Close()
+	names, err := d.Readdirnames(0)
+	if err != nil {
+		return err
 	}
-	return nil
+	return cmp.Or(quick.Map(names, func(name string) error {
+		return os.NewSyscallError("chmod "+name, unix.Fchmodat(int(d.Fd()), name, 0o644, 0))
+	})...)
 }
