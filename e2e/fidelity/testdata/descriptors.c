@@ -416,6 +416,9 @@ HOLDS(tcp6_address_gone, IPV6_ADDRESS("2001:db8:6::1"); IPV6_ADDRESS("2001:db8:6
 
 #define OWN_MOUNTS(name, script) HOLDS(name, SYS(unshare(CLONE_NEWNS)); CHECK(!system("set -e; mount --make-rprivate /; " script)))
 OWN_MOUNTS(deleted_source, "echo x >a; : >b; mount --bind a b; rm a")
+OWN_MOUNTS(linked_source, "echo x >a; ln a other; : >b; mount --bind a b; rm a")
+OWN_MOUNTS(deleted_twice, "mkdir a b c; mount --bind a b; mount --bind a c; rmdir a")
+OWN_MOUNTS(deleted_nested, "mkdir -p a/d b c; mount --bind a/d b; mount --bind a c; rmdir a/d a")
 OWN_MOUNTS(process_mounted, "mkdir m; mount --bind /proc/1 m")
 OWN_MOUNTS(namespace_mounted, ": >n; mount --bind /proc/self/ns/uts n")
 OWN_MOUNTS(unrelated_peers, "mkdir m a b w; mount -t tmpfs t m; mount --bind m w; mkdir m/a m/b; mount --make-shared m; mount --bind m/a a; mount --bind m/b b; umount m")

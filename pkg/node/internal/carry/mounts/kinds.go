@@ -19,9 +19,13 @@ var knownFlags = []string{"rw", "ro", "nosuid", "nodev", "noexec", "noatime", "n
 // oddMounts finds mounts of a known file system that cannot be made again. hosts are the devices of the host's mounts.
 func oddMounts(g *carry.Guest, all []namespace, hosts map[uint32]bool) (found []cluster.Blocker) {
 	groups := map[string][]*mountinfo.Info{}
+	var deleted []*mountinfo.Info
 	for _, n := range all {
 		for _, m := range n.mounts {
 			groups[peerGroup(m)] = append(groups[peerGroup(m)], m)
+			if n.showsDeleted(m) {
+				deleted = append(deleted, m)
+			}
 		}
 	}
 	delete(groups, "")
@@ -30,6 +34,9 @@ func oddMounts(g *carry.Guest, all []namespace, hosts map[uint32]bool) (found []
 			remedy, why := "unmount it, or "+carry.RestartRemedy, n.whyOdd(m, hosts[device(m)])
 			if peers := groups[peerGroup(m)]; why == "" && len(peers) > 0 && peers[0] == m && !haveCommonRoot(peers) {
 				why = "that shares propagation only with mounts of other directories"
+			}
+			if why == "" && n.showsDeleted(m) && slices.ContainsFunc(deleted, func(o *mountinfo.Info) bool { return o != m && overlap(m, o) }) {
+				why = "of a deleted path that another mount shows too"
 			}
 			if why == "" && m.FSType == "tmpfs" && !hosts[device(m)] && slices.Contains(strings.Split(m.VFSOptions, ","), "sync") && !g.CRIUHas("mount-flags") {
 				remedy, why = carry.NeedsCRIU, "with the option sync"
@@ -59,12 +66,27 @@ func (n namespace) whyOdd(m *mountinfo.Info, ofHost bool) string {
 	if m.FSType == "proc" && ofProcess(m.Root) {
 		return "of a file of a process"
 	}
-	if strings.HasSuffix(m.Root, "//deleted") {
-		if st, err := n.process.Lstat(m.Mountpoint); err == nil && st.Nlink == 0 && st.Mode&unix.S_IFMT != unix.S_IFDIR && st.Size > 0 {
+	if n.showsDeleted(m) {
+		st, err := n.process.Lstat(m.Mountpoint)
+		kind := st.Mode & unix.S_IFMT
+		if empty := kind == unix.S_IFREG && st.Nlink == 0 && st.Size == 0; err == nil && kind != unix.S_IFDIR && !empty {
 			return "of a deleted file, whose content would be lost"
 		}
 	}
 	return ""
+}
+
+const deletedSuffix = "//deleted"
+
+// showsDeleted tells whether m's source has lost its name. CRIU then makes an empty file or directory under that name, and fails if there is one.
+func (n namespace) showsDeleted(m *mountinfo.Info) bool {
+	return strings.HasSuffix(m.Root, deletedSuffix) && !n.coversProc(m)
+}
+
+// overlap tells whether the deleted source of one mount is, or lay in, that of the other.
+func overlap(a, b *mountinfo.Info) bool {
+	x, y := strings.TrimSuffix(a.Root, deletedSuffix), strings.TrimSuffix(b.Root, deletedSuffix)
+	return device(a) == device(b) && (within(x, y) || within(y, x))
 }
 
 // ofProcess tells whether a path in a proc file system belongs to a process. Those come after the mounts.
