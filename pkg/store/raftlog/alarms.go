@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 )
 
 // alarms are what an operator should look at, by what they are about.
@@ -38,4 +39,9 @@ func (a *alarms) list() []string {
 }
 
 // Alarms says in words what is wrong with the other members, as their leader sees it; none on a follower.
-func (l *Log) Alarms() []string { return l.alarms.list() }
+func (l *Log) Alarms() []string {
+	if l.isUp() { // a follower may have answered since the last look
+		l.alarms.set(l.followerAlarms(time.Now()), l.log)
+	}
+	return l.alarms.list()
+}

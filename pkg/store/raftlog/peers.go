@@ -34,6 +34,9 @@ type peers struct {
 	mu  sync.Mutex
 	by  map[string]*peer
 	now uint64 // the last moment: they count what happens, since clocks stand still with their host
+
+	term  uint64    // the last one in which the leader has looked at them
+	since time.Time // its first look
 }
 
 // moment returns a new one, later than all before.
@@ -124,6 +127,16 @@ func (p *peers) silent(id string, term uint64, now time.Time) bool {
 	return f == nil || f.term != term || now.Sub(f.contact) >= contactFresh
 }
 
+// overdue tells whether the followers have had time to answer the leader of a term.
+func (p *peers) overdue(term uint64, now time.Time) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if term > p.term {
+		p.term, p.since = term, now
+	}
+	return now.Sub(p.since) >= contactFresh
+}
+
 // tracked is a transport that notes what the followers answer.
 type tracked struct {
 	*raft.NetworkTransport
@@ -176,13 +189,13 @@ func (l *Log) followerAlarms(now time.Time) map[string]string {
 		return nil
 	}
 	term, last := l.raft.CurrentTerm(), l.raft.LastIndex()
-	found := make(map[string]string)
+	found, overdue := make(map[string]string), l.peers.overdue(term, now)
 	for _, s := range l.Servers() {
 		switch {
 		case s.ID == l.conf.ID:
 		case l.peers.wedged(s.ID, term, last, now):
 			found[s.ID] = "master " + s.ID + " answers but takes no entries: it counts for no quorum; restart it, and if that does not help have this leader step down"
-		case l.peers.silent(s.ID, term, now):
+		case overdue && l.peers.silent(s.ID, term, now):
 			found[s.ID] = "master " + s.ID + " does not answer"
 		}
 	}
