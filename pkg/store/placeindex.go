@@ -45,6 +45,8 @@ func replicaPlace(node string) string { return "+" + node }
 
 func migrationPlaces(m *cluster.Migration) []string { return []string{m.Source, m.Target} }
 
+func nodeAddresses(n *cluster.Node) []string { return n.Info.Net.Addresses.List() }
+
 // indexPlaces makes the index of a whole table.
 func indexPlaces[T any](t Table[T], places func(*T) []string) placeIndex {
 	var all []*row[struct{}]
@@ -104,6 +106,11 @@ func (s *State) ReplicasOn(node string) iter.Seq[cluster.Container] {
 // MigrationsOf iterates over the migrations from and to a node, in the order of their ids.
 func (s *State) MigrationsOf(node string) iter.Seq[cluster.Migration] {
 	return on(s.migrationsAt, s.migrations, node)
+}
+
+// NodesWith iterates over the nodes that have reported an IP or MAC address as their own, in the order of their names.
+func (s *State) NodesWith(address string) iter.Seq[cluster.Node] {
+	return on(s.nodesWith, s.nodes, address)
 }
 
 func on[T any](x placeIndex, t Table[T], node string) iter.Seq[T] {

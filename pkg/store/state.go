@@ -42,6 +42,8 @@ type State struct {
 	// What concerns a node, by its name.
 	containersAt placeIndex
 	migrationsAt placeIndex
+	// The nodes, by each of their own addresses.
+	nodesWith placeIndex
 }
 
 func newState() *State {
@@ -216,10 +218,12 @@ func (s *State) apply(b Batch) (*State, error) {
 		next.names = indexNames(next.containers)
 		next.containersAt = indexPlaces(next.containers, containerPlaces)
 		next.migrationsAt = indexPlaces(next.migrations, migrationPlaces)
+		next.nodesWith = indexPlaces(next.nodes, nodeAddresses)
 	} else {
 		next.names = s.names.update(changes[containerKind.name], s.containers, next.containers)
 		next.containersAt = updatePlaces(s.containersAt, changes[containerKind.name], s.containers, next.containers, containerPlaces)
 		next.migrationsAt = updatePlaces(s.migrationsAt, changes[migrationKind.name], s.migrations, next.migrations, migrationPlaces)
+		next.nodesWith = updatePlaces(s.nodesWith, changes[nodeKind.name], s.nodes, next.nodes, nodeAddresses)
 	}
 	return &next, nil
 }

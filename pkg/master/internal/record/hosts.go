@@ -57,7 +57,7 @@ func HostWithMAC(st *store.State, mac string) string {
 	for m := range st.Masters().Where(func(m *cluster.Master) bool { return m.Addresses.Has(mac) }) {
 		return "master " + m.ID
 	}
-	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return n.Info.Net.Addresses.Has(mac) }) {
+	for n := range st.NodesWith(mac) {
 		return "node " + n.Name
 	}
 	return ""
