@@ -6,6 +6,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -101,6 +103,9 @@ func TestSystemdMigrates(t *testing.T) {
 				}
 				answers()
 			}
+			if made := g.mountsMadeAhead(t); made < 40 {
+				t.Errorf("at most %d mounts were made before a freeze", made)
+			}
 			g.sh(t, "systemctl reload sandboxed; systemctl restart redis-server; redis-cli ping")
 			must(t, "stop", g.name)
 			if out := must(t, "console", g.name); !strings.Contains(out, "System Halt") {
@@ -108,6 +113,24 @@ func TestSystemdMigrates(t *testing.T) {
 			}
 		})
 	}
+}
+
+// mountsMadeAhead is the most of any of its moves: a service that ends during one has them all made under the freeze.
+func (g *guest) mountsMadeAhead(t *testing.T) (most int) {
+	t.Helper()
+	ctid := strings.TrimSpace(must(t, "list", g.name, "-H", "-o", "ctid"))
+	logs, _ := filepath.Glob(c.Lab.LogPath("n*", lab.RoleNode))
+	for _, file := range logs {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, found := range regexp.MustCompile(`made before the freeze".* ctid=`+ctid+` .*count=(\d+)`).FindAllSubmatch(text, -1) {
+			n, _ := strconv.Atoi(string(found[1]))
+			most = max(most, n)
+		}
+	}
+	return most
 }
 
 // Without a getty nobody has the console as controlling terminal, or open at all.

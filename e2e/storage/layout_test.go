@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"syscall"
@@ -68,6 +69,21 @@ func TestImageKeepsInodeNumbers(t *testing.T) {
 	before = g.sh(inodes)
 	g.migrate("--mode=restart")
 	g.equal("inode numbers after a restart migration", g.sh(inodes), before)
+}
+
+// A mount that the target made before the freeze would keep the number from its new owner.
+func TestImageReusesTheInodeOfABindMount(t *testing.T) {
+	g := newGuest(t, "--layout=image")
+	before := g.sh("mkdir -p /data/old /mnt; mount --bind /data/old /mnt; stat -c %i /data/old")
+	g.spawn("sleep 7777; umount /mnt; rmdir /data/old; mkdir /data/new; exec sleep 8888")
+	trap := g.trap(g.node, failpoint.SourceFreeze.Before(), failpoint.Hold)
+	moved := make(chan error, 1)
+	go func() { moved <- c.JSON(t.Context(), new(any), "migrate", g.ctid, "--to", g.other) }()
+	g.eventually("the freeze is next", trap.Reached)
+	g.onHost(g.node, "pkill -xf 'sleep 7777'; timeout 20 sh -c 'until pgrep -xf sleep.8888; do sleep 0.05; done'")
+	g.check(errors.Join(trap.Release(), <-moved))
+	g.node, g.other = g.other, g.node
+	g.equal("the inode number", g.sh("stat -c %i /data/new"), before)
 }
 
 func TestDirectoryNamesTheImageLayout(t *testing.T) {

@@ -179,6 +179,7 @@ func (r *receiving) run(open *vzpb.TransferOpen) error {
 		const most = 1 << 60 // so that sums fit
 		all := min(open.Memory, most)
 		t.coming.Store(all)
+		t.preview.Store(&open.Preview)
 		store := t.memory.coming()
 		if err := t.checkRoom(all, all-min(all, store.Bytes()), store.SharedBytes()); err != nil {
 			return err

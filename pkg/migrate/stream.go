@@ -59,6 +59,7 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 	cfg.Open = &vzpb.TransferOpen{
 		Migration: m.ID, Ctid: m.CTID, Epoch: uint64(m.Epoch), Source: m.Source, Target: m.Target,
 		Versions: []vzpb.TransferVersion{vzpb.TransferVersion_TRANSFER_VERSION_2}, Memory: memory, Attachments: s.attempt.hasAttachments(),
+		Preview: s.preview(ctx),
 	}
 	out, err := rootcopy.Open(ctx, cfg)
 	if err != nil {

@@ -55,10 +55,11 @@ type Target struct {
 	vote        voteRecord // of what is staged
 	memory      comingMemory
 	restoreMode restoreMode
-	coming      atomic.Uint64   // bytes of memory that the container had when the source connected
-	held        bool            // restored in this life of the agent
-	voted       func()          // ends the stage that begins with the vote
-	taker       *rootcopy.Taker // set before ready is closed
+	coming      atomic.Uint64          // bytes of memory that the container had when the source connected
+	preview     atomic.Pointer[[]byte] // see Previewer
+	held        bool                   // restored in this life of the agent
+	voted       func()                 // ends the stage that begins with the vote
+	taker       *rootcopy.Taker        // set before ready is closed
 	ready       chan struct{}
 	round       chan struct{} // a running round is on the disk
 	armed       chan struct{} // closed when what a restore needs is running
@@ -258,6 +259,7 @@ func (t *Target) arm(ctx context.Context, _ Assignment) error {
 		if err := t.cfg.Engine.Prepare(ctx, t.attempt, t.memory.coming()); err != nil {
 			return fmt.Errorf("prepare: %w", err)
 		}
+		t.expect(ctx)
 		end()
 		if err := t.fill(ctx); err != nil {
 			return err

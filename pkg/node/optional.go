@@ -33,6 +33,7 @@ type FullRuntime interface {
 	migrate.Demoter
 	migrate.Identifier
 	migrate.InodeKeeper
+	migrate.Previewer
 	migrate.StandbyEngine
 	migrate.StartProver
 	migrate.VolumeSource

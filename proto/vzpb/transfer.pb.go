@@ -304,6 +304,7 @@ type TransferOpen struct {
 	Replica       bool                   `protobuf:"varint,12,opt,name=replica,proto3" json:"replica,omitempty"`                // no migration: rounds for the container's replica, on one stream
 	SpecGen       uint64                 `protobuf:"varint,13,opt,name=spec_gen,json=specGen,proto3" json:"spec_gen,omitempty"` // with replica: of the parameters that describe the volumes
 	Seeds         []uint64               `protobuf:"fixed64,14,rep,packed,name=seeds,proto3" json:"seeds,omitempty"`            // of the sender's hashes, for the root and each volume. With them the target may send a TreeListing
+	Preview       []byte                 `protobuf:"bytes,15,opt,name=preview,proto3" json:"preview,omitempty"`                 // from the source's engine for the target's: see migrate.Previewer
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -432,6 +433,13 @@ func (x *TransferOpen) GetSpecGen() uint64 {
 func (x *TransferOpen) GetSeeds() []uint64 {
 	if x != nil {
 		return x.Seeds
+	}
+	return nil
+}
+
+func (x *TransferOpen) GetPreview() []byte {
+	if x != nil {
+		return x.Preview
 	}
 	return nil
 }
@@ -1513,7 +1521,7 @@ const file_transfer_proto_rawDesc = "" +
 	"memory_end\x18\n" +
 	" \x01(\v2\x15.vz.v1.MemoryRoundEndH\x00R\tmemoryEnd\x12,\n" +
 	"\x05files\x18\v \x01(\v2\x14.vz.v1.TransferFilesH\x00R\x05filesB\x06\n" +
-	"\x04partJ\x04\b\x03\x10\x04\"\x87\x03\n" +
+	"\x04partJ\x04\b\x03\x10\x04\"\xa1\x03\n" +
 	"\fTransferOpen\x12\x1c\n" +
 	"\tmigration\x18\x01 \x01(\tR\tmigration\x12\x12\n" +
 	"\x04ctid\x18\x02 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1529,7 +1537,8 @@ const file_transfer_proto_rawDesc = "" +
 	"\vattachments\x18\v \x01(\bR\vattachments\x12\x18\n" +
 	"\areplica\x18\f \x01(\bR\areplica\x12\x19\n" +
 	"\bspec_gen\x18\r \x01(\x04R\aspecGen\x12\x14\n" +
-	"\x05seeds\x18\x0e \x03(\x06R\x05seeds\"=\n" +
+	"\x05seeds\x18\x0e \x03(\x06R\x05seeds\x12\x18\n" +
+	"\apreview\x18\x0f \x01(\fR\apreview\"=\n" +
 	"\rTransferRound\x12\x16\n" +
 	"\x06number\x18\x01 \x01(\rR\x06number\x12\x14\n" +
 	"\x05final\x18\x02 \x01(\bR\x05final\"L\n" +

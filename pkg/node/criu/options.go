@@ -15,6 +15,7 @@ const (
 	FeatureInheritedMemory = "inherited-memory" // see [Config].Inherit
 	FeatureReadySegments   = "ready-segments"   // see [SegmentSocket]
 	FeaturePrepared        = "prepared"         // see [PreparedSocket]
+	FeaturePreparedMounts  = "prepared-mounts"  // mount namespaces come by that socket too
 )
 
 // PreparedSocket is the name of a socket among the images, at which a CRIU that restores asks for namespaces and tmpfs mounts to adopt.

@@ -130,6 +130,12 @@ func (g *Agent) do(ctx context.Context, o Order, reply *Reply) (err error) {
 		return r.ImportConsoleLog(ctx, o.A, o.Dir)
 	case "prepare":
 		return r.Prepare(ctx, o.A, nil)
+	case "preview":
+		preview, err := r.Preview(ctx, o.A)
+		reply.Text = string(preview)
+		return err
+	case "expect":
+		return r.Expect(ctx, o.A, []byte(o.Argv[0]))
 	case "restore":
 		if !o.Lazy {
 			return r.Restore(ctx, o.A, o.Dir, nil, func() {})

@@ -105,6 +105,7 @@ func (l *lan) move(from, to *host) map[string]time.Duration {
 	step(from, "target carries", argv(strings.Fields(to.must("carries", a).Text)...))
 	l.stageTo(from, to, a)
 	step(to, "prepare")
+	step(to, "expect", argv(from.must("preview", a).Text))
 	step(from, "arm")
 	d := l.images(from, a)
 	begun := time.Now()

@@ -42,27 +42,35 @@ func preparedNamespace(t *testing.T, h *host, kind string) *os.File {
 	return nil
 }
 
-// topOf lists the root directory of a mount namespace.
-func topOf(t *testing.T, ns *os.File) (names []string) {
+// inNamespace runs f on a thread that ends with it. The agents end with the thread that has started them, so the test must have locked its own.
+func inNamespace(t *testing.T, ns *os.File, f func() error) {
 	t.Helper()
 	err := thread.Do(func() error {
 		if err := errors.Join(unix.Unshare(unix.CLONE_FS), unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS)); err != nil {
 			return err
 		}
+		return f()
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// topOf lists the root directory of a mount namespace.
+func topOf(t *testing.T, ns *os.File) (names []string) {
+	t.Helper()
+	inNamespace(t, ns, func() error {
 		entries, err := os.ReadDir("/")
 		for _, e := range entries {
 			names = append(names, e.Name())
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
 	return names
 }
 
 func TestNamespacesAreMadeBeforeTheFreeze(t *testing.T) {
-	runtime.LockOSThread() // the agents end with the thread that has started them, so topOf must not get it
+	runtime.LockOSThread() // see inNamespace
 	l := newLAN(t, "debian-redis")
 	a := l.attempt()
 	l.stageTo(l.a, l.b, a)
@@ -118,22 +126,14 @@ func TestMountsKeepTheirPropagation(t *testing.T) {
 		t.Run(more, func(t *testing.T) {
 			l := newLAN(t, "debian-redis")
 			l.lazy = true
-			run := func(h *host, script string) string {
-				t.Helper()
-				r := h.must("exec", l.attempt(), argv("sh", "-ec", script, "sh", more))
-				if r.Code != 0 {
-					t.Fatalf("%s: %+v", script, r)
-				}
-				return r.Text
-			}
-			before := run(l.a, makeMounts+listMounts)
+			before := l.run(l.a, makeMounts+listMounts, more)
 			for _, want := range []string{"unbindable\n", "shared:1 master:2", "//deleted"} {
 				if !strings.Contains(before, want) {
 					t.Fatalf("no %q in\n%s", want, before)
 				}
 			}
 			l.move(l.a, l.b)
-			if after := run(l.b, listMounts); after != before {
+			if after := l.run(l.b, listMounts); after != before {
 				t.Errorf("before:\n%s\nafter:\n%s", before, after)
 			}
 		})

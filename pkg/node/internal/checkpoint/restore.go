@@ -48,11 +48,8 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 	g.Go(func() error { return t.box.RefreshShared(ctx) })
 	g.Go(func() error { return checkImages(t.box, checked) })
 	g.Go(func() error {
-		flags, err := mounts.RootFlags(checked)
-		if err != nil {
-			return nil // the check says what is wrong with the images
-		}
-		return t.box.KeepRootFlags(flags)
+		tables, _ := mounts.ReadTables(checked) // the check says what is wrong with the images
+		return t.keepRootFlags(tables)
 	})
 	g.Go(func() error { return t.claimShared(ctx, checked, memory) })
 	g.Go(func() (err error) {
@@ -74,7 +71,7 @@ func (t *Restorer) Restore(ctx context.Context, dir string, memory *pagestore.St
 	if err := errors.Join(mounts.Adapt(dir), mappings.Adapt(dir)); err != nil {
 		return err
 	}
-	if err := t.shared.emptySystemV(dir); err != nil {
+	if err := errors.Join(t.checkMounts(dir), t.shared.emptySystemV(dir)); err != nil {
 		return err
 	}
 	if err := openToInit(dir); err != nil {

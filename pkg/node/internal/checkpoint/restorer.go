@@ -178,11 +178,8 @@ func (t *Restorer) restoreOptions(dir string, lazy bool) (*rpc.CriuOpts, error) 
 	opts.EvasiveDevices = proto.Bool(true)
 	opts.ShellJob = proto.Bool(true) // else an open console must be a controlling terminal; init leads its session, so nothing else changes
 	opts.LazyPages = proto.Bool(lazy)
-	for _, e := range t.box.Restorable() {
-		if e.Source == "" {
-			continue
-		}
-		opts.ExtMnt = append(opts.ExtMnt, &rpc.ExtMountMap{Key: proto.String(e.Key), Val: proto.String(e.Source)})
+	for key, source := range t.externalSources() {
+		opts.ExtMnt = append(opts.ExtMnt, &rpc.ExtMountMap{Key: proto.String(key), Val: proto.String(source)})
 	}
 	return opts, nil
 }

@@ -67,6 +67,11 @@ func (e *Engine) UnlinkedBytes(_ context.Context, a migrate.Attempt) (uint64, er
 	return e.checkpoints.UnlinkedBytes(a.Container)
 }
 
+// Preview implements [migrate.Previewer].
+func (e *Engine) Preview(_ context.Context, a migrate.Attempt) ([]byte, error) {
+	return e.checkpoints.Preview(a.Container)
+}
+
 // CopyMemory implements [migrate.SourceEngine].
 func (e *Engine) CopyMemory(_ context.Context, a migrate.Attempt) (memory.Source, error) {
 	return e.source(a).CopyMemory()

@@ -59,6 +59,15 @@ func (e *Engine) prepare(ctx context.Context, a migrate.Attempt, memory *pagesto
 	return t, nil
 }
 
+// Expect implements [migrate.Previewer].
+func (e *Engine) Expect(_ context.Context, a migrate.Attempt, preview []byte) error {
+	defer e.copies.Lock(a.Container.CTID)()
+	if t, _ := e.target(a); t != nil {
+		return t.Expect(preview)
+	}
+	return nil
+}
+
 // AwaitMemory implements [migrate.TargetEngine].
 func (e *Engine) AwaitMemory(ctx context.Context, a migrate.Attempt) error {
 	defer e.copies.Lock(a.Container.CTID)()

@@ -74,14 +74,21 @@ func emptyMounts(ns *os.File, dir string) error {
 		func() error { return unix.Setns(int(ns.Fd()), unix.CLONE_NEWNS) },
 		func() error { return unix.Mount("none", dir, "tmpfs", 0, "") },
 		func() error { return unix.Chdir(dir) },
-		func() error { return unix.PivotRoot(".", ".") },
-		func() error { return unix.Unmount(".", unix.MNT_DETACH) },
+		pivotHere,
 	} {
 		if err := step(); err != nil {
 			return fmt.Errorf("empty a mount namespace: %w", err)
 		}
 	}
 	return nil
+}
+
+// pivotHere makes the working directory the root, and unmounts the old one.
+func pivotHere() error {
+	if err := unix.PivotRoot(".", "."); err != nil {
+		return os.NewSyscallError("pivot_root", err)
+	}
+	return os.NewSyscallError("umount", unix.Unmount(".", unix.MNT_DETACH))
 }
 
 func (n *namespaces) close() {

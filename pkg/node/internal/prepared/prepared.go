@@ -1,4 +1,4 @@
-// Package prepared makes, before the freeze, an arriving container's user, IPC, network and mount namespaces, its tmpfs mounts and its System V segments.
+// Package prepared makes, before the freeze, an arriving container's user, IPC, network and mount namespaces, its mounts and its System V segments.
 // Our CRIU adopts them in the place of new ones: Linux cannot move pages into a tmpfs or a segment later.
 package prepared
 
@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"strconv"
+	"sync"
 
 	"golang.org/x/sys/unix"
 
@@ -15,12 +16,15 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
-// Set is what was made for one container. Only descriptors keep it, so nothing is left of it when the agent dies. Not safe for concurrent use.
+// Set is what was made for one container. Only descriptors keep it, so nothing is left of it when the agent dies. Only Create and MakeMounts
+// may run side by side.
 type Set struct {
 	idBase  uint32
 	devices string
 	namespaces
+	mu       sync.Mutex
 	mounts   map[uint32]*tmpfs
+	trees    *trees
 	endServe func()
 }
 
@@ -105,6 +109,7 @@ func (s *Set) Close() {
 		return
 	}
 	s.endServe()
+	s.trees.close()
 	s.namespaces.close()
 	for _, m := range s.mounts {
 		m.root.Close()

@@ -22,6 +22,7 @@ const (
 	tellUnpacked // with the root of a tmpfs
 	askNet
 	askMounts // the last of the namespaces
+	askTrees  // has an answer of its own
 )
 
 // Serve answers the CRIU that restores from the images in dir, until Close. unpacked is called when CRIU has unpacked a tmpfs, made here or not, and before it
@@ -64,7 +65,7 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 	device := binary.NativeEndian.Uint32(question[4:])
 	m := s.mounts[device]
 	var give *os.File
-	var last byte
+	data, rights := []byte{0}, []byte(nil)
 	switch binary.NativeEndian.Uint32(question) {
 	case askUser:
 		give = s.user
@@ -73,9 +74,11 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 	case askNet:
 		give = s.net
 	case askMounts:
-		if give = s.mount; unpacked == nil {
-			last = 1
+		if give = s.mount; unpacked == nil && !s.anyLifted() {
+			data[0] = 1
 		}
+	case askTrees:
+		data, rights = s.trees.answer()
 	case askTmpfs:
 		if m != nil {
 			give = m.root
@@ -88,7 +91,7 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 		if unpacked != nil {
 			err = unpacked(device, root)
 		}
-		if err == nil && m != nil {
+		if err == nil && m != nil && m.lifted {
 			err = m.limit(0)
 		}
 		s.dropTmpfs(device)
@@ -96,11 +99,10 @@ func (s *Set) answer(c *net.UnixConn, unpacked func(device uint32, root int) err
 			return fmt.Errorf("unpack tmpfs: %w", err)
 		}
 	}
-	var rights []byte
 	if give != nil {
 		rights = unix.UnixRights(int(give.Fd()))
 	}
-	if _, _, err := c.WriteMsgUnix([]byte{last}, rights, nil); err != nil {
+	if _, _, err := c.WriteMsgUnix(data, rights, nil); err != nil {
 		return errOver
 	}
 	return nil

@@ -5,16 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/checkpoint-restore/go-criu/v7/crit/images/mnt"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
 )
 
 // tmpfs is one that is mounted nowhere yet.
@@ -22,22 +20,23 @@ type tmpfs struct {
 	root    *os.File
 	source  string
 	options map[string]string
-	limits  unix.Statfs_t // that the options mean. They are lifted until its files are in place: for a moment each is there twice
+	limits  unix.Statfs_t // that the options mean
+	lifted  bool          // they are, until files that were made beforehand are in place: for a moment each is there twice
 }
 
-// parseOptions reads those of a tmpfs, and adds idBase to its owner. It fails for one that only CRIU's own mount can restore.
-func parseOptions(text string, idBase uint32) (map[string]string, error) {
+// parseOptions reads those of a tmpfs or devpts, and adds shift to the IDs. It fails for one that only CRIU's own mount can restore.
+func parseOptions(text string, shift int64) (map[string]string, error) {
 	all := map[string]string{}
 	for option := range strings.SplitSeq(text, ",") {
 		switch name, value, _ := strings.Cut(option, "="); name {
-		case "", "rw", "ro":
+		case "", "rw", "ro", "newinstance":
 		case "uid", "gid":
 			id, err := strconv.ParseUint(value, 10, 32)
 			if err != nil {
 				return nil, err
 			}
-			all[name] = strconv.FormatUint(id+uint64(idBase), 10)
-		case "size", "nr_inodes", "mode", "inode32", "inode64", "huge":
+			all[name] = strconv.FormatInt(int64(id)+shift, 10)
+		case "size", "nr_inodes", "mode", "inode32", "inode64", "huge", "ptmxmode", "max":
 			all[name] = value
 		default:
 			return nil, fmt.Errorf("a tmpfs with the option %q", name)
@@ -53,22 +52,39 @@ func CanMake(source, options string) bool {
 }
 
 func (s *Set) tmpfsFile(g memory.Segment) (*os.File, error) {
-	device := memory.FileDevice(g.ID)
-	options, err := parseOptions(g.Options, 0)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	m, err := s.tmpfs(memory.FileDevice(g.ID), g.Source, g.Options)
+	if err == nil && !m.lifted {
+		m.lifted, err = true, m.limit(1<<40)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return unnamedFile(s.idBase, int(m.root.Fd()), ".")
+}
+
+// tmpfs returns that of a device at the source. It makes one if there is none, or if it has been remounted.
+func (s *Set) tmpfs(device uint32, source, text string) (*tmpfs, error) {
+	options, err := parseOptions(text, 0)
 	if err != nil {
 		return nil, err
 	}
 	m := s.mounts[device]
-	if m == nil || m.source != g.Source || !maps.Equal(m.options, options) { // it may have been remounted
+	if m == nil || m.source != source || !maps.Equal(m.options, options) {
 		s.dropTmpfs(device)
-		m = &tmpfs{source: g.Source, options: options}
+		m = &tmpfs{source: source, options: options}
 		if err := m.mount(s.user); err != nil {
 			m.root.Close()
 			return nil, fmt.Errorf("make a tmpfs: %w", err)
 		}
 		s.mounts[device] = m
 	}
-	return unnamedFile(s.idBase, int(m.root.Fd()), ".")
+	return m, nil
+}
+
+func (s *Set) anyLifted() bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.mounts)), func(m *tmpfs) bool { return m.lifted })
 }
 
 func (s *Set) dropTmpfs(device uint32) {
@@ -100,10 +116,7 @@ func (m *tmpfs) mount(user *os.File) error {
 		return os.NewSyscallError("fsmount", err)
 	}
 	m.root = os.NewFile(uintptr(root), "tmpfs")
-	if err := unix.Fstatfs(root, &m.limits); err != nil {
-		return os.NewSyscallError("statfs", err)
-	}
-	return m.limit(1 << 40)
+	return os.NewSyscallError("statfs", unix.Fstatfs(root, &m.limits))
 }
 
 // limit sets the limits to what they should be, with so many more blocks and inodes. A tmpfs without a limit cannot get one.
@@ -129,17 +142,13 @@ func (s *Set) Check(images string) error {
 	if s == nil || len(s.mounts) == 0 {
 		return nil
 	}
-	var all []*mnt.MntEntry
-	files, _ := filepath.Glob(filepath.Join(images, "mountpoints-*.img")) // the pattern is valid
-	for _, file := range files {
-		img, err := criuimg.Open(file, &mnt.MntEntry{})
-		if err != nil {
-			return err
-		}
-		all = append(all, img.Entries...)
+	tables, err := mounts.ReadTables(images)
+	if err != nil {
+		return err
 	}
+	all := slices.Concat(tables...)
 	for device, m := range s.mounts {
-		i := slices.IndexFunc(all, func(e *mnt.MntEntry) bool { return e.GetRootDev() == device })
+		i := slices.IndexFunc(all, func(e mounts.Mount) bool { return e.Device == device })
 		if i < 0 || !m.is(all[i], s.idBase) {
 			s.dropTmpfs(device)
 		}
@@ -147,10 +156,9 @@ func (s *Set) Check(images string) error {
 	return nil
 }
 
-func (m *tmpfs) is(e *mnt.MntEntry, idBase uint32) bool {
-	options, err := parseOptions(e.GetOptions(), idBase)
-	return err == nil && maps.Equal(options, m.options) && e.GetSource() == m.source && e.GetFstype() == uint32(mnt.Fstype_TMPFS) &&
-		e.GetSbFlags()&^unix.MS_RDONLY == 0
+func (m *tmpfs) is(e mounts.Mount, idBase uint32) bool {
+	options, err := parseOptions(e.Options, int64(idBase))
+	return err == nil && maps.Equal(options, m.options) && e.Source == m.source && e.Type == "tmpfs"
 }
 
 // Has tells whether CRIU will be given a tmpfs, by its minor device number at the source. s may be nil.

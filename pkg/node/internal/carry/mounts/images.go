@@ -3,7 +3,6 @@ package mounts
 import (
 	"errors"
 	"fmt"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -79,27 +78,6 @@ func Adapt(images string) error {
 		_, err := os.Lstat(path)
 		return errors.Is(err, os.ErrNotExist)
 	})
-}
-
-// RootFlags returns the mount flags that the container's root had, as MS_* bits: those that all its namespaces have.
-func RootFlags(images string) (flags uint32, err error) {
-	files, _ := criuimg.Glob(images, "mountpoints") // then there is no root
-	flags = math.MaxUint32
-	for _, file := range files {
-		img, err := criuimg.Open(file, &mnt.MntEntry{})
-		if err != nil {
-			return 0, err
-		}
-		for _, m := range img.Entries {
-			if m.GetMountpoint() == "/" {
-				flags &= m.GetFlags()
-			}
-		}
-	}
-	if flags == math.MaxUint32 {
-		return 0, errors.New("the images have no root mount")
-	}
-	return flags, nil
 }
 
 func adapt(images string, missing func(path string) bool) error {

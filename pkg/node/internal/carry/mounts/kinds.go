@@ -13,9 +13,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
-// knownFlags are the flags of a mount that are restored.
-var knownFlags = []string{"rw", "ro", "nosuid", "nodev", "noexec", "noatime", "nodiratime", "relatime", "nosymfollow"}
-
 // oddMounts finds mounts of a known file system that cannot be made again. hosts are the devices of the host's mounts.
 func oddMounts(g *carry.Guest, all []namespace, hosts map[uint32]bool) (found []cluster.Blocker) {
 	groups := map[string][]*mountinfo.Info{}
@@ -51,7 +48,7 @@ func oddMounts(g *carry.Guest, all []namespace, hosts map[uint32]bool) (found []
 
 func (n namespace) whyOdd(m *mountinfo.Info, ofHost bool) string {
 	for flag := range strings.SplitSeq(m.Options, ",") {
-		if !slices.Contains(knownFlags, flag) && (flag != "idmapped" || !ofHost) {
+		if flag != "rw" && flags[flag] == 0 && (flag != "idmapped" || !ofHost) {
 			return "with the flag " + flag
 		}
 	}
