@@ -139,3 +139,14 @@ func TestMountsKeepTheirPropagation(t *testing.T) {
 		})
 	}
 }
+
+func TestDeletedSourcesKeepTheirAttributes(t *testing.T) {
+	l := newLAN(t, "debian-redis")
+	const show = "stat -c '%n %F %a %u:%g %h %y' /srv/file /srv/dir /srv/sealed"
+	before := l.run(l.a, `cd /srv; touch file f; mkdir dir d sealed s; chown 7:8 f d s; chmod 4750 f; chmod 1777 d; touch -d 2020-02-02 f d s
+		mount --bind f file; mount --bind d dir; mount --bind -o ro s sealed; rm -r f d s; `+show)
+	l.move(l.a, l.b)
+	if after := l.run(l.b, show); after != before {
+		t.Errorf("before:\n%s\nafter:\n%s", before, after)
+	}
+}

@@ -129,6 +129,20 @@ func SetPropagation(pid int, path string, flags uintptr) error {
 	})
 }
 
+// WritableClone returns a detached, writable copy of a mount in the namespace of a process.
+func WritableClone(pid, mount int) (clone int, err error) {
+	err = inMountNamespace(pid, func() error {
+		if clone, err = unix.OpenTree(mount, "", unix.AT_EMPTY_PATH|unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC); err != nil {
+			return os.NewSyscallError("open_tree", err)
+		}
+		if err = unix.MountSetattr(clone, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY}); err != nil {
+			unix.Close(clone)
+		}
+		return os.NewSyscallError("mount_setattr", err)
+	})
+	return clone, err
+}
+
 // inMountNamespace runs f on a thread whose root directory is that of a process's mount namespace.
 func inMountNamespace(pid int, f func() error) error {
 	ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/mnt", pid))

@@ -28,11 +28,7 @@ func isSlave(m *mountinfo.Info) bool {
 	return m.Root != "/" && strings.Contains(m.Optional, "master:") && !strings.Contains(m.Optional, "shared:")
 }
 
-// Restore implements [carry.Restorer].
-func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
-	if stage != carry.Held {
-		return nil
-	}
+func (u *Unit) restoreSlaves(g *carry.Guest) error {
 	for _, s := range u.Slaves {
 		p, err := g.Process(s.PID)
 		if err == nil {

@@ -18,7 +18,8 @@ import (
 
 // Unit handles the mounts of one migration.
 type Unit struct {
-	Slaves map[int]Slave // by mount id
+	Slaves  map[int]Slave // by mount id
+	Deleted []Deleted
 
 	external    func(ctid string) []string
 	noSymlinks  map[int]bool // mounts with nosymfollow, by id
@@ -154,7 +155,7 @@ func (u *Unit) Save(g *carry.Guest) error {
 	if u.credentials, err = readCredentials(all[0]); err != nil {
 		return err
 	}
-	u.noSymlinks, u.Slaves = map[int]bool{}, map[int]Slave{}
+	u.noSymlinks, u.Slaves, u.Deleted = map[int]bool{}, map[int]Slave{}, nil
 	for _, n := range all {
 		for _, m := range n.mounts {
 			if strings.Contains(m.Options, "nosymfollow") {
@@ -163,12 +164,28 @@ func (u *Unit) Save(g *carry.Guest) error {
 			if isSlave(m) && m.FSType != lxcfs.FSType && g.Supported(u) {
 				u.Slaves[m.ID] = Slave{n.process.PID, m.Mountpoint}
 			}
+			if n.showsDeleted(m) {
+				u.saveDeleted(g, n.process, m.Mountpoint)
+			}
 			if _, ok := u.credentials[device(m)]; m.FSType == "ramfs" && !ok { // CRIU would restore it empty
 				return fmt.Errorf("a ramfs was mounted at %q after the last check", m.Mountpoint)
 			}
 		}
 	}
 	return nil
+}
+
+// Restore implements [carry.Restorer].
+func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage != carry.Held {
+		return nil
+	}
+	for _, d := range u.Deleted {
+		if err := d.restore(g); err != nil {
+			return fmt.Errorf("the source of the mount at %q: %w", d.Path, err)
+		}
+	}
+	return u.restoreSlaves(g)
 }
 
 // Busy implements [carry.Waiter]. systemd builds a service's mounts in a process whose name is in parentheses until it executes the
