@@ -42,7 +42,7 @@ func (e *Engine) Preview(c cluster.Container) ([]byte, error) {
 // Expect makes the mounts that a preview lists. Restore checks them.
 func (t *Restorer) Expect(data []byte) error {
 	// What this host knows of shared files is out of date until the freeze.
-	if t.kill != nil || t.shared.prepared == nil || !t.has(criu.FeaturePreparedMounts) || len(t.box.SharedMountPoints()) > 0 {
+	if len(data) == 0 || t.kill != nil || t.shared.prepared == nil || !t.has(criu.FeaturePreparedMounts) || len(t.box.SharedMountPoints()) > 0 {
 		return nil
 	}
 	if len(data) > maxPreview {
