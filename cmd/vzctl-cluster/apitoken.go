@@ -45,8 +45,8 @@ func (a *app) apiTokenCreateCommand() *cobra.Command {
 	req := &vzpb.CreateAPITokenRequest{}
 	cmd := &cobra.Command{
 		Use:   "create [NAME]",
-		Short: "make a token for the REST API; NAME says what it is for",
-		Long:  "make a token for the REST API; NAME says what it is for. The token is printed once: the cluster keeps only a hash of it.",
+		Short: "create a token for the REST API; NAME says what it is for",
+		Long:  "create a token for the REST API; NAME says what it is for. The token is printed once: the cluster keeps only a hash of it.",
 		Args:  optional("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -57,19 +57,19 @@ func (a *app) apiTokenCreateCommand() *cobra.Command {
 				return err
 			}
 			if !a.json {
-				fmt.Fprintf(a.err, "token %s of user %s (%s), good until %s\n", doc.ID, doc.User, doc.Role, stamp(doc.Expires))
+				fmt.Fprintf(a.err, "token %s of user %s (%s), valid until %s\n", doc.ID, doc.User, doc.Role, stamp(doc.Expires))
 			}
 			return a.result(doc, "%s", doc.Token)
 		}),
 	}
 	f := cmd.Flags()
-	f.StringVar(&req.User, "user", "", "make it for the user `NAME`; needs the role admin (default: yourself)")
-	f.StringVar(&req.Role, "role", "", "the most that it may do: `ROLE` is viewer, operator or admin (default: its user's role)")
+	f.StringVar(&req.User, "user", "", "create it for the user `NAME`; needs the role admin (default: yourself)")
+	f.StringVar(&req.Role, "role", "", "its highest role: `ROLE` is viewer, operator or admin (default: its user's role)")
 	f.Var(&param{typ: "DURATION", set: func(s string) error {
 		life, err := parseDuration(s)
 		req.TtlNs = int64(max(life, time.Nanosecond))
 		return err
-	}}, "duration", "how long it is good, up to 366 days (default 720h)")
+	}}, "duration", "how long it is valid, up to 366 days (default 720h)")
 	return cmd
 }
 
@@ -106,11 +106,11 @@ func apiTokenColumns() []cli.Column[cluster.APITokenInfo] {
 	type d = cluster.APITokenInfo
 	return []cli.Column[d]{
 		{Name: "id", Title: "TOKEN", Help: "its id", Value: func(r d) any { return r.ID }},
-		{Name: "user", Title: "USER", Help: "as whom it acts", Value: func(r d) any { return r.User }},
+		{Name: "user", Title: "USER", Help: "the user that it acts as", Value: func(r d) any { return r.User }},
 		{Name: "kind", Title: "KIND", Help: "api, login or session", Value: func(r d) any { return string(r.Kind) }},
-		{Name: "role", Title: "ROLE", Help: "what it may do", Value: func(r d) any { return string(r.Role) }},
-		{Name: "created", Title: "CREATED", Help: "when it was made", Value: func(r d) any { return stamp(r.Created) }},
-		{Name: "expires", Title: "EXPIRES", Help: "when it ends", Value: func(r d) any { return stamp(r.Expires) }},
+		{Name: "role", Title: "ROLE", Help: "its role", Value: func(r d) any { return string(r.Role) }},
+		{Name: "created", Title: "CREATED", Help: "when it was created", Value: func(r d) any { return stamp(r.Created) }},
+		{Name: "expires", Title: "EXPIRES", Help: "when it expires", Value: func(r d) any { return stamp(r.Expires) }},
 		{Name: "name", Title: "NAME", Help: "what it is for", Value: func(r d) any { return r.Name }},
 	}
 }
@@ -118,7 +118,7 @@ func apiTokenColumns() []cli.Column[cluster.APITokenInfo] {
 func (a *app) apiTokenRevokeCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "revoke TOKEN",
-		Short: "end a token or a session at once; TOKEN is its id, or the token itself",
+		Short: "revoke a token or a session at once; TOKEN is its id, or the token itself",
 		Args:  operands("TOKEN"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			req := &vzpb.RevokeAPITokenRequest{OpKey: newKey(), Id: args[0]}

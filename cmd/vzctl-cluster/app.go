@@ -206,7 +206,7 @@ func (a *app) mutate(ctx context.Context, op string, call cli.Call) error {
 		return err
 	}
 	if a.stale {
-		return cli.Errorf(cli.Usage, "--stale is for questions; a change needs the leader")
+		return cli.Errorf(cli.Usage, "--stale is for read-only commands; a change needs the leader")
 	}
 	return c.Mutate(ctx, a.window(mutateTimeout), op, call)
 }

@@ -17,7 +17,7 @@ import (
 const auditStandard = "time,event,caller,method,object,params,result"
 
 func (a *app) auditCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "audit", Short: "who has changed what", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "audit", Short: "the audit log: who changed what", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.auditListCommand(), a.auditVerifyCommand())
 	return cmd
 }
@@ -44,9 +44,9 @@ func (a *app) auditListCommand() *cobra.Command {
 	var number uint32
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "list who has changed what, of all masters, the newest last",
-		Long: "list who has changed what, of all masters, the newest last. Each change has a record from before it (begin) and one from after it (end, with the result);\n" +
-			"a begin without an end belongs to a master that ended meanwhile. What was refused is there, too (denied).",
+		Short: "list the audit records of all masters, the newest last",
+		Long: "list the audit records of all masters, the newest last. Each change has a record from before it (begin) and one from after it (end, with the result);\n" +
+			"a begin without an end belongs to a master that exited in between. Refused requests are listed too (denied).",
 		Example: "  vzctl-cluster audit list --user alice -n 20",
 		Args:    operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -71,7 +71,7 @@ func (a *app) auditListCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&user, "user", "", "only what this user did, `NAME`")
-	f.StringVar(&object, "object", "", "only what is about this: a `CTID`, node, template, user or master")
+	f.StringVar(&object, "object", "", "only records about this object: a `CTID`, node, template, user or master")
 	f.StringVar(&op, "op", "", "only the operation with this `KEY`")
 	f.Uint32VarP(&number, "number", "n", 100, "how many records at most, `N`")
 	l.register(f)
@@ -90,8 +90,8 @@ func auditColumns() []cli.Column[audit.Record] {
 		text("event", "EVENT", "begin, end, denied, or recovered (the log itself, after a loss of power)", func(r d) string { return string(r.Event) }),
 		text("caller", "CALLER", "who: a user, a master or a node", func(r d) string { return r.Caller }),
 		text("method", "METHOD", "what", func(r d) string { return r.Method }),
-		text("object", "OBJECT", "what it was about", func(r d) string { return r.Object }),
-		text("params", "PARAMS", "what else was asked for", func(r d) string {
+		text("object", "OBJECT", "the object of the request", func(r d) string { return r.Object }),
+		text("params", "PARAMS", "the request's other parameters", func(r d) string {
 			var p []string
 			for k, v := range r.Params {
 				p = append(p, k+"="+v)
@@ -99,11 +99,11 @@ func auditColumns() []cli.Column[audit.Record] {
 			slices.Sort(p)
 			return strings.Join(p, " ")
 		}),
-		text("result", "RESULT", "how it ended", func(r d) string { return r.Result }),
+		text("result", "RESULT", "the result", func(r d) string { return r.Result }),
 		{Name: "epoch", Title: "EPOCH", Help: "of the container", Right: true, Value: func(r d) any { return r.Epoch }},
 		text("op", "OP", "operation key", func(r d) string { return r.Op }),
-		text("master", "MASTER", "that carried it out", func(r d) string { return r.Master }),
-		text("via", "VIA", "the master that passed it on", func(r d) string { return r.Via }),
+		text("master", "MASTER", "the master that executed it", func(r d) string { return r.Master }),
+		text("via", "VIA", "the master that forwarded it", func(r d) string { return r.Via }),
 		text("serial", "SERIAL", "of the caller's certificate", func(r d) string { return r.Serial }),
 		{Name: "seq", Title: "SEQ", Help: "number of the record in its master's log", Right: true, Value: func(r d) any { return r.Seq }},
 	}
@@ -112,9 +112,9 @@ func auditColumns() []cli.Column[audit.Record] {
 func (a *app) auditVerifyCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "verify",
-		Short: "look whether the audit logs are whole and unchanged",
-		Long: "look whether the audit logs are whole: each record must fit the one before it, and the records of the operations of the last 24 hours must be those\n" +
-			"that the masters remember. The exit code is 4 if a log is not whole and 8 if one could not be read.",
+		Short: "check that the audit logs are complete and unchanged",
+		Long: "check that the audit logs are intact: each record must chain to the one before it, and the records of the operations of the last 24 hours must be those\n" +
+			"that the masters remember. The exit code is 4 if a log is not intact and 8 if one could not be read.",
 		Args: operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			_, reports, err := a.readAudit(cmd.Context(), &vzpb.ReadAuditRequest{Verify: true})
@@ -136,7 +136,7 @@ func (a *app) auditVerifyCommand() *cobra.Command {
 				e.Details = reports
 				return e
 			case len(silent) > 0:
-				e := cli.Errorf(cli.Partial, "the audit logs that could be read are whole; not read: %s", strings.Join(silent, "; "))
+				e := cli.Errorf(cli.Partial, "the audit logs that could be read are intact; not read: %s", strings.Join(silent, "; "))
 				e.Details = reports
 				return e
 			}
@@ -146,7 +146,7 @@ func (a *app) auditVerifyCommand() *cobra.Command {
 					records += r.Last - r.First + 1
 				}
 			}
-			return a.result(reports, "the audit logs of %d masters are whole: %d records", len(reports), records)
+			return a.result(reports, "the audit logs of %d masters are intact: %d records", len(reports), records)
 		}),
 	}
 }

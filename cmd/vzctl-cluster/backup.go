@@ -147,7 +147,7 @@ func (a *app) receiveBackup(ctx context.Context, name string, to io.Writer) (c c
 // connect returns the stub for a call that cannot be repeated, once the masters have a leader.
 func (a *app) connect(ctx context.Context) (vzpb.ClusterClient, error) {
 	if a.stale {
-		return nil, cli.Errorf(cli.Usage, "--stale is for questions; a change needs the leader")
+		return nil, cli.Errorf(cli.Usage, "--stale is for read-only commands; a change needs the leader")
 	}
 	if _, err := query(ctx, a, vzpb.ClusterClient.Status, &vzpb.StatusRequest{}); err != nil {
 		return nil, err

@@ -45,13 +45,13 @@ func parseAt(s string, now time.Time) (time.Time, error) {
 func storedBackupColumns() []cli.Column[cluster.StoredBackup] {
 	type d = cluster.StoredBackup
 	return []cli.Column[d]{
-		{Name: "id", Title: "ID", Help: "the beginning of restic's", Value: func(b d) any { return fmt.Sprintf("%.8s", b.ID) }},
+		{Name: "id", Title: "ID", Help: "prefix of restic's snapshot ID", Value: func(b d) any { return fmt.Sprintf("%.8s", b.ID) }},
 		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(b d) any { return b.CTID }},
-		{Name: "name", Title: "NAME", Help: "its name then", Value: func(b d) any { return b.Name }},
+		{Name: "name", Title: "NAME", Help: "its name at the time of the backup", Value: func(b d) any { return b.Name }},
 		{Name: "taken", Title: "TAKEN", Help: "when the backup began", Value: func(b d) any { return stamp(b.Taken) }},
-		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(b d) any { return b.Repository }},
+		{Name: "repository", Title: "REPOSITORY", Help: "the repository's name on the nodes", Value: func(b d) any { return b.Repository }},
 		{Name: "created", Title: "CT_CREATED", Help: "tells containers with one CTID apart", Value: func(b d) any { return stamp(b.Created) }},
-		{Name: "excluded", Title: "EXCLUDED", Help: "paths that it lacks", Value: func(b d) any { return strings.Join(b.Excluded, ",") }},
+		{Name: "excluded", Title: "EXCLUDED", Help: "excluded paths", Value: func(b d) any { return strings.Join(b.Excluded, ",") }},
 	}
 }
 

@@ -63,7 +63,7 @@ func (a *app) listPolicies(ctx context.Context, l *listFlags) error {
 	type d = cluster.BackupPolicy
 	columns := []cli.Column[d]{
 		{Name: "policy", Title: "POLICY", Help: "all, or pool/NAME", Value: func(p d) any { return p.ID() }},
-		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(p d) any { return p.Repository }},
+		{Name: "repository", Title: "REPOSITORY", Help: "the repository's name on the nodes", Value: func(p d) any { return p.Repository }},
 		{Name: "schedule", Title: "SCHEDULE", Help: "cron expression", Value: func(p d) any { return p.Schedule }},
 		{Name: "keep", Title: "KEEP", Help: "retention", Value: func(p d) any { return keepText(p.Keep) }},
 		{Name: "exclude", Title: "EXCLUDE", Help: "paths that are left out", Value: func(p d) any { return strings.Join(p.Exclude.List(), ",") }},
@@ -94,7 +94,7 @@ func (a *app) skipScheduleCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "skip CTID",
-		Short: "say that a container needs no backups: no policy applies, and 'verify' does not miss them",
+		Short: "mark a container as needing no backups: no policy applies, and 'verify' does not report it",
 		Args:  operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if err := a.requirePolicies(cmd.Context(), true); err != nil {

@@ -35,8 +35,8 @@ func (a *app) setScheduleCommand() *cobra.Command {
 	req := &vzpb.RepositoryRequest{Keep: &vzpb.Retention{}}
 	cmd := &cobra.Command{
 		Use:   "set CTID|--all|--pool NAME --repository NAME [--schedule CRON] [--keep-daily N ...]",
-		Short: "have a container backed up regularly, wherever it is",
-		Long: `have a container backed up regularly, wherever it is. This replaces its former schedule. CRON has cron's five fields, or is @hourly,
+		Short: "schedule regular backups of a container, on whichever node it is",
+		Long: `schedule regular backups of a container, on whichever node it is. This replaces its previous schedule. CRON has cron's five fields, or is @hourly,
 @daily, @weekly, @monthly or '@every 6h'. Times are in UTC, unless it begins with a zone such as CRON_TZ=Europe/Berlin.
 With --all or --pool it is a policy, which new containers follow too. A container's own schedule comes first, then its pool's, then that of all.`,
 		Example: "  vzctl-cluster backup-schedule set web1 --repository offsite --schedule '30 2 * * *' --keep-daily 7 --keep-weekly 4",
@@ -124,10 +124,10 @@ func scheduleColumns() []cli.Column[scheduleDoc] {
 	return []cli.Column[d]{
 		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(r d) any { return r.CTID }},
 		{Name: "name", Title: "NAME", Help: "its name", Value: func(r d) any { return r.Name }},
-		{Name: "repository", Title: "REPOSITORY", Help: "as the nodes know it", Value: func(r d) any { return r.Repository }},
+		{Name: "repository", Title: "REPOSITORY", Help: "the repository's name on the nodes", Value: func(r d) any { return r.Repository }},
 		{Name: "schedule", Title: "SCHEDULE", Help: "cron expression", Value: func(r d) any { return r.Schedule }},
 		{Name: "keep", Title: "KEEP", Help: "retention", Value: func(r d) any { return keepText(r.Keep) }},
-		{Name: "policy", Title: "POLICY", Help: "the one that it follows", Value: func(r d) any { return r.Policy }},
+		{Name: "policy", Title: "POLICY", Help: "the policy that it follows", Value: func(r d) any { return r.Policy }},
 		{Name: "exclude", Title: "EXCLUDE", Help: "paths that are left out", Value: func(r d) any { return strings.Join(r.Exclude.List(), ",") }},
 		{Name: "next", Title: "NEXT", Help: "when the next backup is due", Value: func(r d) any { return stamp(r.Next) }},
 		{Name: "success", Title: "LAST_SUCCESS", Help: "when the latest good backup began", Value: func(r d) any { return stamp(r.LastSuccess) }},

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) caCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "ca", Short: "the authority that signs everybody's certificates", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "ca", Short: "the certificate authority (CA) of masters, nodes and users", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.caStatusCommand(), a.caRotateCommand(), a.caDropCommand())
 	return cmd
 }
@@ -32,11 +32,11 @@ func (a *app) authorities(resp *vzpb.ListAuthoritiesResponse) error {
 		case ca.Signs:
 			fmt.Fprintf(a.out, "%s  signs, since %s\n", ca.ID, stamp(ca.Created))
 		case len(ca.NeededBy) > 0:
-			fmt.Fprintf(a.out, "%s  former, trusted; still needed by %s\n", ca.ID, strings.Join(ca.NeededBy, ", "))
+			fmt.Fprintf(a.out, "%s  old, trusted; still needed by %s\n", ca.ID, strings.Join(ca.NeededBy, ", "))
 		case ca.Users.IsZero():
-			fmt.Fprintf(a.out, "%s  former, trusted; nobody needs it any more: 'ca drop %s' ends the trust\n", ca.ID, ca.ID)
+			fmt.Fprintf(a.out, "%s  old, trusted; no longer needed: 'ca drop %s' removes it\n", ca.ID, ca.ID)
 		default:
-			fmt.Fprintf(a.out, "%s  former, trusted; no host needs it, users may until %s; 'ca drop %s' ends the trust\n", ca.ID, stamp(ca.Users), ca.ID)
+			fmt.Fprintf(a.out, "%s  old, trusted; no host needs it, users may until %s; 'ca drop %s' removes it\n", ca.ID, stamp(ca.Users), ca.ID)
 		}
 	}
 	return nil
@@ -45,7 +45,7 @@ func (a *app) authorities(resp *vzpb.ListAuthoritiesResponse) error {
 func (a *app) caStatusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "show who signs, who is trusted, and who still needs a former authority",
+		Short: "show the signing CA, the trusted CAs, and who still needs an old one",
 		Args:  operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			var resp *vzpb.ListAuthoritiesResponse
@@ -65,9 +65,9 @@ func (a *app) caRotateCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "rotate",
-		Short: "have a new authority sign from now on",
-		Long: "have a new authority sign from now on. Masters and nodes get new certificates by themselves, within seconds, and no connection ends.\n" +
-			"The former authority stays trusted until 'ca drop', or until every certificate that it has signed is over.",
+		Short: "create a new CA and sign with it from now on",
+		Long: "create a new CA and sign with it from now on. Masters and nodes get new certificates automatically, within seconds, and no connection is closed.\n" +
+			"The old CA stays trusted until 'ca drop', or until every certificate that it has signed has expired.",
 		Args: operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			var resp *vzpb.ListAuthoritiesResponse
@@ -91,8 +91,8 @@ func (a *app) caDropCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "drop AUTHORITY",
-		Short: "trust a former authority no longer",
-		Long: "trust a former authority no longer: new connections with a certificate of it are refused. That is refused as long as a master, a node or\n" +
+		Short: "remove an old CA",
+		Long: "remove an old CA: new connections with its certificates are refused. The command fails as long as a master, a node or\n" +
 			"perhaps a user needs it. With --force they are locked out: hosts need a new join token, users a new context.",
 		Args: operands("AUTHORITY"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -108,7 +108,7 @@ func (a *app) caDropCommand() *cobra.Command {
 			return a.authorities(resp)
 		}),
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also if somebody needs it")
+	cmd.Flags().BoolVar(&force, "force", false, "remove it even if it is still needed")
 	o.register(cmd.Flags())
 	return cmd
 }

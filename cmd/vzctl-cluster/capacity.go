@@ -39,14 +39,14 @@ func (a *app) capacityCommand() *cobra.Command {
 		Use:   "capacity [--cpus N] [--ram SIZE] [--diskspace SIZE] | --lose NODE[,NODE...]",
 		Short: "how many more containers fit, or whether all still fit without a node",
 		Long: `tell how many more containers of one kind fit and what runs out first, or with --lose whether the containers of a node would find room on the
-others if it were gone (exit code 4: not all). It plans as 'evacuate' does, but containers count as started anew, so they need no
+others if it were gone (exit code 4: not all). It plans as 'evacuate' does, but containers count as restarted, so they need no
 target that takes them live. Nothing is changed.`,
 		Example: "  vzctl-cluster capacity --ram 1G --cpus 1\n  vzctl-cluster capacity --lose n2",
 		Args:    operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if len(lose) > 0 {
 				if len(s.fields)+len(s.attach.edits()) > 0 || s.spec.Storage != "" {
-					return hinted(cmd, "--lose is about the containers that there are: it goes with no parameter")
+					return hinted(cmd, "--lose applies to the existing containers and cannot be combined with container parameters")
 				}
 				return a.lose(cmd.Context(), lose)
 			}
@@ -79,7 +79,7 @@ func (a *app) capacity(ctx context.Context, s *specFlags) error {
 	}
 	room := scheduler.Capacity(scheduler.NewModel(snap), s.request(spec, snap.Defaults), 0)
 	d := capacityDoc{room.Count, spec.Need(), room.Limits.String()}
-	return a.result(d, "%d more containers with %s CPUs, %s of memory and %s of disk fit; then: %s", d.Count,
+	return a.result(d, "%d more containers with %s CPU(s), %s of memory and %s of disk fit; then: %s", d.Count,
 		cli.FormatThousandths(spec.Resources.CPUMilli), cli.HumanSize(spec.Resources.MemoryBytes), cli.HumanSize(spec.Need().DiskBytes), d.Limits)
 }
 

@@ -23,7 +23,7 @@ func (a *app) cloneCommand() *cobra.Command {
 		Short: "copy a container, while it runs, into new ones with identities of their own",
 		Long: fmt.Sprintf(`copy a container's files and parameters into the new container NEW, a name or a CTID. The original pauses as for a backup.
 A clone gets its own host name, MAC address, machine ID and SSH host keys, and is stopped unless --start. Its addresses come from --ipadd,
-or from the pools of the original's networks; in a network without a pool it has none. --count N makes NEW-1 to NEW-N, at most %d, and is refused unless all of them fit.`, cluster.MaxClones),
+or from the pools of the original's networks; in a network without a pool it has none. --count N creates NEW-1 to NEW-N, at most %d, and is refused unless all of them fit.`, cluster.MaxClones),
 		Example: "  vzctl-cluster clone web1 web2 --ipadd 10.0.0.6/24 --start\n  vzctl-cluster clone web1 web --count 10",
 		Args:    operands("CTID", "NEW"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -46,7 +46,7 @@ or from the pools of the original's networks; in a network without a pool it has
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
-	cmd.Flags().Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, called NEW-1, NEW-2 and so on")
+	cmd.Flags().Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "create this many, named NEW-1, NEW-2 and so on")
 	a.registerCopy(cmd, &c)
 	cmd.MarkFlagsMutuallyExclusive("name", "count")
 	return cmd
@@ -78,7 +78,7 @@ func (a *app) clone(ctx context.Context, c *copyFlags, name string, names []stri
 		for _, d := range made {
 			titles = append(titles, cli.Title(&d.Container))
 		}
-		return partly(err, "only "+strings.Join(titles, ", ")+" could be made", req.OpKey)
+		return partly(err, "only "+strings.Join(titles, ", ")+" could be created", req.OpKey)
 	}
 	for i := 0; i < len(made) && err == nil; i++ {
 		made[i], err = a.finishCopy(ctx, c, made[i])

@@ -21,16 +21,16 @@ func (a *app) consoleCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "console CTID",
 		Short: "show what the container's init wrote to its console",
-		Long: `show the kept log of the container's console. It goes with the container when it migrates.
+		Long: `show the saved log of the container's console. It goes with the container when it migrates.
 On a terminal control characters are shown as '?', unless --raw.`,
 		Args:              operands("CTID"),
 		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.console(cmd.Context(), args[0], tail, raw) }),
 		ValidArgsFunction: a.completeContainer,
 	}
 	cmd.Flags().Var(&param{typ: "SIZE", set: func(v string) (err error) { tail, err = cli.ParseSize(v, cli.Byte); return err }},
-		"tail", "at most so much of its end (default "+consoleBytes+")")
-	cmd.Flags().BoolVar(&raw, "raw", false, "as it is, with control characters")
-	cmd.Flags().Bool("log", true, "the kept log: the only way in this version")
+		"tail", "show at most this much of its end (default "+consoleBytes+")")
+	cmd.Flags().BoolVar(&raw, "raw", false, "print it unfiltered, with control characters")
+	cmd.Flags().Bool("log", true, "show the saved log (the only mode in this version)")
 	_ = cmd.Flags().MarkHidden("log") // fails only for a flag that does not exist
 	return cmd
 }

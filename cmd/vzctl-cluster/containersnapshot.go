@@ -62,10 +62,10 @@ func snapshotColumns() []cli.Column[cluster.Snapshot] {
 	type s = cluster.Snapshot
 	return []cli.Column[s]{
 		{Name: "name", Title: "SNAPSHOT", Help: "name", Value: func(r s) any { return r.Name }},
-		{Name: "created", Title: "CREATED", Help: "when it was begun", Value: func(r s) any { return stamp(r.Created) }},
+		{Name: "created", Title: "CREATED", Help: "when it was started", Value: func(r s) any { return stamp(r.Created) }},
 		{Name: "memory", Title: "MEMORY", Help: "whether it has the processes", Value: func(r s) any { return r.Memory }, Text: func(r s) string { return yesNo(r.Memory) }},
 		{Name: "size", Title: "SIZE", Help: "on the disk", Right: true, Value: func(r s) any { return r.Bytes }, Text: func(r s) string { return cli.HumanSize(r.Bytes) }},
-		{Name: "volumes", Title: "VOLUMES", Help: "that it holds beside the root", Value: func(r s) any { return strings.Join(r.Volumes, ",") }},
+		{Name: "volumes", Title: "VOLUMES", Help: "the volumes that it includes besides the root", Value: func(r s) any { return strings.Join(r.Volumes, ",") }},
 		{Name: "description", Title: "DESCRIPTION", Help: "as given to create", Value: func(r s) any { return r.Description }},
 	}
 }
@@ -107,8 +107,8 @@ func (a *app) restoreSnapshotCommand() *cobra.Command {
 	req := &vzpb.ContainerSnapshotRequest{}
 	cmd := &cobra.Command{
 		Use:   "restore CTID NAME",
-		Short: "take a container back to a snapshot; what it has done since is lost",
-		Long: `take a container back to a snapshot; what it has done since is lost. Its parameters and its other snapshots stay. With a snapshot that has
+		Short: "roll a container back to a snapshot; later changes are lost",
+		Long: `roll a container back to a snapshot; later changes are lost. Its parameters and its other snapshots stay. With a snapshot that has
 memory it continues where it was then; otherwise it boots if it was running. On a terminal you are asked first, unless --yes.`,
 		Args: operands("CTID", "NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {

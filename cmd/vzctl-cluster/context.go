@@ -24,7 +24,7 @@ type contextDoc struct {
 }
 
 func (a *app) contextCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "context", Short: "which cluster, and who you are there", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "context", Short: "manage contexts: a cluster's addresses and your credentials for it", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.contextListCommand(), a.contextShowCommand(), a.contextUseCommand(), a.contextAddCommand(), a.contextRemoveCommand(), a.contextExportCommand())
 	return cmd
 }
@@ -90,8 +90,8 @@ func contextColumns() []cli.Column[contextDoc] {
 			}
 			return ""
 		}},
-		{Name: "user", Title: "USER", Help: "who you are there", Value: func(r d) any { return r.User }},
-		{Name: "expires", Title: "EXPIRES", Help: "when its certificate ends; it is renewed when you use it before", Value: func(r d) any { return stamp(r.Expires) }},
+		{Name: "user", Title: "USER", Help: "your user name in that cluster", Value: func(r d) any { return r.User }},
+		{Name: "expires", Title: "EXPIRES", Help: "when its certificate expires; using the context before then renews it", Value: func(r d) any { return stamp(r.Expires) }},
 		{Name: "masters", Title: "MASTERS", Help: "addresses of the masters", Value: func(r d) any { return joined(r.Masters) }},
 		{Name: "cluster", Title: "CLUSTER", Help: "id of the cluster", Value: func(r d) any { return r.ClusterID }},
 		{Name: "path", Title: "PATH", Help: "its file", Value: func(r d) any { return r.Path }},
@@ -101,7 +101,7 @@ func contextColumns() []cli.Column[contextDoc] {
 func (a *app) contextShowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show [NAME]",
-		Short: "show the context that commands take, or another one; never its key",
+		Short: "show the current context, or another one; never its key",
 		Args:  optional("NAME"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			if len(args) > 0 {
@@ -125,7 +125,7 @@ func (a *app) contextShowCommand() *cobra.Command {
 func (a *app) contextUseCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "use NAME",
-		Short: "take this context from now on",
+		Short: "switch to this context",
 		Args:  operands("NAME"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			all, err := a.contexts()
@@ -152,8 +152,8 @@ func (a *app) contextAddCommand() *cobra.Command {
 	var use, replace bool
 	cmd := &cobra.Command{
 		Use:   "add FILE",
-		Short: "take over a context from a file of 'user add'",
-		Long: "take over a context from a file that 'user add', 'user renew' or 'vzmaster init' has made. The first context is taken into use.\n" +
+		Short: "import a context from a file written by 'user add'",
+		Long: "import a context from a file written by 'user add', 'user renew' or 'vzmaster init'. The first context becomes the current one.\n" +
 			"There is a private key in the file: delete it afterwards.",
 		Args: operands("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
@@ -179,15 +179,15 @@ func (a *app) contextAddCommand() *cobra.Command {
 			d := docOf(c, path)
 			current, _ := all.Current()
 			if d.Current = current == c.Name; d.Current {
-				return a.result(d, "context %s is there and in use: user %s", c.Name, c.User)
+				return a.result(d, "context %s was added and is in use: user %s", c.Name, c.User)
 			}
-			return a.result(d, "context %s is there; 'context use %s' takes it into use", c.Name, c.Name)
+			return a.result(d, "context %s was added; 'context use %s' switches to it", c.Name, c.Name)
 		}),
 	}
 	f := cmd.Flags()
 	f.StringVar(&name, "name", "", "call it `NAME` (default: as in the file)")
-	f.BoolVar(&use, "use", false, "take it into use, also if another one is")
-	f.BoolVar(&replace, "replace", false, "in the place of one with the same name, whose key is deleted")
+	f.BoolVar(&use, "use", false, "switch to it, even if another context is in use")
+	f.BoolVar(&replace, "replace", false, "replace a context with the same name, and delete that one's key")
 	return cmd
 }
 

@@ -20,8 +20,8 @@ func (a *app) cordonCommand(cordon bool) *cobra.Command {
 		ValidArgsFunction: a.completeNode,
 	}
 	if cordon {
-		cmd.Use, cmd.Short = "cordon NODE", "let a node take no new containers; what runs there stays"
-		cmd.Flags().StringVarP(&reason, "reason", "m", "", "why, for others to read, `TEXT`")
+		cmd.Use, cmd.Short = "cordon NODE", "place no new containers on a node; existing ones stay"
+		cmd.Flags().StringVarP(&reason, "reason", "m", "", "the reason, shown to other users, `TEXT`")
 	}
 	cmd.RunE = runE(func(cmd *cobra.Command, args []string) error {
 		var resp *vzpb.NodeResponse

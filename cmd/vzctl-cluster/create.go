@@ -23,10 +23,10 @@ func (a *app) createCommand() *cobra.Command {
 	var count uint64
 	cmd := &cobra.Command{
 		Use:   "create CTID|NAME --ostemplate TEMPLATE [parameters]",
-		Short: "make a container; the cluster chooses the node unless --on",
-		Long: fmt.Sprintf(`make a container, stopped unless --start. A number is taken as its CTID (from %d); with a name the cluster picks a free CTID.
-Without --on the cluster places it where that keeps the nodes most evenly loaded. What is not given is --cpus 1 --ram 512M --diskspace 2G
---onboot yes. With --dry-run it tells which nodes could take it and why others can't. --count N makes NAME-1 to NAME-N, and is refused unless all
+		Short: "create a container; the cluster chooses the node unless --on",
+		Long: fmt.Sprintf(`create a container, stopped unless --start. A number is taken as its CTID (from %d); with a name the cluster picks a free CTID.
+Without --on the cluster places it where that keeps the nodes most evenly loaded. The defaults are --cpus 1 --ram 512M --diskspace 2G
+--onboot yes. With --dry-run it tells which nodes could take it and why others can't. --count N creates NAME-1 to NAME-N, and is refused unless all
 of them fit. The cluster finishes the batch even if this command ends: see 'job list'.
 Without --network and --bridge it joins the network that 'network default' shows, and without --ipadd it takes an address there.`, cluster.MinCTID),
 		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
@@ -57,11 +57,11 @@ Without --network and --bridge it joins the network that 'network default' shows
 	}
 	f := cmd.Flags()
 	s.registerCreate(f)
-	f.StringVar(&on, "on", "", "the `NODE` to make it on")
+	f.StringVar(&on, "on", "", "the `NODE` to create it on")
 	f.BoolVar(&start, "start", false, "start it, too")
 	f.BoolVar(&noAddress, "no-address", false, "take no address from the pool of the network that 'network default' shows")
 	cmd.MarkFlagsMutuallyExclusive("no-address", "ipadd")
-	f.Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "make so many, at most 10,000, called NAME-1, NAME-2 and so on")
+	f.Var(&param{typ: "N", set: func(v string) (err error) { count, err = parseCount(v); return err }}, "count", "create this many, at most 10,000, named NAME-1, NAME-2 and so on")
 	o.registerWait(f, orderWait)
 	for _, single := range []string{"name", "userpasswd", "ssh-key"} {
 		cmd.MarkFlagsMutuallyExclusive(single, "count")
@@ -114,7 +114,7 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 			containerDoc
 			Why cluster.Placement `json:"why"`
 		}{d, why}
-		if err := a.result(doc, "container %s would be made on %s; nothing was changed", cli.Title(&d.Container), d.Node); err != nil || a.json {
+		if err := a.result(doc, "container %s would be created on %s; nothing was changed", cli.Title(&d.Container), d.Node); err != nil || a.json {
 			return err
 		}
 		return a.candidates(why)
@@ -126,14 +126,14 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 		a.warnOmitted(d)
 		a.noteQuota(d)
 	}
-	made := fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
-	begun, result := "creation on "+d.Node, "was made on "+d.Node
+	made := fmt.Sprintf("container %s was created on %s", cli.Title(&d.Container), d.Node)
+	begun, result := "creation on "+d.Node, "was created on "+d.Node
 	if start {
 		o = &order{op: o.key() + ".start", detach: o.detach, wait: o.wait}
 		if d, err = a.start(ctx, o, d.CTID); err != nil {
 			return partly(err, made+" but not started", o.op)
 		}
-		begun, result = "start", "was made and runs on "+d.Node
+		begun, result = "start", "was created and runs on "+d.Node
 	}
 	if len(s.add) == 0 && len(d.Spec.Net.Addresses) > 0 {
 		result += " with " + strings.Join(d.Spec.Net.Addresses, " ")

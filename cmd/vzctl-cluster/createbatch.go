@@ -40,7 +40,7 @@ func (a *app) createBatch(ctx context.Context, o *order, req *vzpb.CreateBatchRe
 	}
 	doc := manyDoc{Containers: []containerDoc{}, Op: o.key(), DryRun: o.dryRun, Job: resp.Job, Nodes: resp.Nodes}
 	if o.dryRun {
-		return a.result(doc, "%d containers would be made: %s; nothing was changed", req.Count, nodeCounts(resp.Nodes))
+		return a.result(doc, "%d containers would be created: %s; nothing was changed", req.Count, nodeCounts(resp.Nodes))
 	}
 	if !o.detach {
 		job, err := a.awaitJob(ctx, o, resp.Job)
@@ -55,9 +55,9 @@ func (a *app) createBatch(ctx context.Context, o *order, req *vzpb.CreateBatchRe
 	case o.detach:
 		return a.result(doc, "job %s creates %d containers; follow it with 'vzctl-cluster job wait %s'", resp.Job, req.Count, resp.Job)
 	case req.Start:
-		return a.result(doc, "%d containers were made and started: %s", len(doc.Containers), perNode(doc.Containers))
+		return a.result(doc, "%d containers were created and started: %s", len(doc.Containers), perNode(doc.Containers))
 	}
-	return a.result(doc, "%d containers were made: %s", len(doc.Containers), perNode(doc.Containers))
+	return a.result(doc, "%d containers were created: %s", len(doc.Containers), perNode(doc.Containers))
 }
 
 // members returns the containers of a batch that exist, in its order.

@@ -64,25 +64,25 @@ func (a *app) createMany(ctx context.Context, o *order, s *specFlags, name, on s
 		doc.Containers = append(doc.Containers, d)
 	}
 	if o.dryRun {
-		return a.result(doc, "%d containers would be made: %s; nothing was changed", len(doc.Containers), perNode(doc.Containers))
+		return a.result(doc, "%d containers would be created: %s; nothing was changed", len(doc.Containers), perNode(doc.Containers))
 	}
-	what := "were made"
+	what := "were created"
 	if !o.detach || start {
 		for i := range doc.Containers {
 			d := &doc.Containers[i]
 			if *d, err = a.await(ctx, o, d.CTID, "the creation of "+cli.Title(&d.Container), cli.Created); err != nil {
-				return partly(err, fmt.Sprintf("%d containers were placed, %d of them are made", len(doc.Containers), i), o.key())
+				return partly(err, fmt.Sprintf("%d containers were placed, %d of them are created", len(doc.Containers), i), o.key())
 			}
 			a.warnOmitted(*d)
 		}
 	}
 	if start {
-		what = "were made and started"
+		what = "were created and started"
 		for i := range doc.Containers {
 			so := order{op: fmt.Sprintf("%s.start.%d", o.key(), i+1), detach: o.detach, wait: o.wait}
 			d, err := a.start(ctx, &so, doc.Containers[i].CTID)
 			if err != nil {
-				return partly(err, fmt.Sprintf("%d containers were made, %d of them started", len(doc.Containers), i), so.op)
+				return partly(err, fmt.Sprintf("%d containers were created, %d of them started", len(doc.Containers), i), so.op)
 			}
 			doc.Containers[i] = d
 		}
@@ -109,10 +109,10 @@ func nodeCounts(n map[string]uint32) string {
 
 // loadText writes what is really used.
 func loadText(l cluster.Load) string {
-	parts := []string{cli.FormatThousandths(l.CPUMilli) + " CPUs", cli.HumanSize(l.MemoryBytes) + " of memory", "disk " + cli.HumanSize(l.DiskBps) + "/s",
+	parts := []string{cli.FormatThousandths(l.CPUMilli) + " CPU(s)", cli.HumanSize(l.MemoryBytes) + " of memory", "disk " + cli.HumanSize(l.DiskBps) + "/s",
 		"network " + cli.HumanSize(l.NetBps) + "/s"}
 	if l.Pressure > 0 {
-		parts = append(parts, fmt.Sprintf("tasks waited for a CPU in %.0f %% of the time", 100*l.Pressure))
+		parts = append(parts, fmt.Sprintf("processes waited for a CPU %.0f %% of the time", 100*l.Pressure))
 	}
 	return strings.Join(parts, ", ")
 }

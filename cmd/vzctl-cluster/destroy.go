@@ -28,7 +28,7 @@ func (a *app) destroyCommand() *cobra.Command {
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also when it runs")
+	cmd.Flags().BoolVar(&force, "force", false, "destroy it even if it is running")
 	o.registerWait(cmd.Flags(), orderWait)
 	return cmd
 }

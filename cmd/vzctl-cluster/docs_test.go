@@ -78,21 +78,21 @@ const intro = `# vzctl-cluster: reference
 
 ## Contexts: which cluster, and who you are
 
-A context is a file with the addresses of a cluster's masters, its certificate authority, and your key and certificate. ` + "`vzmaster init`" + ` makes
-the first one, for root on that master; ` + "`user add`" + ` makes one for somebody else, who takes it with ` + "`context add FILE`" + `. They are kept in
-` + "`~/.config/vzcluster/contexts`" + ` (or below ` + "`XDG_CONFIG_HOME`" + `), for their owner's eyes only, and renew their certificates when you use them.
+A context is a file with the addresses of a cluster's masters, its certificate authority, and your key and certificate. ` + "`vzmaster init`" + ` creates
+the first one, for root on that master; ` + "`user add`" + ` creates one for another user, who imports it with ` + "`context add FILE`" + `. They are kept in
+` + "`~/.config/vzcluster/contexts`" + ` (or below ` + "`XDG_CONFIG_HOME`" + `), readable only by their owner, and renew their certificates when you use them.
 
 | what | from, in this order |
 | --- | --- |
 | the context | ` + "`--config FILE` or `--context NAME`, `VZ_CONFIG` (a file), `VZ_CONTEXT` (a name), the one that `context use` has chosen" + ` |
 | the masters | ` + "`--masters`, `VZ_MASTERS`" + `, those of the context |
 
-Any master will do: one that does not lead passes the call on. The default port is 7700.
+Any master can be used: one that does not lead forwards the call. The default port is 7700.
 Who may do what is in [access.md](access.md); what is refused ends with exit code 6.
 
 ## Output and errors
 
-* Answers go to stdout, messages and progress to stderr.
+* Results go to stdout, messages and progress to stderr.
 * With ` + "`-j`" + ` exactly one JSON document is written to stdout and nothing else. Records have the fields of the cluster's own records;
   a change adds ` + "`op`" + `, the operation's key. Lists are arrays; with ` + "`-o`" + ` their objects have just those fields.
 * An error is one line on stderr, ` + "`error: CODE: text`" + `, and with ` + "`-j`" + ` also the document
@@ -109,17 +109,17 @@ own comes with an ` + "`error:`" + ` line.
 ## One invocation is one operation
 
 Each invocation that changes something has one operation key, a random UUID or what ` + "`--op-key`" + ` says, and sends it in every attempt. When
-a master does not answer or has no leader, the others are tried, until ` + "`--timeout`" + ` is over; the cluster does the operation once, however
-often it is sent. If the last word was never heard the exit code is 7 and the text has the key: ` + "`job show KEY`" + ` tells whether it was
-done (NOT_FOUND: not so far), ` + "`job wait KEY`" + ` waits for its result, and the same command with ` + "`--op-key KEY`" + ` asks again.
-A command with several steps makes the steps' keys from its own: ` + "`create --start`" + ` starts with KEY.start, ` + "`restart`" + ` stops with
+a master does not answer or has no leader, the others are tried, until ` + "`--timeout`" + ` expires; the cluster does the operation once, however
+often it is sent. If no reply arrived the exit code is 7 and the message has the key: ` + "`job show KEY`" + ` tells whether it was
+done (NOT_FOUND: not so far), ` + "`job wait KEY`" + ` waits for its result, and the same command with ` + "`--op-key KEY`" + ` retries it.
+A command with several steps derives the steps' keys from its own: ` + "`create --start`" + ` starts with KEY.start, ` + "`restart`" + ` stops with
 KEY.stop, ` + "`migrate 101,102`" + ` moves with KEY.1 and KEY.2.
 
-Commands wait for the result. Ctrl-C ends the waiting (exit code 7, with the command that follows it further), never the work.
+Commands wait for the result. Ctrl-C stops the waiting, never the operation (exit code 7; the message names the command that resumes waiting).
 
 ## Sizes and limits
 
-Digits, perhaps with a fraction, and one of B K M G T (powers of 1024, either case): ` + "`512M`, `1.5G`" + `. MB and MiB mean M, and P is pages of 4 KiB. Without a letter a number is bytes,
+Digits, optionally with a fraction, and one of B K M G T (powers of 1024, either case): ` + "`512M`, `1.5G`" + `. MB and MiB mean M, and P is pages of 4 KiB. Without a letter a number is bytes,
 for ` + "`--diskspace`" + ` KiB, as in vzctl. ` + "`barrier:limit`" + ` is taken where vzctl takes it; the limit counts.
 ` + "`--ipadd`" + ` takes a missing prefix length from the [network](networking.md#addresses).
 

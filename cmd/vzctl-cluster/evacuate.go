@@ -21,7 +21,7 @@ func (a *app) evacuateCommand() *cobra.Command {
 Nothing is restarted or stopped unless --fallback says so, and no placement rule is broken unless --relax does.
 The masters run the job; Ctrl-C only detaches. A node that 'node list' shows as drained is safe to power off, and stays
 drained until 'restore'. Exit code 0: the nodes are empty; 4: no container was moved or stopped; 8: some were.
-With --rehearse each planned move is tried up to its vote, and nothing is cordoned, moved or restarted. Exit code 0: all would have moved.`,
+With --rehearse each planned move is run up to just before its commit, and nothing is cordoned, moved or restarted. Exit code 0: all would have moved.`,
 		Example: "  vzctl-cluster evacuate n1 --plan\n  vzctl-cluster evacuate --apply 7\n  vzctl-cluster evacuate n1,n2 --fallback build=restart -m 'new kernel'",
 		Args:    optional("NODE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -61,9 +61,9 @@ With --rehearse each planned move is tried up to its vote, and nothing is cordon
 	f.StringVar(&req.Apply, "apply", "", "run the stored plan `ID`, or say what has changed since")
 	req.Options = maintenanceFlags(f, cluster.FallbackRefuse)
 	f.BoolVar(&req.Options.Audit, "audit", false, auditHelp)
-	f.BoolVar(&rehearse, "rehearse", false, "freeze, copy and restore each container, then abort, and print its downtime or what refuses it")
-	f.BoolVar(&prepare, "prepare", false, "move nothing, but make temporary replicas on the planned targets, and wait until they are complete")
-	f.BoolVar(&unprepare, "unprepare", false, "give up those replicas, and the copies that the nodes have retained")
+	f.BoolVar(&rehearse, "rehearse", false, "freeze, copy and restore each container, then abort, and print its downtime or what blocks it")
+	f.BoolVar(&prepare, "prepare", false, "move nothing, but create temporary replicas on the planned targets, and wait until they are complete")
+	f.BoolVar(&unprepare, "unprepare", false, "remove those replicas, and the copies that the nodes have retained")
 	f.BoolVar(&req.Options.NoRetain, "no-retain", false, "free the nodes' disks: keep no copies for the way back")
 	registerMaintenanceActions(f)
 	o.registerWait(f, 0)

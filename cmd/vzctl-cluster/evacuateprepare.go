@@ -41,9 +41,9 @@ func (a *app) prepareEvacuation(cmd *cobra.Command, o *order, req *vzpb.PrepareE
 	case o.dryRun:
 		text = "nothing was changed"
 	case req.Undo:
-		text = fmt.Sprintf("%d standby copies were given up", len(d.Containers))
+		text = fmt.Sprintf("%d standby copies were removed", len(d.Containers))
 	case o.detach:
-		text = "the replicas are being made; 'list' shows them"
+		text = "the replicas are being created; 'list' shows them"
 	default:
 		text = fmt.Sprintf("the replicas are complete, and are kept current until 'evacuate %s' or 'evacuate %[1]s --unprepare'", nodes)
 		if err := a.awaitReplicas(ctx, o, d.Containers); err != nil {
@@ -67,7 +67,7 @@ func (a *app) awaitReplicas(ctx context.Context, o *order, all []cluster.Prepare
 		for p := &all[i]; p.Standby != "" && !p.Unprepared; {
 			d, err := a.container(ctx, p.CTID)
 			if err != nil {
-				return detachedFrom(ctx, err, o.key(), "the replicas are being made; repeat the command to wait for them")
+				return detachedFrom(ctx, err, o.key(), "the replicas are being created; repeat the command to wait for them")
 			}
 			r := cmp.Or(d.ReplicaStatus, &cluster.ReplicaStatus{})
 			if r.Ready && r.Fault == "" {
@@ -76,7 +76,7 @@ func (a *app) awaitReplicas(ctx context.Context, o *order, all []cluster.Prepare
 			if !d.NodeState.Reporting() {
 				p.Unprepared, p.Note = true, "its node does not report"
 			} else if r.Fault != cluster.ReplicaFilling {
-				p.Unprepared, p.Note = true, cmp.Or(r.Problem, "its replica was given up meanwhile")
+				p.Unprepared, p.Note = true, cmp.Or(r.Problem, "its replica was removed meanwhile")
 			}
 			_ = wait.Sleep(ctx, maintenancePoll) // the next call fails as well
 		}

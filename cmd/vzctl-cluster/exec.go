@@ -35,7 +35,7 @@ func (a *app) execCommand() *cobra.Command {
 (128 + signal if one killed it). After -- the words are the arguments as they are. Without -- they are one line for the
 container's shell, as with vzctl, and - reads the commands from stdin. With -t it gets a terminal. Without -t SIGINT, SIGTERM, SIGHUP
 and SIGQUIT are passed on; the third SIGINT cuts the session off.
-Trouble of vzctl-cluster's own is told by its "error:" line. With -j stdin is empty and the document has the outputs and the exit code.`,
+An error of vzctl-cluster itself is marked by an "error:" line. With -j stdin is empty and the document has the outputs and the exit code.`,
 		Example: "  vzctl-cluster exec web1 -- ps aux\n  vzctl-cluster exec web1 -t -- top",
 		Args:    cobra.ArbitraryArgs,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -65,7 +65,7 @@ func (a *app) enterCommand() *cobra.Command {
 		Args:  operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if a.json {
-				return hinted(cmd, "a shell has no JSON document")
+				return hinted(cmd, "an interactive shell has no JSON output; leave -j out")
 			}
 			shell := []string{"/bin/sh", "-c", "[ -x /bin/bash ] && exec /bin/bash -l; exec /bin/sh -l"}
 			return a.execute(cmd, args[0], shell, execFlags{tty: isTerminal(a.in), typed: command})
@@ -79,7 +79,7 @@ func (a *app) enterCommand() *cobra.Command {
 // execute runs argv in a container. Only the search for a master is repeated: a command must not be run twice.
 func (a *app) execute(cmd *cobra.Command, name string, argv []string, x execFlags) error {
 	if a.json && x.tty {
-		return hinted(cmd, "-t and -j don't go together")
+		return hinted(cmd, "-t cannot be combined with -j")
 	}
 	c, err := a.cluster()
 	if err != nil {

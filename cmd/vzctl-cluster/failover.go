@@ -25,7 +25,7 @@ func (a *app) failoverCommand() *cobra.Command {
 		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.failover(cmd.Context(), &o, args[0], hostOff) }),
 		ValidArgsFunction: a.completeContainer,
 	}
-	cmd.Flags().BoolVar(&hostOff, "host-is-off", false, "you have made sure that the host is off; needed unless high availability fences the container")
+	cmd.Flags().BoolVar(&hostOff, "host-is-off", false, "confirm that the host is powered off; needed unless high availability fences the container")
 	o.registerWait(cmd.Flags(), orderWait)
 	return cmd
 }
@@ -48,7 +48,7 @@ func (a *app) failover(ctx context.Context, o *order, name string, hostOff bool)
 			}
 			return a.result(d, "%s; nothing was changed", text)
 		}
-		if !refused && !a.agreed(text+". Go on?") {
+		if !refused && !a.agreed(text+". Continue?") {
 			return cli.Errorf(cli.Interrupted, "not confirmed; nothing was changed")
 		}
 	}
@@ -96,7 +96,7 @@ func (a *app) dropKeptCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.done(&o, d, "", "has given up its kept copies on "+cmp.Or(node, "all nodes")+"; 'show' lists each until its node has removed it")
+			return a.done(&o, d, "", "no longer needs its kept copies on "+cmp.Or(node, "all nodes")+"; 'show' lists each until its node has removed it")
 		}),
 		ValidArgsFunction: a.completeContainer,
 	}

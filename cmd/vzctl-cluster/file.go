@@ -34,7 +34,7 @@ func (a *app) fileCommand() *cobra.Command {
 	push := &cobra.Command{
 		Use:   "push FILE|- CTID:PATH",
 		Short: "copy a file into a running container",
-		Long: `copy a file into a running container. It replaces PATH only when it has arrived whole. If PATH is a directory or ends in /, the file goes into it.
+		Long: `copy a file into a running container. It replaces PATH only when the transfer is complete. If PATH is a directory or ends in /, the file goes into it.
 An existing file keeps its owner and mode; a new one is root's, with the local file's mode. Missing directories are created.`,
 		Example: "  vzctl-cluster file push nginx.conf web1:/etc/nginx/\n  vzctl-cluster file push -r site web1:/var/www",
 		Args:    remoteOperands(c, "FILE", "CTID:PATH"),
@@ -45,7 +45,7 @@ An existing file keeps its owner and mode; a new one is root's, with the local f
 	pull := &cobra.Command{
 		Use:     "pull CTID:PATH FILE|-",
 		Short:   "copy a file out of a running container",
-		Long:    "copy a file out of a running container. It replaces FILE only when it has arrived whole. If FILE is a directory, the file goes into it.",
+		Long:    "copy a file out of a running container. It replaces FILE only when the transfer is complete. If FILE is a directory, the file goes into it.",
 		Example: "  vzctl-cluster file pull web1:/var/log/syslog .",
 		Args:    remoteOperands(c, "CTID:PATH", "FILE"),
 		RunE:    runE(func(cmd *cobra.Command, _ []string) error { return c.report(c.pull(cmd.Context())) }),
@@ -88,7 +88,7 @@ func remoteOperands(c *fileCopy, names ...string) cobra.PositionalArgs {
 		}
 		c.container, c.remote = m[1], m[2]
 		if c.local == "-" && (c.recursive || c.a.json && names[1] == "FILE") {
-			return hinted(cmd, "- goes neither with -r nor, as the destination, with -j")
+			return hinted(cmd, "- cannot be combined with -r or, as the destination, with -j")
 		}
 		return nil
 	}

@@ -23,9 +23,9 @@ func (a *app) gossipCommand() *cobra.Command {
 	cmd := &cobra.Command{Use: "gossip", Short: "the gossip among masters and nodes", Args: cobra.ArbitraryArgs, RunE: group}
 	key := &cobra.Command{Use: "key", Short: "the keys that the gossip is encrypted with", Args: cobra.ArbitraryArgs, RunE: group}
 	key.AddCommand(a.keyListCommand(), a.keyRotateCommand(),
-		a.keyStepCommand("add", "add", "make the next key and give it to all members; the one in use stays"),
+		a.keyStepCommand("add", "add", "generate a key and distribute it to all members; the current key stays in use"),
 		a.keyStepCommand("use KEY", "use", "encrypt with this key from now on; the one before still decrypts"),
-		a.keyStepCommand("remove KEY", "remove", "forget a key that is not in use"))
+		a.keyStepCommand("remove KEY", "remove", "remove a key that is not in use"))
 	cmd.AddCommand(key)
 	return cmd
 }
@@ -62,7 +62,7 @@ func (a *app) changeKey(ctx context.Context, op, action, id string) (cluster.Gos
 func (a *app) keyListCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
-		Short: "which keys there are, and who has not confirmed the last change",
+		Short: "list the keys, and who has not confirmed the last change",
 		Args:  operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			k, err := a.gossipKeys(cmd.Context())
@@ -99,7 +99,7 @@ func (a *app) keyStepCommand(use, action, short string) *cobra.Command {
 		Use:   use,
 		Short: short,
 		Long: short + ". A rotation is add, use, remove; each step is refused until every member has\n" +
-			"confirmed the one before, so it can be left at any point for any time. 'gossip key rotate' does all of it",
+			"confirmed the one before, so it can be paused at any point for any length of time. 'gossip key rotate' does all of it",
 		Args: operands(strings.Fields(use)[1:]...),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			k, err := a.changeKey(cmd.Context(), o.key(), action, strings.Join(args, ""))
@@ -119,7 +119,7 @@ func (a *app) keyRotateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "rotate",
 		Short: "replace the key: add, use, remove, each when all members have confirmed the step before",
-		Long: "replace the key: add, use, remove, each when all members have confirmed the step before. A rotation that was begun and left is finished.\n" +
+		Long: "replace the key: add, use, remove, each when all members have confirmed the step before. An interrupted rotation is completed.\n" +
 			"Do this after a host was removed from the cluster, or if a key may have become known",
 		Args: operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error { return a.rotateKey(cmd.Context(), o.key(), wait) }),
@@ -183,7 +183,7 @@ func (a *app) confirmedKeys(ctx context.Context, wait time.Duration) (cluster.Go
 			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
 				code, why = cli.Interrupted, "interrupted"
 			}
-			return k, cli.Errorf(code, "%s: the keys are not confirmed by %s; the gossip works on as it is, and 'gossip key rotate' goes on from here", why, strings.Join(late, ", "))
+			return k, cli.Errorf(code, "%s: the keys are not confirmed by %s; gossip keeps working, and 'gossip key rotate' continues from here", why, strings.Join(late, ", "))
 		}
 	}
 }

@@ -58,7 +58,7 @@ func (a *app) haStatus(ctx context.Context) (cluster.HAStatus, error) {
 func (a *app) haSettled(ctx context.Context, st cluster.HAStatus) (cluster.HAStatus, error) {
 	for deadline := time.Now().Add(a.window(mutateTimeout)); len(st.Waiting) > 0; {
 		if ctx.Err() != nil || time.Now().After(deadline) {
-			return st, cli.Errorf(cli.Partial, "it is recorded, but not followed yet by %s; 'ha status' tells when it is", strings.Join(st.Waiting, ", "))
+			return st, cli.Errorf(cli.Partial, "it is recorded, but not yet applied by %s; 'ha status' tells when it is", strings.Join(st.Waiting, ", "))
 		}
 		select {
 		case <-time.After(200 * time.Millisecond):
@@ -86,7 +86,7 @@ func (a *app) haPrint(d haDoc) error {
 	}
 	rows := [][2]string{{"fail-over", state}, {"voters", fmt.Sprint(d.Voters)}, {"starts after", d.Takeover.Round(100*time.Millisecond).String() + " of silence"}}
 	if len(d.Waiting) > 0 {
-		rows = append(rows, [2]string{"not followed yet by", strings.Join(d.Waiting, " ")})
+		rows = append(rows, [2]string{"not yet applied by", strings.Join(d.Waiting, " ")})
 	}
 	for _, p := range d.Problems {
 		rows = append(rows, [2]string{"problem", p})
@@ -117,13 +117,13 @@ func (a *app) haSetCommand(disarm bool) *cobra.Command {
 	var reason string
 	cmd := &cobra.Command{
 		Use:   "arm",
-		Short: "start containers of dead nodes elsewhere again",
+		Short: "turn automatic failover back on",
 		Args:  operands(),
 	}
 	if disarm {
-		cmd.Use, cmd.Short = "disarm", "start nothing elsewhere until 'ha arm'"
-		cmd.Long = "start nothing elsewhere until 'ha arm': before work on the network or on the masters. Nodes that hear of it let containers with --ha run on\nwithout masters, as all others do. A node that dies meanwhile keeps its containers, also after 'ha arm', until its agent is back."
-		cmd.Flags().StringVarP(&reason, "reason", "m", "", "why, for others to read, `TEXT`")
+		cmd.Use, cmd.Short = "disarm", "turn automatic failover off until 'ha arm'"
+		cmd.Long = "turn automatic failover off until 'ha arm', before work on the network or the masters. Nodes that receive this keep containers with --ha running\nwithout masters, as all others do. A node that dies meanwhile keeps its containers, also after 'ha arm', until its agent is back."
+		cmd.Flags().StringVarP(&reason, "reason", "m", "", "the reason, shown to other users, `TEXT`")
 	}
 	cmd.RunE = runE(func(cmd *cobra.Command, _ []string) error {
 		var resp *vzpb.HAStatusResponse

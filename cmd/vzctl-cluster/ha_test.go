@@ -47,5 +47,5 @@ func TestHADisarmWaits(t *testing.T) {
 		t.Errorf("%d orders, the last %v; asked %d times", n, req, asked)
 	}
 	waiting.Waiting = []string{"n2"}
-	f.run(t, "--timeout", "2s", "ha", "arm").fails(t, 8, "PARTIAL", "not followed yet by n2")
+	f.run(t, "--timeout", "2s", "ha", "arm").fails(t, 8, "PARTIAL", "not yet applied by n2")
 }

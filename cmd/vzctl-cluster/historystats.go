@@ -89,7 +89,7 @@ func (a *app) printStats(docs []migrationDoc) error {
 		return a.document(d)
 	}
 	if err := a.pairs([][2]string{
-		{"moved", fmt.Sprint(d.Moved)}, {"of them started anew", fmt.Sprint(d.Lost)}, {"aborted", fmt.Sprint(d.Aborted)}, {"under way", fmt.Sprint(d.Open)},
+		{"moved", fmt.Sprint(d.Moved)}, {"of them restarted", fmt.Sprint(d.Lost)}, {"aborted", fmt.Sprint(d.Aborted)}, {"under way", fmt.Sprint(d.Open)},
 		{"rehearsals", nonzero(uint64(d.Rehearsals), "")},
 		{"foreseen", fmt.Sprintf("%d of %d had at most 1.5 times the estimated downtime", d.Foreseen, d.Expected)},
 	}); err != nil || d.Moved == 0 {

@@ -52,8 +52,8 @@ func (a *app) findContext() (cli.Context, string, error) {
 	}
 	if name == "" {
 		if name, err = all.Current(); errors.Is(err, cli.ErrNoContext) {
-			return cli.Context{}, "", cli.Errorf(cli.Denied, "no context is in use, so the cluster would not know who you are; 'context add FILE' takes the file that an admin made for you "+
-				"('user add'), 'context list' shows what there is. On a master 'vzmaster init' has made one for root")
+			return cli.Context{}, "", cli.Errorf(cli.Denied, "no context is in use, so the cluster would not know who you are; 'context add FILE' takes the file that an admin created for you "+
+				"('user add'), 'context list' shows what there is. On a master 'vzmaster init' has created one for root")
 		}
 		if err != nil {
 			return cli.Context{}, "", err
@@ -69,7 +69,7 @@ func (a *app) findContext() (cli.Context, string, error) {
 func (a *app) readContext(file string) (cli.Context, error) {
 	c, unknown, err := cli.InspectContext(file)
 	for _, key := range unknown {
-		a.warn("context %s: the key %q means nothing and is ignored", file, key)
+		a.warn("context %s: the key %q is unknown and is ignored", file, key)
 	}
 	return c, err
 }
@@ -85,7 +85,7 @@ func (a *app) identify() (*self, error) {
 		return nil, err
 	}
 	if id.WithClock(a.now); a.now().After(id.Expires()) {
-		return nil, cli.Errorf(cli.Denied, "the certificate of user %s in context %s ended on %s; have an admin make a new one ('user renew %s')",
+		return nil, cli.Errorf(cli.Denied, "the certificate of user %s in context %s expired on %s; ask an admin for a new one ('user renew %s')",
 			c.User, c.Name, id.Expires().Local().Format(time.DateOnly), c.User)
 	}
 	return &self{c, path, id}, nil
@@ -106,7 +106,7 @@ func (a *app) renew(ctx context.Context) {
 		err = cli.WriteContext(a.self.path, next)
 	}
 	if err != nil {
-		fmt.Fprintf(a.err, "warning: the certificate in context %s ends on %s and could not be renewed: %s\n",
+		fmt.Fprintf(a.err, "warning: the certificate in context %s expires on %s and could not be renewed: %s\n",
 			a.self.Name, a.self.id.Expires().Local().Format(time.DateOnly), cli.Line(err.Error()))
 	}
 }
@@ -118,7 +118,7 @@ type signCall func(ctx context.Context, csr []byte, key string, stub vzpb.Cluste
 func (a *app) certified(ctx context.Context, c cli.Context, sign signCall, op string) (cli.Context, error) {
 	r, err := identity.NewRequest()
 	if err != nil {
-		return c, fmt.Errorf("make a key: %w", err)
+		return c, fmt.Errorf("generate a key: %w", err)
 	}
 	var resp *vzpb.UserResponse
 	err = a.mutate(ctx, op, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {

@@ -54,10 +54,10 @@ func (a *app) importCommand() *cobra.Command {
 	m := importFlags{grace: 3 * time.Minute}
 	cmd := &cobra.Command{
 		Use:   "import {FILE | DIR | --from ssh://HOST/CTID} [parameters]",
-		Short: "make a running container of one of Proxmox, Incus, LXD or LXC",
-		Long: `make a running container from a vzdump archive, an export of Incus or LXD (- is stdin), an LXC directory, or a root with --conf.
+		Short: "import a container from Proxmox, Incus, LXD or LXC, and start it",
+		Long: `create a running container from a vzdump archive, an export of Incus or LXD (- is stdin), an LXC directory, or a root with --conf.
 It keeps its name, MAC and IP addresses, limits, owners and mount points. Each setting without an equivalent is listed, and parameters
-given here override the configuration, which is parsed and never executed. The command ends with the verdict of 'check'.
+given here override the configuration, which is parsed and never executed. The command ends with the result of 'check'.
 --from copies a container while it runs, stops it there, copies the rest and boots it here. The original is kept, stopped.
 If an import fails, nothing remains here and the original is started again.`,
 		Example: "  vzctl-cluster import vzdump-lxc-101-2026_01_01-00_00_00.tar.zst --dry-run\n" +
@@ -76,7 +76,7 @@ If an import fails, nothing remains here and the original is started again.`,
 	f.StringVar(&m.conf, "conf", "", "the configuration `FILE`, if the source has none or another is to be used")
 	f.StringVar(&m.as, "as", "", "its `CTID|NAME` here (default: the original's)")
 	f.StringToStringVar(&m.networks, "bridge-map", nil, "put the interfaces of a bridge into a network: `BRIDGE[.VLAN]=NETWORK`; can be repeated")
-	f.StringArrayVar(&m.empty, "allow-empty", nil, "make the volume at this `DIR` empty if the source lacks its files; can be repeated")
+	f.StringArrayVar(&m.empty, "allow-empty", nil, "create the volume at this `DIR` empty if the source lacks its files; can be repeated")
 	f.BoolVar(&m.spec.Privileged, "privileged", false, "without a user namespace: root inside is root of the node (default: as the original; =false turns it off)")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { m.grace, err = parseDuration(v); return err }}, "stop-timeout",
 		"with --from: how long the original may take to shut down until it is killed (default 3m)")
@@ -208,7 +208,7 @@ func (a *app) undoImport(ctx context.Context, from *importSource, h *vzpb.Restor
 	if ctid == "" { // it was never started, so the original need not wait
 		original := revive()
 		if err := a.awaitWithdrawn(ctx, h); err != nil {
-			return cli.Errorf(cli.UnknownOutcome, "%s; a stopped container %s may remain here, which is to be destroyed%s", e.Message, h.Name, original)
+			return cli.Errorf(cli.UnknownOutcome, "%s; a stopped container %s may remain here and should be destroyed%s", e.Message, h.Name, original)
 		}
 		e.Message += "; nothing was imported" + original
 		return &e

@@ -31,8 +31,8 @@ func (a *app) importOpenVZCommand() *cobra.Command {
 	var m openVZImport
 	cmd := &cobra.Command{
 		Use:   "import-openvz --conf FILE --private DIR | VZDUMP-FILE [parameters]",
-		Short: "make a running container of one of OpenVZ",
-		Long: `make a running container from the configuration and the private area of a stopped OpenVZ container, or from a vzdump archive (- is stdin).
+		Short: "import a container from OpenVZ, and start it",
+		Long: `create a running container from the configuration and the private area of a stopped OpenVZ container, or from a vzdump archive (- is stdin).
 The configuration is parsed, never executed. Each parameter without an equivalent is listed. Parameters given here override it.`,
 		Example: "  vzctl-cluster import-openvz --conf /etc/vz/conf/101.conf --private /vz/private/101\n" +
 			"  vzctl-cluster import-openvz vzdump-openvz-100-2015_01_01-00_00_00.tar.lzo --as 200 --network lan",
@@ -155,7 +155,7 @@ func (m *openVZImport) header(saved *specFlags) (*vzpb.RestoreBackupRequest_Head
 	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(id, name), On: m.on}
 	switch {
 	case h.Name == "":
-		return nil, cli.Errorf(cli.Usage, "the names of the files do not tell a CTID; give --as CTID")
+		return nil, cli.Errorf(cli.Usage, "the file names contain no CTID; give --as CTID")
 	case cluster.AllDigits(id) && cluster.ValidateCTID(id) != nil:
 		return nil, cli.Errorf(cli.Usage, "%v, with --as", cluster.ValidateCTID(id))
 	case cluster.AllDigits(id) && name != "":

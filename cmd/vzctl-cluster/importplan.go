@@ -81,7 +81,7 @@ func (m *importFlags) identify(from *importSource) (*vzpb.RestoreBackupRequest_H
 	}
 	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(name, ctid), On: m.on}
 	if h.Name == "" {
-		return nil, cli.Errorf(cli.Usage, "the source does not tell a name; give --as CTID or --as NAME")
+		return nil, cli.Errorf(cli.Usage, "the source has no container name; give --as CTID or --as NAME")
 	}
 	if name != "" {
 		h.Ctid = ctid
@@ -131,7 +131,7 @@ func (m *importFlags) networkFor(c *foreign.Container, n, first foreign.NIC, net
 	case len(names) == 0 && n.VLAN == 0 && n.Link() == first.Link() && !m.given.Changed("bridge"):
 		names = []string{cluster.DefaultNetwork}
 	default:
-		return "", cli.Errorf(cli.Usage, "interface %s is on %q, and no one network here is known to be the same; give --bridge-map %[2]s=NETWORK ('network list' shows them)", n.Name, n.Link())
+		return "", cli.Errorf(cli.Usage, "interface %s is on %q, and no single network here is known to match it; give --bridge-map %[2]s=NETWORK ('network list' shows them)", n.Name, n.Link())
 	}
 	if names[0] != n.Link() {
 		c.Note(foreign.Setting{Parameter: n.Name + " bridge", Value: n.Link()}, "it joins the network %q; --bridge-map chooses another", names[0])

@@ -25,8 +25,8 @@ func (a *app) jobCommand() *cobra.Command {
 	cmd.AddCommand(
 		&cobra.Command{
 			Use:   "show KEY|JOB",
-			Short: "what became of an operation",
-			Long:  "what became of the operation with this key, or of a job from 'job list'. NOT_FOUND (exit code 3): the cluster has not done it so far.",
+			Short: "show the result of an operation or job",
+			Long:  "show the result of the operation with this key, or of a job from 'job list'. NOT_FOUND (exit code 3): the cluster has not done it so far.",
 			Args:  operands("KEY"),
 			RunE:  runE(func(cmd *cobra.Command, args []string) error { return a.jobShow(cmd.Context(), args[0]) }),
 		},

@@ -26,7 +26,7 @@ func (a *app) jobWaitCommand() *cobra.Command {
 		}),
 	}
 	cmd.Flags().Var(&param{typ: "DURATION", set: func(s string) (err error) { o.wait, err = parseDuration(s); return err }}, "wait",
-		"how long to wait (default: until the result is there)")
+		"how long to wait (default: no limit)")
 	return cmd
 }
 
@@ -56,7 +56,7 @@ func (a *app) jobWait(ctx context.Context, o *order) error {
 	case "SuspendContainer", "CreateContainerSnapshot", "RestoreContainerSnapshot", "BackupToRepository", "RestoreFromRepository", "DeleteVolume", "MoveVolume":
 		return a.jobAwaitTask(ctx, o, op)
 	case "CreateContainer":
-		return a.jobAwait(ctx, o, op, "the creation", "was made", cli.Created)
+		return a.jobAwait(ctx, o, op, "the creation", "was created", cli.Created)
 	case "Failover":
 		return a.jobAwait(ctx, o, op, "the failover", "was taken over", takenOver(op.RunGen))
 	case "StartContainer":

@@ -17,9 +17,9 @@ func (a *app) labelCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "label NODE KEY=VALUE|KEY-...",
-		Short: "say something of a node that containers' rules can be about",
-		Long: `say something of a node that containers' rules can be about: KEY=VALUE sets a label, KEY- takes it away.
-The label pool says to which pool the node belongs: it then takes only containers that were made for that pool. Containers whose rules no
+		Short: "set or remove a node's labels, which placement rules refer to",
+		Long: `set or remove a node's labels, which placement rules refer to: KEY=VALUE sets a label, KEY- removes it.
+The label pool says to which pool the node belongs: it then takes only containers that were created for that pool. Containers whose rules no
 longer hold stay where they are until they are moved; 'rebalance' shows what would move.`,
 		Example: "  vzctl-cluster node label n1 rack=r1 disk=ssd\n  vzctl-cluster node label n1 disk-",
 		Args: func(cmd *cobra.Command, args []string) error {

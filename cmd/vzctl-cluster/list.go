@@ -23,7 +23,7 @@ func (a *app) listCommand() *cobra.Command {
 		Use:   "list [CTID...]",
 		Short: "list containers, as vzlist does: running ones unless -a",
 		Long: `list containers, as vzlist does. Without -a, -S or operands only running ones are shown, and those that ran when their
-node fell silent: their status is unknown.
+node stopped reporting: their status is unknown.
 With -j the document is an array of records, or with -o of objects with just these fields.`,
 		Example: "  vzctl-cluster list -a -o ctid,node,status,ram -s -ram -H",
 		Args:    cobra.ArbitraryArgs,
@@ -126,14 +126,14 @@ func containerColumns() []cli.Column[containerDoc] {
 		num("ctid", "CTID", "number", func(r d) uint64 { n, _ := cli.ParseCount(r.CTID); return n }, nil),
 		text("name", "NAME", "name", func(r d) string { return r.Name }),
 		text("node", "NODE", "the node that owns it", func(r d) string { return r.Node }),
-		text("status", "STATUS", "creating, stopped, running or destroying; failed if it could not be made or started; frozen during a switchover; unknown if its node is silent", containerDoc.status),
+		text("status", "STATUS", "creating, stopped, running or destroying; failed if it could not be created or started; frozen during a switchover; unknown if its node does not report", containerDoc.status),
 		text("want", "WANT", "desired state: stopped or running", func(r d) string { return string(r.Want) }),
 		used("nproc", "NPROC", "processes and threads now", func(u *cluster.Usage) uint64 { return u.Pids }, plain),
 		text("ip", "IP_ADDR", "addresses", func(r d) string { return joined(r.addresses()) }),
 		text("hostname", "HOSTNAME", "host name inside", func(r d) string { return r.Spec.Hostname }),
-		text("ostemplate", "OSTEMPLATE", "what it was made from", func(r d) string { return r.Spec.Template }),
+		text("ostemplate", "OSTEMPLATE", "the template that it was created from", func(r d) string { return r.Spec.Template }),
 		num("ram", "RAM", "memory reserved", func(r d) uint64 { return r.Spec.Resources.MemoryBytes }, cli.FormatSize),
-		num("swap", "SWAP", "swap on top", func(r d) uint64 { return r.Spec.SwapBytes }, cli.FormatSize),
+		num("swap", "SWAP", "swap in addition to memory", func(r d) uint64 { return r.Spec.SwapBytes }, cli.FormatSize),
 		num("diskspace", "DISKSPACE", "disk space reserved", func(r d) uint64 { return r.Spec.Resources.DiskBytes }, cli.FormatSize),
 		{Name: "cpus", Title: "CPUS", Help: "CPUs reserved", Right: true,
 			Value: func(r d) any { return float64(r.Spec.Resources.CPUMilli) / 1000 },
@@ -166,9 +166,9 @@ func containerColumns() []cli.Column[containerDoc] {
 		text("mac", "MAC", "Ethernet address", func(r d) string { return r.Spec.Net.MAC }),
 		text("gateway", "GATEWAY", "default gateway", func(r d) string { return r.Spec.Net.Gateway }),
 		text("nameserver", "NAMESERVER", "name servers", func(r d) string { return joined(r.Spec.Net.Nameserver) }),
-		num("epoch", "EPOCH", "how often the right to run it changed hands", func(r d) uint64 { return uint64(r.Epoch) }, nil),
+		num("epoch", "EPOCH", "ownership generation; it increases when another node takes the container over", func(r d) uint64 { return uint64(r.Epoch) }, nil),
 		text("migration", "MIGRATION", "its open migration", func(r d) string { return r.Migration }),
-		text("created", "CREATED", "when it was made", func(r d) string { return stamp(r.Created) }),
+		text("created", "CREATED", "when it was created", func(r d) string { return stamp(r.Created) }),
 		text("changed", "CHANGED", "when its record changed last", func(r d) string { return stamp(r.Changed) }),
 		text("reason", "REASON", "why the last request failed", func(r d) string { return r.Reason }),
 	}

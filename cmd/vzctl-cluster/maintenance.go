@@ -47,7 +47,7 @@ func maintenanceFlags(f *pflag.FlagSet, defaultFallback cluster.Fallback) *vzpb.
 	f.Var(nanoseconds(&o.DeadlineNs), "deadline", "cancel the moves that have not finished after this time")
 	f.BoolVar(&o.KeepSessions, "keep-sessions", false, "treat open exec and enter sessions as blockers instead of closing them")
 	latitudeFlags(f, &o.NoMakeRoom, func(k cluster.RuleKind) { o.Relax = append(o.Relax, string(k)) })
-	f.StringVarP(&o.Reason, "reason", "m", "", "why, for others to read, `TEXT`")
+	f.StringVarP(&o.Reason, "reason", "m", "", "the reason, shown to other users, `TEXT`")
 	return o
 }
 
@@ -169,7 +169,7 @@ func (a *app) maintenance(ctx context.Context, req *vzpb.GetMaintenanceRequest) 
 // submitUnlimited makes a change without a time limit, for which the agents check every container first.
 func (a *app) submitUnlimited(ctx context.Context, o *order, call cli.Call) error {
 	if a.stale {
-		return cli.Errorf(cli.Usage, "--stale is for questions; a change needs the leader")
+		return cli.Errorf(cli.Usage, "--stale is for read-only commands; a change needs the leader")
 	}
 	c, err := a.cluster()
 	if err != nil {
@@ -222,7 +222,7 @@ func (a *app) followMaintenance(ctx context.Context, o *order, d maintenanceDoc)
 		}
 		next, err := a.maintenance(ctx, &vzpb.GetMaintenanceRequest{Id: d.ID})
 		if err != nil {
-			return d, detachedFrom(ctx, err, d.Op, fmt.Sprintf("the job goes on; follow it with 'vzctl-cluster %s --monitor'", d.Summary()))
+			return d, detachedFrom(ctx, err, d.Op, fmt.Sprintf("the job continues; follow it with 'vzctl-cluster %s --monitor'", d.Summary()))
 		}
 		d.MaintenanceStatus = next.MaintenanceStatus
 	}

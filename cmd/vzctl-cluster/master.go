@@ -50,7 +50,7 @@ func (a *app) masterListCommand() *cobra.Command {
 	var l listFlags
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "list the masters, and how each of them stands",
+		Short: "list the masters with their roles and states",
 		Args:  operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if done, err := checkList(a, &l, masterColumns(), masterStandard); done || err != nil {
@@ -88,7 +88,7 @@ func masterColumns() []cli.Column[cluster.MasterInfo] {
 			return "up"
 		}),
 		{Name: "lag", Title: "LAG", Help: "log entries that it is behind", Right: true, Value: func(r d) any { return r.Lag }},
-		{Name: "knows", Title: "KNOWS", Help: "masters that it has heard of; it votes for no other", Right: true,
+		{Name: "knows", Title: "KNOWS", Help: "masters that it knows; it votes for no other", Right: true,
 			Value: func(r d) any { return int64(len(state(r).Knows)) }},
 		{Name: "starts", Title: "STARTS", Help: "starts on its data directory", Right: true, Value: func(r d) any { return r.Starts }},
 		text("api", "API", "address of its API", func(r d) string { return r.APIAddr }),
@@ -116,8 +116,8 @@ func (a *app) masterAddCommand() *cobra.Command {
 	wait := orderWait
 	cmd := &cobra.Command{
 		Use:   "add ID --api HOST:PORT [--raft HOST:PORT]",
-		Short: "take a master in; it gets a vote when it has caught up and an odd number of voters results",
-		Long: "take a master in. A master that is started with --join does this by itself; here it can be made known before it is started.\n" +
+		Short: "add a master; it gets a vote when it has caught up and an odd number of voters results",
+		Long: "add a master. A master that is started with --join adds itself; this command registers it before it is started.\n" +
 			"It follows without a vote, so an unreachable one does no harm, until it has caught up and an odd number of voters results.",
 		Args: operands("ID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -130,7 +130,7 @@ func (a *app) masterAddCommand() *cobra.Command {
 				return err
 			}
 			if detach {
-				return a.result(req, "master %s is taken in; it gets a vote when it has caught up", args[0])
+				return a.result(req, "master %s was added; it gets a vote when it has caught up", args[0])
 			}
 			return a.awaitMaster(cmd.Context(), args[0], wait)
 		}),
@@ -168,9 +168,9 @@ func (a *app) awaitMaster(ctx context.Context, id string, wait time.Duration) er
 		case <-time.After(masterPoll):
 		case <-ctx.Done():
 			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return cli.Errorf(cli.Interrupted, "interrupted; master %s was taken in and has not caught up yet; see 'master list'", id)
+				return cli.Errorf(cli.Interrupted, "interrupted; master %s was added and has not caught up yet; see 'master list'", id)
 			}
-			return cli.Errorf(cli.Partial, "master %s was taken in, but has not caught up after %v (%s); see 'master list'; 'master remove %s' takes it out again",
+			return cli.Errorf(cli.Partial, "master %s was added, but has not caught up after %v (%s); see 'master list'; 'master remove %s' removes it",
 				id, wait, why(m.Error), id)
 		}
 	}
@@ -199,8 +199,8 @@ func (a *app) masterRemoveCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove ID...",
-		Short: "take masters out; a leader among them hands over first",
-		Long: "take masters out. Those that remain must be able to decide without them: a quorum of them must answer, and their number must be odd\n" +
+		Short: "remove masters; a leader among them hands over first",
+		Long: "remove masters. Of those that remain a quorum must answer, and their number must be odd\n" +
 			"unless --force is given. A leader hands over first. A master that was removed can only come back with an empty data directory.",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -225,7 +225,7 @@ func (a *app) masterRemoveCommand() *cobra.Command {
 			return a.result(docs, "%s removed; %d of %d masters vote", strings.Join(args, ", "), voters(docs), voters(docs)+followers(docs))
 		}),
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also if an even number of voters remains")
+	cmd.Flags().BoolVar(&force, "force", false, "even if an even number of voters remains")
 	o.register(cmd.Flags())
 	return cmd
 }
@@ -256,7 +256,7 @@ func (a *app) masterStepDownCommand() *cobra.Command {
 			return a.result(stepDownDoc{resp.GetWas(), o.key()}, "%s", fmt.Sprintf("master %s has handed over", resp.GetWas()))
 		}),
 	}
-	cmd.Flags().StringVar(&to, "to", "", "who is to lead then, `ID` (default: whoever is the most up to date)")
+	cmd.Flags().StringVar(&to, "to", "", "the next leader, `ID` (default: the most up-to-date master)")
 	o.register(cmd.Flags())
 	return cmd
 }

@@ -35,7 +35,7 @@ func TestAsOf(t *testing.T) {
 	if got := asOf(head, now); !strings.Contains(got, "12s ago (master m2, revision 7)") {
 		t.Errorf("got %q", got)
 	}
-	if got := asOf(metadata.MD{}, now); !strings.Contains(got, "nobody knows") {
+	if got := asOf(metadata.MD{}, now); !strings.Contains(got, "age of this data is unknown") {
 		t.Errorf("without a time: %q", got)
 	}
 }

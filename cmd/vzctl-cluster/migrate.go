@@ -42,12 +42,12 @@ func (a *app) migrateCommand() *cobra.Command {
 		Use:   "migrate CTID[,CTID...] [--to NODE]",
 		Short: "move containers to another node, running ones live",
 		Long: `move containers to another node, running ones live: processes, memory and open connections go along.
-Until the container is committed to the new node any trouble ends with it running on where it was (exit code 4).
-If its memory is lost after that, since a node dies, it is started anew from its disk, and the text says so (exit code 8).
+Until the container is committed to the new node any failure leaves it running on the source (exit code 4).
+If its memory is lost after that, because a node dies, it is restarted from its disk, and the message says so (exit code 8).
 If it cannot be started there, it is left failed and can be moved back (exit code 8).
-One that can't move live, since it is served from a device or runs containers itself, say, can be moved with --mode restart.
-On a terminal a bar shows how far it is; else one line on stderr for each phase. At the end: what took how long, and how long
-the container was frozen. Ctrl-C detaches, the migration goes on. Several containers are moved one after the other;
+One that cannot move live, for example because it uses a device or runs containers itself, can be moved with --mode restart.
+On a terminal a bar shows the progress; otherwise one line on stderr for each phase. At the end: what took how long, and how long
+the container was frozen. Ctrl-C detaches, the migration continues. Several containers are moved one after the other;
 an affinity group leaves its node only if all of it is named.
 A migration waits in phase pending, with the container running, until both nodes have a free slot: see 'job limits'.`,
 		Example: "  vzctl-cluster migrate web1 --to n2\n  vzctl-cluster migrate 101,102 --to n2 --bwlimit 50M\n  vzctl-cluster migrate db1 --to n3 --max-downtime 200ms",
@@ -83,10 +83,10 @@ A migration waits in phase pending, with the container running, until both nodes
 	f := cmd.Flags()
 	f.StringVar(&m.to, "to", "", "the `NODE` to move to (default: the scheduler chooses)")
 	f.Var(&param{typ: strings.Join(cluster.Modes, "|"), set: m.setMode}, "mode", "precopy: memory is copied while the container runs; stopcopy: while it is frozen; "+
-		"postcopy: what it writes to meanwhile comes when it runs there already, and is lost with the old node if that dies then; "+
+		"postcopy: memory that changed meanwhile is fetched after it resumes on the target, and is lost if the source dies before that; "+
 		"restart: it is stopped, and started at the target; cold: it is stopped already; auto: precopy if both hosts can, cold if it is stopped (default auto)")
 	f.Var(&param{typ: "SIZE", set: func(v string) (err error) { m.bwlimit, err = cli.ParseSize(v, cli.Byte); return err }}, "bwlimit",
-		"at most so many bytes per second; 0: no limit")
+		"at most this many bytes per second; 0: no limit")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { m.frozen, err = parseDuration(v); return err }}, "max-downtime",
 		"abort (exit code 4) if the estimated or the actual downtime exceeds this, such as 200ms (default: no limit, and the masters' --migration-downtime is the target)")
 	f.Var(&param{typ: "NAME|local", set: func(v string) error { m.storage = v; return nonempty(v) }}, "storage",
@@ -94,7 +94,7 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.BoolVar(&m.closeSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
 	f.BoolVar(&m.throttle, "throttle", true, throttleHelp)
 	f.BoolVar(&m.audit, "audit", false, auditHelp)
-	f.BoolVar(&m.rehearse, "rehearse", false, "do everything up to the vote, then abort, and print the downtime; exit code 0 if it would have moved")
+	f.BoolVar(&m.rehearse, "rehearse", false, "do everything up to just before the commit, then abort, and print the downtime; exit code 0 if it would have moved")
 	o.registerWait(f, 0)
 	f.BoolVar(&m.cancel, "cancel", false, "abort the container's migration and leave it on its node; exit code 4 after the commit")
 	a.completeNodeFlag(cmd, "to")
@@ -212,7 +212,7 @@ func (a *app) migratedLine(d migrationDoc) error {
 	case d.Rehearse && d.Mode == cluster.ModeCold:
 		text = fmt.Sprintf("rehearsed: container %s would have moved to %s; it stays on %s, stopped", d.CTID, d.Target, d.Source)
 	case d.Rehearse:
-		text = fmt.Sprintf("rehearsed: container %s would have moved to %s; after %s of downtime it runs on at %s", d.CTID, d.Target, millis(d.Stats.Frozen), d.Source)
+		text = fmt.Sprintf("rehearsed: container %s would have moved to %s; after %s of downtime it is still running on %s", d.CTID, d.Target, millis(d.Stats.Frozen), d.Source)
 	}
 	if d.Storage != nil && !d.DryRun && !d.Detached && !d.Rehearse {
 		text += ", on the storage " + cmp.Or(*d.Storage, cluster.StorageLocal)

@@ -66,9 +66,9 @@ freeze   n1    10.0 ms   1.5 ms
 restore  n2    30.0 ms  20.0 ms
 frozen  41.3 ms
 total   2500.0 ms
-files   3M in 12 files, 2 rounds, 0B of it under freeze
-way     precopy: the safest
-memory  70M in 3 rounds, 64K of it under freeze
+files   3M in 12 files, 2 rounds, 0B of it while frozen
+way     precopy: the safest mode
+memory  70M in 3 rounds, 64K of it while frozen
 images  5M
 `
 	if r.out != table {
@@ -112,7 +112,7 @@ func TestMigrateJSON(t *testing.T) {
 
 func TestMigrateAborted(t *testing.T) {
 	r := migrateFake(t, moving(cluster.PhaseAborting, because("criu: no")), moving(cluster.PhaseFailed, closed, because("criu: no"))).run(t, "migrate", "web", "--to", "n2", "-j")
-	if lines := splitLines(r.err); r.code != 4 || len(lines) != 3 || lines[2] != "error: CONFLICT: migration 7 of 101 to n2 was aborted; the container runs on at n1: criu: no" {
+	if lines := splitLines(r.err); r.code != 4 || len(lines) != 3 || lines[2] != "error: CONFLICT: migration 7 of 101 to n2 was aborted; the container is still running on n1: criu: no" {
 		t.Errorf("%d %q", r.code, r.err)
 	}
 	d := r.doc(t)
@@ -123,15 +123,15 @@ func TestMigrateAborted(t *testing.T) {
 
 // lost is what a migration was to bring along and did not.
 func lost(m *cluster.Migration) {
-	m.Stats.Lost, m.Stats.MemoryLost = "part of its memory, 4 KiB, was lost with node n1; the container could only be started anew from its disk", 4096
+	m.Stats.Lost, m.Stats.MemoryLost = "part of its memory, 4 KiB, was lost with node n1; the container could only be restarted from its disk", 4096
 	m.Reason = m.Stats.Lost
 }
 
-// A container that is where it was to go, but had to be started anew there, was not moved as was asked.
+// A container that is where it was to go, but had to be restarted there, was not moved as was asked.
 func TestMigrateLost(t *testing.T) {
 	f := migrateFake(t, moving(cluster.PhaseCommitted), moving(cluster.PhaseDone, closed, lost))
 	r := f.run(t, "migrate", "web", "--to", "n2", "-j")
-	want := "error: PARTIAL: migration 7 of 101 to n2 is done, but not live: part of its memory, 4 KiB, was lost with node n1; the container could only be started anew from its disk"
+	want := "error: PARTIAL: migration 7 of 101 to n2 is done, but not live: part of its memory, 4 KiB, was lost with node n1; the container could only be restarted from its disk"
 	if lines := splitLines(r.err); r.code != 8 || lines[len(lines)-1] != want {
 		t.Errorf("%d %q", r.code, r.err)
 	}
@@ -144,7 +144,7 @@ func TestMigrateLost(t *testing.T) {
 	}
 	f = opFake(t, "/vz.v1.Cluster/Migrate", "7")
 	f.script(moving(cluster.PhaseDone, closed, lost))
-	if r := f.run(t, "job", "wait", "k"); r.code != 8 || !strings.Contains(r.err, "started anew") {
+	if r := f.run(t, "job", "wait", "k"); r.code != 8 || !strings.Contains(r.err, "restarted") {
 		t.Errorf("%d %q", r.code, r.err)
 	}
 }
@@ -156,7 +156,7 @@ func TestPlanLost(t *testing.T) {
 		want   string // empty: done
 	}{
 		{[]cluster.PlanStep{{State: cluster.StepDone}, {State: cluster.StepDone}}, "", ""},
-		{[]cluster.PlanStep{{State: cluster.StepDone, Error: "its memory"}, {State: cluster.StepDone}}, "", "plan 3: 2 of 2 containers were moved, and 1 of them had to be started anew"},
+		{[]cluster.PlanStep{{State: cluster.StepDone, Error: "its memory"}, {State: cluster.StepDone}}, "", "plan 3: 2 of 2 containers were moved, and 1 of them had to be restarted"},
 		{[]cluster.PlanStep{{State: cluster.StepDone}, {State: cluster.StepSkipped}}, "n2 died", "plan 3: 1 of 2 containers were moved (n2 died)"},
 	} {
 		a := &app{out: io.Discard, err: io.Discard}
@@ -181,7 +181,7 @@ func TestMigrateDetached(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-f.watching; cancel() }()
 	r := runApp(t, ctx, []string{f.addr}, "migrate", "web", "--to", "n2", "--op-key", "k")
-	if lines := splitLines(r.err); r.code != 7 || !strings.HasPrefix(lines[len(lines)-1], "error: UNKNOWN_OUTCOME: detached, migration 7 goes on") || !strings.Contains(r.err, "job wait k") {
+	if lines := splitLines(r.err); r.code != 7 || !strings.HasPrefix(lines[len(lines)-1], "error: UNKNOWN_OUTCOME: detached, migration 7 continues") || !strings.Contains(r.err, "job wait k") {
 		t.Errorf("%d %q", r.code, r.err)
 	}
 }

@@ -102,9 +102,9 @@ func afterAbort(m cluster.Migration) string {
 	case m.Stats.Frozen > 0 && !cluster.Live(m.Mode):
 		return "the container was stopped and is started again on " + m.Source
 	case m.Stats.Frozen > 0:
-		return "after " + millis(m.Stats.Frozen) + " of downtime the container runs on at " + m.Source
+		return "after " + millis(m.Stats.Frozen) + " of downtime the container is still running on " + m.Source
 	}
-	return "the container runs on at " + m.Source
+	return "the container is still running on " + m.Source
 }
 
 func why(reason string) string {
@@ -146,7 +146,7 @@ func (a *app) printStages(d migrationDoc) error {
 	return a.pairs([][2]string{
 		{"frozen", frozenLine(s)},
 		{"total", millis(d.Changed.Sub(d.Created))},
-		{"files", fmt.Sprintf("%s in %d files, %d rounds, %s of it under freeze", cli.HumanSize(s.RootfsBytes), s.RootfsFiles, s.Rounds, cli.HumanSize(s.FinalBytes))},
+		{"files", fmt.Sprintf("%s in %d files, %d rounds, %s of it while frozen", cli.HumanSize(s.RootfsBytes), s.RootfsFiles, s.Rounds, cli.HumanSize(s.FinalBytes))},
 		{"way", wayLine(d)},
 		{"memory", memoryLine(s)},
 		{"images", cli.HumanSize(s.ImageBytes)},
@@ -174,22 +174,22 @@ func wayLine(d migrationDoc) string {
 	case s.Why != "":
 		return s.Way + ": " + s.Why
 	case d.Mode != cluster.ModeAuto:
-		return s.Way + ", as ordered"
+		return s.Way + ", as requested"
 	case d.MaxDowntime > 0:
-		return fmt.Sprintf("%s: the safest, and within %v", s.Way, d.MaxDowntime)
+		return fmt.Sprintf("%s: the safest mode, and within %v", s.Way, d.MaxDowntime)
 	}
-	return s.Way + ": the safest"
+	return s.Way + ": the safest mode"
 }
 
 // memoryLine says how the container's memory went.
 func memoryLine(s cluster.MigrationStats) string {
 	switch s.Way {
 	case cluster.ModePreCopy:
-		return fmt.Sprintf("%s in %d rounds, %s of it under freeze", cli.HumanSize(s.MemoryBytes), s.MemoryRounds, cli.HumanSize(s.MemoryFinal))
+		return fmt.Sprintf("%s in %d rounds, %s of it while frozen", cli.HumanSize(s.MemoryBytes), s.MemoryRounds, cli.HumanSize(s.MemoryFinal))
 	case cluster.ModePostCopy:
-		return fmt.Sprintf("%s in %d rounds, %s of it under freeze, and %s when it ran", cli.HumanSize(s.MemoryBytes), s.MemoryRounds, cli.HumanSize(s.MemoryFinal), cli.HumanSize(s.MemoryLate))
+		return fmt.Sprintf("%s in %d rounds, %s of it while frozen, and %s after it resumed", cli.HumanSize(s.MemoryBytes), s.MemoryRounds, cli.HumanSize(s.MemoryFinal), cli.HumanSize(s.MemoryLate))
 	case cluster.ModeStopCopy:
-		return "in the images, copied under freeze"
+		return "in the images, copied while frozen"
 	}
 	return "not copied"
 }

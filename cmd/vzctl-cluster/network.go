@@ -198,7 +198,7 @@ handed over. Connections through a NAT address go along; others through the NAT 
 // setNetwork makes the call without a time limit, since a handover may have to wait for a lease.
 func (a *app) setNetwork(ctx context.Context, req *vzpb.SetNetworkRequest) (resp *vzpb.NetworkResponse, err error) {
 	if a.stale {
-		return nil, cli.Errorf(cli.Usage, "--stale is for questions; a change needs the leader")
+		return nil, cli.Errorf(cli.Usage, "--stale is for read-only commands; a change needs the leader")
 	}
 	c, err := a.cluster()
 	if err != nil {

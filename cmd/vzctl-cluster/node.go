@@ -154,9 +154,9 @@ func nodeColumns() []cli.Column[nodeDoc] {
 	return []cli.Column[d]{
 		text("name", "NODE", "name", func(r d) string { return r.Name }),
 		text("status", "STATUS", "online, unknown or offline", func(r d) string { return string(r.State) }),
-		{Name: "lease", Title: "LEASE", Help: "how long its lease lasts if it is not renewed; over: it has ended", Right: true,
+		{Name: "lease", Title: "LEASE", Help: "how long its lease lasts if it is not renewed; over: it has expired", Right: true,
 			Value: func(r d) any { return live(r).LeaseLeft.Seconds() }, Text: leaseText},
-		text("gossip", "GOSSIP", "what the other members say of it: alive, suspect or absent; with ! if the lease says something else, which is what counts", gossipText),
+		text("gossip", "GOSSIP", "its gossip state: alive, suspect or absent; with ! if that disagrees with the lease, which takes precedence", gossipText),
 		text("maintenance", "MAINTENANCE", "draining, drained, incomplete or restoring", func(r d) string { return string(r.Maintenance.State) }),
 		{Name: "cordoned", Title: "CORDONED", Help: "takes no new containers", Value: func(r d) any { return r.Cordoned },
 			Text: func(r d) string { return yesNo(r.Cordoned) }},
@@ -177,14 +177,14 @@ func nodeColumns() []cli.Column[nodeDoc] {
 		text("address", "ADDRESS", "of its agent", func(r d) string { return r.Info.Address }),
 		text("version", "VERSION", "of its agent", func(r d) string { return r.Info.Version }),
 		text("reason", "REASON", "why it is cordoned", func(r d) string { return r.CordonReason }),
-		text("labels", "LABELS", "what was said of it with 'node label'", func(r d) string { return labelText(r.Labels) }),
+		text("labels", "LABELS", "its labels, set with 'node label'", func(r d) string { return labelText(r.Labels) }),
 	}
 }
 
 func (a *app) nodeShowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:               "show NODE",
-		Short:             "everything about one node, with each copy of a container that it holds",
+		Short:             "show a node's details, with each copy of a container that it holds",
 		Args:              operands("NODE"),
 		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.nodeShow(cmd.Context(), args[0]) }),
 		ValidArgsFunction: a.completeNode,

@@ -33,7 +33,7 @@ the command can be repeated.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&r.dryRun, "dry-run", false, "only print the plan")
-	f.BoolVar(&r.hostOff, "host-is-off", false, "you have made sure that the host is off")
+	f.BoolVar(&r.hostOff, "host-is-off", false, "confirm that the host is powered off")
 	f.BoolVar(&r.acceptOlder, "accept-older", false, "take a backup although a replica or a newer backup may exist that cannot be used now")
 	return cmd
 }
@@ -59,7 +59,7 @@ func (a *app) recoverNode(ctx context.Context, node string, r recoverFlags) erro
 			return err
 		}
 		if a.runRecovery(ctx, plan.Steps); ctx.Err() != nil {
-			return cli.Errorf(cli.UnknownOutcome, "interrupted; what has begun goes on (see 'job list'), and 'node recover %s' does the rest", node)
+			return cli.Errorf(cli.UnknownOutcome, "interrupted; what has begun continues (see 'job list'), and 'node recover %s' does the rest", node)
 		}
 		outcome, code = "were recovered", cli.Partial
 	}

@@ -24,10 +24,10 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove NODE",
-		Short: "take a node out of the cluster and cut it off",
-		Long: "take a node out of the cluster and cut it off within seconds. It can only come back with a new join token. A node that has containers is\n" +
-			"refused. With --force an offline node is removed for which there is no hope: its containers are forgotten, and copies of them are\n" +
-			"deleted if the host ever joins again. Make sure that it is really off: what runs on a host that is only cut off, runs on.",
+		Short: "remove a node from the cluster and revoke its access",
+		Long: "remove a node from the cluster and revoke its access within seconds. It can only come back with a new join token. A node that has containers is\n" +
+			"refused. --force removes an offline node that is permanently lost: its containers' records are deleted, and copies of them are\n" +
+			"deleted if the host ever joins again. Make sure that it is really off: containers on a host that is only unreachable keep running.",
 		Args:              operands("NODE"),
 		ValidArgsFunction: a.completeNode,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -51,7 +51,7 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 			return a.result(doc, "node %s is removed", args[0])
 		}),
 	}
-	cmd.Flags().BoolVar(&force, "force", false, "also if it has containers: they are forgotten")
+	cmd.Flags().BoolVar(&force, "force", false, "even if it has containers: their records are deleted")
 	o.register(cmd.Flags())
 	return cmd
 }

@@ -95,8 +95,8 @@ func (a *app) notifyListCommand() *cobra.Command {
 	columns := []cli.Column[d]{
 		{Name: "name", Title: "NAME", Help: "of the target", Value: func(t d) any { return t.Name }},
 		{Name: "to", Title: "TO", Help: "the webhook's host, or the recipients", Value: func(t d) any { return cmp.Or(t.Webhook, strings.Join(t.Mail.To, ",")) }},
-		{Name: "topics", Title: "TOPICS", Help: "what it is told", Value: func(t d) any { return topicsText(t.Topics) }},
-		{Name: "pending", Title: "PENDING", Help: "notifications that wait", Right: true, Value: func(t d) any { return t.Pending }},
+		{Name: "topics", Title: "TOPICS", Help: "the topics that it receives", Value: func(t d) any { return topicsText(t.Topics) }},
+		{Name: "pending", Title: "PENDING", Help: "queued notifications", Right: true, Value: func(t d) any { return t.Pending }},
 		{Name: "success", Title: "LAST_SUCCESS", Help: "when it last accepted a message", Value: func(t d) any { return stamp(t.LastSuccess) }},
 		{Name: "error", Title: "ERROR", Help: "why the latest attempt failed", Value: func(t d) any { return t.LastError }},
 	}

@@ -88,7 +88,7 @@ func (p *patterns) register(cmd *cobra.Command) {
 	f.StringVar(&p.hostname, "hostname", "", "only host names that match a shell `PATTERN`")
 	f.StringVarP(&p.name, "name_filter", "N", "", "only names that match a shell `PATTERN`")
 	f.StringVarP(&p.description, "description", "d", "", "only descriptions that match a shell `PATTERN`")
-	f.BoolP("no-trim", "t", false, "accepted for vzlist's sake: values are never trimmed")
+	f.BoolP("no-trim", "t", false, "accepted for compatibility with vzlist: values are never trimmed")
 }
 
 func (p *patterns) validate() error {

@@ -28,7 +28,7 @@ type order struct {
 // register adds the flags that all changes have.
 func (o *order) register(f *pflag.FlagSet) {
 	f.Var(&param{typ: "KEY", set: o.setOp}, "op-key",
-		"repeat the operation with this key instead of making a new one: what was done is not done again")
+		"repeat the operation with this key instead of starting a new one: completed work is not repeated")
 }
 
 // registerWait adds the flags of changes whose result is waited for.
@@ -38,7 +38,7 @@ func (o *order) registerWait(f *pflag.FlagSet, def time.Duration) {
 	f.BoolVar(&o.detach, "detach", false, "don't wait for the result")
 	text := "how long to wait for the result (default 10m); the operation continues afterwards"
 	if def == 0 {
-		text = "how long to wait for the result (default: until it is there); the operation continues afterwards"
+		text = "how long to wait for the result (default: no limit); the operation continues afterwards"
 	}
 	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { o.wait, err = parseDuration(s); return err }}, "wait", text)
 	f.BoolVar(&o.dryRun, "dry-run", false, "check everything, change nothing")
@@ -125,9 +125,9 @@ func (o *order) lost(ctx context.Context, err error, what string) error {
 		e.Op = o.key()
 		return e
 	case ctx.Err() != nil:
-		return reattach(o.key(), "detached, "+what+" goes on")
+		return reattach(o.key(), "detached, "+what+" continues")
 	case errors.Is(err, context.DeadlineExceeded):
-		return reattach(o.key(), fmt.Sprintf("%s is not finished after %v and goes on", what, o.wait))
+		return reattach(o.key(), fmt.Sprintf("%s is not finished after %v and continues", what, o.wait))
 	case errors.Is(err, cli.ErrWatchLost):
 		return reattach(o.key(), fmt.Sprintf("%s was accepted, then no master answered (%v)", what, err))
 	}

@@ -27,7 +27,7 @@ func TestCreate(t *testing.T) {
 	r := f.run(t, "create", "web", "--ostemplate", "debian", "--on", "n1", "--ram", "1.5G", "--swap", "1G", "--cpus", "0.5", "--cpulimit", "50%", "--cpuunits", "2000",
 		"--diskspace", "1048576:2097152", "--numproc", "100:200", "--ipadd", "10.0.0.5/24", "--ipadd", "fd00::5/64", "--hostname", "a.b", "--nameserver", "10.0.0.1",
 		"--gateway", "10.0.0.1", "--onboot", "yes", "--privileged", "--init", "/bin/init -x", "--bridge", "br1").ok(t)
-	if r.out != "container 101 (web) was made on n1\n" {
+	if r.out != "container 101 (web) was created on n1\n" {
 		t.Errorf("%q", r.out)
 	}
 	req, n := last[*vzpb.CreateContainerRequest](f)
@@ -87,7 +87,7 @@ func TestCreateStart(t *testing.T) {
 	}
 	f = newFake(t).says("CreateContainer", containerResp(stopped), nil).says("StartContainer", nil, status.Error(codes.FailedPrecondition, "cordoned"))
 	f.script(stopped)
-	f.run(t, "create", "web", "--ostemplate", "debian", "--start").fails(t, 8, "PARTIAL", "was made on n1 but not started", "cordoned")
+	f.run(t, "create", "web", "--ostemplate", "debian", "--start").fails(t, 8, "PARTIAL", "was created on n1 but not started", "cordoned")
 }
 
 func TestStartStop(t *testing.T) {
@@ -167,7 +167,7 @@ func TestWaitEnds(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-f.watching; cancel() }()
 	r := runApp(t, ctx, []string{f.addr}, "start", "web", "-j", "--op-key", "k")
-	r.fails(t, 7, "UNKNOWN_OUTCOME", "detached", "goes on", "job wait k")
+	r.fails(t, 7, "UNKNOWN_OUTCOME", "detached", "continues", "job wait k")
 	if d := r.doc(t); d["op"] != "k" || d["retryable"] != true {
 		t.Errorf("%v", d)
 	}

@@ -39,10 +39,10 @@ type listFlags struct {
 
 func (l *listFlags) register(f *pflag.FlagSet) {
 	f.StringVarP(&l.fields, "output", "o", "", "show these columns, `FIELD,...`")
-	f.StringVarP(&l.sort, "sort", "s", "", "sort by a column, downwards with - before it, `[-]FIELD`")
+	f.StringVarP(&l.sort, "sort", "s", "", "sort by a column, descending with - before it, `[-]FIELD`")
 	f.BoolVarP(&l.noHeader, "no-header", "H", false, "no header")
 	f.BoolVarP(&l.only, "ids", "1", false, "only the ids, one a line, no header")
-	f.BoolVarP(&l.help, "list-fields", "L", false, "list the columns that there are")
+	f.BoolVarP(&l.help, "list-fields", "L", false, "list the available columns")
 }
 
 // table prints rows as the flags say. cols are all columns, the first of which is the id; standard are those shown by default.

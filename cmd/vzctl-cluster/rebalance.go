@@ -29,12 +29,12 @@ func (a *app) rebalanceCommand() *cobra.Command {
 	var execute, dry bool
 	cmd := &cobra.Command{
 		Use:   "rebalance [-X] [-l N] [-g GAIN]",
-		Short: "plan the moves that even out the nodes; with -X make them",
+		Short: "plan the moves that even out the nodes; with -X run them",
 		Long: `plan the moves that even out the nodes, and print them as numbered steps: what each moves, how the cluster's objective is after it (debt,
 heat and spread, compared in this order; less is better), what it is expected to cost, and why. Nothing is changed without -X.
-With -X the plan is stored, and the masters make its moves as live migrations, whether this command is there or not: Ctrl-C detaches. After
+With -X the plan is stored, and the masters make its moves as live migrations, even if this command exits: Ctrl-C detaches. After
 each step the cluster is no worse than before, so a plan can be stopped anywhere: 'rebalance stop'.
-What the cluster does by itself is set with 'rebalance set'.`,
+Automatic rebalancing is configured with 'rebalance set'.`,
 		Example: "  vzctl-cluster rebalance\n  vzctl-cluster rebalance -X -l 10",
 		Args:    operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -55,7 +55,7 @@ What the cluster does by itself is set with 'rebalance set'.`,
 		}
 		req.MaxMoves = uint32(n)
 		return nil
-	}}, "max-moves", "l", "at most so many moves")
+	}}, "max-moves", "l", "at most this many moves")
 	f.VarP(&param{typ: "GAIN", set: func(v string) (err error) {
 		if req.MinGain, err = strconv.ParseFloat(v, 64); err != nil || req.MinGain <= 0 || req.MinGain > 1 {
 			return errors.New("not a number above 0 and up to 1")
@@ -65,7 +65,7 @@ What the cluster does by itself is set with 'rebalance set'.`,
 	o.register(f)
 	f.BoolVar(&o.detach, "detach", false, "don't wait for the end of the plan")
 	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { o.wait, err = parseDuration(s); return err }}, "wait",
-		"how long to wait for its end (default: until it is there); after it the plan goes on")
+		"how long to wait for its end (default: no limit); the plan continues afterwards")
 	cmd.AddCommand(a.rebalanceSetCommand(), a.rebalanceStatusCommand(false), a.rebalanceStatusCommand(true), a.planCommand("approve"), a.planCommand("stop"))
 	return cmd
 }
@@ -105,9 +105,9 @@ func (a *app) rebalance(ctx context.Context, o *order, req *vzpb.RebalanceReques
 	if err := a.printPlan(d.Plan); err != nil || len(d.Steps) == 0 {
 		return err
 	}
-	text := "nothing was changed; 'rebalance -X' makes such a plan and carries it out"
+	text := "nothing was changed; 'rebalance -X' creates such a plan and runs it"
 	if !req.DryRun {
-		text = fmt.Sprintf("plan %s is being carried out; 'rebalance status' shows how far it is, 'rebalance stop' stops it", d.ID)
+		text = fmt.Sprintf("plan %s is being carried out; 'rebalance status' shows its progress, 'rebalance stop' stops it", d.ID)
 	}
 	_, err = fmt.Fprintln(a.out, text)
 	return err
@@ -138,7 +138,7 @@ func (a *app) followPlan(ctx context.Context, o *order, d planDoc) error {
 		case <-time.After(500 * time.Millisecond):
 		case <-wctx.Done():
 			return &cli.Error{Code: cli.UnknownOutcome, Op: o.key(), Retryable: true,
-				Message: fmt.Sprintf("plan %s goes on; 'rebalance status' shows how far it is, 'rebalance stop' stops it", d.ID)}
+				Message: fmt.Sprintf("plan %s continues; 'rebalance status' shows its progress, 'rebalance stop' stops it", d.ID)}
 		}
 		st, err := a.rebalanceStatus(wctx, true)
 		if err != nil {
@@ -169,7 +169,7 @@ func (a *app) planEnded(d planDoc) error {
 	}
 	e := cli.Errorf(cli.Partial, "plan %s: %d of %d containers were moved", d.ID, done, len(d.Steps))
 	if lost > 0 {
-		e.Message += fmt.Sprintf(", and %d of them had to be started anew", lost)
+		e.Message += fmt.Sprintf(", and %d of them had to be restarted", lost)
 	}
 	if d.Reason != "" {
 		e.Message += " (" + d.Reason + ")"
@@ -251,9 +251,9 @@ func (a *app) rebalanceStatus(ctx context.Context, history bool) (st cluster.Reb
 
 // rebalanceStatusCommand makes rebalance status or rebalance history.
 func (a *app) rebalanceStatusCommand(history bool) *cobra.Command {
-	cmd := &cobra.Command{Use: "status", Short: "how the cluster balances itself, what it thinks of the balance, and the plan that is open", Args: operands()}
+	cmd := &cobra.Command{Use: "status", Short: "show the rebalancing settings, the latest assessment, and the open plan", Args: operands()}
 	if history {
-		cmd.Use, cmd.Short = "history", "the plans of the past, with what was expected and what it did cost"
+		cmd.Use, cmd.Short = "history", "list past plans, with their estimated and actual cost"
 	}
 	cmd.RunE = runE(func(cmd *cobra.Command, _ []string) error {
 		st, err := a.rebalanceStatus(cmd.Context(), history)
@@ -288,7 +288,7 @@ func (a *app) printSettings(st cluster.RebalanceStatus) error {
 	s := st.Settings
 	rows := [][2]string{
 		{"mode", string(s.Mode)}, {"threshold", fmt.Sprintf("%d%%", s.Threshold)}, {"cooldown", s.Cooldown.String()},
-		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)}, {"verdict", st.Verdict},
+		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)}, {"assessment", st.Verdict},
 	}
 	if !st.Until.IsZero() {
 		rows = append(rows, [2]string{"until", stamp(st.Until)})
@@ -339,14 +339,14 @@ func (a *app) rebalanceSetCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "set KEY=VALUE...",
-		Short: "set how the cluster balances itself",
-		Long: `set how the cluster balances itself:
-mode=off|advise|auto: do nothing, write recommendations down for 'rebalance approve' (the default), or act;
-threshold=N: a node is hot when its lasting CPU load is above N % (default 80);
-cooldown=DURATION: a container that was moved, other than by maintenance, stays for so long (default 1h);
+		Short: "configure automatic rebalancing",
+		Long: `configure automatic rebalancing:
+mode=off|advise|auto: do nothing, store recommendations for 'rebalance approve' (the default), or act;
+threshold=N: a node is hot when its sustained CPU load is above N % (default 80);
+cooldown=DURATION: a container that was moved, other than by maintenance, stays for this long (default 1h);
 budget=N: at most N containers are moved within an hour (default 20);
 throttle=true|false: a move of any plan gives its container less CPU time if it would miss the downtime goal (default true).
-Turning mode=auto off stops what the cluster has begun by itself; migrations that are under way end as usual.`,
+Turning mode=auto off stops automatic plans; migrations that are under way end as usual.`,
 		Example: "  vzctl-cluster rebalance set mode=auto threshold=70",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -425,10 +425,10 @@ func parseRebalance(args []string) (r cluster.Rebalance, fields []string, err er
 func (a *app) planCommand(action string) *cobra.Command {
 	var o order
 	cmd := &cobra.Command{Use: "approve [PLAN]", Short: "carry out a plan that the cluster recommends", Args: optional("PLAN")}
-	done := "is being carried out; 'rebalance status' shows how far it is"
+	done := "is being carried out; 'rebalance status' shows its progress"
 	if action == "stop" {
 		cmd.Use, cmd.Short = "stop [PLAN]", "stop a plan, or drop a recommendation"
-		cmd.Long = "stop a plan, or drop a recommendation. Migrations that are under way go on to their end, no other is begun, and what was moved stays."
+		cmd.Long = "stop a plan, or drop a recommendation. Migrations that are under way finish, no other is started, and what was moved stays."
 		done = "was stopped; what was moved stays"
 	}
 	cmd.RunE = runE(func(cmd *cobra.Command, args []string) error {

@@ -17,7 +17,7 @@ func (a *app) showResources(ctx context.Context, name string) error {
 		return err
 	}
 	if d.Usage == nil || d.Usage.Counters == nil {
-		return cli.Errorf(cli.Conflict, "container %s: node %s reports no counters for it; the container is being made or moved, or the agent is offline or too old",
+		return cli.Errorf(cli.Conflict, "container %s: node %s reports no counters for it; the container is being created or moved, or the agent is offline or too old",
 			cli.Title(&d.Container), d.Node)
 	}
 	c := d.Usage.Counters

@@ -30,10 +30,10 @@ func (a *app) registerCopy(cmd *cobra.Command, c *copyFlags) {
 	f := cmd.Flags()
 	c.register(f)
 	c.registerDetach(f)
-	f.Lookup("ipadd").Usage = "an address of eth0 in the place of the original's, or auto; can be repeated"
+	f.Lookup("ipadd").Usage = "an address of eth0 instead of the original's, or auto; can be repeated"
 	f.Var(&param{typ: "ethN|all", set: c.netifDel}, "netif-del", "leave out one of the original's interfaces eth1 to eth7, or all of them; can be repeated")
-	f.StringVar(&c.storage, "storage", "", "the shared storage `NAME` to make it on; none: its node's own disk")
-	f.StringVar(&c.on, "on", "", "the `NODE` to make it on (default: the cluster chooses)")
+	f.StringVar(&c.storage, "storage", "", "the shared storage `NAME` to create it on; none: its node's own disk")
+	f.StringVar(&c.on, "on", "", "the `NODE` to create it on (default: the cluster chooses)")
 	f.BoolVar(&c.start, "start", false, "start it, too")
 	a.completeNodeFlag(cmd, "on")
 }
@@ -78,7 +78,7 @@ func (a *app) finishCopy(ctx context.Context, c *copyFlags, d containerDoc) (con
 
 // setUpCopy gives a container that was just made its name and logins, and starts it if asked to.
 func (a *app) setUpCopy(ctx context.Context, c *copyFlags, d containerDoc) (containerDoc, error) {
-	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was made on %s", cli.Title(&d.Container), d.Node)
+	o, made := order{wait: orderWait}, fmt.Sprintf("container %s was created on %s", cli.Title(&d.Container), d.Node)
 	if node := c.spec.Replica; node != "" && node != d.Spec.Replica {
 		a.warn("node %s cannot take its replica, so it has --replica auto", node)
 	}
@@ -106,8 +106,8 @@ func (a *app) restoreBackupCommand() *cobra.Command {
 	var stored storedFlags
 	cmd := &cobra.Command{
 		Use:   "restore-backup FILE | --repository NAME CTID [--at TIME] [--replace | --as CTID|NAME] [parameters]",
-		Short: "make a container from a backup, of this cluster or another",
-		Long: `make a container from a backup, of this cluster or another; - reads it from stdin. It gets the CTID, name, addresses and parameters that it
+		Short: "create a container from a backup, of this cluster or another",
+		Long: `create a container from a backup, of this cluster or another; - reads it from stdin. It gets the CTID, name, addresses and parameters that it
 had, except those that are given, and is stopped unless --start. Beside the original, give --as and --ipadd.
 If the archive turns out to be truncated or edited, nothing remains of the new container.
 

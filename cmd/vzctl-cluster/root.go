@@ -41,11 +41,11 @@ An error is one line on stderr: "error: CODE: text".
 	p.BoolVarP(&a.json, "json", "j", false, "one JSON document on stdout, and nothing else there")
 	p.BoolVarP(&a.yes, "yes", "y", false, "don't ask before something is destroyed")
 	p.BoolVar(&a.quiet, "quiet", false, "don't print the line that confirms a change")
-	p.Bool("verbose", false, "accepted for vzctl's sake")
+	p.Bool("verbose", false, "accepted for compatibility with vzctl")
 	_ = p.MarkHidden("verbose") // fails only for a flag that does not exist
-	p.BoolVar(&a.stale, "stale", false, "for questions: take what any master has, without a leader or quorum; stderr says as of when it is")
+	p.BoolVar(&a.stale, "stale", false, "for read-only commands: accept any master's data, without a leader or quorum; stderr shows its age")
 	p.Var(&param{typ: "DURATION", set: func(s string) (err error) { a.timeout, err = parseDuration(s); return err }}, "timeout",
-		"how long to look for a master that answers (default 60s for changes, 10s for questions)")
+		"how long to look for a master that answers (default 60s for changes, 10s for read-only commands)")
 	root.MarkFlagsMutuallyExclusive("context", "config")
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		return hinted(cmd, err.Error())
@@ -89,7 +89,7 @@ func group(cmd *cobra.Command, args []string) error {
 				names = append(names, c.Name())
 			}
 		}
-		return hinted(cmd, "which command? there are "+strings.Join(names, ", "))
+		return hinted(cmd, "command missing; use one of "+strings.Join(names, ", "))
 	}
 	text := fmt.Sprintf("unknown command %q", args[0])
 	cmd.SuggestionsMinimumDistance = 2

@@ -29,7 +29,7 @@ func (a *app) setCommand() *cobra.Command {
 		ValidArgsFunction: a.completeContainer,
 	}
 	s.registerSet(cmd.Flags())
-	cmd.Flags().Bool("save", true, "taken for vzctl's sake: parameters are always kept")
+	cmd.Flags().Bool("save", true, "accepted for compatibility with vzctl: parameters are always kept")
 	_ = cmd.Flags().MarkHidden("save") // fails only for a flag that does not exist
 	cmd.Flags().Var(matching("restart|ignore", "^(restart|ignore)$", &s.setMode), "setmode", "restart: restart a running container if a parameter needs that")
 	o.register(cmd.Flags())

@@ -16,7 +16,7 @@ func (a *app) showCommand() *cobra.Command {
 	var why, resources bool
 	cmd := &cobra.Command{
 		Use:   "show CTID [--why | --resources]",
-		Short: "everything about one container",
+		Short: "show a container's details",
 		Args:  operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if why {

@@ -81,18 +81,18 @@ With --format ganeti the file is in the text format of Ganeti's htools, and scor
 		RunE: group,
 	}
 	f := cmd.PersistentFlags()
-	f.StringVarP(&s.file, "file", "f", "", "the `FILE`; -: standard input")
+	f.StringVarP(&s.file, "file", "f", "", "the `FILE`; - is standard input")
 	f.StringVar(&s.format, "format", "text", "`text|ganeti`")
 	f.StringVar(&s.util, "util", "", "with --format ganeti: the `FILE` with what each instance uses (hbal -U); without it loads don't count")
 	f.StringVar(&s.group, "group", "", "with --format ganeti: only the node group `NAME` (hbal -G)")
-	f.StringVar(&s.profile, "profile", "", "what a good cluster is, `default|hbal` (default: hbal for the format ganeti)")
-	f.Var(&param{typ: "N", set: func(v string) (err error) { s.maxMoves, err = cli.ParseCount(v); return err }}, "max-moves", "at most so many migrations")
+	f.StringVar(&s.profile, "profile", "", "the scoring profile, `default|hbal` (default: hbal for the format ganeti)")
+	f.Var(&param{typ: "N", set: func(v string) (err error) { s.maxMoves, err = cli.ParseCount(v); return err }}, "max-moves", "at most this many migrations")
 	f.Var(&param{typ: "SIZE", set: func(v string) (err error) { s.maxBytes, err = cli.ParseSize(v, cli.Byte); return err }}, "max-bytes",
-		"at most so much memory of containers that move; B K M G T, plain numbers are bytes")
+		"at most this much memory of containers that move; B K M G T, plain numbers are bytes")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { s.limit, err = parseSeconds(v); return err }}, "time-limit",
 		"use this time to plan, such as 500ms or 5s; without it the same file always gives the same plan")
 	f.StringSliceVar(&s.evacuate, "evacuate", nil, "these `NODE,...` are to be emptied")
-	f.Uint64Var(&s.seed, "seed", 0, "another `N` looks for another plan")
+	f.Uint64Var(&s.seed, "seed", 0, "random seed `N`; another one may find another plan")
 	rebalance := &cobra.Command{
 		Use:   "rebalance",
 		Short: "which containers should move, in which order",
@@ -108,7 +108,7 @@ With --format ganeti the file is in the text format of Ganeti's htools, and scor
 	}
 	s.spec.registerPlacement(place.Flags())
 	s.count = 1
-	place.Flags().Var(&param{typ: "N", text: "1", set: func(v string) (err error) { s.count, err = cli.ParseCount(v); return err }}, "count", "so many of them")
+	place.Flags().Var(&param{typ: "N", text: "1", set: func(v string) (err error) { s.count, err = cli.ParseCount(v); return err }}, "count", "how many containers to place")
 	place.Flags().BoolVar(&s.pack, "pack", false, "fill nodes one after the other instead of evenly")
 	evacuate := &cobra.Command{
 		Use:   "evacuate NODE[,NODE...]",
@@ -134,7 +134,7 @@ func parseSeconds(v string) (time.Duration, error) {
 // model reads the file.
 func (s *simulation) model() (*scheduler.Model, error) {
 	if s.file == "" {
-		return nil, cli.Errorf(cli.Usage, "which file? give -f FILE; 'vzctl-cluster dump > FILE' writes one")
+		return nil, cli.Errorf(cli.Usage, "file missing; give -f FILE; 'vzctl-cluster dump > FILE' writes one")
 	}
 	profiles := map[string]scheduler.Profile{"default": scheduler.DefaultProfile, "hbal": scheduler.HbalProfile}
 	if s.profile == "" {

@@ -39,7 +39,7 @@ func TestSimulate(t *testing.T) {
 		{"-f FILE --format ganeti rebalance", 2, []string{"sections"}},
 		{"-f " + file + "x rebalance", 3, []string{"no such file"}},
 		{"rebalance", 2, []string{"give -f FILE"}},
-		{"-f FILE", 2, []string{"which command"}},
+		{"-f FILE", 2, []string{"command missing"}},
 		{"-f " + ganeti + ".data --format ganeti --util " + ganeti + ".util rebalance --max-moves 3", 0, []string{"score 11.19631968", "3 moves"}},
 	} {
 		t.Run(tc.args, func(t *testing.T) {

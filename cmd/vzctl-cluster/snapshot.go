@@ -41,7 +41,7 @@ func (a *app) snapshotSaveCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "save FILE",
 		Short: "save everything that the masters have stored",
-		Long: "save everything that the masters have stored, as of one moment, into FILE, which must not exist. The cluster goes on meanwhile.\n" +
+		Long: "save everything that the masters have stored, as of one moment, into FILE, which must not exist. The cluster keeps running meanwhile.\n" +
 			"The file is complete and was read back when the command succeeds. It holds no container's files.",
 		Args: operands("FILE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error { return a.snapshotSave(cmd.Context(), args[0]) }),
@@ -123,7 +123,7 @@ func readSnapshot(file string) (snapshotDoc, map[string]store.KV, error) {
 func (a *app) snapshotInspectCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "inspect FILE",
-		Short: "check a snapshot, and say what is in it",
+		Short: "verify a snapshot and summarize its content",
 		Args:  operands("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
 			doc, _, err := readSnapshot(args[0])
@@ -147,14 +147,14 @@ func (a *app) snapshotRestoreCommand() *cobra.Command {
 	var dir, id, raftAddr string
 	cmd := &cobra.Command{
 		Use:   "restore FILE --data-dir DIR --id ID --raft-advertise HOST:PORT",
-		Short: "make the data directory of a new cluster from a snapshot",
-		Long: `make the data directory of a new cluster from a snapshot. No master of the old cluster may run any more: stop them all, and put their
-data directories out of the way. Then restore on the host of the master ID, start it as ever, and the others with empty directories.
+		Short: "create the data directory of a new cluster from a snapshot",
+		Long: `create the data directory of a new cluster from a snapshot. No master of the old cluster may run any more: stop them all, and put their
+data directories out of the way. Then restore on the host of the master ID, start it normally, and the others with empty directories.
 For etcd, restore into a directory here and 'store migrate' it.
 
-What was changed since the snapshot was taken is lost. Containers run on, and nothing is started twice: every epoch is raised above all
-that can have been given, and nobody acts on a container until the nodes have reported where it really is ('list' shows REASON until then).
-Templates, cordons and parameters are those of the snapshot; a container that was made since is left alone and shown by 'node show'.`,
+What was changed since the snapshot was taken is lost. Containers keep running, and nothing is started twice: every epoch is raised above all
+that may have been issued, and no container is changed until the nodes have reported where it really is ('list' shows REASON until then).
+Templates, cordons and parameters are those of the snapshot; a container that was created since is left alone and shown by 'node show'.`,
 		Example: "  vzctl-cluster store snapshot restore /root/cluster.snap --data-dir /var/lib/vzmaster --id m1 --raft-advertise 10.0.0.11:7701",
 		Args:    operands("FILE"),
 		RunE: runE(func(_ *cobra.Command, args []string) error {
@@ -168,7 +168,7 @@ Templates, cordons and parameters are those of the snapshot; a container that wa
 		}),
 	}
 	f := cmd.Flags()
-	f.StringVar(&dir, "data-dir", "", "the `DIR` to make; missing or empty")
+	f.StringVar(&dir, "data-dir", "", "the `DIR` to create; missing or empty")
 	f.StringVar(&id, "id", "", "name of the master that it is for, `ID`")
 	f.StringVar(&raftAddr, "raft-advertise", "", "that master's raft as the other masters reach it, `HOST:PORT`")
 	return cmd

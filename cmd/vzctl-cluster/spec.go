@@ -49,7 +49,7 @@ func (s *specFlags) register(f *pflag.FlagSet) {
 	s.param(f, "onboot", "yes|no", cluster.FieldOnBoot, func(v string) (err error) { s.spec.OnBoot, err = cli.ParseYesNo(v); return err }, "start it again after its node was booted")
 	s.number(f, "bootorder", "N", cluster.FieldBootOrder, &s.spec.BootOrder, cli.ParseCount, "on its node, containers with a higher one start first; usually 0")
 	s.param(f, "description", "TEXT", cluster.FieldDescription, func(v string) error { s.spec.Description = v; return nil }, "a note, of up to 1024 bytes")
-	s.param(f, "name", "NAME", "", func(v string) error { s.name = v; return cluster.ValidateName(v) }, "the name to call it by besides its CTID")
+	s.param(f, "name", "NAME", "", func(v string) error { s.name = v; return cluster.ValidateName(v) }, "a name that can be used instead of its CTID")
 	s.param(f, "postcopy", "allow|deny", cluster.FieldPostCopy, func(v string) error {
 		s.spec.PostCopy = v == "allow"
 		if v != "allow" && v != "deny" {
@@ -125,10 +125,10 @@ func (s *specFlags) rules(f *pflag.FlagSet, name, typ, field string, to *[]strin
 
 // registerCreate adds the parameters that are fixed when a container is made.
 func (s *specFlags) registerCreate(f *pflag.FlagSet) {
-	f.StringVar(&s.spec.Template, "ostemplate", "", "the `TEMPLATE` to make it from ('template list' shows them)")
+	f.StringVar(&s.spec.Template, "ostemplate", "", "the `TEMPLATE` to create it from ('template list' shows them)")
 	f.BoolVar(&s.spec.Privileged, "privileged", false, "without a user namespace: root inside is root of the node")
 	s.param(f, "storage", "NAME", "", func(v string) error { s.spec.Storage = v; return nonempty(v) },
-		"the shared storage to make it on, so that another node can start it ('node show' lists each node's)")
+		"the shared storage to create it on, so that another node can start it ('node show' lists each node's)")
 	s.register(f)
 }
 

@@ -38,7 +38,7 @@ func asOf(head metadata.MD, now time.Time) string {
 	from := fmt.Sprintf("master %s, revision %s", one(rpc.ServedByKey), one(rpc.RevKey))
 	at, err := time.Parse(time.RFC3339Nano, one(rpc.AsOfKey))
 	if err != nil {
-		return "stale: nobody knows how old this is (" + from + ")"
+		return "stale: the age of this data is unknown (" + from + ")"
 	}
 	return fmt.Sprintf("stale: as of %s, %v ago (%s)", at.Local().Format("2006-01-02 15:04:05.000"), max(0, now.Sub(at)).Round(time.Millisecond), from)
 }

@@ -19,7 +19,7 @@ import (
 func (a *app) statusCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "status [CTID]",
-		Short: "who leads, and how many nodes, containers and migrations there are; with a CTID, vzctl's line about it",
+		Short: "show the leader and the numbers of nodes, containers and migrations; with a CTID, vzctl's line about it",
 		Args:  optional("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -70,7 +70,7 @@ func (a *app) status(ctx context.Context) error {
 func leaderText(s cluster.Status) string {
 	switch {
 	case s.LeaderAddr == "":
-		return "nobody, as far as is known"
+		return "none known"
 	case s.Term == 0:
 		return fmt.Sprintf("%s (%s)", s.Leader, s.LeaderAddr)
 	}

@@ -19,7 +19,7 @@ type stopFlags struct {
 }
 
 func (s *stopFlags) register(f *pflag.FlagSet) {
-	f.BoolVar(&s.force, "fast", false, "kill it at once, without asking its init")
+	f.BoolVar(&s.force, "fast", false, "kill it at once, without a clean shutdown")
 	f.BoolVar(&s.force, "force", false, "the same as --fast")
 	f.Var(&param{typ: "DURATION", set: func(v string) (err error) { s.grace, err = parseDuration(v); return err }}, "stop-timeout",
 		"how long its init may take until it is killed (default: the cluster's)")
@@ -30,7 +30,7 @@ func (a *app) stopCommand() *cobra.Command {
 	var s stopFlags
 	cmd := &cobra.Command{
 		Use:   "stop CTID",
-		Short: "stop a container: its init is asked, then killed",
+		Short: "stop a container: shut it down cleanly, and kill it after a timeout",
 		Args:  operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			d, err := a.stop(cmd.Context(), &o, s, args[0])

@@ -35,13 +35,13 @@ func (a *app) storeMigrateCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "migrate --from BACKEND --to BACKEND",
 		Short: "move the cluster's state between raft and etcd; all masters must be stopped",
-		Long: `move the cluster's state to the other back end. All masters must be stopped; containers run on and notice nothing.
+		Long: `move the cluster's state to the other back end. All masters must be stopped; containers keep running, unaffected.
 BACKEND is etcd, or raft:DIR with the data directory of a master.
 
-From raft, name the directories of a majority of the voting masters, raft:DIR,DIR,...: the one that knows most is taken. Directories of
+From raft, name the directories of a majority of the voting masters, raft:DIR,DIR,...: the most up-to-date one is used. Directories of
 other hosts may be copied here first (cp -a). Afterwards masters refuse to start on them; a copy's original does not know, so
 put it out of the way yourself.
-To raft, DIR is made for the master --id; start it first, the others join it with empty data directories.
+To raft, DIR is created for the master --id; start it first, the others join it with empty data directories.
 The source is kept, but out of use: to go back, move again`,
 		Example: `  vzctl-cluster store migrate --from raft:/var/lib/vzmaster,/root/m2,/root/m3 --to etcd --etcd-endpoints https://e1:2379,https://e2:2379
   vzctl-cluster store migrate --from etcd --etcd-endpoints https://e1:2379 --to raft:/var/lib/vzmaster --id m1 --raft-advertise 10.0.0.11:7701`,
@@ -49,16 +49,16 @@ The source is kept, but out of use: to go back, move again`,
 		RunE: runE(func(cmd *cobra.Command, _ []string) error { return a.storeMigrate(cmd.Context(), &f) }),
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.from, "from", "", "where the state is, `BACKEND`")
-	fl.StringVar(&f.to, "to", "", "where it shall be, `BACKEND`")
+	fl.StringVar(&f.from, "from", "", "the source `BACKEND`")
+	fl.StringVar(&f.to, "to", "", "the destination `BACKEND`")
 	fl.StringSliceVar(&f.etcd.Endpoints, "etcd-endpoints", nil, "etcd's members, `URL,...`")
-	fl.StringVar(&f.etcd.CertFile, "etcd-cert", "", "certificate by which etcd knows us, PEM `FILE`")
+	fl.StringVar(&f.etcd.CertFile, "etcd-cert", "", "client certificate for etcd, PEM `FILE`")
 	fl.StringVar(&f.etcd.KeyFile, "etcd-key", "", "its key, PEM `FILE`")
-	fl.StringVar(&f.etcd.CAFile, "etcd-ca", "", "who signs etcd's certificates, PEM `FILE` (default: the system's)")
+	fl.StringVar(&f.etcd.CAFile, "etcd-ca", "", "CA of etcd's certificates, PEM `FILE` (default: the system's)")
 	fl.StringVar(&f.etcd.Prefix, "etcd-prefix", etcdlog.DefaultPrefix, "`PREFIX` of this cluster's keys in etcd")
 	fl.StringVar(&f.id, "id", "", "to raft: `NAME` of the master that the directory is for")
 	fl.StringVar(&f.raftAddr, "raft-advertise", "", "to raft: that master's `HOST:PORT` for the other masters")
-	fl.BoolVar(&f.force, "force", false, "from raft: go on with fewer directories, and lose what only the others know")
+	fl.BoolVar(&f.force, "force", false, "from raft: continue with fewer directories, and lose changes that only the others have")
 	return cmd
 }
 

@@ -16,7 +16,7 @@ func (a *app) suspendCommand() *cobra.Command {
 		Use:   "suspend CTID",
 		Short: "save a container's processes to disk and end them",
 		Long: `save a container's processes and memory to its node's disk and end them. It stays suspended, also when its host boots, until 'resume' or
-'start'. 'stop --force' gives up the saved memory. What blocks a live migration blocks this too: see 'check'.`,
+'start'. 'stop --force' discards the saved memory. What blocks a live migration blocks this too: see 'check'.`,
 		Args: operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.SuspendContainer, &vzpb.TaskRequest{OpKey: o.key(), Name: args[0]})

@@ -20,7 +20,7 @@ type templateDoc struct {
 const templateStandard = "name,size,digest,created"
 
 func (a *app) templateCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "template", Short: "what containers are made from", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "template", Short: "templates that containers are created from", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.templateListCommand(), a.templateSearchCommand(), a.templatePullCommand(), a.templateImportCommand(), a.templateBuildCommand(), a.templateRemoveCommand())
 	return cmd
 }
@@ -51,7 +51,7 @@ func (a *app) templateRemoveCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "remove NAME",
 		Aliases: []string{"rm", "delete"},
-		Short:   "remove a template; containers that were made from it are not affected",
+		Short:   "remove a template; containers that were created from it are not affected",
 		Args:    operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if _, err := submit(cmd.Context(), a, vzpb.ClusterClient.RemoveTemplate, &vzpb.RemoveTemplateRequest{OpKey: o.key(), Name: args[0]}); err != nil {
@@ -89,6 +89,6 @@ func templateColumns() []cli.Column[templateDoc] {
 		{Name: "size", Title: "SIZE", Help: "size of the tar", Right: true, Value: func(r d) any { return r.Size }, Text: func(r d) string { return cli.HumanSize(r.Size) }},
 		{Name: "digest", Title: "DIGEST", Help: "blake3 of the tar", Value: func(r d) any { return r.Digest }},
 		{Name: "created", Title: "CREATED", Help: "when it was imported", Value: func(r d) any { return stamp(r.Created) }},
-		{Name: "importer", Title: "IMPORTER", Help: "admin, or operator: then no privileged container is made from it; empty if not recorded", Value: func(r d) any { return string(r.Importer) }},
+		{Name: "importer", Title: "IMPORTER", Help: "admin, or operator: then no privileged container can be created from it; empty if not recorded", Value: func(r d) any { return string(r.Importer) }},
 	}
 }

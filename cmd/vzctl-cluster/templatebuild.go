@@ -23,7 +23,7 @@ func (a *app) templateBuildCommand() *cobra.Command {
 		Use:   "build debian-12|debian-13",
 		Short: "build a Debian root with systemd, and import it as a template",
 		Long: `build a Debian root with systemd, dbus, cron and sshd on this machine, with mmdebstrap, and import it.
-Each container makes its own machine id and ssh host keys at its first boot.`,
+Each container generates its own machine id and ssh host keys at its first boot.`,
 		Args: operands("RELEASE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			recipe.Release = args[0]

@@ -25,8 +25,8 @@ func (a *app) templateImportCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "import NAME FILE|DIRECTORY|-",
-		Short: "make a template of a root file system",
-		Long: `make a template of a root file system: a tar in any usual compression, a zip or squashfs file, a directory, an OCI layout or a docker archive.
+		Short: "create a template from a root file system",
+		Long: `create a template from a root file system: a tar in any usual compression, a zip or squashfs file, a directory, an OCI layout or a docker archive.
 The root may be in a folder or an archive inside. - reads standard input. It may hold 16 GiB; temporary files go to TMPDIR or /var/tmp.`,
 		Example: "  vzctl-cluster template import debian rootfs.tar.xz\n  docker save debian:13 | vzctl-cluster template import debian -",
 		Args:    operands("NAME", "FILE"),

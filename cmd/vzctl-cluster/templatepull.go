@@ -54,10 +54,10 @@ func (a *app) templatePullCommand() *cobra.Command {
 	var f serverFlags
 	cmd := &cobra.Command{
 		Use:   "pull SOURCE [NAME]",
-		Short: "download an image from a simplestreams server or an OCI registry, and make a template of it",
-		Long: `download the newest image for amd64 from a simplestreams server or an OCI registry, verify its checksum, and make a template of it.
+		Short: "download an image from a simplestreams server or an OCI registry, and create a template from it",
+		Long: `download the newest image for amd64 from a simplestreams server or an OCI registry, verify its checksum, and create a template from it.
 SOURCE is REMOTE:IMAGE, URL#ALIAS or HOST/REPOSITORY:TAG. The remotes are images, ubuntu, ubuntu-daily, ubuntu-minimal and docker, and those of
-VZ_REMOTES (NAME=URL,...). NAME is made from the image's by default. After an interruption the same command resumes. --timeout also says how long
+VZ_REMOTES (NAME=URL,...). NAME is derived from the image's by default. After an interruption the same command resumes. --timeout also says how long
 the server may send nothing (default 30s).`,
 		Example: "  vzctl-cluster template pull images:debian/13\n  vzctl-cluster template pull https://images.example.org#alpine/3.22 alpine\n" +
 			"  vzctl-cluster template pull registry.example.org/base/debian:13",
@@ -97,7 +97,7 @@ func (a *app) templatePull(ctx context.Context, o *order, name string, source im
 		return interruption(ctx, err)
 	}
 	if name = cmp.Or(name, image.Name); name == "" {
-		return cli.Errorf(cli.Usage, "no template name can be made from %s; give one after it", source)
+		return cli.Errorf(cli.Usage, "no template name can be derived from %s; give one after it", source)
 	}
 	cache, err := a.downloadCache()
 	if err != nil {

@@ -51,7 +51,7 @@ repository. Only those are shown whose names contain every WORD. SERVER is writt
 func searchColumns() []cli.Column[imageserver.Entry] {
 	type e = imageserver.Entry
 	return []cli.Column[e]{
-		{Name: "source", Title: "SOURCE", Help: "what to give to 'template pull'; a registry tells nothing else", Value: func(r e) any { return r.Source }},
+		{Name: "source", Title: "SOURCE", Help: "what to give to 'template pull'; a registry provides no other field", Value: func(r e) any { return r.Source }},
 		{Name: "aliases", Title: "ALIASES", Help: "all of its names on the server", Value: func(r e) any { return strings.Join(r.Aliases, ",") }},
 		{Name: "os", Title: "OS", Help: "distribution", Value: func(r e) any { return r.OS }},
 		{Name: "release", Title: "RELEASE", Help: "release", Value: func(r e) any { return r.Release }},

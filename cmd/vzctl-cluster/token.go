@@ -27,8 +27,8 @@ func (a *app) newTokenCommand(kind identity.Kind) *cobra.Command {
 	program := map[identity.Kind]string{identity.Node: "vznode", identity.Master: "vzmaster"}[kind]
 	cmd := &cobra.Command{
 		Use:   "token",
-		Short: fmt.Sprintf("make a join token, which lets one host in as a %s", kind),
-		Long: fmt.Sprintf("make a join token, which lets one host in as a %s, once. Write it into a file on that host and start '%s --token-file FILE' there.\n"+
+		Short: fmt.Sprintf("create a join token, which lets one host join as a %s", kind),
+		Long: fmt.Sprintf("create a join token, which lets one host join as a %s, once. Write it into a file on that host and start '%s --token-file FILE' there.\n"+
 			"Whoever has the token can join with it: treat it as a password. The cluster itself keeps only a hash of it.", kind, program),
 		Args: operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -48,25 +48,25 @@ func (a *app) newTokenCommand(kind identity.Kind) *cobra.Command {
 				return err
 			}
 			if len(resp.GetPin()) != len(identity.Pin{}) {
-				return cli.Errorf(cli.Internal, "the cluster did not say how the host will know it")
+				return cli.Errorf(cli.Internal, "the cluster did not send the CA fingerprint that the token needs")
 			}
 			doc.Secret = t.For(identity.Pin(resp.GetPin())).Reveal()
 			if !a.json {
-				fmt.Fprintf(a.err, "good until %s, for one host\n", stamp(doc.Expires))
+				fmt.Fprintf(a.err, "valid until %s, for one host\n", stamp(doc.Expires))
 			}
 			return a.result(doc, "%s", doc.Secret)
 		}),
 	}
 	f := cmd.Flags()
 	f.StringVar(&name, "name", "", fmt.Sprintf("the only name that the %s may have, `NAME`; needed for one that is known and has lost its identity", kind))
-	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { life, err = parseDuration(s); return err }}, "duration", "how long the token is good (default 1h)")
+	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { life, err = parseDuration(s); return err }}, "duration", "how long the token is valid (default 1h)")
 	return cmd
 }
 
 const tokenStandard = "id,kind,name,expires,used_by"
 
 func (a *app) tokenCommand() *cobra.Command {
-	cmd := &cobra.Command{Use: "token", Short: "the join tokens that were made", Args: cobra.ArbitraryArgs, RunE: group}
+	cmd := &cobra.Command{Use: "token", Short: "manage join tokens", Args: cobra.ArbitraryArgs, RunE: group}
 	cmd.AddCommand(a.tokenListCommand(), a.tokenDeleteCommand())
 	return cmd
 }
@@ -75,7 +75,7 @@ func (a *app) tokenListCommand() *cobra.Command {
 	var l listFlags
 	cmd := &cobra.Command{
 		Use:   "list",
-		Short: "list the join tokens; 'node token' and 'master token' make them",
+		Short: "list the join tokens; 'node token' and 'master token' create them",
 		Args:  operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if done, err := checkList(a, &l, tokenColumns(), tokenStandard); done || err != nil {
@@ -105,9 +105,9 @@ func tokenColumns() []cli.Column[cluster.Token] {
 	return []cli.Column[d]{
 		{Name: "id", Title: "TOKEN", Help: "its id, the part before the secret", Value: func(r d) any { return r.ID }},
 		{Name: "kind", Title: "FOR", Help: "master or node", Value: func(r d) any { return r.Kind }},
-		{Name: "name", Title: "NAME", Help: "the only name that it is good for", Value: func(r d) any { return r.Name }},
-		{Name: "created", Title: "CREATED", Help: "when it was made", Value: func(r d) any { return stamp(r.Created) }},
-		{Name: "expires", Title: "EXPIRES", Help: "when it ends", Value: func(r d) any { return stamp(r.Expires) }},
+		{Name: "name", Title: "NAME", Help: "the only name that it is valid for", Value: func(r d) any { return r.Name }},
+		{Name: "created", Title: "CREATED", Help: "when it was created", Value: func(r d) any { return stamp(r.Created) }},
+		{Name: "expires", Title: "EXPIRES", Help: "when it expires", Value: func(r d) any { return stamp(r.Expires) }},
 		{Name: "used_by", Title: "USED BY", Help: "the host that joined with it", Value: func(r d) any { return r.UsedBy }},
 	}
 }
@@ -116,7 +116,7 @@ func (a *app) tokenDeleteCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "delete TOKEN",
-		Short: "make a join token worthless, by its id; a host that joined with it stays",
+		Short: "revoke a join token, by its id; a host that joined with it stays",
 		Args:  operands("TOKEN"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			req := &vzpb.DeleteTokenRequest{OpKey: o.key(), Id: args[0]}

@@ -27,8 +27,8 @@ func (a *app) topCommand() *cobra.Command {
 	most := uint64(30)
 	cmd := &cobra.Command{
 		Use:   "top",
-		Short: "nodes and containers by what they really use, live",
-		Long: `show nodes and containers by what they really use: the 95th percentile over the last five minutes, the busiest first. It is drawn anew until
+		Short: "nodes and containers by actual resource use, live",
+		Long: `show nodes and containers by actual resource use: the 95th percentile over the last five minutes, the busiest first. It is refreshed until
 Ctrl-C; without a terminal, with -j or --once it is written once.`,
 		Args: operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
@@ -37,8 +37,8 @@ Ctrl-C; without a terminal, with -j or --once it is written once.`,
 	}
 	f := cmd.Flags()
 	f.BoolVar(&once, "once", false, "write it once")
-	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { every, err = parseDuration(s); return err }}, "interval", "time between two looks (default 2s)")
-	f.Var(&param{typ: "N", set: func(s string) (err error) { most, err = cli.ParseCount(s); return err }}, "most", "show at most so many containers (default 30); 0: all")
+	f.Var(&param{typ: "DURATION", set: func(s string) (err error) { every, err = parseDuration(s); return err }}, "interval", "refresh interval (default 2s)")
+	f.Var(&param{typ: "N", set: func(s string) (err error) { most, err = cli.ParseCount(s); return err }}, "most", "show at most this many containers (default 30); 0: all")
 	return cmd
 }
 

@@ -52,7 +52,7 @@ func (a *app) uiCommand() *cobra.Command {
 	}
 	f := cmd.Flags()
 	f.StringVar(&base, "url", "", "the `URL` at which your browser reaches a master, as through a tunnel (default: what a master advertises)")
-	f.StringVar(&req.Role, "role", "", "the most that the session may do: `ROLE` is viewer, operator or admin (default: your role)")
+	f.StringVar(&req.Role, "role", "", "the session's highest role: `ROLE` is viewer, operator or admin (default: your role)")
 	return cmd
 }
 

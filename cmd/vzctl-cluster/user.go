@@ -42,8 +42,8 @@ func (a *app) userAddCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "add NAME --role viewer|operator|admin",
 		Short: "add a user, and write the context that they need",
-		Long: "add a user. Their private key is made here and goes into their context, a file that only you can read: send it over a secure channel\n" +
-			"and delete it. They import it with 'context add FILE'. A viewer may look; an operator may also run, change and move containers; an admin\n" +
+		Long: "add a user. Their private key is generated here and goes into their context, a file that only you can read: send it over a secure channel\n" +
+			"and delete it. They import it with 'context add FILE'. A viewer has read-only access; an operator may also run, change and move containers; an admin\n" +
 			"may do everything.",
 		Args: operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -71,8 +71,8 @@ func (a *app) userRenewCommand() *cobra.Command {
 	var file string
 	cmd := &cobra.Command{
 		Use:   "renew NAME",
-		Short: "make a new context for a user, and revoke their old certificates",
-		Long: "make a new context for a user who has lost theirs, or whose certificate has expired. Their old certificates and API tokens are revoked,\n" +
+		Short: "create a new context for a user, and revoke their old certificates",
+		Long: "create a new context for a user who has lost theirs, or whose certificate has expired. Their old certificates and API tokens are revoked,\n" +
 			"also if they are yours. Using the cluster now and then renews a certificate without this.",
 		Args: operands("NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -104,7 +104,7 @@ func (a *app) revokeOthers(ctx context.Context, c cli.Context, file string) erro
 	a.client.Close()
 	a.client, a.self = nil, &self{c, file, id.WithClock(a.now)}
 	if _, err := submit(ctx, a, vzpb.ClusterClient.RenewUser, &vzpb.RenewUserRequest{OpKey: newKey(), RevokeOthers: true}); err != nil {
-		return cli.Errorf(cli.Partial, "the new context is in %s, but the old certificates may still count (%v); run 'user renew %s' with it", file, err, c.Name)
+		return cli.Errorf(cli.Partial, "the new context is in %s, but the old certificates may still be valid (%v); run 'user renew %s' with it", file, err, c.Name)
 	}
 	return nil
 }
@@ -130,7 +130,7 @@ func (a *app) handOver(ctx context.Context, name, file string, o *order, what st
 		return err
 	}
 	if err := cli.WriteContext(file, c); err != nil {
-		return cli.Errorf(cli.Partial, "%s, but their context could not be written (%v); 'user renew %s' makes another one", what, err, name)
+		return cli.Errorf(cli.Partial, "%s, but their context could not be written (%v); 'user renew %s' creates another one", what, err, name)
 	}
 	if then != nil {
 		if err := then(ctx, c, file); err != nil {
@@ -206,7 +206,7 @@ func (a *app) userRoleCommand() *cobra.Command {
 	var o order
 	cmd := &cobra.Command{
 		Use:   "role NAME viewer|operator|admin",
-		Short: "change what a user may do; it counts at once",
+		Short: "change a user's role, with immediate effect",
 		Args:  operands("NAME", "ROLE"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			r, err := roleOf(args[1])

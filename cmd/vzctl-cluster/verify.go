@@ -23,14 +23,14 @@ func (a *app) verifyCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify",
 		Short: "find what is wrong in the cluster, and what can safely be done about each finding",
-		Long: "find what is wrong in the cluster, and what can safely be done about each finding. Nothing is changed. What may just be a moment between\n" +
-			"two steps is looked for twice. Exit code 0: no problem (there may be notes); 9: problems were found. Without a leader it tells what one\n" +
+		Long: "find what is wrong in the cluster, and what can safely be done about each finding. Nothing is changed. A condition that may be transient, between\n" +
+			"two steps of an operation, is checked twice. Exit code 0: no problem (there may be notes); 9: problems were found. Without a leader it tells what one\n" +
 			"master knows by itself",
 		Args: operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error { return a.verify(cmd.Context(), again) }),
 	}
 	cmd.Flags().Var(&param{typ: "DURATION", set: func(s string) (err error) { again, err = parseDuration(s); return err }}, "settle",
-		"after how long to look again for what may pass by itself (default 3s)")
+		"delay before findings that may be transient are checked again (default 3s)")
 	return cmd
 }
 

@@ -53,5 +53,5 @@ func latitudeFlags(f *pflag.FlagSet, noMakeRoom *bool, relax func(cluster.RuleKi
 			relax(cluster.RuleKind(word))
 		}
 		return nonempty(strings.Join(splitList(v), ""))
-	}}, "relax", "break rules of anti-affinity, affinity or constraint where no plan keeps them; 'restore' mends them")
+	}}, "relax", "break rules of anti-affinity, affinity or constraint where no plan keeps them; 'restore' satisfies them again")
 }

@@ -27,7 +27,7 @@ func (a *app) why(ctx context.Context, name string) error {
 	if a.json {
 		return a.document(p)
 	}
-	if _, err := fmt.Fprintln(a.out, cli.Line(fmt.Sprintf("container %s is on %s; placed anew now: %s",
+	if _, err := fmt.Fprintln(a.out, cli.Line(fmt.Sprintf("container %s is on %s; if it were placed now: %s",
 		cli.Title(&cluster.Container{CTID: p.CTID, Name: p.Name}), p.Node, p.Text))); err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (a *app) candidates(p cluster.Placement) error {
 	for _, n := range p.Scores {
 		why := ""
 		if n.Heat > 0 {
-			why = "it would run hot"
+			why = "it would be overloaded"
 		}
 		if n.Uneven > 0 {
 			why = fmt.Sprintf("%d of its group to spread are there", n.Uneven)

@@ -53,11 +53,11 @@ func command() *cobra.Command {
 		Use:   "vzmaster --id NAME --listen HOST:PORT --raft-listen HOST:PORT --data-dir DIR [--bootstrap] [--join HOST:PORT,...]",
 		Short: "A master of the cluster: state, placement, migrations",
 		Long: "A master of the cluster. The first one needs 'vzmaster init' and is started with --bootstrap; the others need --join with the API\n" +
-			"addresses of masters that are there (a node's will do), and at their first start a join token ('vzctl-cluster master token').\n" +
-			"Restarting with the same command line just goes on. Use 1, 3 or 5 masters; one that joins gets a vote when it has caught up\n" +
+			"addresses of existing masters (a node's address also works), and at their first start a join token ('vzctl-cluster master token').\n" +
+			"It can be restarted with the same command line. Use 1, 3 or 5 masters; one that joins gets a vote when it has caught up\n" +
 			"and an odd number of voters results. A master whose data directory is lost, a copy or an older state is refused by the others:\n" +
-			"take it out with 'vzctl-cluster master remove', then start it again with an empty directory.\n\n" +
-			"With --store etcd the state is in an etcd that is there already: masters need neither --join nor --data-dir, any number of them\n" +
+			"remove it with 'vzctl-cluster master remove', then start it again with an empty directory.\n\n" +
+			"With --store etcd the state is in an existing etcd: masters need neither --join nor --data-dir, any number of them\n" +
 			"will do, and the first one of a new cluster is started with --bootstrap.",
 		Version:       cluster.Version,
 		Args:          cobra.NoArgs,
@@ -67,7 +67,7 @@ func command() *cobra.Command {
 	}
 	c.AddCommand(initCommand(), enrollCommand(), resyncCommand(), recoverCommand())
 	f := c.Flags()
-	f.StringVar(&o.id, "id", "", "name of this master, for ever (default: the host's name)")
+	f.StringVar(&o.id, "id", "", "permanent name of this master (default: the host's name)")
 	f.StringVar(&o.listen, "listen", ":"+master.DefaultPort, "address of the API")
 	f.StringVar(&o.advertise, "advertise", "", "address of the API as clients, nodes and other masters reach it (default: --listen)")
 	f.StringVar(&o.raftListen, "raft-listen", ":"+master.DefaultRaftPort, "address of raft; without --raft-advertise it must name a host that the other masters can dial")
@@ -77,13 +77,13 @@ func command() *cobra.Command {
 	f.StringSliceVar(&o.gossip.Allow, "gossip-allow", nil, "networks that members of the gossip may be in, as 10.0.0.0/8,... (default: any)")
 	f.StringVar(&o.metricsListen, "metrics-listen", "", "HOST:PORT of /metrics for Prometheus: plain HTTP for anybody who reaches it, so give a loopback or private address (default: none)")
 	f.StringVar(&o.dataDir, "data-dir", "/var/lib/vzmaster", "directory of the log and its snapshots")
-	f.StringVar(&o.auditDir, "audit-dir", "", "directory of the audit log; it outlives --data-dir (default: --data-dir with .audit behind it)")
-	f.DurationVar(&o.diskLimit, "disk-limit", raftlog.DefaultDiskLimit, "the process ends when one write to --data-dir takes longer, so that another master leads")
-	f.BoolVar(&o.bootstrap, "bootstrap", false, "make a new cluster if --data-dir (with etcd: --etcd-prefix) is empty")
+	f.StringVar(&o.auditDir, "audit-dir", "", "directory of the audit log; it outlives --data-dir (default: --data-dir with .audit appended)")
+	f.DurationVar(&o.diskLimit, "disk-limit", raftlog.DefaultDiskLimit, "the process exits when one write to --data-dir takes longer, so that another master leads")
+	f.BoolVar(&o.bootstrap, "bootstrap", false, "create a new cluster if --data-dir (with etcd: --etcd-prefix) is empty")
 	o.store.flags(f)
 	o.http.flags(f)
 	o.enroll.Flags(f, defaultIdentityDir)
-	f.StringSliceVar(&o.join, "join", nil, "API addresses of other masters, or of nodes, which know them: to join, and to ask before --bootstrap makes a cluster")
+	f.StringSliceVar(&o.join, "join", nil, "API addresses of other masters, or of nodes, which know them: to join, and to ask before --bootstrap creates a cluster")
 	f.StringVar(&o.logLevel, "log-level", "info", "debug, info, warn or error; the log goes to stderr")
 	f.DurationVar(&o.leases.Period, "report-period", master.DefaultLeases.Period, "how often nodes report")
 	f.DurationVar(&o.leases.Lease, "lease", master.DefaultLeases.Lease, "how long a node may be silent before it counts as offline")
@@ -92,10 +92,10 @@ func command() *cobra.Command {
 	f.DurationVar(&o.timeouts.Copy, "copy-timeout", migrate.DefaultTimeouts.Copy, "a migration is aborted if copying takes longer")
 	f.DurationVar(&o.timeouts.Switch, "switch-timeout", migrate.DefaultTimeouts.Switch, "a migration is aborted if freeze, dump and restore take longer")
 	f.DurationVar(&o.downtime, "migration-downtime", 500*time.Millisecond, "target downtime of live migrations; the result says when it was missed; 0: no target")
-	f.DurationVar(&o.timeouts.Finish, "finish-timeout", migrate.DefaultTimeouts.Finish, "an alarm is raised if a decided migration takes longer to end")
-	f.Float64Var(&o.cpu, "cpu-overcommit", scheduler.DefaultCPUOvercommit, "how many times a node's CPUs may be promised")
-	f.DurationVar(&o.window, "load-window", load.DefaultRecent, "how long the load of nodes is watched before automatic rebalancing takes it for lasting")
-	f.BoolVar(&o.points, "list-failpoints", false, "print the places where tests can have the master die, wait or fail, and end")
+	f.DurationVar(&o.timeouts.Finish, "finish-timeout", migrate.DefaultTimeouts.Finish, "an alarm is raised if a committed or aborted migration takes longer to finish")
+	f.Float64Var(&o.cpu, "cpu-overcommit", scheduler.DefaultCPUOvercommit, "CPU overcommit ratio: how many times a node's CPUs may be reserved")
+	f.DurationVar(&o.window, "load-window", load.DefaultRecent, "how long the load of nodes is observed before automatic rebalancing treats it as sustained")
+	f.BoolVar(&o.points, "list-failpoints", false, "list the failpoints, where tests can make the master crash, wait or fail, and exit")
 	return c
 }
 

@@ -56,7 +56,7 @@ func enrollCommand() *cobra.Command {
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&o.id, "id", "", "name of this master, for ever")
+	f.StringVar(&o.id, "id", "", "permanent name of this master")
 	f.StringSliceVar(&o.join, "join", nil, "API addresses of other masters, or of nodes, which know them")
 	o.enroll.Flags(f, defaultIdentityDir)
 	f.StringVar(&user, "user", "", "name of an administrator to add")

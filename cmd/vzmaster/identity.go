@@ -25,7 +25,7 @@ func (o *options) identity(ctx context.Context) (c credentials, err error) {
 	e.Kind, e.Name, e.Masters = identity.Master, o.id, o.join
 	c.id, err = e.Open(ctx)
 	if errors.Is(err, os.ErrNotExist) {
-		return c, fmt.Errorf("this master is in no cluster yet (nothing in %s): for a new cluster run 'vzmaster init'; to join one make a token with 'vzctl-cluster master token' and give it by --token-file", e.Dir)
+		return c, fmt.Errorf("this master is in no cluster yet (nothing in %s): for a new cluster run 'vzmaster init'; to join one create a token with 'vzctl-cluster master token' and give it by --token-file", e.Dir)
 	}
 	if err != nil {
 		return c, err

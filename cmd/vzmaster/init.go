@@ -30,11 +30,11 @@ func initCommand() *cobra.Command {
 	var o founder
 	c := &cobra.Command{
 		Use:   "init [--id NAME] [--masters HOST:PORT,...]",
-		Short: "Begin a new cluster: its certificate authority, this master's identity, the first administrator",
-		Long: "Makes what a new cluster needs so that its members know each other: a certificate authority, the identity of this master, and a\n" +
+		Short: "Initialize a new cluster: its certificate authority, this master's identity, the first administrator",
+		Long: "Creates what the members of a new cluster need to authenticate each other: a certificate authority, the identity of this master, and a\n" +
 			"context file with which vzctl-cluster is its first administrator. Then start this master with --bootstrap. Nothing is sent anywhere,\n" +
 			"and a host that has an identity already is left alone.\n\n" +
-			"Join tokens for the other hosts can be made right away, a file for each in --token-dir; or later with 'vzctl-cluster node token' and\n" +
+			"Join tokens for the other hosts can be created right away, a file for each in --token-dir; or later with 'vzctl-cluster node token' and\n" +
 			"'vzctl-cluster master token'.",
 		Args:          cobra.NoArgs,
 		SilenceUsage:  true,
@@ -42,15 +42,15 @@ func initCommand() *cobra.Command {
 		RunE:          func(c *cobra.Command, _ []string) error { return o.run(time.Now(), c.OutOrStdout()) },
 	}
 	f := c.Flags()
-	f.StringVar(&o.id, "id", "", "name of this master, for ever (default: the host's name)")
+	f.StringVar(&o.id, "id", "", "permanent name of this master (default: the host's name)")
 	f.StringVar(&o.dir, "identity-dir", defaultIdentityDir, "directory of this master's key and certificate")
 	f.StringSliceVar(&o.masters, "masters", []string{"127.0.0.1:" + master.DefaultPort}, "API addresses of the masters, for the context file")
 	f.StringVar(&o.user, "user", "admin", "name of the first administrator")
 	f.StringVar(&o.context, "context", "", "write the context file here (default: among the contexts of the user who runs this, as the one in use)")
-	f.StringSliceVar(&o.joinMasters, "join-masters", nil, "names of masters to make join tokens for")
-	f.StringSliceVar(&o.joinNodes, "join-nodes", nil, "names of nodes to make join tokens for")
+	f.StringSliceVar(&o.joinMasters, "join-masters", nil, "names of masters to create join tokens for")
+	f.StringSliceVar(&o.joinNodes, "join-nodes", nil, "names of nodes to create join tokens for")
 	f.StringVar(&o.tokenDir, "token-dir", "", "directory for the join tokens: a file NAME.token for each host")
-	f.DurationVar(&o.life, "token-life", time.Hour, "how long the join tokens are good")
+	f.DurationVar(&o.life, "token-life", time.Hour, "how long the join tokens are valid")
 	return c
 }
 
@@ -96,7 +96,7 @@ func (o *founder) run(now time.Time, out io.Writer) error {
 	if _, err := identity.Create(o.dir, self); err != nil {
 		return err
 	}
-	fmt.Fprintf(out, "cluster authority %s, master %s: %s (back it up: whoever has it is the cluster)\nadministrator %s: %s\nnext: vzmaster --bootstrap\n", ca.ID(), o.id, o.dir, o.user, path)
+	fmt.Fprintf(out, "cluster authority %s, master %s: %s (back it up: whoever has it controls the cluster)\nadministrator %s: %s\nnext: vzmaster --bootstrap\n", ca.ID(), o.id, o.dir, o.user, path)
 	return nil
 }
 

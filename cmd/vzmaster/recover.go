@@ -26,11 +26,11 @@ func recoverCommand() *cobra.Command {
 	var r recovery
 	c := &cobra.Command{
 		Use:   "recover --data-dir DIR --raft-advertise HOST:PORT",
-		Short: "Make a new cluster of the one master that is left, when the others are lost for ever",
-		Long: "Makes a new cluster of what this one master knows. It is for the case that so many masters are lost for ever that the rest has no\n" +
+		Short: "Create a new cluster from one surviving master, when the others are permanently lost",
+		Long: "Creates a new cluster from this one master's state. Use it when so many masters are permanently lost that the rest has no\n" +
 			"quorum; if they can be brought back, bring them back instead. Stop this master first. Of those that are left take the one\n" +
 			"whose log ends last: the command shows it and changes nothing before you have typed its confirmation.\n\n" +
-			"What only the lost masters knew is lost, though it was acknowledged. Containers run on; nobody acts on one until the nodes have\n" +
+			"What only the lost masters knew is lost, though it was acknowledged. Containers keep running; none is changed until the nodes have\n" +
 			"reported where it really is. The old data directory is kept beside the new one. The other masters may never start on their old\n" +
 			"data again; they join with empty directories.",
 		Args:          cobra.NoArgs,
@@ -65,8 +65,8 @@ func (r *recovery) run(in io.Reader, out io.Writer) error {
 	}
 	fmt.Fprintf(out, "master %s, log up to entry %d of term %d, records: %s\nThe others with a vote were: %s.\n"+
 		"LOST is everything that was acknowledged after entry %d, if any master whose log ends later is among the others.\n"+
-		"The others must never start on their data again: wipe it, or they may found the old cluster beside the new one.\n"+
-		"Type %q to go on: ", old.ID, old.LastIndex, old.LastTerm, strings.Join(have, ", "), orNobody(others), old.LastIndex, phrase)
+		"The others must never start on their data again: wipe it, or they may run the old cluster beside the new one.\n"+
+		"Type %q to continue: ", old.ID, old.LastIndex, old.LastTerm, strings.Join(have, ", "), orNobody(others), old.LastIndex, phrase)
 	typed, _ := bufio.NewReader(in).ReadString('\n') // no line is no confirmation
 	if strings.TrimSpace(typed) != phrase {
 		fmt.Fprintln(out)
@@ -97,7 +97,7 @@ func (r *recovery) replace(old *raftlog.Offline, make func(dir string) error, ou
 	if err := os.Rename(fresh, dir); err != nil {
 		return fmt.Errorf("%w; the old data is in %s", err, kept)
 	}
-	fmt.Fprintf(out, "recovered: start master %s as ever, then the others with empty data directories; the old data is kept in %s\n", old.ID, kept)
+	fmt.Fprintf(out, "recovered: start master %s normally, then the others with empty data directories; the old data is kept in %s\n", old.ID, kept)
 	return nil
 }
 

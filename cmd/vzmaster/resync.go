@@ -33,10 +33,10 @@ func resyncCommand() *cobra.Command {
 	var o resyncOptions
 	c := &cobra.Command{
 		Use:   "resync --data-dir DIR [--id NAME] [--masters HOST:PORT,...]",
-		Short: "Have a master whose data is damaged start afresh from the others",
-		Long: "Have a master that does not run, because its data is damaged or it is in quarantine, start afresh from the others: they forget\n" +
-			"it, its data is moved aside within --data-dir (nothing is deleted), and they take it in again without a vote. Start it then as\n" +
-			"always: it fetches everything and votes again. The others need a quorum without it. Run it again if it was interrupted.",
+		Short: "Resynchronize a master whose data is damaged from the others",
+		Long: "Resynchronizes a master that does not run because its data is damaged or it is in quarantine: the others remove\n" +
+			"it, its data is moved aside within --data-dir (nothing is deleted), and they add it again without a vote. Then start it\n" +
+			"normally: it fetches everything and votes again. The others need a quorum without it. Run it again if it was interrupted.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			text, err := o.run(c.Context())
@@ -99,7 +99,7 @@ func (o *resyncOptions) run(ctx context.Context) (string, error) {
 		return err
 	})
 	if err != nil {
-		return "", fmt.Errorf("the old data is in %s, but the others did not take %s in again: %w; start it with --join, or run this again", aside, o.id, err)
+		return "", fmt.Errorf("the old data is in %s, but the others did not add %s again: %w; start it with --join, or run this again", aside, o.id, err)
 	}
 	if err := raftlog.Settled(o.dataDir); err != nil {
 		return "", err
@@ -175,7 +175,7 @@ func reached(ctx context.Context, api vzpb.ClusterClient) (uint64, error) {
 		return 0, err
 	}
 	if st.Term == 0 {
-		return 0, errors.New("nobody leads")
+		return 0, errors.New("there is no leader")
 	}
 	return st.Term, nil
 }

@@ -34,10 +34,10 @@ func (b *backend) flags(f *pflag.FlagSet) {
 	f.StringVar(&b.kind, "store", storeRaft, "where the cluster's state is: raft (the masters keep it themselves) or etcd")
 	f.DurationVar(&b.election, "election-timeout", raftlog.DefaultElectionTimeout, "with --store raft: how long a leader may be silent before the others vote; raise it for slow hosts or links")
 	f.StringSliceVar(&b.etcd.Endpoints, "etcd-endpoints", nil, "with --store etcd: https://HOST:PORT,... of its members")
-	f.StringVar(&b.etcd.CertFile, "etcd-cert", "", "certificate by which etcd knows this master, PEM")
+	f.StringVar(&b.etcd.CertFile, "etcd-cert", "", "this master's client certificate for etcd, PEM")
 	f.StringVar(&b.etcd.KeyFile, "etcd-key", "", "its key, PEM")
-	f.StringVar(&b.etcd.CAFile, "etcd-ca", "", "who signs etcd's certificates, PEM (default: the system's)")
-	f.StringVar(&b.etcd.Prefix, "etcd-prefix", etcdlog.DefaultPrefix, "of this cluster's keys in etcd; the same on all its masters")
+	f.StringVar(&b.etcd.CAFile, "etcd-ca", "", "CA of etcd's certificates, PEM (default: the system's)")
+	f.StringVar(&b.etcd.Prefix, "etcd-prefix", etcdlog.DefaultPrefix, "prefix of this cluster's keys in etcd; the same on all its masters")
 	f.DurationVar(&b.ttl, "etcd-lease", etcdlog.DefaultTTL, "how long a leader may be silent before another master leads; whole seconds, from 2s")
 }
 

@@ -72,7 +72,7 @@ func parseAsSystemd(ctx context.Context, text string) (envfile.File, error) {
 	var version int
 	out, _ := exec.CommandContext(ctx, "systemctl", "--version").Output()
 	if _, err := fmt.Sscanf(string(out), "systemd %d", &version); err != nil {
-		return since, errors.New("a comment ends with a backslash, whose meaning depends on systemd's version, and systemctl does not tell that; remove the backslash")
+		return since, errors.New("a comment ends with a backslash, whose meaning depends on systemd's version, and systemctl does not report the version; remove the backslash")
 	}
 	return envfile.Parse(text, version)
 }
@@ -86,7 +86,7 @@ func agentAccepts(args []string) error {
 		return err
 	}
 	if set.NArg() > 0 {
-		return fmt.Errorf("%q is no flag; a comment needs a line of its own, and a list has commas without blanks", strings.Join(set.Args(), " "))
+		return fmt.Errorf("%q is not a flag; a comment needs a line of its own, and a list has commas without blanks", strings.Join(set.Args(), " "))
 	}
 	_, err := f.runtimeConfig().Resolved()
 	return errors.Join(err, f.shutdown.apply(&f.node))

@@ -35,9 +35,9 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	fs.StringVar(&f.node.Name, "name", host, "this node's name in the cluster")
 	fs.StringSliceVar(&f.node.Masters, "masters", nil, "addresses of the masters, or of any other nodes, which know them: host:port,...; --join is the same")
 	fs.StringVar(&f.node.Listen, "listen", ":7710", "address of the service for masters and other nodes")
-	fs.StringVar(&f.node.Advertise, "advertise", "", "host:port that others are told (default: from --listen)")
+	fs.StringVar(&f.node.Advertise, "advertise", "", "host:port to advertise (default: from --listen)")
 	fs.StringVar(&f.gossip.Listen, "gossip-listen", ":"+member.NodePort, "address of the gossip among masters and nodes, UDP and TCP")
-	fs.StringVar(&f.gossip.Advertise, "gossip-advertise", "", "host:port of the gossip that others are told (default: the host of --advertise, the port of --gossip-listen)")
+	fs.StringVar(&f.gossip.Advertise, "gossip-advertise", "", "host:port to advertise for gossip (default: the host of --advertise, the port of --gossip-listen)")
 	fs.StringSliceVar(&f.gossip.Allow, "gossip-allow", nil, "networks that members of the gossip may be in, as 10.0.0.0/8,... (default: any)")
 	fs.StringVar(&f.node.DataDir, "data-dir", "/vz", "where containers, templates and logs are kept")
 	fs.StringVar(&f.node.RunDir, "run-dir", "/run/vzcluster", "state that must not survive a boot; a tmpfs is mounted there if it is empty, since memory images pass through it")
@@ -60,7 +60,7 @@ func (f *flags) register(fs *pflag.FlagSet) {
 	f.enroll.Flags(fs, "")
 	fs.Lookup("identity-dir").Usage += " (default: lib/identity in --data-dir)"
 	fs.BoolVarP(&f.verbose, "verbose", "v", false, "log more")
-	fs.BoolVar(&f.points, "list-failpoints", false, "print the places where tests can have the agent die, wait or fail, and end")
+	fs.BoolVar(&f.points, "list-failpoints", false, "list the failpoints, where tests can make the agent crash, wait or fail, and exit")
 	fs.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		if name == "join" { // as vzmaster calls it
 			name = "masters"
@@ -138,7 +138,7 @@ func (f *flags) identity(ctx context.Context) (*identity.Identity, error) {
 	}
 	id, err := o.Open(ctx)
 	if errors.Is(err, os.ErrNotExist) {
-		return nil, fmt.Errorf("this host is in no cluster yet (nothing in %s): make a join token with 'vzctl-cluster node token' and give it by --token-file", o.Dir)
+		return nil, fmt.Errorf("this host is in no cluster yet (nothing in %s): create a join token with 'vzctl-cluster node token' and give it by --token-file", o.Dir)
 	}
 	return id, err
 }

@@ -107,7 +107,7 @@ func lazyPagesCommand() *cobra.Command {
 	}
 	cmd.Flags().StringVar(&cfg.Dir, "dir", "", "CRIU's work directory")
 	cmd.Flags().StringVar(&cfg.Cgroup, "cgroup", "", "the container's")
-	cmd.Flags().StringVar(&cfg.Record, "record", "", "file that tells how it stands")
-	cmd.Flags().BoolVar(&fill, "fill", false, "be the one who copies")
+	cmd.Flags().StringVar(&cfg.Record, "record", "", "status file")
+	cmd.Flags().BoolVar(&fill, "fill", false, "run as the process that copies the pages")
 	return cmd
 }

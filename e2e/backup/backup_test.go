@@ -162,7 +162,7 @@ func testSystemd(s site) {
 		})
 	}
 	running("vm")
-	s.refused("none was made", "clone vm big --count 2 --ram 100T")
+	s.refused("none was created", "clone vm big --count 2 --ram 100T")
 	s.run(0, "clone vm copy --count 2 --start")
 	seen := map[string]string{}
 	for _, name := range []string{"vm", "copy-1", "copy-2"} {

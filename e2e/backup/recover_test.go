@@ -66,7 +66,7 @@ func testLostNode(s site) {
 	s.lose("n1")
 	h.told(cluster.TopicReplicaStale, 3)
 	s.refused("--host-is-off", "node recover n1 --yes")
-	s.contains(s.run(0, "node recover n1 --dry-run"), "snapshots do not come along")
+	s.contains(s.run(0, "node recover n1 --dry-run"), "snapshots are not recovered")
 
 	var plan cluster.RecoveryPlan
 	began := time.Now()

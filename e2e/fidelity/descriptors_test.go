@@ -29,7 +29,7 @@ var refusedDescriptors = map[string]struct {
 	"namespace_mounted":     {code: "mount", reason: "nsfs"},
 	"unrelated_peers":       {code: "mount", reason: "shares propagation"},
 	"deleted_tree":          {code: "deleted-file", reason: "no longer a directory"},
-	"socket_directory_gone": {code: "socket", reason: "directory cannot be made again"},
+	"socket_directory_gone": {code: "socket", reason: "directory cannot be recreated"},
 	"proc_watch":            {code: "inotify", reason: "type proc"},
 	"thread_file":           {code: "descriptor", reason: "belongs to a thread", transient: true},
 	"thread_signals":        {code: "descriptor", reason: "F_OWNER_TID"},

@@ -27,7 +27,7 @@ func TestRehearsal(t *testing.T) {
 	g.sh("setsid sleep 9999 </dev/null >/dev/null 2>&1 & until pidof sleep; do :; done")
 	before := g.sh(identity)
 
-	g.says(g.must("migrate", g.name, "--rehearse"), "would have moved", "ms of downtime it runs on at n1")
+	g.says(g.must("migrate", g.name, "--rehearse"), "would have moved", "ms of downtime it is still running on n1")
 	blocked.refused("rehearsal", "--rehearse")
 	out := g.fails("evacuate", "n1", "--rehearse", "--fallback", "restart")
 	t.Log(out)

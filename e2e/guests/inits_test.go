@@ -98,7 +98,7 @@ func TestStopSaysThatItKilled(t *testing.T) {
 	g.sh(t, "mkdir /other; cp /bin/busybox /other/sleep")
 	must(t, "set", g.name, "--init", "/other/sleep 999")
 	warns(t, "", "restart", g.name, "--fast")
-	warns(t, "its init takes no request to shut down", "stop", g.name)
+	warns(t, "its init accepts no shutdown request", "stop", g.name)
 }
 
 // No such versions can be installed here. The stand-ins have what the real ones are recognized by.

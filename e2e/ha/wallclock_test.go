@@ -304,7 +304,7 @@ func logged(file, ctid string, at time.Time) error {
 	}
 	for line := range strings.Lines(string(b)) {
 		stamp, ok := strings.CutPrefix(line, "time=")
-		if !ok || !strings.Contains(line, "order done") || !strings.Contains(line, "ctid="+ctid+" order=apply") {
+		if !ok || !strings.Contains(line, "request done") || !strings.Contains(line, "ctid="+ctid+" request=apply") {
 			continue
 		}
 		stamp, _, _ = strings.Cut(stamp, " ")

@@ -95,7 +95,7 @@ func TestReplicaLacksAVolume(t *testing.T) {
 		o.do("wait 2s; power-off n1; wait 30s")
 		o.says(o.container("db").Reason, "lacks the volume data")
 		p, err := o.client.failover(&vzpb.FailoverRequest{Name: "db"})
-		o.says(fmt.Sprint(p.Warnings, err), "data, which is made empty")
+		o.says(fmt.Sprint(p.Warnings, err), "data, which is created empty")
 	})
 }
 

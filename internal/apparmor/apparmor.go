@@ -60,7 +60,7 @@ func Enter() error {
 		return nil
 	}
 	if err := os.Mkdir(namespaces+"/"+namespace, 0o755); err != nil && !errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("make an AppArmor namespace: %w", err)
+		return fmt.Errorf("create an AppArmor namespace: %w", err)
 	}
 	return change()
 }

@@ -34,7 +34,7 @@ const refillPause = time.Minute
 func Refill(dir string) error {
 	reserve := filepath.Join(dir, ReserveName)
 	if err := os.MkdirAll(reserve, 0o700); err != nil {
-		return fmt.Errorf("make the reserve: %w", err)
+		return fmt.Errorf("create the disk space reserve: %w", err)
 	}
 	entries, err := os.ReadDir(reserve)
 	for have := len(entries); err == nil && have < Spares && !justFreed(reserve); have++ {

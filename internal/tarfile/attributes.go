@@ -58,7 +58,7 @@ func (d *Decoder) attributes(e *fstree.Entry, pax map[string]string) (err error)
 		}
 	}
 	if pax[paxNFS4ACL] != "" {
-		if err := unreadable(errors.New("it has an NFSv4 ACL, which Linux file systems cannot store; make the archive without ACLs")); err != nil {
+		if err := unreadable(errors.New("it has an NFSv4 ACL, which Linux file systems cannot store; create the archive without ACLs")); err != nil {
 			return err
 		}
 	}
@@ -185,5 +185,5 @@ func (a *Accounts) id(who account) (uint32, error) {
 			return id, nil
 		}
 	}
-	return 0, fmt.Errorf("it names %.100q, whose ID the archive does not tell; make the archive with tar --xattrs --xattrs-include='*'", who.name)
+	return 0, fmt.Errorf("it names %.100q, whose ID is not in the archive; create the archive with tar --xattrs --xattrs-include='*'", who.name)
 }

@@ -84,7 +84,7 @@ func verify(e extent, master string, marks []Mark) (Report, error) {
 		rep.Last, prev = r.Seq, hash(line)
 		if sum, ok := want[r.Seq]; ok {
 			if rep.Marks++; sum != prev {
-				problem = fmt.Sprintf("record %d (%s) is not the one that the masters remember: it was changed, and the chain made anew", r.Seq, place)
+				problem = fmt.Sprintf("record %d (%s) is not the one that the masters remember: it was changed, and the chain rewritten", r.Seq, place)
 			}
 			delete(want, r.Seq)
 		}
@@ -95,7 +95,7 @@ func verify(e extent, master string, marks []Mark) (Report, error) {
 	}
 	for seq := range want {
 		if problem == "" && seq > rep.Last { // older ones than the first went with their file
-			problem = fmt.Sprintf("record %d is missing: the masters remember its operation; the log was cut short, or begun anew", seq)
+			problem = fmt.Sprintf("record %d is missing: the masters remember its operation; the log was truncated or replaced", seq)
 		}
 	}
 	if rep.Problem = problem; problem != "" {

@@ -80,5 +80,5 @@ func (c Caller) lacks(least cluster.Role, why string) error {
 }
 
 func anonymous(what string) error {
-	return status.Errorf(codes.Unauthenticated, "%s came without a certificate of this cluster; use a context ('vzctl-cluster context list'), or have an admin make one ('vzctl-cluster user add NAME')", what)
+	return status.Errorf(codes.Unauthenticated, "%s came without a certificate of this cluster; use a context ('vzctl-cluster context list'), or ask an admin for one ('vzctl-cluster user add NAME')", what)
 }

@@ -77,9 +77,9 @@ func (g *Guard) judge(r *Rule, c *Caller) error {
 	case c.Kind == identity.Master && r.Master, c.Kind == identity.Node && r.Node:
 		return nil
 	case c.Kind != identity.User:
-		return status.Errorf(codes.PermissionDenied, "%s is not for %s: the certificate of a %s is only good for a %s's own work; use a user's context", r.Name(), c.Peer, c.Kind, c.Kind)
+		return status.Errorf(codes.PermissionDenied, "%s is not for %s: the certificate of a %s is only valid for a %s's own calls; use a user's context", r.Name(), c.Peer, c.Kind, c.Kind)
 	case r.User == "" || g.Users == nil:
-		return status.Errorf(codes.PermissionDenied, "%s is what masters and nodes call among themselves; what there is for users shows 'vzctl-cluster --help'", r.Name())
+		return status.Errorf(codes.PermissionDenied, "%s is an internal call of masters and nodes; 'vzctl-cluster --help' lists the commands for users", r.Name())
 	}
 	u, ok := g.Users(c.Name)
 	switch {
@@ -88,9 +88,9 @@ func (g *Guard) judge(r *Rule, c *Caller) error {
 	case c.TokenHash() != "":
 		return judgeToken(r, c, u)
 	case !ok:
-		return status.Errorf(codes.PermissionDenied, "user %s is not known here (any more); an admin can add him: 'vzctl-cluster user add %s'", c.Name, c.Name)
+		return status.Errorf(codes.PermissionDenied, "user %s is not known here (any more); an admin can add the user: 'vzctl-cluster user add %s'", c.Name, c.Name)
 	case !u.Has(c.Serial):
-		return status.Errorf(codes.PermissionDenied, "this certificate of user %s does not count any more; an admin can make a new one: 'vzctl-cluster user renew %s'", c.Name, c.Name)
+		return status.Errorf(codes.PermissionDenied, "this certificate of user %s is no longer valid; an admin can issue a new one: 'vzctl-cluster user renew %s'", c.Name, c.Name)
 	case !u.Role.Includes(r.User):
 		return status.Errorf(codes.PermissionDenied, "%s needs the role %s, and user %s is %s; an admin can change that: 'vzctl-cluster user role %s %s'", r.Name(), r.User, u.Name, u.Role, u.Name, r.User)
 	}
@@ -109,7 +109,7 @@ func (r *Rule) own(ctx context.Context, req any) error {
 		return nil // a later message of a stream, which is about something else
 	}
 	if len(names) != 1 || names[0] != c.Name {
-		return status.Errorf(codes.PermissionDenied, "%s: %s may only speak for itself, and this is about %.100q", r.Name(), c.Peer, names)
+		return status.Errorf(codes.PermissionDenied, "%s: %s may only act for itself, and this is about %.100q", r.Name(), c.Peer, names)
 	}
 	return nil
 }

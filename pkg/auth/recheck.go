@@ -51,7 +51,7 @@ func (t *grant) check() error {
 	case t.lost.IsZero():
 		t.lost = time.Now()
 	case time.Since(t.lost) >= outOfTouch:
-		return status.Error(codes.Unavailable, "this master has lost touch with the others, and would not learn of a revoked access; try another one")
+		return status.Error(codes.Unavailable, "this master has lost contact with the others, and would not learn of a revoked access; try another one")
 	}
 	return t.judge(t.least, t.why)
 }

@@ -28,15 +28,15 @@ func TokenOf(c Caller, u cluster.User) (index int, ok bool) {
 func judgeToken(r *Rule, c *Caller, u cluster.User) error {
 	i, ok := TokenOf(*c, u)
 	if !ok {
-		return status.Error(codes.Unauthenticated, "the token or login link is unknown, used up or revoked; make a new one with 'vzctl-cluster api-token create' or 'vzctl-cluster ui'")
+		return status.Error(codes.Unauthenticated, "the token or login link is unknown, used up or revoked; create a new one with 'vzctl-cluster api-token create' or 'vzctl-cluster ui'")
 	}
 	t := u.Tokens[i]
 	role := t.RoleFor(u.Role)
 	switch {
 	case !time.Now().Before(t.Expires):
-		return status.Errorf(codes.Unauthenticated, "the token or login link expired at %s; make a new one with 'vzctl-cluster api-token create' or 'vzctl-cluster ui'", t.Expires.Format(time.RFC3339))
+		return status.Errorf(codes.Unauthenticated, "the token or login link expired at %s; create a new one with 'vzctl-cluster api-token create' or 'vzctl-cluster ui'", t.Expires.Format(time.RFC3339))
 	case t.Kind == cluster.TokenLogin && r.Method != vzpb.Cluster_Login_FullMethodName:
-		return status.Error(codes.Unauthenticated, "a login link is no API token; open it in a browser")
+		return status.Error(codes.Unauthenticated, "a login link is not an API token; open it in a browser")
 	case !role.Includes(r.User):
 		return status.Errorf(codes.PermissionDenied, "%s needs the role %s, and this token of user %s has the role %s; use another token", r.Name(), r.User, u.Name, role)
 	case slices.Contains(certificateOnly, r.Method):

@@ -80,23 +80,23 @@ func (j *Judge) Look(v View) Decision {
 	}
 	if p := evenness(s, v, o); p != nil {
 		if v.Maintenance != "" {
-			return Decision{Verdict: "what is promised is uneven; waiting for the end of job " + v.Maintenance}
+			return Decision{Verdict: "reserved resources are unbalanced; waiting for the end of job " + v.Maintenance}
 		}
 		if j.uneven++; j.uneven >= patience {
-			cause := fmt.Sprintf("what is promised is uneven: %.3f, could be %.3f", p.Before.Spread, p.After.Spread)
+			cause := fmt.Sprintf("reserved resources are unbalanced: spread %.3f, achievable %.3f", p.Before.Spread, p.After.Spread)
 			return Decision{Verdict: cause, Cause: cause, Plan: p}
 		}
-		return Decision{Verdict: fmt.Sprintf("what is promised is uneven; it is being watched whether that lasts (look %d of %d)", j.uneven, patience)}
+		return Decision{Verdict: fmt.Sprintf("reserved resources are unbalanced; waiting to see if that persists (check %d of %d)", j.uneven, patience)}
 	}
 	j.uneven = 0
-	if d, waits := v.waiting("what is promised is uneven", func(s scheduler.Snapshot) *scheduler.Plan { return evenness(s, v, o) }); waits {
+	if d, waits := v.waiting("reserved resources are unbalanced", func(s scheduler.Snapshot) *scheduler.Plan { return evenness(s, v, o) }); waits {
 		return d
 	}
 	if len(j.hot) > 0 {
-		return Decision{Verdict: busiest + "; it is being watched whether that lasts"}
+		return Decision{Verdict: busiest + "; waiting to see if that persists"}
 	}
 	if v.Stop != nil && v.Stop() {
-		return Decision{Verdict: "the search found no move in the time that it has; " + busiest}
+		return Decision{Verdict: "the search found no move within its time limit; " + busiest}
 	}
 	return Decision{Verdict: "in balance; " + busiest}
 }
@@ -126,12 +126,12 @@ func (j *Judge) heat(v View) (lasting []string, busiest string) {
 	j.hot = next
 	slices.SortStableFunc(lasting, func(a, b string) int { return cmp.Compare(share[b], share[a]) })
 	for i, node := range lasting {
-		lasting[i] = fmt.Sprintf("node %s is hot: %.0f %% of its CPUs are in use all the time", node, 100*share[node])
+		lasting[i] = fmt.Sprintf("node %s is hot: its sustained CPU load is %.0f %%", node, 100*share[node])
 	}
 	if top == "" {
 		return nil, "no load is known yet"
 	}
-	return lasting, fmt.Sprintf("of the busiest node, %s, %.0f %% of the CPUs are in use all the time", top, 100*share[top])
+	return lasting, fmt.Sprintf("the busiest node, %s, has a sustained CPU load of %.0f %%", top, 100*share[top])
 }
 
 // Share is the mean CPU load of each node as a part of its capacity, with the containers where they are in the snapshot.
@@ -216,7 +216,7 @@ func Cut(p *scheduler.Plan, n int) *scheduler.Plan {
 
 func causeOf(m *scheduler.Model, hot []string) string {
 	if d := m.Objective().Debt; d > 0 {
-		hot = append([]string{fmt.Sprintf("containers are where they must not stay (debt %.4g)", d)}, hot...)
+		hot = append([]string{fmt.Sprintf("containers are on nodes where they may not stay (debt %.4g)", d)}, hot...)
 	}
 	return strings.Join(hot, "; ")
 }

@@ -54,7 +54,7 @@ func (v View) held(p *scheduler.Plan, fixed map[string]string) (out []cluster.Re
 		case h.Fixed[w.CTID] != "":
 			w.Why, w.Until = h.Fixed[w.CTID], h.until[w.CTID]
 		case slices.Contains(h.Avoid[w.CTID], m.To):
-			w.Why, w.Until = "has lately left "+m.To, h.returns[w.CTID]
+			w.Why, w.Until = "recently left "+m.To, h.returns[w.CTID]
 		default:
 			continue
 		}

@@ -195,7 +195,7 @@ func (t *tries) refused(addr string, answered bool, err error) error {
 func (t *tries) pause() error {
 	t.round++
 	if t.trust >= t.n && !t.sent {
-		return Errorf(Denied, "a certificate was not accepted (last: %s); is this the context of this cluster? See 'context show'; an admin can make a new one ('user renew')", t.last)
+		return Errorf(Denied, "a certificate was not accepted (last: %s); is this the context of this cluster? See 'context show'; an admin can issue a new one ('user renew')", t.last)
 	}
 	var d time.Duration
 	if t.round%t.n == 0 {
@@ -221,9 +221,9 @@ func (t *tries) over() error {
 	}
 	switch {
 	case mutation && t.sent:
-		return Unknown(t.op, "no answer to the order ("+t.last+")")
+		return Unknown(t.op, "no reply to the request ("+t.last+")")
 	case t.ctx.Err() != nil && t.last == "":
-		return Errorf(Interrupted, "interrupted; nothing was asked of the cluster")
+		return Errorf(Interrupted, "interrupted; no request was sent to the cluster")
 	case t.ctx.Err() != nil:
 		return Errorf(Interrupted, "interrupted; nothing was changed (%s)", t.last)
 	}
@@ -276,7 +276,7 @@ func (c *Client) ready(ctx context.Context, addr string, limit time.Duration) (*
 }
 
 // errTrust: one side did not accept the other's certificate.
-var errTrust = errors.New("no trust")
+var errTrust = errors.New("certificate not accepted")
 
 // whyNot finds out why a connection failed. gRPC tells it only to a call; this one fails without being sent.
 func whyNot(ctx context.Context, conn *grpc.ClientConn) error {

@@ -38,13 +38,13 @@ func ExitCodes() []ExitCode {
 		{1, Internal, "internal error, or the work was accepted and then failed: the text says which"},
 		{2, Usage, "wrong usage or an invalid value: nothing was changed"},
 		{3, NotFound, "no such container, node, template, migration or operation"},
-		{4, Conflict, "conflict or unmet precondition: nothing was changed (an aborted migration: the container runs on where it was)"},
+		{4, Conflict, "conflict or unmet precondition: nothing was changed (an aborted migration: the container keeps running on the source)"},
 		{5, Unreachable, "no master can be reached, or the masters have no quorum; for 'template pull' and 'search' also the image server, and for 'import' the ssh connection"},
 		{6, Denied, "not allowed"},
 		{7, UnknownOutcome, "the outcome is not known: the text has the operation's key; see 'job show KEY', 'job wait KEY'"},
-		{8, Partial, "partly done: the text says what was and what was not (a migration: the container was moved, but had to be started anew)"},
+		{8, Partial, "partly done: the text says what was and what was not (a migration: the container was moved, but had to be restarted)"},
 		{9, Findings, "verify has found problems: stdout says which, and what to do"},
-		{130, Interrupted, "interrupted before anything was asked of the cluster"},
+		{130, Interrupted, "interrupted before any request was sent to the cluster"},
 	}
 }
 

@@ -53,7 +53,7 @@ func (c Context) WithIdentity(text, trust []byte) (Context, error) {
 func (c Context) Identity() (*identity.Identity, error) {
 	id, err := identity.Parse([]byte(c.Key+c.Certificate), []byte(c.CA))
 	if err != nil {
-		return nil, Errorf(Usage, "context %s: %v; have an admin make a new one ('user renew %s')", c.Name, err, Line(c.User))
+		return nil, Errorf(Usage, "context %s: %v; ask an admin for a new one ('user renew %s')", c.Name, err, Line(c.User))
 	}
 	return id, nil
 }
@@ -88,7 +88,7 @@ func DefaultContexts(env func(string) string) (Contexts, error) {
 	if base == "" {
 		home := env("HOME")
 		if home == "" {
-			return Contexts{}, Errorf(Usage, "where are the contexts? neither HOME nor XDG_CONFIG_HOME is set; set one of them, or give --config FILE")
+			return Contexts{}, Errorf(Usage, "cannot locate the contexts: neither HOME nor XDG_CONFIG_HOME is set; set one of them, or give --config FILE")
 		}
 		base = filepath.Join(home, ".config")
 	}

@@ -23,9 +23,9 @@ func (g RunGoal) Reached(c *cluster.Container) (bool, error) {
 	case c.Failed != 0 && c.Failed == c.RunGen && c.Want == g.Want:
 		return false, Errorf(Conflict, "container %s was not %s: %s", Title(c), verb(g.Want), reason(c))
 	case c.Want != g.Want && c.RunGen > g.Gen:
-		return false, Errorf(Conflict, "container %s got another order in the meantime: it is to be %s", Title(c), c.Want)
+		return false, Errorf(Conflict, "container %s was changed by another request: its desired state is now %s", Title(c), c.Want)
 	case c.Want != g.Want:
-		return false, Errorf(Conflict, "container %s was %s and is to be %s again: %s", Title(c), verb(g.Want), c.Want, reason(c))
+		return false, Errorf(Conflict, "container %s was %s, but its desired state is %s again: %s", Title(c), verb(g.Want), c.Want, reason(c))
 	}
 	if g.Want == cluster.WantRunning {
 		return c.State == cluster.ContainerRunning, nil
@@ -40,7 +40,7 @@ func Created(c *cluster.Container) (bool, error) {
 	case cluster.ContainerCreating:
 		return false, nil
 	case cluster.ContainerFailed:
-		return false, Errorf(Internal, "container %s could not be made on %s: %s; remove it with 'destroy %s'", Title(c), c.Node, reason(c), c.CTID)
+		return false, Errorf(Internal, "container %s could not be created on %s: %s; remove it with 'destroy %s'", Title(c), c.Node, reason(c), c.CTID)
 	case cluster.ContainerDestroying:
 		return false, Errorf(Conflict, "container %s is being destroyed", Title(c))
 	}

@@ -29,14 +29,14 @@ func TestRunGoal(t *testing.T) {
 		"failed without reason":       {start, c{RunGen: 5, Want: run, State: stopped, Failed: 5}, false, "console"},
 		"an older order failed":       {start, c{RunGen: 5, Want: run, State: stopped, Failed: 3}, false, ""},
 		"ended by itself":             {start, c{RunGen: 5, Want: halt, State: stopped, Reason: "init exited"}, false, "init exited"},
-		"somebody stopped it":         {start, c{RunGen: 6, Want: halt, State: running}, false, "another order"},
+		"somebody stopped it":         {start, c{RunGen: 6, Want: halt, State: running}, false, "another request"},
 		"node booted, started again":  {start, c{RunGen: 6, Want: run, State: running}, true, ""},
 		"second start on its way":     {start, c{RunGen: 6, Want: run, State: stopped}, false, ""},
 		"being destroyed":             {start, c{RunGen: 5, Want: run, State: cluster.ContainerDestroying}, false, "destroyed"},
 		"stop: not yet":               {stop, c{RunGen: 5, Want: halt, State: running}, false, ""},
 		"stop: done":                  {stop, c{RunGen: 5, Want: halt, State: stopped}, true, ""},
 		"stop: failed":                {stop, c{RunGen: 5, Want: halt, State: running, Failed: 5, Reason: "stuck"}, false, "stuck"},
-		"stop: somebody started it":   {stop, c{RunGen: 7, Want: run, State: running}, false, "another order"},
+		"stop: somebody started it":   {stop, c{RunGen: 7, Want: run, State: running}, false, "another request"},
 		"stop: older record, stopped": {stop, c{RunGen: 3, Want: halt, State: stopped}, false, ""},
 	} {
 		x.c.CTID = "101"

@@ -22,7 +22,7 @@ type Stream[T any] interface {
 type Open[T any] func(ctx context.Context, stub vzpb.ClusterClient) (Stream[T], error)
 
 // ErrWatchLost says that no master could be asked for longer than the window: how the watched work ended is not known.
-var ErrWatchLost = errors.New("lost sight of it")
+var ErrWatchLost = errors.New("cannot follow its progress any more")
 
 // Watch calls each with every record until each says done or fails. A stream that breaks is opened again on the next master; only when
 // no stream gave a record for longer than window is the error ErrWatchLost (a stream that stands and is silent is fine). What a master refuses (NOT_FOUND, ...) is returned as it is.

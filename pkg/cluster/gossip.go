@@ -116,7 +116,7 @@ func Disagreement(lease NodeState, gossip GossipState) string {
 	case lease == NodeOnline && gossip == GossipSuspect:
 		return "it renews its lease, and gossip suspects it"
 	case lease == NodeOffline && gossip == GossipAlive:
-		return "its lease is over, and gossip says that it is alive"
+		return "its lease has expired, and gossip says that it is alive"
 	}
 	return ""
 }

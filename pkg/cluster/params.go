@@ -166,7 +166,7 @@ func changeable(field string) (Param, error) {
 		}
 	}
 	return Param{}, &InvalidError{"parameter", field, "not one that can be changed",
-		"template, storage and privileges are fixed when a container is made; the others are " + strings.Join(FieldNames(), ", ")}
+		"template, storage and privileges are fixed when a container is created; the others are " + strings.Join(FieldNames(), ", ")}
 }
 
 // Take returns s with the named fields taken from o. The error is an [InvalidError]: a field that does not exist or can't change.

@@ -58,7 +58,7 @@ func (r Rebalance) Take(o Rebalance, fields []string) (Rebalance, error) {
 		case FieldNoThrottle:
 			r.NoThrottle = o.NoThrottle
 		default:
-			return r, &InvalidError{"setting", f, "not one of rebalancing", "there are mode, threshold, cooldown, budget, no_throttle"}
+			return r, &InvalidError{"setting", f, "not a rebalancing setting", "there are mode, threshold, cooldown, budget, no_throttle"}
 		}
 	}
 	return r, r.Validate()

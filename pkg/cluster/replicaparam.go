@@ -32,7 +32,7 @@ func (s Spec) CheckDataLoss(takeover time.Duration) error {
 		return nil
 	}
 	return &InvalidError{"max-data-loss", s.MaxDataLoss.String(),
-		fmt.Sprintf("the replica gets a round every %v, and the container may run on for %v after its node falls silent", s.ReplicaEvery(), takeover.Round(100*time.Millisecond)),
+		fmt.Sprintf("the replica is updated every %v, and the container may keep running for %v after its node stops reporting", s.ReplicaEvery(), takeover.Round(100*time.Millisecond)),
 		fmt.Sprintf("allow more than their sum, for example %v, or shorten --replica-interval", (2 * (s.ReplicaEvery() + takeover)).Round(time.Second))}
 }
 

@@ -160,7 +160,7 @@ func (r Rules) validate() error {
 	}
 	for _, g := range r.Affinity {
 		if slices.Contains(r.AntiAffinity, g) {
-			return &InvalidError{"anti-affinity", g, "the same group is to keep its containers together", "use --affinity or --anti-affinity"}
+			return &InvalidError{"anti-affinity", g, "the same group also has an affinity rule", "use --affinity or --anti-affinity"}
 		}
 	}
 	return nil

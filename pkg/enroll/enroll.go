@@ -148,7 +148,7 @@ type Options struct {
 // Flags adds the command line of a host that can join.
 func (o *Options) Flags(f *pflag.FlagSet, dir string) {
 	f.StringVar(&o.Dir, "identity-dir", dir, "directory of this host's key and certificate")
-	f.StringVar(&o.TokenFile, "token-file", "", "file with the join token to enter the cluster with, at the first start")
+	f.StringVar(&o.TokenFile, "token-file", "", "file with the join token, used at the first start")
 	f.StringVar(&o.Token, "token", "", "the join token itself; other users of this machine may see it in the list of processes")
 }
 

@@ -31,17 +31,17 @@ func Doomed(c cluster.Container, owner cluster.Node, m *cluster.Migration, heard
 	}
 	switch {
 	case owner.Parked:
-		return false, "its node was shut down in order, or while fail-over was disarmed", time.Time{}
+		return false, "its node was shut down cleanly, or while fail-over was disarmed", time.Time{}
 	case owner.Cordoned && owner.Maintenance.State != cluster.NodeDraining: // nobody powers a draining node off on purpose
-		return false, "its node is cordoned, which means that it is worked on", time.Time{}
+		return false, "its node is cordoned, which indicates maintenance", time.Time{}
 	case c.HAPending:
 		return false, "its node had not confirmed yet that it stops it when its lease ends", time.Time{}
 	case m != nil && !m.Phase.Decided():
 		return false, "its migration " + m.ID + " is still open", time.Time{}
 	case c.Task.Open && c.Task.Kind == cluster.TaskRestoreSnapshot:
-		return false, "its node may be replacing its files with a snapshot's; 'cancel " + c.CTID + "' gives that up", time.Time{}
+		return false, "its node may be replacing its files with a snapshot's; 'cancel " + c.CTID + "' aborts that", time.Time{}
 	case c.Failover.Count >= maxCount && now.Sub(c.Failover.At) < Calm:
-		return false, fmt.Sprintf("it was started elsewhere %d times within %v: does it harm its hosts?", c.Failover.Count, Calm), c.Failover.At.Add(Calm)
+		return false, fmt.Sprintf("it was started elsewhere %d times within %v: it may be crashing its hosts", c.Failover.Count, Calm), c.Failover.At.Add(Calm)
 	}
 	if at := heard.Add(takeover); now.Before(at) {
 		return false, "", at

@@ -36,7 +36,7 @@ func TestDoomed(t *testing.T) {
 		{"it is being destroyed", func(c *cluster.Container, _ *cluster.Node, _ **cluster.Migration, _ *time.Time) {
 			c.State = cluster.ContainerDestroying
 		}, false, "", 0},
-		{"a clean shutdown", func(_ *cluster.Container, n *cluster.Node, _ **cluster.Migration, _ *time.Time) { n.Parked = true }, false, "shut down in order", 0},
+		{"a clean shutdown", func(_ *cluster.Container, n *cluster.Node, _ **cluster.Migration, _ *time.Time) { n.Parked = true }, false, "shut down cleanly", 0},
 		{"a cordoned node", func(_ *cluster.Container, n *cluster.Node, _ **cluster.Migration, _ *time.Time) { n.Cordoned = true }, false, "cordoned", 0},
 		{"not yet under guard", func(c *cluster.Container, _ *cluster.Node, _ **cluster.Migration, _ *time.Time) { c.HAPending = true }, false, "not confirmed", 0},
 		{"in a migration", func(_ *cluster.Container, _ *cluster.Node, m **cluster.Migration, _ *time.Time) {

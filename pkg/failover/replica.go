@@ -39,7 +39,7 @@ func Unfenced(c cluster.Container, owner cluster.Node) string {
 	case c.HAPending, c.Want == cluster.WantStopped && c.State == cluster.ContainerRunning:
 		return "its node has not confirmed that it guards it"
 	case owner.Parked:
-		return "its node was shut down in order, or while failover was disarmed"
+		return "its node was shut down cleanly, or while failover was disarmed"
 	}
 	return ""
 }
@@ -70,7 +70,7 @@ func Choose(c cluster.Container, all []Standby, down time.Duration) (Promotion, 
 	c.RevertAttachments()
 	if lacks := strings.Join(best.Held.Lacks(c.Spec), ", "); lacks != "" {
 		p.Manual = "its replica on " + p.To + " lacks the volume " + lacks
-		p.Warnings = append(p.Warnings, "the replica lacks the volume "+lacks+", which is made empty")
+		p.Warnings = append(p.Warnings, "the replica lacks the volume "+lacks+", which is created empty")
 	}
 	for _, s := range all {
 		outdated := s.Node == c.Replica.Retained && best.Held.Epoch == c.Epoch // it has had no round in this epoch

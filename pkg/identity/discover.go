@@ -47,7 +47,7 @@ func dial(ctx context.Context, addr string, conf *tls.Config) (net.Conn, error) 
 type WrongClusterError struct{ Addr string }
 
 func (e *WrongClusterError) Error() string {
-	return fmt.Sprintf("the server at %s does not belong to the cluster that the join token is of: wrong address, wrong token, or somebody in between; the token's secret was not sent", e.Addr)
+	return fmt.Sprintf("the server at %s does not belong to the join token's cluster: wrong address, wrong token, or a man in the middle; the token's secret was not sent", e.Addr)
 }
 
 // Anonymous are the credentials of somebody who has no certificate yet and trusts the authorities (PEM).

@@ -91,7 +91,7 @@ func (g *guard) refused(p Peer) error {
 type RevokedError struct{ Peer Peer }
 
 func (e *RevokedError) Error() string {
-	return fmt.Sprintf("%s was removed from the cluster; its certificate is worth nothing any more", e.Peer)
+	return fmt.Sprintf("%s was removed from the cluster; its certificate is revoked", e.Peer)
 }
 
 // Revoke replaces the list of those who were thrown out, and cuts every connection of them that is open.

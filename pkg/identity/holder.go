@@ -144,7 +144,7 @@ func (i *Identity) Trust(trust []byte) error {
 	}
 	if err := m.verifySelf(i.now()); err != nil {
 		i.look()
-		return fmt.Errorf("authorities that did not sign the own certificate are not taken over: %w", err)
+		return fmt.Errorf("a list of CAs that does not cover this host's certificate is not accepted: %w", err)
 	}
 	if i.dir != "" {
 		if err := writeFile(filepath.Join(i.dir, trustFile), m.trustPEM()); err != nil {

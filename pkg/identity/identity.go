@@ -27,7 +27,7 @@ type Peer struct {
 
 func (p Peer) String() string {
 	if p == (Peer{}) {
-		return "somebody without a certificate"
+		return "a caller without a certificate"
 	}
 	return fmt.Sprintf("%s %s", p.Kind, p.Name)
 }

@@ -67,7 +67,7 @@ func (c guideCredentials) ServerHandshake(raw net.Conn) (net.Conn, credentials.A
 		_, err = conn.Write(b) // gRPC has set the connection's deadline
 	}
 	if err != nil {
-		slog.Info("not told where the masters are", "to", raw.RemoteAddr(), "err", err)
+		slog.Info("no master addresses were given", "to", raw.RemoteAddr(), "err", err)
 	}
 	conn.Close()
 	return nil, nil, credentials.ErrConnDispatched

@@ -133,7 +133,7 @@ func TestRefused(t *testing.T) {
 			if test.name == "removed" && (status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "was removed")) {
 				t.Errorf("nobody told it that it was removed: %v", err)
 			}
-			want := "somebody without a certificate"
+			want := "a caller without a certificate"
 			if test.id != nil {
 				want = test.id.Self().String()
 			}

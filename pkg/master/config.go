@@ -72,7 +72,7 @@ func (c Config) withDefaults() (Config, error) {
 		return c, errors.New("no identity given")
 	}
 	if self := c.Identity.Self(); self.Kind != identity.Master || self.Name != c.ID {
-		return c, fmt.Errorf("this host was let into the cluster as %s, not as master %s: give that --id, or a new join token", self, c.ID)
+		return c, fmt.Errorf("this host joined the cluster as %s, not as master %s: give that --id, or a new join token", self, c.ID)
 	}
 	if c.Leases == (Leases{}) {
 		c.Leases = DefaultLeases

@@ -93,7 +93,7 @@ func TestJoinTokens(t *testing.T) {
 			{"the answer was lost", "n2", good, identity.Node, csr, ""},
 			{"the answer was lost, says another name", "n3", good, identity.Node, csr, "used already"},
 			{"used twice", "n2", good, identity.Node, newCSR(t), "used already"},
-			{"ended", "n3", short, identity.Node, csr, "ended at"},
+			{"ended", "n3", short, identity.Node, csr, "expired at"},
 			{"of the other role", "m4", good, identity.Master, csr, "for a node, not for a master"},
 			{"of the other role, the other way round", "n3", master, identity.Node, csr, "for a master, not for a node"},
 			{"a user", "alice", good, identity.User, csr, "not for a user"},

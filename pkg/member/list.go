@@ -99,15 +99,15 @@ func New(cfg Config) (*List, error) {
 		_, err = decodeMeta(b)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("gossip: what this member would tell of itself: %w", err)
+		return nil, fmt.Errorf("gossip: this member's metadata: %w", err)
 	}
 	s, ok, err := recall(cfg.File)
 	if err != nil {
 		// It has no more than what the next session brings again.
-		cfg.Log.Warn("gossip: what was kept can't be read", "file", cfg.File, "err", err)
+		cfg.Log.Warn("gossip: the saved state cannot be read", "file", cfg.File, "err", err)
 	} else if ok {
 		if err := l.Use(s); err != nil {
-			cfg.Log.Warn("gossip: what was kept is of no use", "file", cfg.File, "err", err)
+			cfg.Log.Warn("gossip: the saved state is unusable", "file", cfg.File, "err", err)
 		}
 	}
 	return l, nil

@@ -13,7 +13,7 @@ import (
 
 // ErrLost: Release found no tasks to release: they died with the agent or the host that held them. The files are live, nothing runs,
 // and what is left to do is an ordinary cold start at the owner (R9, R11).
-var ErrLost = errors.New("the restored tasks are gone")
+var ErrLost = errors.New("the restored processes are gone")
 
 // Attempt names one attempt to move one container; everything made for it carries this name, so that nothing late or repeated of
 // another attempt can touch it (R4, R6, R7).

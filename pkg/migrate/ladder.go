@@ -152,7 +152,7 @@ func (e *TooLongError) Error() string {
 	advice := "raise --max-downtime"
 	switch {
 	case e.Guess:
-		advice += " once: nothing was moved in this cluster yet, and what is expected of it is a guess"
+		advice += " once: nothing was moved in this cluster yet, so the estimate is a guess"
 	case e.Expected > 2*e.Base:
 		advice = fmt.Sprintf("raise --max-downtime, or move it when it writes to less than %.0f MiB of memory per second", e.Dirty/(1<<20))
 		if !e.Throttled {
@@ -248,7 +248,7 @@ func (s *Source) inTime(ctx context.Context, m cluster.Migration) error {
 			return s.tooLong(m)
 		case r.freeze:
 			if s.stats.Why = ""; l.limit > 0 && s.stats.Expected > l.limit {
-				s.stats.Why = fmt.Sprintf("%v was aimed at, and %s", l.limit, s.burden(m))
+				s.stats.Why = fmt.Sprintf("the target downtime was %v, and %s", l.limit, s.burden(m))
 				s.log.Warn("the estimated downtime exceeds the target", "expected", s.stats.Expected, "aim", l.limit, "dirty", uint64(dirty), "rate", uint64(rate))
 			}
 			return nil

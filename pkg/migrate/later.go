@@ -243,7 +243,7 @@ func (s *Source) ServeMemory(stream grpc.BidiStreamingServer[vzpb.MemoryRequest,
 	latest := s.latest
 	s.mu.Unlock()
 	if latest == nil {
-		return status.Error(codes.Unavailable, "no word of the masters has come here yet")
+		return status.Error(codes.Unavailable, "this node has not heard from the masters yet")
 	}
 	if p, ok := identity.FromContext(stream.Context()); !ok || p.Kind != identity.Node || p.Name != latest.Migration.Target {
 		return status.Errorf(codes.PermissionDenied, "migration %s is not to %s", s.attempt.ID, p)

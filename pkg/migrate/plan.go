@@ -170,7 +170,7 @@ func votes(m cluster.Migration, target Seen) (ok bool, reason string) {
 		return false, ""
 	}
 	if m.From.Digest == "" || m.From.Digest != m.To.Digest {
-		return false, fmt.Sprintf("the votes are about different content: source %.16q, target %.16q", m.From.Digest, m.To.Digest)
+		return false, fmt.Sprintf("source and target report different content: source %.16q, target %.16q", m.From.Digest, m.To.Digest)
 	}
 	// A held restore dies with its agent: the vote counts only while the target's present session repeats it.
 	live := target.State == cluster.NodeOnline && target.Attempt && target.Error == "" &&
@@ -184,7 +184,7 @@ func targetFault(m cluster.Migration, target Seen) string {
 	case m.To.Error != "":
 		return fmt.Sprintf("target %s: %s", m.Target, m.To.Error)
 	case m.To.Step == cluster.TargetRunning || m.To.Step == cluster.TargetDiscarded:
-		return fmt.Sprintf("target %s reports %q before any verdict", m.Target, m.To.Step)
+		return fmt.Sprintf("target %s reports %q before the decision to commit or abort", m.Target, m.To.Step)
 	case target.gone():
 		return fmt.Sprintf("target %s is offline", m.Target)
 	case booted(m.TargetBoot, target):
@@ -199,7 +199,7 @@ func sourceFault(m cluster.Migration, source Seen) string {
 	case m.From.Error != "":
 		return fmt.Sprintf("source %s: %s", m.Source, m.From.Error)
 	case m.From.Step == cluster.SourceThawed || m.From.Step == cluster.SourceDestroyed:
-		return fmt.Sprintf("source %s reports %q before any verdict", m.Source, m.From.Step)
+		return fmt.Sprintf("source %s reports %q before the decision to commit or abort", m.Source, m.From.Step)
 	case source.gone():
 		return fmt.Sprintf("source %s is offline", m.Source)
 	case booted(m.SourceBoot, source):

@@ -74,7 +74,7 @@ func TestNext(t *testing.T) {
 		{"but it gets on", at(cluster.PhaseSwitch).with(func(s *sight) { s.now, s.a.Advancing = s.m.Deadline, true }), longer, ""},
 		{"and will have time for the rest", at(cluster.PhaseSwitch).with(func(s *sight) { s.now, s.a.Advancing = s.m.Deadline.Add(-DefaultTimeouts.Switch/2), true }), longer, ""},
 		{"it has time", at(cluster.PhaseSwitch).with(func(s *sight) { s.a.Advancing = true }), none, ""},
-		{"source thawed by itself", at(cluster.PhaseSwitch).voted().with(func(s *sight) { s.m.From.Step = cluster.SourceThawed }), cluster.PhaseAborting, "before any verdict"},
+		{"source thawed by itself", at(cluster.PhaseSwitch).voted().with(func(s *sight) { s.m.From.Step = cluster.SourceThawed }), cluster.PhaseAborting, "before the decision to commit or abort"},
 
 		{"committed waits", at(cluster.PhaseCommitted), none, ""},
 		{"running", at(cluster.PhaseCommitted).with(func(s *sight) { s.m.To.Step = cluster.TargetRunning }), cluster.PhaseDone, ""},

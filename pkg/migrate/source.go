@@ -263,7 +263,7 @@ func (s *Source) untilDone(ctx context.Context, word <-chan struct{}) error {
 
 func (s *Source) finish(ctx context.Context, step string, end cluster.SourceStep) error {
 	if err := os.RemoveAll(filepath.Join(s.cfg.ImagesDir, s.attempt.ID)); err != nil {
-		s.log.Warn("images stay behind", "err", err)
+		s.log.Warn("checkpoint images were not removed", "err", err)
 	}
 	s.endOffer(ctx)
 	if err := s.append(ctx, step, nil); err != nil {

@@ -61,7 +61,7 @@ func (s *Source) startMemory(ctx context.Context, mode string) {
 		s.stats.Way = mode
 		return
 	}
-	err := errors.New("that was asked for")
+	err := errors.New("as requested")
 	if mode != cluster.ModeStopCopy {
 		if err = errors.New("the target does not support pre-copy"); s.out.TakesMemory() {
 			s.introduceTarget()

@@ -237,7 +237,7 @@ func (t *Target) basis(ctx context.Context) *basis.Library {
 		}
 	}
 	if err := t.cfg.Engine.AddFormer(ctx, t.attempt, l); err != nil {
-		t.log.Warn("files of former attempts are sent, too", "err", err)
+		t.log.Warn("files of earlier attempts are sent, too", "err", err)
 	}
 	return l
 }

@@ -91,7 +91,7 @@ func (t *Target) restoreCommitted(ctx context.Context) {
 		err = t.restore(ctx, nil, memory)
 	}
 	if err != nil && ctx.Err() == nil {
-		t.log.Error("committed, and can't be restored again; the container will be started anew", "err", err)
+		t.log.Error("committed, and can't be restored again; the container will be restarted", "err", err)
 	}
 }
 
@@ -160,11 +160,11 @@ func (t *Target) discard(ctx context.Context) error {
 func (t *Target) finish(ctx context.Context, step string, end cluster.TargetStep) error {
 	for _, dir := range []string{t.images(), t.consoleDir()} {
 		if err := os.RemoveAll(dir); err != nil {
-			t.log.Warn("images stay behind", "err", err)
+			t.log.Warn("checkpoint images were not removed", "err", err)
 		}
 	}
 	if err := t.memory.remove(t.memoryFile()); err != nil {
-		t.log.Warn("memory stays behind", "err", err)
+		t.log.Warn("copied memory was not freed", "err", err)
 	}
 	var data any
 	if s := t.Status().Stats; s != nil && s.NotStarted {

@@ -152,7 +152,7 @@ func New(cfg Config) (*Agent, error) {
 		return nil, errors.New("no identity given")
 	}
 	if self := cfg.Identity.Self(); self.Kind != identity.Node || self.Name != cfg.Name {
-		return nil, fmt.Errorf("this host was let into the cluster as %s, not as node %s: give that --name, or a new join token", self, cfg.Name)
+		return nil, fmt.Errorf("this host joined the cluster as %s, not as node %s: give that --name, or a new join token", self, cfg.Name)
 	}
 	if cfg.Runtime == nil {
 		return nil, errors.New("no runtime given")

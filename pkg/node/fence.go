@@ -71,9 +71,9 @@ func (a *Agent) takeLeave() {
 	defer t.Stop()
 	select {
 	case <-f.granted:
-		a.log.Info("the agent ends; its containers run on, and are started nowhere else")
+		a.log.Info("the agent exits; its containers keep running, and are started nowhere else")
 	case <-t.C:
-		a.log.Warn("no master has taken note of the agent's end: containers with high availability stop with its lease, and are started elsewhere")
+		a.log.Warn("no master has acknowledged the agent's exit: containers with high availability stop with its lease, and are started elsewhere")
 	}
 }
 
@@ -171,7 +171,7 @@ func (a *Agent) judgeCopies() bool {
 			return false
 		}
 		if o != guard.GoOn {
-			a.log.Warn("a container may not go on after the lease had ended", "ctid", ctid, "order", o)
+			a.log.Warn("a container may not resume after the lease expired", "ctid", ctid, "request", o)
 		}
 	}
 	f.judged = true

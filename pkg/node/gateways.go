@@ -97,7 +97,7 @@ func (g *gateways) run(ctx context.Context) error {
 	}
 	g.mu.Unlock()
 	if err := g.host.KeepGatewayRules(ctx); err != nil {
-		g.a.log.Warn("the gateways' rules are repaired only now and then", "err", err)
+		g.a.log.Warn("the gateways' rules are repaired only periodically", "err", err)
 	}
 	<-ctx.Done()
 	g.mu.Lock()
@@ -238,6 +238,6 @@ func (g *gateways) leave(why string) {
 		time.Sleep(shutdownPoll / 5)
 	}
 	if g.any(func(_ *keeper, n cluster.NodeNetwork) bool { return n.GatewayNode == self && len(n.Role.Witnesses) > 0 }) {
-		g.a.log.Warn("no master has taken note of the agent's end: its gateways stop within seconds, unless it is back by then")
+		g.a.log.Warn("no master has acknowledged the agent's exit: its gateways stop within seconds, unless it is back by then")
 	}
 }

@@ -24,7 +24,7 @@ func (a *Agent) learn(i *vzpb.Identities) {
 	}
 	id.Signer(i.Authority)
 	if err := id.Trust([]byte(i.Trust)); err != nil {
-		a.log.Warn("not taken over yet", "err", err) // a renewal comes first
+		a.log.Warn("list of trusted CAs not applied yet", "err", err) // a renewal comes first
 	}
 }
 

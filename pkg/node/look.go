@@ -88,7 +88,7 @@ func (a *Agent) refreshLocked(ctx context.Context) (changed bool) {
 	found, err := a.cfg.Runtime.Copies(ctx)
 	if err != nil {
 		if ctx.Err() == nil {
-			a.log.Error("look at copies", "err", err)
+			a.log.Error("list local copies", "err", err)
 		}
 		return false
 	}

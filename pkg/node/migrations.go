@@ -252,7 +252,7 @@ func (a *Agent) forgetClosed() {
 		m.leaving = false
 		a.mu.Unlock()
 		if err != nil {
-			a.log.Error("journal stays behind", "migration", id, "err", err)
+			a.log.Error("journal was not removed", "migration", id, "err", err)
 		}
 	}
 }

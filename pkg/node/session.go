@@ -73,7 +73,7 @@ func (a *Agent) session(ctx context.Context) error {
 }
 
 // errSilent ends a session to a master that hangs: it may hold its connections and answer nothing.
-var errSilent = errors.New("the master has fallen silent")
+var errSilent = errors.New("the master has stopped responding")
 
 // fatalError ends the agent: its own disk failed it.
 type fatalError struct{ err error }
@@ -227,7 +227,7 @@ func (l *link) directive(d *vzpb.Directive) error {
 		return &fatalError{fmt.Errorf("remember the leader's term: %w", err)}
 	}
 	if !ok {
-		return fmt.Errorf("STALE_EPOCH: a leader of term %d, after one of term %d was obeyed", d.Term, l.a.state.maxTerm())
+		return fmt.Errorf("STALE_EPOCH: a leader of term %d, after one of term %d was accepted", d.Term, l.a.state.maxTerm())
 	}
 	if d.Complete {
 		l.a.learn(d.Identities)

@@ -202,7 +202,7 @@ func (a *Agent) reconcile() {
 
 // work does one action. What comes next is decided anew by what is there then.
 func (a *Agent) work(ctid string, act *action, j *job) {
-	log := a.log.With("ctid", ctid, "order", act.what)
+	log := a.log.With("ctid", ctid, "request", act.what)
 	ctx := failpoint.About(j.ctx, ctid)
 	a.pauseSender(ctid)
 	err := failpoint.Do(ctx, failpoint.Order(act.what), func() error { return act.do(ctx) })
@@ -211,9 +211,9 @@ func (a *Agent) work(ctid string, act *action, j *job) {
 		return // the agent ends; a later life of it looks again
 	}
 	if err != nil {
-		log.Error("order failed", "err", err)
+		log.Error("request failed", "err", err)
 	} else {
-		log.Info("order done")
+		log.Info("request done")
 	}
 	a.mu.Lock()
 	switch f := a.failures[ctid]; {

@@ -208,7 +208,7 @@ func TestAvoid(t *testing.T) {
 		t.Errorf("got %+v", p)
 	}
 	s.Nodes[2].Cordoned = true
-	if p := Balance(NewModel(s), Options{}); len(p.Stuck) != 1 || !strings.Contains(p.Stuck[0].Why, "1 node: left not long ago") {
+	if p := Balance(NewModel(s), Options{}); len(p.Stuck) != 1 || !strings.Contains(p.Stuck[0].Why, "1 node: left recently") {
 		t.Errorf("got %+v", p)
 	}
 }

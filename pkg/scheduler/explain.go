@@ -25,7 +25,7 @@ const (
 )
 
 func (r reason) String() string {
-	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left not long ago", "no storage", "another storage", "it cannot run there"}[r]
+	return [...]string{"", "another pool", "constraint", "anti-affinity", "affinity", "spread", "left recently", "no storage", "another storage", "it cannot run there"}[r]
 }
 
 // Candidate is a node that would do.
@@ -222,7 +222,7 @@ type lack struct{ what, amount string }
 func lacks(r cluster.Resources) []lack {
 	var l []lack
 	if r.CPUMilli > 0 {
-		l = append(l, lack{"cpu", fmt.Sprintf("%.4g CPUs", float64(r.CPUMilli)/1000)})
+		l = append(l, lack{"cpu", fmt.Sprintf("%.4g CPU(s)", float64(r.CPUMilli)/1000)})
 	}
 	if r.DiskBytes > 0 {
 		l = append(l, lack{"disk", sizeText(r.DiskBytes)})
@@ -238,7 +238,7 @@ func shortText(r cluster.Resources) string {
 	for _, l := range lacks(r) {
 		parts = append(parts, l.amount+" "+l.what)
 	}
-	return strings.ReplaceAll(strings.Join(parts, ", "), "CPUs cpu", "CPUs")
+	return strings.ReplaceAll(strings.Join(parts, ", "), "CPU(s) cpu", "CPU(s)")
 }
 
 // sizeText rounds up: "0 MiB short" would be no help.

@@ -37,7 +37,7 @@ func TestPlace(t *testing.T) {
 		{"packed", []Node{online("n1", full, res(0, 500, 0)), online("n2", full, res(0, 400, 0)), online("n3", full, res(0, 950, 0))}, Request{Need: res(100, 100, 100), Policy: Pack}, "n1", nil},
 		{"ties by name", []Node{online("n1", full, res(0, 0, 0)), online("n2", full, res(0, 0, 0))}, Request{Need: res(1, 1, 1)}, "n1", nil},
 		{"cpu may be overcommitted", []Node{online("n1", full, res(7000, 0, 0))}, Request{Need: res(1000, 1, 1)}, "n1", nil},
-		{"but not without end", []Node{online("n1", full, res(7001, 0, 0))}, Request{Need: res(1000, 1, 1)}, "", []string{"1 node: cpu", "0.001 CPUs short"}},
+		{"but not without end", []Node{online("n1", full, res(7001, 0, 0))}, Request{Need: res(1000, 1, 1)}, "", []string{"1 node: cpu", "0.001 CPU(s) short"}},
 		{"memory may not", []Node{online("n1", full, res(0, 1000, 0))}, Request{Need: res(1, 40, 1)}, "", []string{"1 node: memory", "best rejected: n1, 40 MiB memory short"}},
 		{"counts and the best", []Node{
 			online("n1", full, res(0, 990, 0)), online("n3", full, res(0, 940, 0)),

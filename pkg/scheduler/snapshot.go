@@ -155,7 +155,7 @@ func ContainerOf(c cluster.Container) Container {
 	case c.Task.Open:
 		out.Fixed = "is locked by its " + string(c.Task.Kind)
 	case c.Adopt:
-		out.Fixed = "is being looked for"
+		out.Fixed = "has not been located since the store was restored"
 	case len(c.Pins()) > 0:
 		out.Fixed = "is pinned by a bind mount or device"
 	case c.State != cluster.ContainerRunning || c.Want != cluster.WantRunning:

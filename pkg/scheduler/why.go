@@ -16,12 +16,12 @@ func (s *search) reason(i, to int32, after Objective) string {
 	if after.Debt < s.now.Debt-same {
 		for r, f := range s.free[from] {
 			if f < 0 {
-				return fmt.Sprintf("%s has promised more %s than it has", name(from), [...]string{"CPU", "memory", "disk"}[r])
+				return fmt.Sprintf("%s has more %s reserved than it has", name(from), [...]string{"CPU", "memory", "disk"}[r])
 			}
 		}
 		for _, g := range s.member[i] {
 			if gr := s.groups[g]; s.domain[gr.key][from] != s.domain[gr.key][to] {
-				return [...]string{"another of its anti-affinity group is beside it", "its affinity group is elsewhere", "its group is unevenly spread"}[gr.kind]
+				return [...]string{"it shares a node or failure domain with its anti-affinity group", "its affinity group is elsewhere", "its group is unevenly spread"}[gr.kind]
 			}
 		}
 	}

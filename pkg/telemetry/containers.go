@@ -25,7 +25,7 @@ func containerDesc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	infoDesc     = containerDesc("info", "Where and how a container is kept; always 1.", "node", "layout")
-	heldDesc     = containerDesc("resource_held", "What a container uses now: CPUs, bytes, tasks, inodes, or bytes and operations per second.", "resource")
+	heldDesc     = containerDesc("resource_held", "What a container uses now: CPUs, bytes, processes and threads, inodes, or bytes and operations per second.", "resource")
 	peakDesc     = containerDesc("resource_peak", "The most that a container has used.", "resource")
 	limitDesc    = containerDesc("resource_limit", "What a container may use. Absent without a limit.", "resource")
 	failuresDesc = containerDesc("resource_failures_total", "How often a container has hit a limit.", "resource")

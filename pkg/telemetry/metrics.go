@@ -47,7 +47,7 @@ func newMetrics(view View) *metrics {
 		frozen: histogram("vzcluster_migration_frozen_seconds",
 			"Downtime of migrations: until they ran at the target, or at the source again.", frozenBuckets, "outcome"),
 		duration: histogram("vzcluster_migration_duration_seconds",
-			"How long migrations took, from the order until both nodes had cleaned up.", durationBuckets, "outcome"),
+			"How long migrations took, from the request until both nodes had cleaned up.", durationBuckets, "outcome"),
 		stage: histogram("vzcluster_migration_stage_seconds",
 			"How long each stage of a migration took. Some run beside each other.", stageBuckets, "role", "stage"),
 		bytes: histogram("vzcluster_migration_bytes",

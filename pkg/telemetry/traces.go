@@ -87,7 +87,7 @@ func (p *patient) ExportSpans(ctx context.Context, spans []sdktrace.ReadOnlySpan
 	}
 	p.lost += len(spans)
 	if now := time.Now(); !now.Before(p.next) {
-		slog.Warn("traces could not be sent; the records of the migrations have the same figures", "spans", p.lost, "err", err)
+		slog.Warn("traces could not be sent; the records of the migrations have the same data", "spans", p.lost, "err", err)
 		p.lost, p.next = 0, now.Add(complainEvery)
 	}
 	return nil

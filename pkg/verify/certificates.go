@@ -23,15 +23,15 @@ func certificates(s *Snapshot, f found) {
 		case c.Expires.IsZero() || left >= lateRenewal:
 			return
 		case left <= 0:
-			f(cluster.Finding{Code: "certificate-ended", Object: object, Text: "its certificate ended on " + day(c.Expires) + ": nobody lets it in any more", Do: join})
+			f(cluster.Finding{Code: "certificate-ended", Object: object, Text: "its certificate expired on " + day(c.Expires) + ": its connections are refused", Do: join})
 		default:
-			f(cluster.Finding{Code: "certificate-ends", Object: object, Text: "its certificate ends on " + day(c.Expires) + ", and should have renewed itself by now", Do: do})
+			f(cluster.Finding{Code: "certificate-ends", Object: object, Text: "its certificate expires on " + day(c.Expires) + ", and should have renewed itself by now", Do: do})
 		}
 	}
 	for _, m := range s.Masters {
 		if m.State != nil {
 			tell("master "+m.ID, m.State.Certificate, "see its log: it says why it can't renew it",
-				fmt.Sprintf("'vzctl-cluster master token --name %s' prints a token with which it is let in again", m.ID))
+				fmt.Sprintf("'vzctl-cluster master token --name %s' prints a token with which it can join again", m.ID))
 		}
 	}
 	for _, n := range s.Nodes {
@@ -40,7 +40,7 @@ func certificates(s *Snapshot, f found) {
 			do = "start its agent before that day: it renews it then; later it needs a new join token"
 		}
 		tell("node "+n.Name, n.Info.Certificate, do,
-			fmt.Sprintf("'vzctl-cluster node token --name %s' prints a token with which it is let in again; its containers run on meanwhile", n.Name))
+			fmt.Sprintf("'vzctl-cluster node token --name %s' prints a token with which it can join again; its containers keep running meanwhile", n.Name))
 	}
 }
 
@@ -48,8 +48,8 @@ func certificates(s *Snapshot, f found) {
 func authorities(s *Snapshot, f found) {
 	for _, a := range s.Authorities {
 		if a.Signs && a.Expires.Sub(s.Now) < lateRotation {
-			f(cluster.Finding{Code: "authority-ends", Object: "authority " + a.ID, Text: "the authority that signs all certificates ends on " + day(a.Expires) + ", and the cluster with it",
-				Do: "'vzctl-cluster ca rotate': everybody follows by himself"})
+			f(cluster.Finding{Code: "authority-ends", Object: "authority " + a.ID, Text: "the authority that signs all certificates expires on " + day(a.Expires) + ", and the cluster then stops working",
+				Do: "'vzctl-cluster ca rotate': all certificates are then renewed automatically"})
 		}
 	}
 }

@@ -36,7 +36,7 @@ func copies(s *Snapshot, f found) {
 			case !known:
 				f(cluster.Finding{Code: "orphan", Object: "container " + cp.CTID, Passing: true,
 					Text: fmt.Sprintf("node %s has a copy that no record explains (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
-					Do: fmt.Sprintf("nothing touches it. Save what you need from /vz/private/%s on that host; 'vzctl-cluster node show %s' shows the copy. Was a snapshot restored? Then the container was made after it",
+					Do: fmt.Sprintf("nothing touches it. Save what you need from /vz/private/%s on that host; 'vzctl-cluster node show %s' shows the copy. Was a snapshot restored? Then the container was created after it",
 						cp.CTID, n.Name)})
 			case c.Migration != "" || c.Adopt:
 				// Its migration, or the search for it, is about just this.
@@ -94,7 +94,7 @@ func notRunning(s *Snapshot, f found) {
 			continue // that is said of the node
 		}
 		text := "it should run, and does not"
-		do := fmt.Sprintf("'vzctl-cluster start %s' tries again; 'vzctl-cluster console %s' shows what its init said", c.CTID, c.CTID)
+		do := fmt.Sprintf("'vzctl-cluster start %s' tries again; 'vzctl-cluster console %s' shows its init's output", c.CTID, c.CTID)
 		if c.StartFailed() {
 			text, do = "it should run, and its start on "+c.Node+" failed", do+fmt.Sprintf("; 'vzctl-cluster migrate %s' starts it on another node", c.CTID)
 		}
@@ -108,7 +108,7 @@ func notRunning(s *Snapshot, f found) {
 func failed(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		if c.State == cluster.ContainerFailed {
-			f(cluster.Finding{Code: "not-created", Object: title(c), Text: "it could not be made: " + c.Reason,
+			f(cluster.Finding{Code: "not-created", Object: title(c), Text: "it could not be created: " + c.Reason,
 				Do: fmt.Sprintf("'vzctl-cluster destroy %s', then create it again; it has never run", c.CTID)})
 		}
 	}

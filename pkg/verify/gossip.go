@@ -44,7 +44,7 @@ func strangers(s *Snapshot, f found) {
 		}
 		if !known && g.State == cluster.GossipAlive && s.Now.Sub(g.Since) >= settled {
 			f(cluster.Finding{Code: "gossip-stranger", Object: g.Kind + " " + g.Name, Text: fmt.Sprintf("it takes part in the gossip from %s, and is no member of the cluster", g.Address),
-				Do: "if it was removed, stop its service; then 'vzctl-cluster gossip key rotate' shuts out who still has the key"})
+				Do: "if it was removed, stop its service; then 'vzctl-cluster gossip key rotate' locks out hosts that still have the key"})
 		}
 	}
 }

@@ -35,7 +35,7 @@ func quorum(s *Snapshot, f found) {
 	case voters == 0:
 	case up < need:
 		f(cluster.Finding{Code: "no-quorum", Object: "cluster", Text: fmt.Sprintf("%d of %d masters answer, and %d are needed to change anything; containers keep running unless they are in a switchover or have high availability", up, voters, need),
-			Do: "start the other masters again; only if they are lost for ever: 'vzmaster recover'"})
+			Do: "start the other masters again; only if they are permanently lost: 'vzmaster recover'"})
 	case voters == 1:
 		f(cluster.Finding{Code: "one-master", Severity: cluster.Note, Object: "cluster", Text: "there is one master: while it is down nothing can be changed",
 			Do: "start two more with --join"})
@@ -52,7 +52,7 @@ func silentMasters(s *Snapshot, f found) {
 				Do: fmt.Sprintf("see its log and start it again, or revoke the certificate: 'vzctl-cluster master remove %s'", m.ID)})
 		} else if m.State == nil {
 			f(cluster.Finding{Code: "master-silent", Object: "master " + m.ID, Text: "it does not answer: " + m.Error, Passing: true,
-				Do: fmt.Sprintf("start it again; if it is gone for ever: 'vzctl-cluster master remove %s'", m.ID)})
+				Do: fmt.Sprintf("start it again; if it is permanently gone: 'vzctl-cluster master remove %s'", m.ID)})
 		}
 	}
 }
@@ -112,8 +112,8 @@ func fullDisks(s *Snapshot, f found) {
 	}
 	for _, g := range s.Gossip {
 		if g.Kind == string(identity.Master) && g.State == cluster.GossipAlive && g.Load.Disk >= fullDisk {
-			f(cluster.Finding{Code: "disk-full", Object: "master " + g.Name, Text: fmt.Sprintf("the disk with its records is %d %% full, it says", g.Load.Disk),
-				Do: "free space on that host; a master whose disk is full ends"})
+			f(cluster.Finding{Code: "disk-full", Object: "master " + g.Name, Text: fmt.Sprintf("the disk with its records is %d %% full, by its own report", g.Load.Disk),
+				Do: "free space on that host; a master whose disk is full exits"})
 		}
 	}
 }
@@ -151,7 +151,7 @@ func versions(s *Snapshot, f found) {
 	tell := func(object, have string) {
 		if want != "" && have != "" && have != want {
 			f(cluster.Finding{Code: "version-skew", Object: object, Text: fmt.Sprintf("it runs version %s, and the leader %s", have, want),
-				Do: "finish the upgrade: install the newer version there and restart the service; containers run on"})
+				Do: "finish the upgrade: install the newer version there and restart the service; containers keep running"})
 		}
 	}
 	for _, m := range s.Masters {

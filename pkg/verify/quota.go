@@ -13,7 +13,7 @@ func quotas(s *Snapshot, f found) {
 		counters := s.Counters[c.CTID]
 		if counters != nil && !counters.DiskSpace.Unenforced && counters.DiskSpace.Limit > 0 && counters.DiskSpace.Held > counters.DiskSpace.Limit+counters.DiskSpace.Limit/10 {
 			f(cluster.Finding{Code: "over-quota", Severity: cluster.Note, Object: title(c),
-				Text: fmt.Sprintf("it uses %d %% of its --diskspace; a quota does not limit the btrfs subvolumes that it makes", counters.DiskSpace.Held*100/counters.DiskSpace.Limit),
+				Text: fmt.Sprintf("it uses %d %% of its --diskspace; a quota does not limit the btrfs subvolumes that it creates", counters.DiskSpace.Held*100/counters.DiskSpace.Limit),
 				Do:   fmt.Sprintf("delete files in it, or raise the limit with 'vzctl-cluster set %s --diskspace'", c.CTID)})
 		}
 		if counters == nil || !counters.DiskSpace.Unenforced && !counters.DiskInodes.Unenforced {

@@ -20,8 +20,8 @@ func readOnlyRoots(s *Snapshot, f found) {
 			do = fmt.Sprintf("repair the storage and mount it for writing on %s, then 'vzctl-cluster restart %s'", c.Node, c.CTID)
 		case c.Spec.Layout == cluster.LayoutImage:
 			what = "its image on node " + c.Node
-			do = fmt.Sprintf("see that /vz on %s has free space and takes writes; 'vzctl-cluster restart %s' then checks the image and mounts it again", c.Node, c.CTID)
+			do = fmt.Sprintf("see that /vz on %s has free space and is writable; 'vzctl-cluster restart %s' then checks the image and mounts it again", c.Node, c.CTID)
 		}
-		f(cluster.Finding{Code: "root-read-only", Object: title(c), Text: "its root is read-only: " + what + " takes no writes", Do: do})
+		f(cluster.Finding{Code: "root-read-only", Object: title(c), Text: "its root is read-only: " + what + " is not writable", Do: do})
 	}
 }

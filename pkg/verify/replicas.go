@@ -79,7 +79,7 @@ func strayStandby(s *Snapshot, f found) {
 			if !known[name.CTID] && name.Epoch > s.Gone[name.CTID].Epoch && s.reporting(n) {
 				f(cluster.Finding{Code: "orphan", Object: "container " + name.CTID, Passing: true,
 					Text: fmt.Sprintf("node %s has a replica or a kept copy that no record explains (epoch %d)", n.Name, name.Epoch),
-					Do:   "nothing touches it. Was a snapshot restored? Then the container was made after it"})
+					Do:   "nothing touches it. Was a snapshot restored? Then the container was created after it"})
 			}
 		}
 	}

@@ -39,13 +39,13 @@ func BrokenRules(nodes []cluster.Node, containers []cluster.Container) (out []Br
 			for _, d := range slices.Sorted(maps.Keys(domains)) {
 				all, parts = append(all, domains[d]...), append(parts, names(domains[d])+" on "+d)
 			}
-			out = append(out, brokenGroup("affinity", group, "they are to be together: "+strings.Join(parts[:min(len(parts), maxNamed)], "; "), all))
+			out = append(out, brokenGroup("affinity", group, "they must be together: "+strings.Join(parts[:min(len(parts), maxNamed)], "; "), all))
 		}
 	}
 	for _, group := range slices.Sorted(maps.Keys(apart)) {
 		for _, d := range slices.Sorted(maps.Keys(apart[group])) {
 			if all := apart[group][d]; len(all) > 1 {
-				out = append(out, brokenGroup("anti-affinity", group, "they are to be apart: "+names(all)+" share "+d, all))
+				out = append(out, brokenGroup("anti-affinity", group, "they must be apart: "+names(all)+" share "+d, all))
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func (t tree) inUse(pids func() ([]int, error)) (use, error) {
 			known[pid] = true
 		}
 	}
-	u.lost = "processes are started faster than they can be looked at"
+	u.lost = "processes are started faster than they can be inspected"
 	return u, nil
 }
 
@@ -70,7 +70,7 @@ func (t tree) look(pids []int, namespaces map[string]bool, u *use) error {
 		g.Go(func() (err error) {
 			found[i], err = t.process(proc)
 			if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM) {
-				found[i].lost = fmt.Sprintf("no permission to look at process %d", pid)
+				found[i].lost = fmt.Sprintf("no permission to inspect process %d", pid)
 				return nil
 			}
 			if err == nil && first && found[i].lost == "" {

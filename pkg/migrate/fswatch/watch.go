@@ -106,7 +106,7 @@ func mark(fd, dir int) error {
 	case unix.EXDEV:
 		return errors.New("it is in a btrfs subvolume that is mounted by itself; mount the file system's top and put the tree below that")
 	case unix.EOPNOTSUPP, unix.ENODEV:
-		return errors.New("its file system has no lasting file handles (an overlay needs the mount options index=on,nfs_export=on)")
+		return errors.New("its file system has no persistent file handles (an overlay needs the mount options index=on,nfs_export=on)")
 	}
 	return fmt.Errorf("fanotify_mark: %w", err)
 }

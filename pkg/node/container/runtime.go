@@ -94,7 +94,7 @@ func New(cfg Config) (*Runtime, error) {
 		r.standby, err = standby.New(cfg, r.copies)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("make the runtime's directories: %w", err)
+		return nil, fmt.Errorf("create the runtime's directories: %w", err)
 	}
 	links := hostnet.NewLinks(cfg)
 	if r.boxes, err = sandbox.New(cfg, r.copies, links, r.consoles); err != nil {

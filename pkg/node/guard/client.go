@@ -158,7 +158,7 @@ func (c *Client) Order(ctx context.Context, ctid string, o Order) error {
 		err = c.noted(ctx)
 	}
 	if err != nil {
-		return fmt.Errorf("guard: order for %s: %w", ctid, err)
+		return fmt.Errorf("guard: request for %s: %w", ctid, err)
 	}
 	return nil
 }

@@ -11,7 +11,7 @@ import (
 const jump = time.Second
 
 // errNotYet: the kernel has been told, and some task is not yet as it should be. Nobody waits for it: others have to be stopped too.
-var errNotYet = errors.New("some task still runs")
+var errNotYet = errors.New("a thread is still running")
 
 // slow is from when on that is worth a line in the log.
 const slow = time.Second
@@ -131,14 +131,14 @@ func (f *enforcer) carryOut(e Entry, c *custody, v Verdict, now time.Duration) {
 	if err != nil {
 		if text := err.Error(); text != c.failed {
 			c.failed = text
-			f.log.Error("the guard can't carry out", "ctid", e.CTID, "verdict", v, "err", err)
+			f.log.Error("the guard cannot enforce its decision", "ctid", e.CTID, "decision", v, "err", err)
 		}
 		return // again at the next look
 	}
 	c.failed = ""
 	if c.done != v {
 		if c.done != Unknown || v != Free {
-			f.log.Warn("guard", "ctid", e.CTID, "from", c.done, "to", v, "order", e.Order)
+			f.log.Warn("guard", "ctid", e.CTID, "from", c.done, "to", v, "request", e.Order)
 		}
 		c.done = v
 	}

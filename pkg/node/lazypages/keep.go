@@ -276,7 +276,7 @@ func (k *keeper) stop() error {
 func (k *keeper) giveUp(why error) error {
 	k.log.Error("the container is killed: its memory can't be completed", "why", why)
 	if _, err := unix.Write(recordFd, []byte(lost)); err != nil {
-		k.log.Error("nobody will know why it ended", "err", err)
+		k.log.Error("the reason for its exit cannot be recorded", "err", err)
 	}
 	for {
 		pids, err := cgroups.GetAllPids(k.cfg.Cgroup)

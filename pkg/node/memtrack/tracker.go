@@ -108,7 +108,7 @@ func (t *Tracker) look(pids []int, running bool) []Process {
 		seen[pid] = true
 		p, err := t.process(pid, running)
 		if err != nil {
-			t.log.Debug("process not looked at", "pid", pid, "err", err)
+			t.log.Debug("process not scanned", "pid", pid, "err", err)
 			continue
 		}
 		all = append(all, p)

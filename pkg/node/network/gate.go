@@ -29,7 +29,7 @@ func lanGateHandle(id uint64) uint32 { return 0x767a<<16 + uint32(id) }
 func newGate() (gate, error) {
 	m, err := ebpf.NewMap(&ebpf.MapSpec{Name: "vzcluster_gate", Type: ebpf.Array, KeySize: 4, ValueSize: 8, MaxEntries: 1})
 	if err != nil {
-		return gate{}, fmt.Errorf("make the gateway's deadline (CONFIG_BPF_SYSCALL): %w", err)
+		return gate{}, fmt.Errorf("create the gateway's deadline (CONFIG_BPF_SYSCALL): %w", err)
 	}
 	return gate{m}, nil
 }

@@ -130,7 +130,7 @@ func openTap(name string) (*os.File, error) {
 	}
 	if err != nil {
 		unix.Close(fd)
-		return nil, fmt.Errorf("make tap %s: %w", name, err)
+		return nil, fmt.Errorf("create tap %s: %w", name, err)
 	}
 	return os.NewFile(uintptr(fd), name), nil
 }

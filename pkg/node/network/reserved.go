@@ -104,7 +104,7 @@ func (r *reservations) sync() (err error) {
 	if r.table == nil {
 		r.table, err = ebpf.NewMap(&ebpf.MapSpec{Name: "vzcluster_hosts", Type: ebpf.Hash, KeySize: -stackKey, ValueSize: 1, MaxEntries: maxReserved, Flags: unix.BPF_F_NO_PREALLOC})
 		if err != nil {
-			return fmt.Errorf("make the table of the hosts' addresses (CONFIG_BPF_SYSCALL): %w", err)
+			return fmt.Errorf("create the table of the hosts' addresses (CONFIG_BPF_SYSCALL): %w", err)
 		}
 	}
 	want := map[reservedKey]bool{}

@@ -68,7 +68,7 @@ func Make(ctx context.Context, store *pagestore.Store, cgroup string, limit int6
 	err := s.catchUp(ctx, 1)
 	if err := errors.Join(err, failed); err != nil {
 		s.Close()
-		return nil, fmt.Errorf("make shared memory: %w", err)
+		return nil, fmt.Errorf("create shared memory: %w", err)
 	}
 	return s, nil
 }

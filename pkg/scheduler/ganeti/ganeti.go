@@ -115,7 +115,7 @@ func (f fields) text(i int) string {
 func (f fields) number(i int, what string) (float64, error) {
 	v, err := strconv.ParseFloat(f.text(i), 64)
 	if err != nil || !(v >= 0) || v > math.MaxInt32*mib {
-		return 0, fmt.Errorf("column %d, %s: %q is not a number from 0 on", i+1, what, f.text(i))
+		return 0, fmt.Errorf("column %d, %s: %q is not a number of 0 or more", i+1, what, f.text(i))
 	}
 	return v, nil
 }

@@ -44,7 +44,7 @@ func float[T any](key string, at func(*T) *float64) field[T] {
 	return scalar(key, at, func(v float64) string { return strconv.FormatFloat(v, 'g', -1, 64) }, func(s string) (float64, error) {
 		v, err := strconv.ParseFloat(s, 64)
 		if err != nil || !(v >= 0) || math.IsInf(v, 0) {
-			return 0, fmt.Errorf("%q is not a number from 0 on", s)
+			return 0, fmt.Errorf("%q is not a number of 0 or more", s)
 		}
 		return v, nil
 	})
@@ -54,7 +54,7 @@ func count[T any](key string, at func(*T) *uint64) field[T] {
 	return scalar(key, at, func(v uint64) string { return strconv.FormatUint(v, 10) }, func(s string) (uint64, error) {
 		v, err := strconv.ParseUint(s, 10, 64)
 		if err != nil {
-			return 0, fmt.Errorf("%q is not a whole number from 0 on", s)
+			return 0, fmt.Errorf("%q is not a whole number of 0 or more", s)
 		}
 		return v, nil
 	})

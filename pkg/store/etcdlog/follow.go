@@ -64,7 +64,7 @@ func (l *Log) tail(ctx context.Context, from, prefix string, apply func(store.Ba
 		case errors.Is(err, errStalled):
 			l.warn("watches through another member of etcd", err) // which the balancer chooses
 		default:
-			l.warn("does not hear from etcd", err)
+			l.warn("receives nothing from etcd", err)
 			_ = wait.Sleep(ctx, againAfter)
 		}
 	}

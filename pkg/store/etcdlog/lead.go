@@ -78,7 +78,7 @@ func (l *Log) mayLead(ctx context.Context) error {
 		return fmt.Errorf("%s says: %s", l.keys.hold, hold[0].Value)
 	}
 	if headRev(resp.Responses[1].GetResponseRange()) == 0 && !l.conf.Bootstrap {
-		return fmt.Errorf("there is no cluster in etcd below %s: check endpoints and prefix, or make a new cluster with one master that bootstraps", l.conf.Prefix)
+		return fmt.Errorf("there is no cluster in etcd below %s: check endpoints and prefix, or create a new cluster with one master that bootstraps", l.conf.Prefix)
 	}
 	return nil
 }

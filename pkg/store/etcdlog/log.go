@@ -94,7 +94,7 @@ func (l *Log) noteCandidates(b store.Batch) {
 	for key, kv := range b.Put {
 		c, err := decodeCandidate(key, kv.Value, uint64(kv.Rev))
 		if err != nil {
-			l.log.Warn("not one of our masters stands for leader", "err", err)
+			l.log.Warn("the candidate for leader is not a master of this cluster", "err", err)
 		}
 		l.candidates[key] = c
 	}

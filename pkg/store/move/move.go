@@ -114,7 +114,7 @@ func Moved(data map[string]store.KV, term uint64) (map[string][]byte, Result, er
 	}
 	value, ok := out[store.MetaKey]
 	if !ok {
-		return nil, result, refused("the source holds no cluster: none was ever founded there")
+		return nil, result, refused("the source holds no cluster: none was ever created there")
 	}
 	var meta store.Meta
 	if err := json.Unmarshal(value, &meta); err != nil || meta.Format > store.Format {

@@ -85,7 +85,7 @@ func New(conf Config) (*Log, error) {
 // die has Run end with err; only the first counts.
 func (l *Log) die(err error) {
 	l.fatalOnce.Do(func() {
-		l.log.Error("this master can't go on", "err", err)
+		l.log.Error("this master cannot continue", "err", err)
 		l.fatal <- err
 	})
 }
@@ -180,7 +180,7 @@ func (l *Log) start(d *disk) (*raft.Raft, *raft.NetworkTransport, error) {
 		if err := raft.BootstrapCluster(conf, logs, logs, d.snapshots, trans, one); err != nil {
 			return nil, nil, errors.Join(fmt.Errorf("bootstrap: %w", err), trans.Close())
 		}
-		l.log.Info("made a new cluster of this master")
+		l.log.Info("created a new cluster with this master")
 	}
 	entries, err := cached(logs)
 	if err != nil {

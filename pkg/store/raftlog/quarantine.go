@@ -14,7 +14,7 @@ const quarantineFile = "quarantine"
 type QuarantinedError struct{ Dir, Why string }
 
 func (e *QuarantinedError) Error() string {
-	return fmt.Sprintf("%s: this master is in quarantine: %s; it must neither serve nor lead: have it start afresh from the others with `vzmaster resync`", e.Dir, e.Why)
+	return fmt.Sprintf("%s: this master is in quarantine: %s; it must neither serve nor lead: resynchronize it from the others with `vzmaster resync`", e.Dir, e.Why)
 }
 
 // Quarantine ends Run and keeps this member from starting again on its directory.

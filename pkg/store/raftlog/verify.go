@@ -21,7 +21,7 @@ type DamagedError struct {
 }
 
 func (e *DamagedError) Error() string {
-	return fmt.Sprintf("%s: %s; this master must not go on with it: have it start afresh from the others with `vzmaster resync`", e.Path, e.Why)
+	return fmt.Sprintf("%s: %s; this master must not continue with it: resynchronize it from the others with `vzmaster resync`", e.Path, e.Why)
 }
 
 // verifyLog reads the whole log in dir and fails with a *DamagedError if any record of it is not as it was written. The end of a write
@@ -54,7 +54,7 @@ func verifyLog(dir string, meta *metadb.BoltMetaDB) error {
 			continue
 		}
 		if want := info.MaxIndex - info.BaseIndex + 1; !sealed || uint64(entries) < want {
-			return &DamagedError{path, fmt.Sprintf("it has %d whole records and shall have %d", entries, want)}
+			return &DamagedError{path, fmt.Sprintf("it has %d whole records and should have %d", entries, want)}
 		}
 	}
 	return nil

@@ -40,7 +40,7 @@ func Reborn(data map[string]store.KV, term uint64) (map[string]store.KV, error) 
 		}
 	}
 	if _, ok := out[store.MetaKey]; !ok {
-		return nil, errors.New("it holds no cluster: none was ever founded there")
+		return nil, errors.New("it holds no cluster: none was ever created there")
 	}
 	// Nobody had been moved yet when the snapshot was taken; since then the nodes may have seen the first ids.
 	key := store.CounterKey(store.MigrationCounter)

@@ -117,7 +117,7 @@ func (c *Container) Note(s Setting, format string, args ...any) {
 }
 
 // unknown is the reason for most settings.
-const unknown = "not taken over"
+const unknown = "not imported"
 
 // invalid is the error for a setting that its own program would not take either.
 func (s Setting) invalid(err error) error {

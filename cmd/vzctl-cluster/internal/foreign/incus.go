@@ -78,7 +78,7 @@ func (c *Container) parseIncus(text string) error {
 		}
 	}
 	for _, s := range file.Snapshots {
-		c.Note(Setting{Parameter: "snapshot", Value: s.Name}, "snapshots are not taken over")
+		c.Note(Setting{Parameter: "snapshot", Value: s.Name}, "snapshots are not imported")
 	}
 	return nil
 }
@@ -157,7 +157,7 @@ func (c *Container) incusDevice(name string, device, config map[string]string) (
 		source, inGuest := take("source"), take("path")
 		c.addDevice(s, cmp.Or(source, inGuest), cmp.Or(inGuest, source))
 	default:
-		c.Note(s, "devices of this type are not taken over")
+		c.Note(s, "devices of this type are not imported")
 		return nil
 	}
 	for _, key := range slices.Sorted(maps.Keys(left)) {

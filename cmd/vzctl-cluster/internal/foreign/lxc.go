@@ -243,7 +243,7 @@ func (c *Container) lxcMount(s Setting) error {
 	case strings.HasPrefix(source, "/dev/"):
 		c.Disks = append(c.Disks, Disk{Setting: s, Name: target, MountPoint: target})
 	default:
-		c.Note(s, "only bind mounts and volumes are taken over; put it into the guest's /etc/fstab")
+		c.Note(s, "only bind mounts and volumes are imported; put it into the guest's /etc/fstab")
 	}
 	return nil
 }

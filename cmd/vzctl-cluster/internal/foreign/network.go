@@ -110,7 +110,7 @@ func (c *Container) Observe(running []NIC) {
 	}
 	for _, r := range running {
 		if len(r.Addresses) > 0 && !slices.ContainsFunc(c.NICs, func(n NIC) bool { return n.MAC == r.MAC }) {
-			c.Note(Setting{Parameter: "interface", Value: r.Name}, "the configuration does not have it; it is there only if the guest makes it")
+			c.Note(Setting{Parameter: "interface", Value: r.Name}, "the configuration does not have it; it exists only if the guest creates it")
 		}
 	}
 }

@@ -30,7 +30,7 @@ func (c *Container) parseProxmox(text string) error {
 		switch {
 		case section != nil:
 			inSection = true
-			c.Note(Setting{Parameter: "section", Value: section[1]}, "snapshots and pending changes are not taken over")
+			c.Note(Setting{Parameter: "section", Value: section[1]}, "snapshots and pending changes are not imported")
 		case inSection || line == "":
 		case line[0] == '#':
 			comments = append(comments, line[1:])
@@ -260,7 +260,7 @@ func (c *Container) pctInterface(s Setting) error {
 			n.Rate, err = mebibytes(o.Value)
 			n.Rate = 8 * min(n.Rate, cluster.MaxRate)
 		case key == "firewall":
-			c.Note(o, "the host's firewall rules are not taken over")
+			c.Note(o, "the host's firewall rules are not imported")
 		case key == "mtu":
 			c.Note(o, "an interface has the MTU of its network")
 		default:

@@ -150,10 +150,10 @@ func (t *transfer) fetch(ctx context.Context) error {
 		}
 	}
 	if _, err := io.Copy(t, io.LimitReader(resp.Body, t.size-t.have+1)); err != nil && t.have < t.size {
-		return fmt.Errorf("it broke off: %w", err)
+		return fmt.Errorf("the download was interrupted: %w", err)
 	}
 	if t.have < t.size {
-		return errors.New("it broke off")
+		return errors.New("the download was interrupted")
 	}
 	return nil // a byte too many fails the checksum
 }

@@ -23,7 +23,7 @@ func lxcfs(cfg container.Config) Result {
 		return ok("turned off")
 	}
 	if _, err := exec.LookPath("lxcfs"); err != nil {
-		return warn("free and top in containers show the host's figures", "apt install lxcfs")
+		return warn("free and top in containers show the host's values", "apt install lxcfs")
 	}
 	return ok("replaces " + strings.Join(cfg.LXCFS, ", "))
 }

@@ -54,7 +54,7 @@ func (s *Server) CreateAPIToken(ctx context.Context, r *vzpb.CreateAPITokenReque
 	}
 	return s.addAPIToken(ctx, "CreateAPIToken", r, user, life, func(u *cluster.User) (cluster.APIToken, error) {
 		if t.Role != "" && !u.Role.Includes(t.Role) {
-			return t, rpcerr.Refuse("a token cannot do more than its %s; choose a lesser role", u)
+			return t, rpcerr.Refuse("a token cannot do more than its %s; choose a lower role", u)
 		}
 		return t, nil
 	})
@@ -66,7 +66,7 @@ func (s *Server) Login(ctx context.Context, r *vzpb.LoginRequest) (*vzpb.APIToke
 	return s.addAPIToken(ctx, "Login", r, c.Name, sessionLife, func(u *cluster.User) (cluster.APIToken, error) {
 		i, ok := auth.TokenOf(c, *u)
 		if !ok || u.Tokens[i].Kind != cluster.TokenLogin {
-			return cluster.APIToken{}, status.Error(codes.Unauthenticated, "this is no login link, or it was used already; 'vzctl-cluster ui' prints a new one")
+			return cluster.APIToken{}, status.Error(codes.Unauthenticated, "this is not a login link, or it was used already; 'vzctl-cluster ui' prints a new one")
 		}
 		t := cluster.APIToken{Hash: r.Hash, Kind: cluster.TokenSession, Role: u.Tokens[i].Role}
 		u.Tokens = slices.Delete(u.Tokens, i, i+1)

@@ -98,7 +98,7 @@ func (s *Server) RotateAuthority(ctx context.Context, r *vzpb.RotateAuthorityReq
 		var former cluster.Authority
 		for a := range tx.Authorities().All() {
 			if !a.Replaced.IsZero() {
-				return "", rpcerr.Refuse("the former authority %s is still trusted; 'ca status' shows who needs it, 'ca drop %s' ends that", a.ID, a.ID)
+				return "", rpcerr.Refuse("the old CA %s is still trusted; 'ca status' shows who needs it, 'ca drop %s' removes it", a.ID, a.ID)
 			}
 			former = a
 		}

@@ -91,7 +91,7 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 // batchRequest validates a request for up to limit containers.
 func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerRequest, limit uint32) (req provision.Request, err error) {
 	if r.Count < 1 || r.Count > limit {
-		return req, rpcerr.Invalid("count", fmt.Sprint(r.Count), fmt.Sprintf("out of range: 1 to %d in one call", limit), "make more with another call")
+		return req, rpcerr.Invalid("count", fmt.Sprint(r.Count), fmt.Sprintf("out of range: 1 to %d in one call", limit), "create more with another call")
 	}
 	if cluster.AllDigits(r.Name) {
 		return req, rpcerr.Invalid("name", r.Name, "a number can't be given to several containers", "give a name: they are called NAME-1, NAME-2 and so on")
@@ -101,7 +101,7 @@ func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerReques
 	}
 	for _, f := range req.Spec.Net.All() {
 		if f.MAC != "" || slices.ContainsFunc(f.Addresses, func(a string) bool { return !cluster.IsAuto(a) && a != cluster.AddressDHCP }) {
-			return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "use --ipadd auto, or give each its own with 'set' once they are made")
+			return req, rpcerr.Invalid("ipadd", "", "several containers can't have the same address", "use --ipadd auto, or give each its own with 'set' once they are created")
 		}
 	}
 	if err := cluster.ValidateName(cluster.Batch{Name: r.Name}.Member(int(r.Count))); err != nil {

@@ -21,7 +21,7 @@ import (
 func (s *Server) Clone(r *vzpb.CloneRequest, stream grpc.ServerStreamingServer[vzpb.TaskStatus]) error {
 	ctx := stream.Context()
 	if len(r.Clones) == 0 || len(r.Clones) > cluster.MaxClones {
-		return rpcerr.Invalid("count", fmt.Sprint(len(r.Clones)), fmt.Sprintf("not 1 to %d", cluster.MaxClones), "make more with another command")
+		return rpcerr.Invalid("count", fmt.Sprint(len(r.Clones)), fmt.Sprintf("not 1 to %d", cluster.MaxClones), "create more with another command")
 	}
 	call, err := s.importCall(ctx, "Clone", r.OpKey, r, r.Clones, r.On, r.SpecJson)
 	if err != nil {

@@ -59,11 +59,11 @@ func (s *joiner) Enroll(ctx context.Context, r *vzpb.EnrollRequest) (*vzpb.Enrol
 	})
 	if err != nil {
 		s.refusals.Do(func() {
-			slog.Warn("not let in", "kind", record.ClipText(r.Kind), "name", r.Name, "token", record.ClipText(r.Token), "err", err)
+			slog.Warn("join refused", "kind", record.ClipText(r.Kind), "name", r.Name, "token", record.ClipText(r.Token), "err", err)
 		})
 		return nil, rpcerr.ToStatus(err)
 	}
-	slog.Info("let into the cluster", "kind", r.Kind, "name", r.Name, "token", r.Token)
+	slog.Info("joined the cluster", "kind", r.Kind, "name", r.Name, "token", r.Token)
 	out, err := s.answer(st, chain)
 	if err == nil && r.Kind == string(identity.Master) {
 		out.SealKey = s.api.cfg.Seal[:]
@@ -117,7 +117,7 @@ func (s *Server) CreateToken(ctx context.Context, r *vzpb.CreateTokenRequest) (*
 		return nil, rpcerr.Invalid("duration", life.String(), "a join token may last from a second to 30 days", "shorter is safer; an hour is the default")
 	}
 	if len(r.Hash) != 2*sha256.Size || len(r.Id) < 8 || len(r.Id) > 64 {
-		return nil, rpcerr.Invalid("token", r.Id, "its id or hash is missing", "let vzctl-cluster make it")
+		return nil, rpcerr.Invalid("token", r.Id, "its id or hash is missing", "create it with vzctl-cluster")
 	}
 	st, id, _, err := s.mutate(ctx, "CreateToken", r, func(tx *store.Tx, now time.Time) (string, error) {
 		if _, known := tx.Tokens().Get(r.Id); known {

@@ -139,7 +139,7 @@ func noCopyLeft(c cluster.Container, seen session.Snapshot) error {
 	}
 	for _, node := range c.Replica.Nodes() {
 		if r := seen.Nodes[node]; r == nil && !c.Adopt || r.ReplicaOf(c.CTID, time.Now()).Of(c) {
-			return rpcerr.Refuse("container %s has a replica on %s; save it with 'failover %s', or give it up with 'destroy --force %[3]s'", record.Label(c), node, c.CTID)
+			return rpcerr.Refuse("container %s has a replica on %s; save it with 'failover %s', or discard it with 'destroy --force %[3]s'", record.Label(c), node, c.CTID)
 		}
 	}
 	return record.NothingKept(c)

@@ -192,7 +192,7 @@ func lostMutation(key string, answered bool, err error) error {
 	}
 	switch status.Code(err) {
 	case codes.Unavailable, codes.Canceled, codes.DeadlineExceeded:
-		return status.Errorf(codes.Unknown, "the outcome is not known: the leader was lost during the call (%s); ask again with the same operation key", status.Convert(err).Message())
+		return status.Errorf(codes.Unknown, "the outcome is not known: the leader was lost during the call (%s); retry with the same operation key", status.Convert(err).Message())
 	}
 	return err
 }

@@ -43,7 +43,7 @@ func (s *Server) GossipKeys(ctx context.Context, _ *vzpb.GossipKeysRequest) (*vz
 func (s *Server) gossipKeys(ctx context.Context, st *store.State, seen session.Snapshot) (cluster.GossipKeys, error) {
 	ring, ok := st.Keyrings().Get(cluster.KeyringID)
 	if !ok {
-		return cluster.GossipKeys{}, rpcerr.Refuse("the gossip has no keys so far: the masters make the first one when all of them know how (see 'master list' for their versions)")
+		return cluster.GossipKeys{}, rpcerr.Refuse("the gossip has no keys so far: the masters generate the first one when all of them support it (see 'master list' for their versions)")
 	}
 	return confirmations(ring, st, seen, s.peers.List(ctx, st), time.Now().Add(-s.cfg.Leases.Silent())), nil
 }
@@ -91,7 +91,7 @@ func (s *Server) ChangeGossipKey(ctx context.Context, r *vzpb.ChangeGossipKeyReq
 			return nil, err
 		}
 		if late := keys.Unconfirmed(); len(late) > 0 {
-			return nil, rpcerr.Refuse("not all members have confirmed the present keys: %s; wait for them, or take out who is gone for ever ('node remove', 'master remove')", strings.Join(late, ", "))
+			return nil, rpcerr.Refuse("not all members have confirmed the present keys: %s; wait for them, or remove those that are permanently gone ('node remove', 'master remove')", strings.Join(late, ", "))
 		}
 		checked = keys.Gen
 	}

@@ -35,7 +35,7 @@ func (s *Server) SetHA(ctx context.Context, r *vzpb.SetHARequest) (*vzpb.HAStatu
 	_, _, _, err := s.mutate(ctx, "SetHA", r, func(tx *store.Tx, now time.Time) (string, error) {
 		meta := tx.Meta()
 		if meta.Format < cluster.Format2 {
-			return "", rpcerr.Refuse("not all masters know high availability yet (format %d of the records); upgrade them first", meta.Format)
+			return "", rpcerr.Refuse("not all masters support high availability yet (format %d of the records); upgrade them first", meta.Format)
 		}
 		next := cluster.HASettings{Disarmed: r.Disarm, Reason: record.ClipText(r.Reason), Changed: now}
 		if meta.HA.Disarmed != next.Disarmed || meta.HA.Reason != next.Reason {

@@ -94,7 +94,7 @@ func (s *Server) evacuate(ctx context.Context, method string, r *vzpb.EvacuateRe
 		}
 		if req.ID != "" {
 			if stored, _ := tx.Maintenance().Get(req.ID); stored.State != cluster.JobPlanned {
-				return req, rpcerr.Refuse("plan %s was applied or cancelled already; make a new one with '%s --plan'", req.ID, req.Summary())
+				return req, rpcerr.Refuse("plan %s was applied or cancelled already; create a new one with '%s --plan'", req.ID, req.Summary())
 			}
 		}
 		return planner(t.Maintenance, tx, req, survey, now)
@@ -110,7 +110,7 @@ func evacuation(st *store.State, r *vzpb.EvacuateRequest) (req cluster.Maintenan
 		req.Nodes = r.Nodes
 		req.Options, err = maintenanceOptions(st, r.Options)
 	case r.Plan || proto.Size(r.Options) > 0:
-		err = rpcerr.Invalid("apply", r.Apply, "a stored plan has its own options", "leave the others out, or make a new plan")
+		err = rpcerr.Invalid("apply", r.Apply, "a stored plan has its own options", "leave the others out, or create a new plan")
 	default:
 		req, err = maintenance.Find(st, r.Apply, "")
 	}

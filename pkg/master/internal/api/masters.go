@@ -85,7 +85,7 @@ func (s *Server) StepDown(ctx context.Context, r *vzpb.StepDownRequest) (*vzpb.S
 		i := slices.IndexFunc(infos, func(m cluster.MasterInfo) bool { return m.ID == r.To })
 		switch {
 		case !s.peers.Embedded():
-			return nil, rpcerr.Refuse("with --store etcd nobody chooses the next leader; leave --to out")
+			return nil, rpcerr.Refuse("with --store etcd the next leader cannot be chosen; leave --to out")
 		case i < 0:
 			return nil, rpcerr.NotFound("master %q: unknown; 'master list' shows the masters", r.To)
 		case !infos[i].Voter:

@@ -42,13 +42,13 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		return nil, rpcerr.Invalid("mode", r.Mode, "not a mode of migration", "use one of "+strings.Join(cluster.Modes, ", "))
 	}
 	if !cluster.Live(mode) && r.MaxDowntimeNs > 0 {
-		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "how long a stop and a start take is not known", "leave it out, or move the container live")
+		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "the downtime of a restart cannot be estimated", "leave it out, or move the container live")
 	}
 	if !cluster.Live(mode) && r.Audit {
 		return nil, rpcerr.Invalid("audit", "yes", "no processes move in the mode "+mode, "leave it out, or move the container live")
 	}
 	if r.MaxDowntimeNs < 0 {
-		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "less than nothing", "give a time such as 200ms, or none")
+		return nil, rpcerr.Invalid("max_downtime", time.Duration(r.MaxDowntimeNs).String(), "negative", "give a time such as 200ms, or none")
 	}
 	if len(r.With) > migration.MaxQueued {
 		return nil, rpcerr.Invalid("with", strconv.Itoa(len(r.With)), fmt.Sprintf("more than %d containers", migration.MaxQueued), "name fewer")
@@ -82,7 +82,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 	}
 	m, ok := st.Migrations().Get(id)
 	if !ok {
-		return nil, rpcerr.NotFound("migration %s: closed long ago and forgotten", id)
+		return nil, rpcerr.NotFound("migration %s: it ended long ago, and its record was deleted", id)
 	}
 	return migrationResponse(m, session.Snapshot{})
 }

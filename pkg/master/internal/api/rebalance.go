@@ -44,7 +44,7 @@ func (s *Server) plan(ctx context.Context, method string, r *vzpb.RebalanceReque
 		return nil, err
 	}
 	plan := t.Rebalance.Propose(ctx, st, int(r.MaxMoves), r.MinGain)
-	plan.Cause, plan.State = "asked for by an operator", state
+	plan.Cause, plan.State = "requested by an operator", state
 	if r.DryRun {
 		return planResponse(plan)
 	}
@@ -160,7 +160,7 @@ func (s *Server) ControlPlan(ctx context.Context, r *vzpb.ControlPlanRequest) (*
 	}
 	p, ok := st.Plans().Get(id)
 	if !ok {
-		return nil, rpcerr.NotFound("plan %s: it was forgotten meanwhile", id)
+		return nil, rpcerr.NotFound("plan %s: its record was deleted meanwhile", id)
 	}
 	return planResponse(p)
 }

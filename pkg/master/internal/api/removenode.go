@@ -74,7 +74,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 			}
 		}
 		if len(owned) > 0 {
-			return "", rpcerr.Refuse("node %s has %d containers (%s): migrate or destroy them first. If the host is lost for ever, --force forgets them: what is on its disk only, is lost",
+			return "", rpcerr.Refuse("node %s has %d containers (%s): migrate or destroy them first. If the host is permanently lost, --force forgets them: data that is only on its disk is lost",
 				r.Name, len(owned), some(owned))
 		}
 		tx.Networks().Watch()

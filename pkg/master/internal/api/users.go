@@ -32,7 +32,7 @@ func (s *Server) AddUser(ctx context.Context, r *vzpb.AddUserRequest) (*vzpb.Use
 		return nil, rpcerr.ToStatus(err)
 	}
 	exists := func(u cluster.User) error {
-		return status.Errorf(codes.AlreadyExists, "%s is there already; 'user role' changes what he may do, 'user renew' gives him a new certificate", u)
+		return status.Errorf(codes.AlreadyExists, "%s is there already; 'user role' changes the role, 'user renew' issues a new certificate", u)
 	}
 	cert, err := s.certify(ctx, r.OpKey, r.Name, r.Csr, func(st *store.State) error {
 		if u, ok := st.Users().Get(r.Name); ok {

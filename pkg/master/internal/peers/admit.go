@@ -90,7 +90,7 @@ func refusal(p cluster.Presence, known tables, peak uint64) string {
 			"if this master is to join, start it with an empty data directory", p.ClusterID, known.meta.ClusterID)
 	}
 	if _, removed := known.counters.Get(RemovedCounter(p.Instance)); removed {
-		return "it was removed from the cluster with this data directory; to take it in again, start it with an empty one"
+		return "it was removed from the cluster with this data directory; to add it again, start it with an empty one"
 	}
 	rec, member := known.masters.Get(p.ID)
 	switch {

@@ -118,7 +118,7 @@ func CheckAddr(a string) error {
 		return err
 	}
 	if ip := net.ParseIP(host); host == "" || (ip != nil && ip.IsUnspecified()) {
-		return errors.New("others can't dial this: it needs a host")
+		return errors.New("other masters cannot connect to this address: it needs a host")
 	}
 	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
 		return errors.New("a port is needed")

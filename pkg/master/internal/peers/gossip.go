@@ -71,7 +71,7 @@ func (m *Manager) followKeyring(ctx context.Context) error {
 			err = m.Gossip.Use(setup)
 		}
 		if err != nil { // the cluster works without gossip
-			slog.Error("gossip keys not taken over", "err", err)
+			slog.Error("gossip keys not applied", "err", err)
 		}
 	}
 }

@@ -175,7 +175,7 @@ func (m *Manager) stillMember(st *store.State, self cluster.Master) error {
 	case !ok:
 		return &RefusedError{fmt.Sprintf("master %s was removed from the cluster; its data directory is of no use any more", self.ID)}
 	case rec.Instance == self.Instance && rec.Starts >= self.Starts && rec.Nonce != self.Nonce:
-		return &RefusedError{fmt.Sprintf("another process has come with the data directory of master %s (or a copy of it), at %s; only one of them may go on", self.ID, rec.APIAddr)}
+		return &RefusedError{fmt.Sprintf("another process has come with the data directory of master %s (or a copy of it), at %s; only one of them may run", self.ID, rec.APIAddr)}
 	}
 	if m.members == nil {
 		return nil
@@ -238,7 +238,7 @@ func (m *Manager) AddMaster(ctx context.Context, r *vzpb.AddMasterRequest) (*vzp
 // mayJoin tells why a master may not be taken in, before anything is changed for it.
 func (m *Manager) mayJoin(ctx context.Context, st *store.State, r *vzpb.AddMasterRequest, p cluster.Presence) error {
 	if p.ID != "" && p.ID != r.Id {
-		return rpcerr.Invalid("master", r.Id, "the presence is of "+p.ID, "a master speaks for itself only")
+		return rpcerr.Invalid("master", r.Id, "the presence is of "+p.ID, "a master may only report for itself")
 	}
 	members := 0
 	for m := range st.Masters().All() {

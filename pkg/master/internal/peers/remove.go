@@ -103,7 +103,7 @@ func removable(infos []cluster.MasterInfo, ids []string, force bool) error {
 	case before == after:
 		return nil // none of them votes
 	case after == 0:
-		return rpcerr.Refuse("the last voting master can't be removed: nobody would know the cluster any more; add another one first")
+		return rpcerr.Refuse("the last voting master can't be removed: the cluster's state would be lost; add another one first")
 	case answering < quorum:
 		return rpcerr.Refuse("of the %d voting masters that would remain only %d answer (not %s), and %d are needed: the cluster would stop; bring them back or remove them first",
 			after, answering, strings.Join(silent, ", "), quorum)

@@ -17,7 +17,7 @@ import (
 func RedeemToken(tx *store.Tx, r *vzpb.EnrollRequest, now time.Time) (uint64, error) {
 	t, known := tx.Tokens().Get(r.Token)
 	if !identity.SecretMatches(r.Secret, t.Hash) || !known {
-		return 0, rpcerr.Denied("this join token is not known here: it is of another cluster, was deleted, or ended long ago")
+		return 0, rpcerr.Denied("this join token is not known here: it is of another cluster, was deleted, or expired long ago")
 	}
 	sum := sha256.Sum256(r.Csr)
 	request := hex.EncodeToString(sum[:])
@@ -30,9 +30,9 @@ func RedeemToken(tx *store.Tx, r *vzpb.EnrollRequest, now time.Time) (uint64, er
 	case !t.Used.IsZero() && t.Request == request && t.UsedBy == r.Name && (!removed || t.Enrolment > revoked.Upto):
 		return t.Enrolment, nil // the answer was lost on its way
 	case !t.Used.IsZero():
-		return 0, rpcerr.Denied("this join token was used already, by %s %s at %s; make another one", t.Kind, t.UsedBy, t.Used.Format(time.RFC3339))
+		return 0, rpcerr.Denied("this join token was used already, by %s %s at %s; create another one", t.Kind, t.UsedBy, t.Used.Format(time.RFC3339))
 	case !now.Before(t.Expires):
-		return 0, rpcerr.Denied("this join token ended at %s; make another one", t.Expires.Format(time.RFC3339))
+		return 0, rpcerr.Denied("this join token expired at %s; create another one", t.Expires.Format(time.RFC3339))
 	}
 	number := tx.Next(enrolments)
 	taken := false
@@ -48,7 +48,7 @@ func RedeemToken(tx *store.Tx, r *vzpb.EnrollRequest, now time.Time) (uint64, er
 		taken = known && (m.Instance != "" || m.RaftAddr == "")
 	}
 	if taken && t.Name == "" {
-		return 0, rpcerr.Denied("there is a %s %s already: if this is that host and it has lost its identity, make a join token for its name (--name %s)", t.Kind, r.Name, r.Name)
+		return 0, rpcerr.Denied("there is a %s %s already: if this is that host and it has lost its identity, create a join token for its name (--name %s)", t.Kind, r.Name, r.Name)
 	}
 	if taken {
 		// Whoever has its old identity is not the one that it is now.

@@ -117,7 +117,7 @@ func (tx *Txn) precheck(r Request) error {
 		return rpcerr.Refuse(unreachable, name, shared, r.Node)
 	}
 	if why := r.Arrival.incompatible(source, target); why != "" {
-		return rpcerr.Refuse("container %s can't run on from %s to %s: %s", name, c.Node, r.Node, why)
+		return rpcerr.Refuse("container %s cannot migrate live from %s to %s: %s", name, c.Node, r.Node, why)
 	}
 	return nil
 }

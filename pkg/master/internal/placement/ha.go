@@ -12,7 +12,7 @@ func CheckHA(tx *store.Tx, spec cluster.Spec, node string, voters int) error {
 		return nil
 	}
 	if voters < cluster.MinVoters {
-		return rpcerr.Refuse("high availability needs %d voting masters, there are %d: with fewer the loss of one is the loss of all; "+
+		return rpcerr.Refuse("high availability needs %d voting masters, there are %d: with fewer the loss of one loses the quorum; "+
 			"add masters ('master list' shows them), or leave --ha out", cluster.MinVoters, voters)
 	}
 	if spec.Replica != "" {

@@ -77,7 +77,7 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 // DiskSettled refuses what needs the root file system while the node converts or resizes it, or changes what is mounted in it.
 func DiskSettled(c cluster.Container) error {
 	if c.Replica.Promote {
-		return rpcerr.RefuseForNow("container %s: node %s has yet to make it from its replica; wait, or 'start %s' if that has failed", Label(c), c.Node, c.CTID)
+		return rpcerr.RefuseForNow("container %s: node %s has yet to create it from its replica; wait, or 'start %s' if that has failed", Label(c), c.Node, c.CTID)
 	}
 	if c.DiskBefore != nil {
 		return rpcerr.RefuseForNow("container %s: node %s is still changing its disk; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)

@@ -45,7 +45,7 @@ func CancelTask(st *store.State, c *cluster.Container, by string) {
 // Awake refuses a change that a suspended container's processes would not know of.
 func Awake(c cluster.Container) error {
 	if c.IsSuspended() {
-		return rpcerr.Refuse("container %s: it is suspended; resume it first, or give up its memory with 'stop --force %s'", Label(c), c.CTID)
+		return rpcerr.Refuse("container %s: it is suspended; resume it first, or discard its memory with 'stop --force %s'", Label(c), c.CTID)
 	}
 	return nil
 }

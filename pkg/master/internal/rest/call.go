@@ -64,14 +64,14 @@ func claimed(req *http.Request) (identity.Peer, error) {
 	if b, ok := identity.ParseBearer(token); ok {
 		return b.Peer(), nil
 	} else if given {
-		return identity.Peer{}, status.Error(codes.Unauthenticated, "that is no API token; send 'Authorization: Bearer vzt1.USER.SECRET', copied whole")
+		return identity.Peer{}, status.Error(codes.Unauthenticated, "that is not an API token; send 'Authorization: Bearer vzt1.USER.SECRET', copied whole")
 	}
 	if req.TLS != nil && len(req.TLS.VerifiedChains) > 0 {
 		if p, err := identity.PeerOf(req.TLS.PeerCertificates[0]); err == nil && p.Kind == identity.User {
 			return p, nil
 		}
 	}
-	return identity.Peer{}, status.Error(codes.Unauthenticated, "the request has neither a token nor a user's certificate; 'vzctl-cluster api-token create' makes a token")
+	return identity.Peer{}, status.Error(codes.Unauthenticated, "the request has neither a token nor a user's certificate; 'vzctl-cluster api-token create' creates a token")
 }
 
 // plain serves a route that needs no handler of its own.

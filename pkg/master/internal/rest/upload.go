@@ -48,7 +48,7 @@ var upload = &handler{
 			data, err := io.ReadAll(io.LimitReader(c.req.Body, uploadChunk))
 			_ = c.control.SetReadDeadline(time.Time{})
 			if err != nil {
-				return invalid("the upload broke off: %v; nothing was stored", err)
+				return invalid("the upload was interrupted: %v; nothing was stored", err)
 			}
 			if len(data) == 0 {
 				break

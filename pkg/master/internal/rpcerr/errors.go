@@ -34,7 +34,7 @@ func ToStatus(err error) error {
 	case isStatus:
 		return err
 	case errors.Is(err, store.ErrUnknown):
-		return status.Error(codes.Unknown, "the outcome is not known: the masters lost their leader or quorum while it was being stored; ask again with the same operation key")
+		return status.Error(codes.Unknown, "the outcome is not known: the masters lost their leader or quorum while it was being stored; retry with the same operation key")
 	case errors.Is(err, store.ErrNotLeader), errors.Is(err, store.ErrStopped):
 		return NoLeader("it was lost during the call")
 	case errors.Is(err, store.ErrConflict):

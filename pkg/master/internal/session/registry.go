@@ -248,7 +248,7 @@ func (l *Registry) join(s *agentStream, now time.Time, silent time.Duration) err
 		}
 		if old.boot != s.boot && now.Sub(heard) < silent {
 			return status.Errorf(codes.AlreadyExists, "node %s has a live session from another boot (%s); this one is %s: two hosts with one name? "+
-				"Give one of them another --name; after a reboot this passes by itself in some seconds", s.node, old.boot, s.boot)
+				"Give one of them another --name; after a reboot this clears within seconds", s.node, old.boot, s.boot)
 		}
 		if old.boot == s.boot && s.starts < old.starts {
 			return status.Errorf(codes.FailedPrecondition, "node %s: a newer agent (start %d) has taken over from this one (start %d)", s.node, old.starts, s.starts)

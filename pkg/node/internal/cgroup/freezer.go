@@ -115,7 +115,7 @@ func (f Freezer) Freeze(ctx context.Context) error {
 			return fmt.Errorf("freeze: %w", err)
 		}
 		if time.Since(start) > freezeLimit {
-			return fmt.Errorf("freeze: some task still runs after %v", freezeLimit)
+			return fmt.Errorf("freeze: a thread is still running after %v", freezeLimit)
 		}
 		sys.Nap(FreezePoll)
 	}

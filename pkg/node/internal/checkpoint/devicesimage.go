@@ -125,7 +125,7 @@ func (p *devicePacker) entry(tree string, c *fstree.Cursor, e *fstree.Entry) err
 	case same && special && (p.basic || e.Mode == made.Mode && e.UID == p.idBase && e.GID == p.idBase):
 		return nil
 	case p.basic && (e.IsDevice() || isMade && !same && (e.Link != nil || e.Type() != unix.S_IFLNK)):
-		return tooOldError(fmt.Sprintf("%q, which is not as the host made it", guestPath(h.Name)))
+		return tooOldError(fmt.Sprintf("%q, which is not as the host created it", guestPath(h.Name)))
 	}
 	switch {
 	case e.Link != nil:
@@ -328,7 +328,7 @@ func (u *deviceUnpacker) entry(h *tar.Header, content io.Reader) (err error) {
 	case h.Typeflag == typeRemoved:
 		dir, err := u.cursor.To(e.Path.Parent())
 		if _, made := devdir.HostMade[h.Name]; err != nil || !made {
-			return errors.Join(err, errors.New("the host has not made it"))
+			return errors.Join(err, errors.New("the host has not created it"))
 		}
 		return unix.Unlinkat(dir, e.Path.Name(), 0)
 	case h.Typeflag == tar.TypeLink:

@@ -389,7 +389,7 @@ func (s *Dumper) EndDump(ctx context.Context) error {
 	if err == nil {
 		var ok bool
 		if ok, err = d.freezer.Settled(ctx); err == nil && !ok {
-			err = errors.New("tasks ran while they were dumped")
+			err = errors.New("processes ran while they were dumped")
 		}
 	}
 	if err != nil {

@@ -81,7 +81,7 @@ func checkProcess(p *carry.Process, hosts []int) (found []cluster.Blocker) {
 		found = append(found, p.Blocker("host", "has resource limits that the agent may not read", "give the agent CAP_SYS_RESOURCE, or "+carry.RestartRemedy))
 	}
 	if strings.HasPrefix(proc.Field(p.Status, "State"), "Z") {
-		found = append(found, p.Blocker("process", "runs on after its main thread has exited", remedy))
+		found = append(found, p.Blocker("process", "keeps running after its main thread has exited", remedy))
 	}
 	return append(found, checkPaths(p)...)
 }

@@ -48,7 +48,7 @@ const (
 const leftFile = memory.LeftFile
 
 // ErrLost says that restored tasks have died before they could be released.
-var ErrLost = errors.New("its tasks are gone")
+var ErrLost = errors.New("its processes are gone")
 
 // Engine runs CRIU on one host.
 type Engine struct {

@@ -55,7 +55,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 		}
 	}
 	if err := errors.Join(err, unplugged); err != nil {
-		return fmt.Errorf("its tasks are still held: %w", err)
+		return fmt.Errorf("its processes are still held: %w", err)
 	}
 	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
 		t.log.Error("the container runs without a limit to its CPU time", "err", err)
@@ -74,7 +74,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	defer t.carry.Close()
 	t.Released = true
 	if err != nil && !sys.Living(t.box.Init) {
-		return errors.Join(ErrLost, fmt.Errorf("its files are live, its tasks died: %w", err), t.boxes.Clean(ctid))
+		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes died: %w", err), t.boxes.Clean(ctid))
 	}
 	if err != nil {
 		t.log.Error("criu failed after the release; the container runs", "err", err)
@@ -86,7 +86,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 		t.log.Error("the container runs, but some of its settings were not restored", "err", err)
 	}
 	if err := failpoint.Do(ctx, failpoint.HostAdopt, t.box.Adopt); err != nil {
-		return fmt.Errorf("its files are live and its tasks run, init is %d: %w", t.box.Init, err)
+		return fmt.Errorf("its files are live and its processes run, init is %d: %w", t.box.Init, err)
 	}
 	return os.RemoveAll(t.workDir(t.id, roleTarget))
 }
@@ -160,7 +160,7 @@ func (e *Engine) FinishRelease(ctx context.Context, id string, c cluster.Contain
 		err = b.Adopt()
 	}
 	if err != nil {
-		return fmt.Errorf("its files are live and its tasks run, init is %d: %w", b.Init, err)
+		return fmt.Errorf("its files are live and its processes run, init is %d: %w", b.Init, err)
 	}
 	return nil
 }

@@ -49,7 +49,7 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 			return nil
 		}
 		if try == vforkTries {
-			return fmt.Errorf("process %d is starting another one, and does not get on with it", who)
+			return fmt.Errorf("process %d is starting another one, and makes no progress", who)
 		}
 		if err := s.thawTasks(fr, m); err != nil {
 			return err

@@ -214,7 +214,7 @@ func (k *Client) AttachTerminal(ctx context.Context, c cluster.Container, dev st
 	}
 	if master == nil {
 		if master, err = guest.NewConsole(pid, dev+"/dev", int(c.IDBase)); err != nil {
-			return fmt.Errorf("make the console: %w", err)
+			return fmt.Errorf("create the console: %w", err)
 		}
 		defer master.Close()
 	}

@@ -36,7 +36,7 @@ func (s *Store) Convert(ctx context.Context, c cluster.Container, v storage.Volu
 	}
 	defer func() {
 		if err := s.RemoveStage(stage); err != nil {
-			s.log.Warn("a root stays behind until the agent's next start", "dir", stage, "err", err)
+			s.log.Warn("an old root is not removed until the agent's next start", "dir", stage, "err", err)
 		}
 	}()
 	next := s.Storage.Volume(c, v.Volume, StageRoot(stage), true)

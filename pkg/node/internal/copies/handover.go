@@ -106,7 +106,7 @@ func (s *Store) TakeVolume(ctx context.Context, c cluster.Container, v cluster.V
 	}
 	defer func() {
 		if err := s.RemoveStage(stage); err != nil {
-			s.log.Warn("a volume stays behind until the agent's next start", "dir", stage, "err", err)
+			s.log.Warn("an old volume is not removed until the agent's next start", "dir", stage, "err", err)
 		}
 	}()
 	v.Name = incomingName

@@ -50,7 +50,7 @@ func (s *Store) checkWritable(dir string) {
 	if err := storage.Writable(dir); err == nil {
 		s.readOnly.Delete(dir)
 	} else if _, known := s.readOnly.Swap(dir, true); !known {
-		s.log.Error("a file system takes no writes", "dir", dir, "err", err)
+		s.log.Error("a file system is not writable", "dir", dir, "err", err)
 	}
 }
 
@@ -87,7 +87,7 @@ func (s *Store) ReadOnly(volumes []storage.Volume) bool {
 func (s *Store) Repair(ctx context.Context, c cluster.Container) error {
 	for _, v := range s.Volumes(c) {
 		if v.IsImage() && storage.Writable(v.Path) != nil {
-			s.log.Warn("the image takes no writes; it is checked and mounted again", "ctid", c.CTID, "path", v.Path)
+			s.log.Warn("the image is not writable; it is checked and mounted again", "ctid", c.CTID, "path", v.Path)
 			if err := s.Storage.Remount(ctx, v.Path); err != nil {
 				return v.Named(fmt.Errorf("its image is read-only and could not be repaired; if the node's disk is full, free space first: %w", err))
 			}

@@ -90,7 +90,7 @@ func (s *Store) HeldFor(c cluster.Container) (Record, error) {
 		return rec, errors.New("this host holds no copy of it")
 	}
 	if rec.Epoch > c.Epoch {
-		return rec, fmt.Errorf("the order is of epoch %d, the copy is held for %d", c.Epoch, rec.Epoch)
+		return rec, fmt.Errorf("the request is for epoch %d, the copy is held for %d", c.Epoch, rec.Epoch)
 	}
 	return rec, nil
 }

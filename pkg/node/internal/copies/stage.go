@@ -213,7 +213,7 @@ func (s *Store) KeepFormer(c cluster.Container, attempt string) error {
 
 func (s *Store) dropFormer(dir string) {
 	if err := s.Storage.Remove(dir); err != nil {
-		s.log.Warn("files of an aborted migration stay behind until the agent's next start", "dir", dir, "err", err)
+		s.log.Warn("files of an aborted migration are not removed until the agent's next start", "dir", dir, "err", err)
 	}
 }
 

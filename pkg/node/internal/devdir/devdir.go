@@ -40,16 +40,16 @@ func Make(dir string, idBase uint32) error {
 	}
 	mounted, err := mountinfo.Mounted(dir)
 	if err != nil {
-		return fmt.Errorf("make devices: %w", err)
+		return fmt.Errorf("create devices: %w", err)
 	}
 	if !mounted {
 		// Without restricting flags: a user namespace may not drop them, and CRIU has to bind the mask with those that libcontainer gave
 		// it. The container's binds restrict.
 		if err := unix.Mount("vzdev", dir, "tmpfs", 0, "mode=700,size=100%"); err != nil {
-			return fmt.Errorf("make devices: mount: %w", err)
+			return fmt.Errorf("create devices: mount: %w", err)
 		}
 		if err := unix.Mount("", dir, "", unix.MS_PRIVATE, ""); err != nil {
-			return fmt.Errorf("make devices: %w", err)
+			return fmt.Errorf("create devices: %w", err)
 		}
 	}
 	return Fill(dir, idBase)
@@ -63,10 +63,10 @@ func Fill(dir string, idBase uint32) error {
 			return nil // left as it is: by now the container may have put a link to anywhere in its place
 		}
 		if err != nil {
-			return fmt.Errorf("make device %s: %w", path, err)
+			return fmt.Errorf("create device %s: %w", path, err)
 		}
 		if err := os.Lchown(path, uid, gid); err != nil {
-			return fmt.Errorf("make device %s: %w", path, err)
+			return fmt.Errorf("create device %s: %w", path, err)
 		}
 		return unix.Chmod(path, mode) // past the umask
 	}
@@ -97,7 +97,7 @@ func Fill(dir string, idBase uint32) error {
 			err = os.Lchown(p, root, root)
 		}
 		if err != nil && !errors.Is(err, os.ErrExist) {
-			return fmt.Errorf("make device %s: %w", p, err)
+			return fmt.Errorf("create device %s: %w", p, err)
 		}
 	}
 	return nil

@@ -23,7 +23,7 @@ func AddNode(dir string, n Node, mode, idBase uint32) error {
 	defer root.Close()
 	if sub := path.Dir(n.Name); sub != "." {
 		if err := guest.MakeMountPoint(root.Name(), "/"+sub, int(idBase)); err != nil {
-			return fmt.Errorf("make /dev/%s: %w", n.Name, err)
+			return fmt.Errorf("create /dev/%s: %w", n.Name, err)
 		}
 	}
 	parent, err := root.OpenFile(path.Dir(n.Name), unix.O_PATH|unix.O_DIRECTORY, 0)
@@ -39,11 +39,11 @@ func AddNode(dir string, n Node, mode, idBase uint32) error {
 	}
 	_ = unix.Unlinkat(at, name, 0) // mknod reports what stays
 	if err := unix.Mknodat(at, name, mode, int(unix.Mkdev(n.Major, n.Minor))); err != nil {
-		return fmt.Errorf("make /dev/%s: %w", n.Name, err)
+		return fmt.Errorf("create /dev/%s: %w", n.Name, err)
 	}
 	f, err := fstree.OpenFile(at, name, mode)
 	if err != nil {
-		return fmt.Errorf("make /dev/%s: %w", n.Name, err)
+		return fmt.Errorf("create /dev/%s: %w", n.Name, err)
 	}
 	defer f.Close()
 	return f.SetOwnerAndMode(idBase, idBase, mode)

@@ -23,7 +23,7 @@ func inUserNamespace(owner uint32, f func(pid int) error) error {
 			Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, UidMappings: ids, GidMappings: ids, Ptrace: true, Pdeathsig: unix.SIGKILL,
 		}})
 		if err != nil {
-			return fmt.Errorf("make a user namespace: %w", err)
+			return fmt.Errorf("create a user namespace: %w", err)
 		}
 		defer func() {
 			_ = p.Kill()

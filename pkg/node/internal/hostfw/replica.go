@@ -61,7 +61,7 @@ func inReplica(paths []Path, f func(*replica) error) error {
 			}
 		}()
 		if err := r.build(paths); err != nil {
-			return fmt.Errorf("make a namespace for the test: %w", err)
+			return fmt.Errorf("create a namespace for the test: %w", err)
 		}
 		return f(r)
 	})

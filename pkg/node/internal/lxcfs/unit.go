@@ -165,7 +165,7 @@ func (u *Unit) Prepare() (err error) {
 		return nil
 	}
 	if u.ready, err = u.daemon.Detached(context.Background()); err != nil {
-		slog.Warn("a container will see the host's figures in /proc", "err", err)
+		slog.Warn("a container will see the host's values in /proc", "err", err)
 	}
 	return nil
 }
@@ -177,7 +177,7 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	}
 	g.Defer(u.ready.Close)
 	if err := u.ready.Attach(g.Init); err != nil { // the guest may have taken /proc away
-		slog.Warn("a container sees the host's figures in /proc", "ctid", g.Container.CTID, "err", err)
+		slog.Warn("a container sees the host's values in /proc", "ctid", g.Container.CTID, "err", err)
 		return nil
 	}
 	for i, pid := range slices.Concat(u.Services, u.Copies) {
@@ -193,7 +193,7 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 			err = guest.Rebind(g.Init, p.Host, attr, u.daemon.paths()...)
 		}
 		if err != nil {
-			slog.Warn("a service sees the host's figures in /proc", "ctid", g.Container.CTID, "pid", pid, "err", err)
+			slog.Warn("a service sees the host's values in /proc", "ctid", g.Container.CTID, "pid", pid, "err", err)
 		}
 	}
 	for _, b := range u.Binds {

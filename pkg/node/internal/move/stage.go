@@ -94,7 +94,7 @@ func (e *Engine) mayReceive(a migrate.Attempt) error {
 	}
 	free, err := sys.Free(e.copies.PrivateDir())
 	if err == nil && free < need && (!a.Standby || !e.standby.Has(ctid)) {
-		return fmt.Errorf("%d MiB of disk free, %d MiB promised", free>>20, need>>20)
+		return fmt.Errorf("%d MiB of disk free, %d MiB reserved", free>>20, need>>20)
 	}
 	return errors.Join(err, e.copies.Storage.Reach(a.Arrived()))
 }

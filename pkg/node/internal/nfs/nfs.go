@@ -11,7 +11,7 @@ import (
 
 // ErrUnprivileged describes an unprivileged container on NFS. The server checks permissions by user ID, and knows nothing of capabilities.
 var ErrUnprivileged = errors.New("on NFS, root of an unprivileged container cannot change owners or use other users' files, " +
-	"which breaks package managers and many services; use CephFS, or a container made with --privileged")
+	"which breaks package managers and many services; use CephFS, or a container created with --privileged")
 
 // Holds tells whether a path is on NFS.
 func Holds(path string) bool {

@@ -76,7 +76,7 @@ func (s *Set) systemV(g memory.Segment) (f *os.File, discard func(), err error) 
 	})
 	if err != nil {
 		discard()
-		return nil, nil, fmt.Errorf("make a System V segment: %w", err)
+		return nil, nil, fmt.Errorf("create a System V segment: %w", err)
 	}
 	return f, discard, nil
 }

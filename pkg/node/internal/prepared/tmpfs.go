@@ -76,7 +76,7 @@ func (s *Set) tmpfs(device uint32, source, text string) (*tmpfs, error) {
 		m = &tmpfs{source: source, options: options}
 		if err := m.mount(s.user); err != nil {
 			m.root.Close()
-			return nil, fmt.Errorf("make a tmpfs: %w", err)
+			return nil, fmt.Errorf("create a tmpfs: %w", err)
 		}
 		s.mounts[device] = m
 	}

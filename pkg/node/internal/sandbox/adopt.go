@@ -91,7 +91,7 @@ func (h *Host) watchMemory(ctid string, pid int) {
 		if complete {
 			return
 		}
-		h.log.Error("the container is killed: nobody completes its memory", "ctid", ctid, "err", err)
+		h.log.Error("the container is killed: the rest of its memory cannot be fetched", "ctid", ctid, "err", err)
 		_ = unix.PidfdSendSignal(fd, unix.SIGKILL, nil, 0) // of a process that has ended: nothing to do
 	}()
 }

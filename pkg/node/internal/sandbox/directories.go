@@ -59,7 +59,7 @@ func (d directory) open(ctx context.Context, idBase uint32) (_ *os.File, err err
 			return nil, d.volume.Named(err)
 		}
 	} else if fi, err := os.Stat(from); err != nil || !fi.IsDir() {
-		return nil, fmt.Errorf("bind mount %s: this node has no directory %s; make it, or correct the path", d.Destination, from)
+		return nil, fmt.Errorf("bind mount %s: this node has no directory %s; create it, or correct the path", d.Destination, from)
 	}
 	if d.bind.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY

@@ -45,7 +45,7 @@ func (h *Host) AskToHalt(ctx context.Context, c cluster.Container, pid int) (war
 		case patience.Err() != nil:
 			return fmt.Sprintf("it was killed: its init did not shut down within %v; see 'console', or give a longer --stop-timeout", timeout), ctx.Err()
 		case !asked:
-			return "it was killed: its init takes no request to shut down", nil
+			return "it was killed: its init accepts no shutdown request", nil
 		}
 	}
 	return "", ctx.Err()

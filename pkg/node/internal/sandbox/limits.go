@@ -17,7 +17,7 @@ type limits struct{ base }
 
 func (limits) setUp(_ context.Context, b *Box) error {
 	if err := b.Cgroups.Apply(-1); err != nil { // -1: make them, move nobody
-		return fmt.Errorf("make cgroups of %s: %w", b.CTID, err)
+		return fmt.Errorf("create cgroups of %s: %w", b.CTID, err)
 	}
 	// At a start libcontainer sets the limits, once its own helpers are through. A restore gets the CPU quota when its tasks run.
 	if b.restored() {

@@ -17,7 +17,7 @@ type procFiles struct{ base }
 func (r procFiles) attach(ctx context.Context, b *Box) error {
 	if r.lxcfs != nil && !b.restored() {
 		if err := r.lxcfs.Mount(ctx, b.Init); err != nil {
-			r.log.Warn("the container sees the host's figures in /proc", "ctid", b.CTID, "err", err)
+			r.log.Warn("the container sees the host's values in /proc", "ctid", b.CTID, "err", err)
 		}
 	}
 	return nil
@@ -45,7 +45,7 @@ func (h *Host) keepProcFiles(ctx context.Context) error {
 		}
 		dev, err := h.lxcfs.Start(ctx)
 		if pause = time.Second; err != nil && ctx.Err() == nil {
-			h.log.Warn("containers see the host's figures in /proc", "err", err)
+			h.log.Warn("containers see the host's values in /proc", "err", err)
 			pause = time.Minute
 		}
 		if dev == known && err == nil || ctx.Err() != nil {

@@ -106,7 +106,7 @@ func checkShared(shared, mountPoint string, init int, all []int) error {
 					if mountPoint != "/" && !strings.HasPrefix(to, mountPoint+"/") { // elsewhere on the same file system
 						continue
 					}
-					return fmt.Errorf("process %d holds a lock on %s, which is on shared storage: the target could not take it before this host lets go", pid, to)
+					return fmt.Errorf("process %d holds a lock on %s, which is on shared storage: the target could not take it before this host releases it", pid, to)
 				}
 			}
 		}
@@ -127,7 +127,7 @@ func checkShared(shared, mountPoint string, init int, all []int) error {
 		}
 		name, inside := strings.CutPrefix(f[7], strings.TrimSuffix(mountPoint, "/")+"/")
 		if fi, err := dir.Lstat(name); inside && err == nil && fi.Mode()&fs.ModeSocket != 0 {
-			return fmt.Errorf("a process listens on the socket %s, which is on shared storage: an aborted migration would leave it deaf", f[7])
+			return fmt.Errorf("a process listens on the socket %s, which is on shared storage: an aborted migration would leave it unreachable", f[7])
 		}
 	}
 	return nil

@@ -84,7 +84,7 @@ func (s *Store) Demote(ctx context.Context, c cluster.Container, since time.Time
 	case needed || ctx.Err() != nil || sys.Exists(s.movesFile(c.CTID)) || !sys.Exists(s.copies.RootDir(c.CTID)):
 		return false, err
 	}
-	s.log.Warn("the former copy cannot be a replica", "ctid", c.CTID, "err", err)
+	s.log.Warn("the previous copy cannot be a replica", "ctid", c.CTID, "err", err)
 	return false, r.remove()
 }
 

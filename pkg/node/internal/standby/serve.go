@@ -81,7 +81,7 @@ func (r *replica) admit(preempt context.CancelFunc) error {
 	case r.lent != nil || r.copies.Borrows(r.ctid):
 		return errLent
 	case sys.Exists(r.copies.RootDir(r.ctid)) || sys.Exists(r.movesFile(r.ctid)):
-		return errors.New("the replica's node still has the container's former copy")
+		return errors.New("the replica's node still has the container's previous copy")
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -139,7 +139,7 @@ func (r *replica) mend(ctx context.Context) error {
 	if err == nil || ctx.Err() != nil || rootsync.NoRoom(err) {
 		return err
 	}
-	r.log.Error("a replica is damaged; all its files are compared anew", "ctid", r.ctid, "err", err)
+	r.log.Error("a replica is damaged; all its files are compared again", "ctid", r.ctid, "err", err)
 	if err := errors.Join(os.RemoveAll(r.hashDir(r.ctid)), r.write(state{Container: r.state.Container, Trees: r.state.Trees})); err != nil {
 		return fmt.Errorf("give up a damaged replica: %w", err)
 	}

@@ -29,7 +29,7 @@ func (r *Runner) BootOrResume(ctx context.Context, c cluster.Container) (warning
 		return r.boxes.Boot(ctx, c)
 	}
 	if err := r.resumeSuspended(ctx, c); err != nil {
-		return "", fmt.Errorf("resume: %w; to give up its memory and boot it instead, run 'stop --force %s' and start it", err, c.CTID)
+		return "", fmt.Errorf("resume: %w; to discard its memory and boot it instead, run 'stop --force %s' and start it", err, c.CTID)
 	}
 	return "", nil
 }
@@ -80,7 +80,7 @@ func (r *Runner) resumeSuspended(ctx context.Context, c cluster.Container) error
 	}
 	if err == nil {
 		if err := r.boxes.Rename(ctx, c, saved); err != nil {
-			r.log.Warn("the resumed container may have its former host name or name servers", "ctid", c.CTID, "err", err)
+			r.log.Warn("the resumed container may have its previous host name or name servers", "ctid", c.CTID, "err", err)
 		}
 	}
 	return err

@@ -169,9 +169,9 @@ func (t *taskRun) afterRestart(j taskJournal) cluster.TaskResult {
 		return cluster.TaskResult{Error: "the agent or its host was restarted meanwhile; try again"}
 	}
 	if st == libcontainer.Stopped { // nothing starts it while a suspension is open
-		return cluster.TaskResult{Error: "its processes ended before their memory was saved, as when the host loses its power; with --onboot it boots anew"}
+		return cluster.TaskResult{Error: "its processes ended before their memory was saved, as when the host loses its power; with --onboot it boots again"}
 	}
-	return cluster.TaskResult{Error: "the agent was restarted meanwhile; the container runs on, try again"}
+	return cluster.TaskResult{Error: "the agent was restarted meanwhile; the container keeps running, try again"}
 }
 
 // Recover runs before the sweep, which would take a root that is being swapped, or resumed processes, for remains.

@@ -75,7 +75,7 @@ func Reconcile(st *store.State, seen session.Snapshot, now time.Time) (steps []r
 	}
 	add("old join tokens", tokens, func(tx *store.Tx, id string) { tx.Tokens().Delete(id) })
 	add("old revocations", revocations, func(tx *store.Tx, id string) { tx.Revocations().Delete(id) })
-	add("former authorities", authorities, func(tx *store.Tx, id string) { tx.Authorities().Delete(id) })
+	add("old CAs", authorities, func(tx *store.Tx, id string) { tx.Authorities().Delete(id) })
 	return steps, now.Add(garbagePeriod)
 }
 

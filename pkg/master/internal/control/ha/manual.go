@@ -45,7 +45,7 @@ func takeable(st *store.State, c cluster.Container, owner cluster.Node, seen ses
 	case m != nil && (!m.Phase.Decided() || c.Adopt || m.Storage != nil):
 		return rpcerr.RefuseForNow("its migration %s is still open; wait for its end", m.ID)
 	case c.Spec.AllShared() && c.Task.Open && c.Task.Kind == cluster.TaskRestoreSnapshot:
-		return rpcerr.Refuse("its node may be replacing its files with a snapshot's; 'cancel %s' gives that up", c.CTID)
+		return rpcerr.Refuse("its node may be replacing its files with a snapshot's; 'cancel %s' aborts that", c.CTID)
 	}
 	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return c.Adopt && n.Name != c.Node }) {
 		if r := seen.Nodes[n.Name]; r == nil || len(r.CopiesOf(c.CTID)) > 0 {
@@ -62,7 +62,7 @@ func (ctl *Controller) ByHand(tx *placement.Txn, c cluster.Container, p failover
 			record.Label(c), c.Node, p.Unfenced)
 	}
 	if left := ctl.Leases.Takeover() - now.Sub(seen.LastHeard(c.Node)); left > 0 {
-		return rpcerr.RefuseForNow("container %s: the lease of its node %s may not be over; retry in %v", record.Label(c), c.Node, left.Round(time.Second))
+		return rpcerr.RefuseForNow("container %s: the lease of its node %s may not have expired; retry in %v", record.Label(c), c.Node, left.Round(time.Second))
 	}
 	to, _ := tx.Nodes().Get(p.To)
 	c.Adopt, c.HAPending = false, false

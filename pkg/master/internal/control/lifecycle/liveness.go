@@ -89,7 +89,7 @@ func sameNode(a, b cluster.Node) bool {
 func (ctl *Controller) logNode(old, n cluster.Node) {
 	switch {
 	case old.State != n.State:
-		why := map[cluster.NodeState]string{cluster.NodeOnline: "it reports", cluster.NodeUnknown: "no report", cluster.NodeOffline: "its lease is over"}[n.State]
+		why := map[cluster.NodeState]string{cluster.NodeOnline: "it reports", cluster.NodeUnknown: "no report", cluster.NodeOffline: "its lease has expired"}[n.State]
 		slog.Info("node state", "node", n.Name, "from", old.State, "to", n.State, "reason", why, "boot", n.BootID, "term", ctl.Term)
 	case old.Parked != n.Parked:
 		slog.Info("node parked: its containers run on without a lease", "node", n.Name, "parked", n.Parked)

@@ -95,7 +95,7 @@ func observeCommitted(c *cluster.Container, owner cluster.Node, m *cluster.Migra
 	if there && !cp.Torn && c.Want == cluster.WantRunning && m.To.Step != cluster.TargetRunning && // a torn one's migration is about to end: see fenced
 		cp.State == cluster.CopyStopped && cp.Epoch == c.Epoch && cp.RunGen == c.RunGen {
 		c.RunGen++
-		c.Reason = "its tasks were lost at " + c.Node + " after the commit of its migration; started anew from its disk"
+		c.Reason = "its processes were lost at " + c.Node + " after the commit of its migration; restarted from its disk"
 	}
 }
 
@@ -144,7 +144,7 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 	if ordered && cp.Fenced && cp.State == cluster.CopyStopped {
 		fenced(c)
 		if cp.Torn {
-			c.Reason = "its memory could not be completed after a migration; started anew from its disk"
+			c.Reason = "its memory could not be completed after a migration; restarted from its disk"
 		}
 		return
 	}
@@ -181,7 +181,7 @@ func fenced(c *cluster.Container) {
 	if c.State == cluster.ContainerRunning {
 		_ = c.Move(cluster.ContainerStopped, "")
 	}
-	c.Reason = "its node had to stop it; started anew"
+	c.Reason = "its node had to stop it; restarted"
 	c.RunGen++
 	c.Epoch++
 }
@@ -279,7 +279,7 @@ func recordLostMemory(tx *store.Tx, c cluster.Container) {
 	if last.ID == "" || last.Target != c.Node || last.Lost() {
 		return
 	}
-	last.Stats.Lost = "its memory could not be completed at " + c.Node + "; the container could only be started anew from its disk"
+	last.Stats.Lost = "its memory could not be completed at " + c.Node + "; the container could only be restarted from its disk"
 	last.Reason = last.Stats.Lost
 	tx.Migrations().Put(last)
 }
@@ -287,11 +287,11 @@ func recordLostMemory(tx *store.Tx, c cluster.Container) {
 func logContainer(old, c cluster.Container) {
 	log := slog.With("ctid", c.CTID, "node", c.Node, "epoch", c.Epoch)
 	if old.Epoch != c.Epoch || old.RunGen != c.RunGen {
-		log.Info("container is to start anew", "run_gen", c.RunGen, "reason", c.Reason)
+		log.Info("container will be restarted", "run_gen", c.RunGen, "reason", c.Reason)
 	}
 	if old.State != c.State {
 		log.Info("container state", "from", old.State, "to", c.State, "want", c.Want, "reason", c.Reason)
 	} else if old.Reason != c.Reason || old.Want != c.Want {
-		log.Info("container order", "state", c.State, "want", fmt.Sprintf("%s -> %s", old.Want, c.Want), "reason", c.Reason)
+		log.Info("container request", "state", c.State, "want", fmt.Sprintf("%s -> %s", old.Want, c.Want), "reason", c.Reason)
 	}
 }

@@ -53,7 +53,7 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 	}
 	p.finish(moves)
 	if changes := differences(req.Moves, job.Moves); req.ID != "" && len(changes) > 0 {
-		return job, rpcerr.Refuse("plan %s is stale: %s; make a new one with '%s --plan'", req.ID, brief(changes), job.Summary())
+		return job, rpcerr.Refuse("plan %s is stale: %s; create a new one with '%s --plan'", req.ID, brief(changes), job.Summary())
 	}
 	if err := checkAudit(st, job); err != nil {
 		return job, err

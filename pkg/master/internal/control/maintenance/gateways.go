@@ -67,7 +67,7 @@ func planGateways(st *store.State, job *cluster.Maintenance, stored cluster.Main
 		}
 		chooseGateway(st, def, &mv, job.Nodes)
 		if stored.ID != "" && (i < 0 || stored.Gateways[i].To != mv.To) {
-			return rpcerr.Refuse("plan %s is stale: the gateway of network %s would now move from %s to %s; make a new one with '%s --plan'",
+			return rpcerr.Refuse("plan %s is stale: the gateway of network %s would now move from %s to %s; create a new one with '%s --plan'",
 				stored.ID, def.Name, mv.From, cmp.Or(mv.To, "nowhere"), job.Summary())
 		}
 		switch {
@@ -99,7 +99,7 @@ func chooseGateway(st *store.State, def cluster.NetworkDef, mv *cluster.GatewayM
 
 // handoverHarm says what a handover breaks.
 func handoverHarm(def cluster.NetworkDef, mv cluster.GatewayMove) string {
-	const remedy = "; those made through a NAT address ('network set --nat-address') are kept"
+	const remedy = "; those opened through a NAT address ('network set --nat-address') are kept"
 	switch {
 	case !def.NAT:
 		return "routes that lead to the network by way of " + mv.From + " must be changed"

@@ -204,7 +204,7 @@ func (p *planner) advise(goals []scheduler.Goal, found scheduler.Relocation, l s
 		}
 	}
 	if slices.Sort(options); len(options) > 0 {
-		p.advice = "they find nodes " + strings.Join(slices.Compact(options), " and ")
+		p.advice = "they can be placed " + strings.Join(slices.Compact(options), " and ")
 	}
 }
 

@@ -124,7 +124,7 @@ func (r *run) observeRehearsal(mv *cluster.PlannedMove) {
 	case migration.Cancelled(m):
 		skip(mv, cmp.Or(r.job.Reason, m.Reason))
 	case m.WouldCommit:
-		mv.State, mv.Reason = cluster.MoveFailed, clip(cmp.Or(m.Stats.Lost, "node "+m.Source+" has not reported that it runs on"))
+		mv.State, mv.Reason = cluster.MoveFailed, clip(cmp.Or(m.Stats.Lost, "node "+m.Source+" has not reported that it is running again"))
 	default:
 		mv.State, mv.Reason = cluster.MoveFailed, clip(m.Reason)
 	}

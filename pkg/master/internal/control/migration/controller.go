@@ -225,7 +225,7 @@ func logMigration(term uint64, was, m cluster.Migration, taken []migrate.Change)
 		log.Info("migration steps", "source_step", m.From.Step, "target_step", m.To.Step)
 	}
 	if m.Stats.Lost != was.Stats.Lost {
-		log.Error("a container could not go on as it was", "reason", m.Stats.Lost, "bytes", m.Stats.MemoryLost)
+		log.Error("a container lost its running state", "reason", m.Stats.Lost, "bytes", m.Stats.MemoryLost)
 	}
 	from := was.Phase
 	for _, ch := range taken {
@@ -234,7 +234,7 @@ func logMigration(term uint64, was, m cluster.Migration, taken []migrate.Change)
 			from = ch.To
 		}
 		if ch.Alarm {
-			log.Error("migration needs a look", "phase", from, "reason", cmp.Or(ch.Reason, "a side does not clean up"))
+			log.Error("migration is stuck", "phase", from, "reason", cmp.Or(ch.Reason, "a node has not cleaned up after a migration"))
 		}
 		if ch.Close {
 			log.Info("migration closed", "phase", from, "frozen", m.Stats.Frozen)

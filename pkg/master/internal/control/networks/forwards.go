@@ -63,7 +63,7 @@ func AddForward(tx *store.Tx, network, ref string, f cluster.Forward) error {
 	case taken:
 		return rpcerr.Refuse("network %s: port %s is forwarded to container %s already; remove that first, or choose another port", network, f.Label(), def.Forwards[i].CTID)
 	case len(def.Forwards) >= cluster.MaxForwards:
-		return rpcerr.Refuse("network %s forwards %d ports, which is the most; remove one", network, len(def.Forwards))
+		return rpcerr.Refuse("network %s forwards %d ports, which is the limit; remove one", network, len(def.Forwards))
 	}
 	def.Forwards = slices.Insert(def.Forwards, i, f)
 	tx.Networks().Put(def)

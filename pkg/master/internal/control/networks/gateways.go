@@ -126,7 +126,7 @@ func (p *pass) mustLeave(holder cluster.Node, known bool) string {
 	case !known:
 		return "its node was removed"
 	case holder.State == cluster.NodeOffline && (!answers || fenced(holder) && len(Unfenced(p.st, *p.def)) == 0):
-		return "the lease of " + holder.Name + " is over"
+		return "the lease of " + holder.Name + " has expired"
 	case holder.State != cluster.NodeOnline || !fenced(holder):
 		return ""
 	case holder.Info.Net.Gateways.Leaving == cluster.LeavingHost:

@@ -34,7 +34,7 @@ func Create(tx *store.Tx, def cluster.NetworkDef, now time.Time) error {
 	}
 	others := slices.Collect(tx.Networks().All())
 	if len(others) >= cluster.MaxNetworks {
-		return rpcerr.Refuse("network %s: the cluster has %d networks, which is the most; remove one", def.Name, len(others))
+		return rpcerr.Refuse("network %s: the cluster has %d networks, which is the limit; remove one", def.Name, len(others))
 	}
 	if _, ok := tx.Networks().Get(def.Name); ok {
 		return status.Errorf(codes.AlreadyExists, "network %s exists already; choose another name", def.Name)

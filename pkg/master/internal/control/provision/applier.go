@@ -170,7 +170,7 @@ func someFit(n, of int, err error) error {
 	if s.Code() != codes.FailedPrecondition {
 		return err
 	}
-	return rpcerr.Refuse("%d of %d would fit, so none was made: %s", n, of, s.Message())
+	return rpcerr.Refuse("%d of %d would fit, so none was created: %s", n, of, s.Message())
 }
 
 // Create hands a creation to the applier and waits for what comes of it.

@@ -58,7 +58,7 @@ func (b *balancer) note(d balance.Decision, now time.Time) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.verdict.Verdict != d.Verdict {
-		slog.Info("balance", "verdict", d.Verdict)
+		slog.Info("balance", "assessment", d.Verdict)
 	}
 	d.Plan = nil
 	b.verdict, b.looked = d, now
@@ -107,10 +107,10 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		ctl.balance.say("rebalancing is off", now)
 		return
 	case record.Format(st) < cluster.Format2:
-		ctl.balance.say("not all masters know plans yet: upgrade them", now)
+		ctl.balance.say("not all masters support plans yet: upgrade them", now)
 		return
 	case now.Sub(ctl.Since) < pace.first():
-		ctl.balance.note(balance.Decision{Verdict: "the leader is new and collects figures", Until: ctl.Since.Add(pace.first())}, now)
+		ctl.balance.note(balance.Decision{Verdict: "the leader is new and is collecting load data", Until: ctl.Since.Add(pace.first())}, now)
 		return
 	}
 	for p := range st.Plans().All() {
@@ -150,7 +150,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	}
 	if err := ctl.Commit(ctx, reconcile.Step{What: "rebalancing plan", Do: func(tx *store.Tx) (func(), error) {
 		p.ID = strconv.FormatUint(tx.Next(PlanCounter), 10)
-		Supersede(tx, "a newer plan took its place", now)
+		Supersede(tx, "replaced by a newer plan", now)
 		tx.Plans().Put(p)
 		return func() {
 			slog.Info("rebalancing plan", "plan", p.ID, "state", p.State, "cause", p.Cause, "steps", len(p.Steps), "before", p.Objective, "after", p.Final)
@@ -182,7 +182,7 @@ func (ctl *Controller) withdraw(ctx context.Context, st *store.State, now time.T
 		return
 	}
 	if err := ctl.Commit(ctx, reconcile.Step{What: "rebalancing plan", Do: func(tx *store.Tx) (func(), error) {
-		Supersede(tx, "its cause has passed", now)
+		Supersede(tx, "withdrawn: no longer needed", now)
 		return nil, nil
 	}}); err != nil {
 		slog.Warn("recommendation not withdrawn", "err", err)
@@ -236,7 +236,7 @@ func sameSteps(a, b cluster.Plan) bool {
 func Record(p *scheduler.Plan, now time.Time) cluster.Plan {
 	out := cluster.Plan{Objective: p.Before.String(), Score: p.Before.Score(), Created: now, Changed: now}
 	if len(p.Moves) > maxSteps {
-		out.Warnings = append(out.Warnings, "only the first "+strconv.Itoa(maxSteps)+" moves are in the plan; ask again when they are made")
+		out.Warnings = append(out.Warnings, "only the first "+strconv.Itoa(maxSteps)+" moves are in the plan; repeat the command when they are done")
 		p = balance.Cut(p, maxSteps)
 	}
 	out.Final, out.After = p.After.String(), p.After.Score()

@@ -43,7 +43,7 @@ func (ctl *Controller) Execute(ctx context.Context) error {
 				return fmt.Errorf("plan %s: %w", p.ID, err)
 			}
 			if err != nil {
-				slog.Warn("plan does not go on, will be tried again", "plan", p.ID, "err", err)
+				slog.Warn("plan cannot advance; retrying", "plan", p.ID, "err", err)
 				w = now.Add(reconcile.RetryPause)
 			}
 			wake = reconcile.Soonest(wake, w)
@@ -196,7 +196,7 @@ func (ctl *Controller) beginStep(tx *placement.Txn, p *cluster.Plan, s cluster.P
 		return "", err
 	}
 	if tx.Worsens(c, s.To) {
-		return "", errors.New("the cluster has changed: it would do harm now")
+		return "", errors.New("the cluster has changed: the move would now make the balance worse")
 	}
 	m, err := ctl.Mover.Enqueue(tx, c, r, now)
 	return m.ID, err

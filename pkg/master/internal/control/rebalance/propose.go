@@ -49,7 +49,7 @@ func (*Controller) Store(tx *store.Tx, plan cluster.Plan, now time.Time) (id str
 	if len(plan.Steps) == 0 {
 		return "", nil
 	}
-	Supersede(tx, "an operator made another plan", now)
+	Supersede(tx, "an operator created another plan", now)
 	plan.ID = strconv.FormatUint(tx.Next(PlanCounter), 10)
 	tx.Plans().Put(plan)
 	return plan.ID, nil

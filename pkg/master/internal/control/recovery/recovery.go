@@ -135,7 +135,7 @@ func (p Planner) fromBackup(tx *placement.Txn, c cluster.Container) (step cluste
 	to, err := Target(tx, c, p.Seen, b.Repository, "")
 	age := max(p.Now.Sub(b.Taken), 0)
 	step.Backup = b.BackupRef
-	step.FailoverPlan = cluster.FailoverPlan{To: to.Name, Source: cluster.FromBackup, Age: age, Loss: age, Unfenced: "a restore waits for no fence", Warnings: gaps(c, b)}
+	step.FailoverPlan = cluster.FailoverPlan{To: to.Name, Source: cluster.FromBackup, Age: age, Loss: age, Unfenced: "a restore does not wait for fencing", Warnings: gaps(c, b)}
 	if isLast := last.ID != "" && strings.HasPrefix(b.ID, last.ID); !isLast && last.Taken.UnixMilli() > b.Taken.UnixMilli() {
 		err = cmp.Or(err, p.passOver(&step, missing))
 	}
@@ -145,21 +145,21 @@ func (p Planner) fromBackup(tx *placement.Txn, c cluster.Container) (step cluste
 // gaps names what c does not get from b.
 func gaps(c cluster.Container, b cluster.StoredBackup) (out []string) {
 	if len(b.Excluded) > 0 {
-		out = append(out, "the backup was made without "+strings.Join(b.Excluded, ", "))
+		out = append(out, "the backup was taken without "+strings.Join(b.Excluded, ", "))
 	}
 	for _, v := range c.Spec.Volumes {
 		if v.NoBackup && v.Storage == "" {
-			out = append(out, "the volume "+v.Name+" has backup=no, and is made empty")
+			out = append(out, "the volume "+v.Name+" has backup=no, and is created empty")
 		}
 	}
 	if c.Spec.SharedStorage() != "" {
 		out = append(out, "its files on shared storage stay as they are, and so are newer than the rest")
 	}
 	if len(c.Snapshots) > 0 && c.Spec.Storage == "" {
-		out = append(out, "its snapshots do not come along")
+		out = append(out, "its snapshots are not recovered")
 	}
 	if c.IsSuspended() {
-		out = append(out, "its saved memory is given up")
+		out = append(out, "its saved memory is discarded")
 	}
 	if c.Spec.UsesHost() {
 		out = append(out, "it gets the bind mounts and devices of its new node")

@@ -184,7 +184,7 @@ func nextChange(st *store.State, seen session.Snapshot, r cluster.Repository, du
 	}
 	if ctid := backupTo(st, nil, r.Name); ctid != "" && r.Prune.Interrupted == "" {
 		return func(_ *store.Tx, r *cluster.Repository) {
-			r.Prune.Interrupted = cmp.Or(r.Prune.Interrupted, "it gave way to the backup of "+ctid)
+			r.Prune.Interrupted = cmp.Or(r.Prune.Interrupted, "it was interrupted for the backup of "+ctid)
 		}
 	}
 	return nil

@@ -143,7 +143,7 @@ func (v *view) pathOnly(o *open) objection {
 	m := v.mounts[o.stat.Mnt_id]
 	switch {
 	case !strings.HasPrefix(o.Link, "/"), o.is(unix.S_IFSOCK), isMemory(o.Link), m != nil && m.FSType == "devpts" && !o.is(unix.S_IFDIR):
-		return refuse("has an O_PATH descriptor of %s, which cannot be made again", fstree.Quote(o.Link))
+		return refuse("has an O_PATH descriptor of %s, which cannot be recreated", fstree.Quote(o.Link))
 	case !o.is(unix.S_IFREG) && !o.is(unix.S_IFDIR) && !o.is(unix.S_IFLNK) && !v.guest.CRIUHas("path-descriptors"):
 		return needsCRIU("has an O_PATH descriptor of the special file %s", fstree.Quote(o.Link))
 	}

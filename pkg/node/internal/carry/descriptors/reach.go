@@ -167,5 +167,5 @@ func (v *view) socketFile(o *open) objection {
 	if err == nil && dir.Mode&unix.S_IFMT == unix.S_IFDIR || errors.Is(err, unix.ENOENT) && bound != nil && path.IsAbs(bound.Name) {
 		return objection{}
 	}
-	return objection{"socket", fmt.Sprintf("has the unix socket %s, whose directory cannot be made again", fstree.Quote(link)), endIt}
+	return objection{"socket", fmt.Sprintf("has the unix socket %s, whose directory cannot be recreated", fstree.Quote(link)), endIt}
 }

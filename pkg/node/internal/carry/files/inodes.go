@@ -46,7 +46,7 @@ func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has %q open for a client, and Samba loses its locks and share modes when the volume's %s", f.Link, change),
 				"have the client close it, "+remedy)
 		case f.isDir() && slices.Contains(walkers, name) && flagsOf(f)&unix.O_CLOEXEC != 0: // else it has inherited the descriptor
-			b = f.Process.Blocker(BlockerDirectory, "is walking a directory tree, and loses its way when the volume's "+change, "try again when it has ended, "+remedy)
+			b = f.Process.Blocker(BlockerDirectory, "is walking a directory tree, and loses its position when the volume's "+change, "try again when it has ended, "+remedy)
 		default:
 			continue
 		}

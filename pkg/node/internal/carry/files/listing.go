@@ -96,7 +96,7 @@ func (*Listings) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := listings(g)
 	for _, l := range all {
 		if !l.ended {
-			found = append(found, l.Process.Blocker(BlockerDirectory, fmt.Sprintf("has read a part of the directory %q, whose order is another on the target", l.Link),
+			found = append(found, l.Process.Blocker(BlockerDirectory, fmt.Sprintf("has read a part of the directory %q, whose order differs on the target", l.Link),
 				"try again when it has read the rest, keep the directory in an image, or "+carry.RestartRemedy))
 		}
 	}

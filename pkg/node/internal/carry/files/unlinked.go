@@ -127,7 +127,7 @@ func (u *Unlinked) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		case f.size() > math.MaxUint32:
 			block(f, "which is larger than CRIU's limit of 4 GiB")
 		case f.stat.Nlink == 0 && f.isDevice() && !g.Container.Spec.Privileged:
-			block(f, "a device node, which cannot be made again in its user namespace")
+			block(f, "a device node, which cannot be recreated in its user namespace")
 		case f.stat.Nlink == 0:
 			if why := whyNotRecreated(g, f, all); why != "" {
 				block(f, why)

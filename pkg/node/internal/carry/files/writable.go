@@ -30,7 +30,7 @@ func throughWritable(g *carry.Guest, p *carry.Process, top int, change func(top 
 		return unix.MountSetattr(view, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_clr: unix.MOUNT_ATTR_RDONLY, Propagation: unix.MS_PRIVATE})
 	})
 	if err != nil {
-		return fmt.Errorf("make a writable view: %w", err)
+		return fmt.Errorf("create a writable view: %w", err)
 	}
 	if !readOnly(view) {
 		return change(view)

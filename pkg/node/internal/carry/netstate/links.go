@@ -138,7 +138,7 @@ func (*Routing) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		switch mac, given := macs[l.Name]; {
 		case l.Name == "lo" || l.Tunnel:
 		case !given:
-			block("it has made a network device of its own, %q", l.Name)
+			block("it has created a network device of its own, %q", l.Name)
 		case l.Flags&unix.IFF_UP == 0:
 			block("it has set %s down", l.Name)
 		case mac != nil && !bytes.Equal(l.mac, mac):
