@@ -13,7 +13,7 @@ systemctl enable --now vzcluster-network
 vzcluster-setup init --bridge vzbr0 --gateway 10.213.0.1
 sed -i s/--bridge=vzbr0/--vni=77/ $conf`
 
-// TestConversion extends an installation with the multicast network, and converts it as docs/install.md says.
+// TestConversion extends an installation with the multicast network, and converts it as docs/upgrading.md says.
 func TestConversion(t *testing.T) {
 	skipIfShort(t)
 	l := newLab(t)
