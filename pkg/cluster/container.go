@@ -89,6 +89,7 @@ type Spec struct {
 	Devices []string `json:"devices,omitempty"` // [DeviceTun], [DeviceFuse], or paths on the host
 	Nesting bool     `json:"nesting,omitempty"` // it may run containers itself
 	Protect bool     `json:"protect,omitempty"` // it cannot be destroyed or rolled back
+	Tags    []string `json:"tags,omitempty"`
 	// UserData is given to the guest's cloud-init.
 	UserData string `json:"user_data,omitempty"`
 	// Replica is the node that is to have a standby copy, or [ReplicaAuto]; empty: none.

@@ -93,7 +93,7 @@ func checkIOPrio(p Param, s *Spec) error {
 }
 
 // mastersOnly are the parameters from [Format4] on that no agent reads, or none without another parameter.
-var mastersOnly = []string{FieldFallback, FieldDescription, FieldNoRebalance, FieldProtect, FieldMaxDataLoss, FieldReplicaInterval}
+var mastersOnly = []string{FieldFallback, FieldDescription, FieldNoRebalance, FieldProtect, FieldTags, FieldMaxDataLoss, FieldReplicaInterval}
 
 // NeedsNewAgent returns the flag of a parameter that an agent before [Format4] would ignore; empty if there is none.
 func (s Spec) NeedsNewAgent() string { return cmp.Or(s.newParameters()...) }

@@ -40,6 +40,8 @@ func (s Spec) Edit(e ListEdit) (Spec, error) {
 	case FieldBinds:
 		s.Binds, err = editBinds(s.Binds, e)
 		return s, err
+	case FieldAddresses:
+		e.Add, e.Remove = withPrefixLengths(e.Add), withPrefixLengths(e.Remove)
 	case FieldDevices:
 		e.Add, e.Remove = deviceNames(e.Add), deviceNames(e.Remove)
 	}

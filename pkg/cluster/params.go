@@ -51,6 +51,7 @@ const (
 	FieldDevices = "devices"
 	FieldNesting = "nesting"
 	FieldProtect = "protect"
+	FieldTags    = "tags"
 
 	FieldUserData = "user_data"
 
@@ -138,6 +139,7 @@ var params = []Param{
 	{FieldDevices, "device", EffectLive, Format5, func(s *Spec) any { return &s.Devices }, optional(checkDevices)},
 	{FieldNesting, "nesting", EffectNextStart, Format5, func(s *Spec) any { return &s.Nesting }, optional(checkNesting)},
 	{FieldProtect, "protect", EffectLive, Format5, func(s *Spec) any { return &s.Protect }, nil},
+	{FieldTags, "tag", EffectLive, Format5, func(s *Spec) any { return &s.Tags }, checkTags},
 	{FieldUserData, "user-data", EffectNextStart, Format5, func(s *Spec) any { return &s.UserData }, optional(checkUserData)},
 	{FieldReplica, "replica", EffectLive, Format5, func(s *Spec) any { return &s.Replica }, optional(checkReplica)},
 	{FieldReplicaInterval, "replica-interval", EffectLive, Format5, func(s *Spec) any { return &s.ReplicaInterval }, optional(checkReplicaTime)},

@@ -14,7 +14,7 @@ import (
 func full() Spec {
 	return Spec{
 		Template: "debian", Hostname: "a", Resources: Resources{1500, 1 << 30, 2 << 30}, SwapBytes: 3, CPUUnits: 4, CPULimit: 5,
-		BootOrder: 8, Description: "d",
+		BootOrder: 8, Description: "d", Tags: []string{"web"},
 		NumProc: 60, OnBoot: true, PostCopy: true, Init: []string{"/sbin/init"}, Privileged: true, Storage: "nfs", HA: true, HAPriority: 7, FullSandbox: true,
 		Fallback: FallbackStop, AllowInodeChange: true, NoRebalance: true, Nesting: true, Protect: true, UserData: "#cloud-config\n",
 		Replica: "n2", ReplicaInterval: time.Minute, MaxDataLoss: time.Hour,

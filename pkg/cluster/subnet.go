@@ -90,8 +90,11 @@ func ParseAddress(s string) (string, error) {
 	text := ip.String()
 	if strings.Contains(s, "/") {
 		var p netip.Prefix
-		p, err = netip.ParsePrefix(s)
+		p, err = netip.ParsePrefix(WithPrefixLength(s))
 		ip, text = p.Addr(), p.String()
+	}
+	if _, mask, _ := strings.Cut(WithPrefixLength(s), "/"); strings.Contains(mask, ".") {
+		return "", &InvalidError{"ipadd", s, "not a netmask after the slash", "for example 10.0.0.5/255.255.255.0 or 10.0.0.5/24"}
 	}
 	if err != nil || ip.Zone() != "" {
 		return "", &InvalidError{"ipadd", s, "not an address", "for example 10.0.0.5/24, 10.0.0.5, auto or dhcp"}

@@ -238,8 +238,19 @@ func (m *Meter) Container(ctid string) (cluster.Load, bool) {
 func (m *Meter) History(ctid string) []cluster.LoadSample {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	return m.containers[ctid].history()
+}
+
+// HostHistory returns the samples of what a host uses in all, oldest first.
+func (m *Meter) HostHistory(node string) []cluster.LoadSample {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return cmp.Or(m.hosts[node], m.inside[node]).history()
+}
+
+func (s *series) history() []cluster.LoadSample {
 	out := []cluster.LoadSample{}
-	if s := m.containers[ctid]; s != nil {
+	if s != nil {
 		for i := max(0, s.n-samples); i < s.n; i++ {
 			out = append(out, cluster.LoadSample{Time: time.UnixMilli(s.ends[i%samples]).UTC(),
 				Load: loadOf(func(what int) float64 { return float64(s.ring[i%samples][what]) })})

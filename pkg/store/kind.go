@@ -151,7 +151,7 @@ func cloneValue[T any](p *T) *T {
 
 func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Net = c.Spec.Net.Clone()
-	c.Spec.Init = slices.Clone(c.Spec.Init)
+	c.Spec.Init, c.Spec.Tags = slices.Clone(c.Spec.Init), slices.Clone(c.Spec.Tags)
 	c.Backups.Exclude, c.Task.Exclude = c.Backups.Exclude.Clone(), c.Task.Exclude.Clone()
 	if c.LastRestore = cloneValue(c.LastRestore); c.LastRestore != nil {
 		c.LastRestore.Exclude, c.LastRestore.Volume = c.LastRestore.Exclude.Clone(), cloneValue(c.LastRestore.Volume)

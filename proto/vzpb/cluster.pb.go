@@ -1786,7 +1786,8 @@ type ListContainersRequest struct {
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	Page          *Page                  `protobuf:"bytes,3,opt,name=page,proto3" json:"page,omitempty"`
-	Search        string                 `protobuf:"bytes,70,opt,name=search,proto3" json:"search,omitempty"` // only those that have each of these words in their CTID, name, host name, node, state, template or an address
+	Search        string                 `protobuf:"bytes,70,opt,name=search,proto3" json:"search,omitempty"` // only those that have each of these words in their CTID, name, host name, node, state, template, an address or a tag
+	Tags          []string               `protobuf:"bytes,71,rep,name=tags,proto3" json:"tags,omitempty"`     // only those that have all of these. Masters before store format 5 ignore it
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1847,6 +1848,13 @@ func (x *ListContainersRequest) GetSearch() string {
 		return x.Search
 	}
 	return ""
+}
+
+func (x *ListContainersRequest) GetTags() []string {
+	if x != nil {
+		return x.Tags
+	}
+	return nil
 }
 
 type ListContainersResponse struct {
@@ -5626,12 +5634,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
 	"\bwhy_json\x18= \x01(\fR\awhyJson\x12.\n" +
 	"\x13replica_status_json\x18_ \x01(\fR\x11replicaStatusJson\x12,\n" +
-	"\x12failover_plan_json\x18` \x01(\fR\x10failoverPlanJson\"x\n" +
+	"\x12failover_plan_json\x18` \x01(\fR\x10failoverPlanJson\"\x8c\x01\n" +
 	"\x15ListContainersRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1f\n" +
 	"\x04page\x18\x03 \x01(\v2\v.vz.v1.PageR\x04page\x12\x16\n" +
-	"\x06search\x18F \x01(\tR\x06search\"z\n" +
+	"\x06search\x18F \x01(\tR\x06search\x12\x12\n" +
+	"\x04tags\x18G \x03(\tR\x04tags\"z\n" +
 	"\x16ListContainersResponse\x128\n" +
 	"\n" +
 	"containers\x18\x01 \x03(\v2\x18.vz.v1.ContainerResponseR\n" +
@@ -5851,7 +5860,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xcfR\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xafS\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5986,7 +5995,8 @@ const file_cluster_proto_rawDesc = "" +
 	"GossipKeys\x12\x18.vz.v1.GossipKeysRequest\x1a\x19.vz.v1.GossipKeysResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12a\n" +
 	"\x0fChangeGossipKey\x12\x1d.vz.v1.ChangeGossipKeyRequest\x1a\x19.vz.v1.GossipKeysResponse\"\x14\xea\xe0\x18\x10\b\x030\x03:\x02idB\x06action\x12E\n" +
 	"\bOverview\x12\x16.vz.v1.OverviewRequest\x1a\x17.vz.v1.OverviewResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12Z\n" +
-	"\x0fGetUsageHistory\x12\x1d.vz.v1.GetUsageHistoryRequest\x1a\x1e.vz.v1.GetUsageHistoryResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12?\n" +
+	"\x0fGetUsageHistory\x12\x1d.vz.v1.GetUsageHistoryRequest\x1a\x1e.vz.v1.GetUsageHistoryResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12^\n" +
+	"\x13GetNodeUsageHistory\x12\x1d.vz.v1.GetUsageHistoryRequest\x1a\x1e.vz.v1.GetUsageHistoryResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12?\n" +
 	"\x06Verify\x12\x14.vz.v1.VerifyRequest\x1a\x15.vz.v1.VerifyResponse\"\b\xea\xe0\x18\x04\b\x010\x01\x12I\n" +
 	"\tLabelNode\x12\x17.vz.v1.LabelNodeRequest\x1a\x13.vz.v1.NodeResponse\"\x0e\xea\xe0\x18\n" +
 	"\b\x020\x02:\x04name\x12k\n" +
@@ -6309,132 +6319,134 @@ var file_cluster_proto_depIdxs = []int32{
 	80,  // 118: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
 	146, // 119: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
 	147, // 120: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	81,  // 121: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	86,  // 122: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	30,  // 123: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	87,  // 124: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	89,  // 125: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	89,  // 126: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	91,  // 127: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	92,  // 128: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	94,  // 129: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	95,  // 130: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	19,  // 131: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	21,  // 132: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	22,  // 133: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	148, // 134: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	149, // 135: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	148, // 136: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	150, // 137: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	151, // 138: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	152, // 139: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	153, // 140: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	154, // 141: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	154, // 142: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	154, // 143: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	154, // 144: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	154, // 145: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	155, // 146: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	155, // 147: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	155, // 148: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	25,  // 149: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	26,  // 150: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	28,  // 151: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	31,  // 152: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 153: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	31,  // 154: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 155: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 156: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 157: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 158: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	41,  // 159: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	31,  // 160: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 161: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 162: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 163: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 164: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 165: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 166: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	31,  // 167: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	156, // 168: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	156, // 169: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	157, // 170: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	158, // 171: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	31,  // 172: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	159, // 173: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
-	160, // 174: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	160, // 175: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	160, // 176: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	160, // 177: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	31,  // 178: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	161, // 179: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	161, // 180: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	31,  // 181: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	161, // 182: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	43,  // 183: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	45,  // 184: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	47,  // 185: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	47,  // 186: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	49,  // 187: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	47,  // 188: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 189: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 190: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 191: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 192: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 193: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 194: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 195: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 196: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	15,  // 197: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	17,  // 198: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	52,  // 199: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	54,  // 200: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	56,  // 201: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	56,  // 202: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	59,  // 203: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	61,  // 204: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	63,  // 205: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	31,  // 206: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	31,  // 207: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	162, // 208: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	85,  // 209: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	85,  // 210: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	65,  // 211: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	163, // 212: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	163, // 213: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	163, // 214: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	164, // 215: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	165, // 216: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	166, // 217: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	167, // 218: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	168, // 219: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	166, // 220: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	169, // 221: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	170, // 222: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	170, // 223: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	67,  // 224: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	69,  // 225: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	71,  // 226: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	73,  // 227: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	75,  // 228: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 229: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 230: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	79,  // 231: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	79,  // 232: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	171, // 233: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	172, // 234: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	82,  // 235: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	22,  // 236: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	33,  // 237: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	88,  // 238: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	90,  // 239: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	90,  // 240: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	93,  // 241: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 242: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	90,  // 243: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	96,  // 244: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	131, // [131:245] is the sub-list for method output_type
-	17,  // [17:131] is the sub-list for method input_type
+	147, // 121: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	81,  // 122: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	86,  // 123: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 124: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	87,  // 125: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	89,  // 126: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 127: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	91,  // 128: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	92,  // 129: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	94,  // 130: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	95,  // 131: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 132: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 133: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 134: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	148, // 135: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	149, // 136: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	148, // 137: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	150, // 138: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	151, // 139: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	152, // 140: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	153, // 141: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	154, // 142: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	154, // 143: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	154, // 144: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	154, // 145: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	154, // 146: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	155, // 147: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	155, // 148: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	155, // 149: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 150: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 151: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 152: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 153: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 154: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 155: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 156: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 157: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 158: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 159: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	41,  // 160: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 161: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 162: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 163: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 164: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 165: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 166: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 167: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 168: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	156, // 169: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	156, // 170: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	157, // 171: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	158, // 172: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	31,  // 173: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	159, // 174: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	160, // 175: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	160, // 176: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	160, // 177: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	160, // 178: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	31,  // 179: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	161, // 180: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	161, // 181: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 182: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	161, // 183: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	43,  // 184: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	45,  // 185: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	47,  // 186: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 187: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	49,  // 188: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	47,  // 189: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 190: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 191: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 192: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 193: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 194: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 195: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 196: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 197: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 198: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 199: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	52,  // 200: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	54,  // 201: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	56,  // 202: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	56,  // 203: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	59,  // 204: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	61,  // 205: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	63,  // 206: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	31,  // 207: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	31,  // 208: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	162, // 209: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	85,  // 210: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	85,  // 211: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	65,  // 212: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	163, // 213: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	163, // 214: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	163, // 215: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	164, // 216: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	165, // 217: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	166, // 218: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	167, // 219: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	168, // 220: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	166, // 221: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	169, // 222: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	170, // 223: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	170, // 224: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	67,  // 225: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	69,  // 226: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	71,  // 227: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	73,  // 228: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	75,  // 229: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 230: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 231: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	79,  // 232: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	79,  // 233: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	171, // 234: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	172, // 235: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	172, // 236: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	82,  // 237: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 238: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 239: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	88,  // 240: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	90,  // 241: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	90,  // 242: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	93,  // 243: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 244: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	90,  // 245: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	96,  // 246: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	132, // [132:247] is the sub-list for method output_type
+	17,  // [17:132] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name

@@ -132,6 +132,7 @@ const (
 	Cluster_ChangeGossipKey_FullMethodName          = "/vz.v1.Cluster/ChangeGossipKey"
 	Cluster_Overview_FullMethodName                 = "/vz.v1.Cluster/Overview"
 	Cluster_GetUsageHistory_FullMethodName          = "/vz.v1.Cluster/GetUsageHistory"
+	Cluster_GetNodeUsageHistory_FullMethodName      = "/vz.v1.Cluster/GetNodeUsageHistory"
 	Cluster_Verify_FullMethodName                   = "/vz.v1.Cluster/Verify"
 	Cluster_LabelNode_FullMethodName                = "/vz.v1.Cluster/LabelNode"
 	Cluster_CreateContainers_FullMethodName         = "/vz.v1.Cluster/CreateContainers"
@@ -331,6 +332,8 @@ type ClusterClient interface {
 	Overview(ctx context.Context, in *OverviewRequest, opts ...grpc.CallOption) (*OverviewResponse, error)
 	// GetUsageHistory returns the leader's samples of a container's load, oldest first.
 	GetUsageHistory(ctx context.Context, in *GetUsageHistoryRequest, opts ...grpc.CallOption) (*GetUsageHistoryResponse, error)
+	// GetNodeUsageHistory is the same for a whole host.
+	GetNodeUsageHistory(ctx context.Context, in *GetUsageHistoryRequest, opts ...grpc.CallOption) (*GetUsageHistoryResponse, error)
 	// Verify looks for what is wrong in the cluster.
 	Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error)
 	// LabelNode changes what the operator says of a host.
@@ -1472,6 +1475,16 @@ func (c *clusterClient) GetUsageHistory(ctx context.Context, in *GetUsageHistory
 	return out, nil
 }
 
+func (c *clusterClient) GetNodeUsageHistory(ctx context.Context, in *GetUsageHistoryRequest, opts ...grpc.CallOption) (*GetUsageHistoryResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetUsageHistoryResponse)
+	err := c.cc.Invoke(ctx, Cluster_GetNodeUsageHistory_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) Verify(ctx context.Context, in *VerifyRequest, opts ...grpc.CallOption) (*VerifyResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(VerifyResponse)
@@ -1768,6 +1781,8 @@ type ClusterServer interface {
 	Overview(context.Context, *OverviewRequest) (*OverviewResponse, error)
 	// GetUsageHistory returns the leader's samples of a container's load, oldest first.
 	GetUsageHistory(context.Context, *GetUsageHistoryRequest) (*GetUsageHistoryResponse, error)
+	// GetNodeUsageHistory is the same for a whole host.
+	GetNodeUsageHistory(context.Context, *GetUsageHistoryRequest) (*GetUsageHistoryResponse, error)
 	// Verify looks for what is wrong in the cluster.
 	Verify(context.Context, *VerifyRequest) (*VerifyResponse, error)
 	// LabelNode changes what the operator says of a host.
@@ -2108,6 +2123,9 @@ func (UnimplementedClusterServer) Overview(context.Context, *OverviewRequest) (*
 }
 func (UnimplementedClusterServer) GetUsageHistory(context.Context, *GetUsageHistoryRequest) (*GetUsageHistoryResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetUsageHistory not implemented")
+}
+func (UnimplementedClusterServer) GetNodeUsageHistory(context.Context, *GetUsageHistoryRequest) (*GetUsageHistoryResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetNodeUsageHistory not implemented")
 }
 func (UnimplementedClusterServer) Verify(context.Context, *VerifyRequest) (*VerifyResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Verify not implemented")
@@ -3950,6 +3968,24 @@ func _Cluster_GetUsageHistory_Handler(srv interface{}, ctx context.Context, dec 
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_GetNodeUsageHistory_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetUsageHistoryRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).GetNodeUsageHistory(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_GetNodeUsageHistory_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).GetNodeUsageHistory(ctx, req.(*GetUsageHistoryRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_Verify_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(VerifyRequest)
 	if err := dec(in); err != nil {
@@ -4505,6 +4541,10 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetUsageHistory",
 			Handler:    _Cluster_GetUsageHistory_Handler,
+		},
+		{
+			MethodName: "GetNodeUsageHistory",
+			Handler:    _Cluster_GetNodeUsageHistory_Handler,
 		},
 		{
 			MethodName: "Verify",

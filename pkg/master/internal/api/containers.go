@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -182,13 +183,16 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 	if _, ok := st.Nodes().Get(r.Node); r.Node != "" && !ok {
 		return nil, rpcerr.UnknownNode(r.Node)
 	}
+	if len(r.Tags) > cluster.MaxTags {
+		return nil, rpcerr.Invalid("tags", strconv.Itoa(len(r.Tags)), "more than a container can have", "give fewer")
+	}
 	words, err := searchWords(r.Search)
 	if err != nil {
 		return nil, err
 	}
 	page := newPager(r.Page)
 	for c := range st.Containers().Where(func(c *cluster.Container) bool {
-		return (r.Node == "" || c.Node == r.Node) && words.container(c, now.status(c)) && page.take(c.CTID)
+		return (r.Node == "" || c.Node == r.Node) && c.Spec.HasTags(r.Tags) && words.container(c, now.status(c)) && page.take(c.CTID)
 	}) {
 		if err := add(c); err != nil {
 			return nil, err

@@ -29,6 +29,7 @@ func decodeSpec(b []byte) (cluster.Spec, error) {
 	if err := cmp.Or(json.Unmarshal(b, new(json.RawMessage)), dec.Decode(&spec)); err != nil {
 		return spec, rpcerr.Invalid("spec", "", "not a container's spec: "+err.Error(), "send cluster.Spec as JSON; a new parameter needs upgraded masters")
 	}
+	spec.Net = spec.Net.WithPrefixLengths()
 	if spec.Net.MAC != "" {
 		mac, err := net.ParseMAC(spec.Net.MAC)
 		if err != nil {

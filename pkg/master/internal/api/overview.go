@@ -115,3 +115,16 @@ func (s *Server) GetUsageHistory(ctx context.Context, r *vzpb.GetUsageHistoryReq
 	b, err := record.Encode(t.Meter.History(c.CTID))
 	return &vzpb.GetUsageHistoryResponse{Json: b}, err
 }
+
+// GetNodeUsageHistory implements the Cluster service.
+func (s *Server) GetNodeUsageHistory(ctx context.Context, r *vzpb.GetUsageHistoryRequest) (*vzpb.GetUsageHistoryResponse, error) {
+	t, st, err := s.freshTerm(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if _, ok := st.Nodes().Get(r.Name); !ok {
+		return nil, rpcerr.UnknownNode(r.Name)
+	}
+	b, err := record.Encode(t.Meter.HostHistory(r.Name))
+	return &vzpb.GetUsageHistoryResponse{Json: b}, err
+}

@@ -28,7 +28,7 @@ func (s search) in(texts []string) bool {
 }
 
 func (s search) container(c *cluster.Container, status cluster.ContainerState) bool {
-	return len(s) == 0 || s.in(append([]string{c.CTID, c.Name, c.Spec.Hostname, c.Node, string(status), c.Spec.Template}, c.Spec.Net.Addresses...))
+	return len(s) == 0 || s.in(slices.Concat([]string{c.CTID, c.Name, c.Spec.Hostname, c.Node, string(status), c.Spec.Template}, c.Spec.Net.Addresses, c.Spec.Tags))
 }
 
 func (s search) node(n *cluster.Node) bool {
