@@ -5,9 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -32,13 +34,15 @@ const (
 // Dialer makes a connection that connects by itself: rpc.Dial.
 type Dialer func(addr string) (*grpc.ClientConn, error)
 
-// Client talks to whichever master answers. It is used by one goroutine at a time.
+// Client talks to whichever master answers. It is safe for concurrent use.
 type Client struct {
 	// Locate asks the node at an address where the masters are; nil: nobody is asked.
 	Locate func(ctx context.Context, addr string) ([]string, error)
 
+	dial Dialer
+
+	mu      sync.Mutex
 	addrs   []string
-	dial    Dialer
 	current int // the master that answered last
 	conns   map[string]*grpc.ClientConn
 }
@@ -50,8 +54,26 @@ func NewClient(addrs []string, dial Dialer) *Client {
 
 // Close closes all connections.
 func (c *Client) Close() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, conn := range c.conns {
 		_ = conn.Close() // nothing is in flight any more
+	}
+}
+
+// master returns the address to try next, and how many there are.
+func (c *Client) master() (addr string, of int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.addrs[c.current], len(c.addrs)
+}
+
+// skip turns to the master after addr, unless another call has done so.
+func (c *Client) skip(addr string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.addrs[c.current] == addr {
+		c.current = (c.current + 1) % len(c.addrs)
 	}
 }
 
@@ -76,9 +98,10 @@ func (c *Client) Upload(ctx context.Context, window time.Duration, op string, ca
 
 // run is the retry loop. It keeps apart what never left this machine, what was refused, and what may have been done.
 func (c *Client) run(ctx context.Context, window, each time.Duration, op string, call Call) error {
-	t := tries{ctx: ctx, end: time.Now().Add(window), n: len(c.addrs), op: op}
+	t := tries{ctx: ctx, end: time.Now().Add(window), op: op}
 	for {
-		addr := c.addrs[c.current]
+		var addr string
+		addr, t.n = c.master()
 		conn, err := c.ready(ctx, addr, min(connectTime, time.Until(t.end)))
 		if err == nil {
 			var answered bool
@@ -92,7 +115,7 @@ func (c *Client) run(ctx context.Context, window, each time.Duration, op string,
 		} else {
 			c.missed(&t, addr, err)
 		}
-		c.current = (c.current + 1) % len(c.addrs)
+		c.skip(addr)
 		if final := t.pause(); final != nil {
 			return final
 		}
@@ -111,6 +134,8 @@ func (c *Client) missed(t *tries, addr string, err error) {
 		return // the address is as good as one where nobody is
 	}
 	t.last = cmp.Or(before, addr+": a node, not a master")
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	for _, a := range told {
 		if !slices.Contains(c.addrs, a) {
 			c.addrs = append(c.addrs, a)
@@ -244,13 +269,9 @@ func Unknown(op, why string) *Error {
 
 // ready returns a connection to addr that stands. What fails here was never sent.
 func (c *Client) ready(ctx context.Context, addr string, limit time.Duration) (*grpc.ClientConn, error) {
-	conn, ok := c.conns[addr]
-	if !ok {
-		var err error
-		if conn, err = c.dial(addr); err != nil {
-			return nil, err
-		}
-		c.conns[addr] = conn
+	conn, err := c.conn(addr)
+	if err != nil {
+		return nil, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -265,14 +286,33 @@ func (c *Client) ready(ctx context.Context, addr string, limit time.Duration) (*
 		case connectivity.TransientFailure, connectivity.Shutdown:
 			why := whyNot(ctx, conn)
 			// A new connection next time: this one would wait for its back-off, and the pauses are ours.
-			delete(c.conns, addr)
-			_ = conn.Close()
+			c.drop(addr, conn)
 			return nil, why
 		}
 		if !conn.WaitForStateChange(ctx, s) {
 			return nil, errors.New("does not answer")
 		}
 	}
+}
+
+func (c *Client) conn(addr string) (conn *grpc.ClientConn, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if conn = c.conns[addr]; conn == nil {
+		if conn, err = c.dial(addr); err == nil {
+			c.conns[addr] = conn
+		}
+	}
+	return conn, err
+}
+
+func (c *Client) drop(addr string, conn *grpc.ClientConn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.conns[addr] == conn {
+		delete(c.conns, addr)
+	}
+	_ = conn.Close() // another call may have closed it
 }
 
 // errTrust: one side did not accept the other's certificate.
@@ -309,7 +349,7 @@ func distrust(err error) string {
 // FromStatus turns a gRPC error into one for the operator.
 func FromStatus(err error) *Error {
 	st := status.Convert(err)
-	e := &Error{Code: codeOf(st.Code()), Message: strings.TrimSpace(st.Message())}
+	e := &Error{Code: codeOf(st.Code()), Message: strings.TrimSpace(st.Message()), Status: st.Code()}
 	e.Retryable = st.Code() == codes.Unavailable || st.Code() == codes.Aborted || st.Code() == codes.ResourceExhausted
 	if st.Code() == codes.Unimplemented {
 		e.Message = "the masters are older than this command: " + e.Message
@@ -341,17 +381,42 @@ func codeOf(c codes.Code) Code {
 
 // Connect returns a connection to any master, trying until window is over: for a call that must not be sent twice.
 func (c *Client) Connect(ctx context.Context, window time.Duration) (vzpb.ClusterClient, error) {
-	t := tries{ctx: ctx, end: time.Now().Add(window), n: len(c.addrs)}
+	t := tries{ctx: ctx, end: time.Now().Add(window)}
 	for {
-		addr := c.addrs[c.current]
+		var addr string
+		addr, t.n = c.master()
 		conn, err := c.ready(ctx, addr, min(connectTime, time.Until(t.end)))
 		if err == nil {
 			return vzpb.NewClusterClient(conn), nil
 		}
 		c.missed(&t, addr, err)
-		c.current = (c.current + 1) % len(c.addrs)
+		c.skip(addr)
 		if final := t.pause(); final != nil {
 			return nil, final
 		}
 	}
+}
+
+// SessionError is the error of an exec stream that ended without an exit code. heard: it has answered before.
+func SessionError(err error, heard bool) error {
+	if errors.Is(err, io.EOF) {
+		return Errorf(UnknownOutcome, "the session ended without an exit code: the command may still run")
+	}
+	switch status.Code(err) {
+	case codes.Canceled:
+		return Errorf(UnknownOutcome, "the session was cut off: the command may still run")
+	case codes.Unavailable, codes.DeadlineExceeded, codes.Unknown, codes.Aborted:
+		if heard {
+			return Errorf(UnknownOutcome, "the connection was lost (%s): the command may still run", status.Convert(err).Message())
+		}
+	}
+	return FromStatus(err)
+}
+
+// StreamError is the error of a call that streams an archive.
+func StreamError(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return Errorf(Interrupted, "interrupted; the cluster discards what is not complete")
+	}
+	return FromStatus(err)
 }

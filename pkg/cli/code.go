@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"strings"
 	"unicode"
+
+	"google.golang.org/grpc/codes"
 )
 
 // Code is the kind of an error, as printed after "error:" and in the "code" of a JSON error document.
@@ -65,6 +67,8 @@ type Error struct {
 	Op        string // the operation's key, if a mutation was or may have been sent
 	Retryable bool   // the same command may well succeed later
 	Details   any    // more for the JSON document
+	// Status is the code with which a master has refused the call; OK if the error is not a master's.
+	Status codes.Code
 }
 
 func (e *Error) Error() string { return Line(e.Message) }
@@ -95,4 +99,14 @@ func Line(s string) string {
 		}
 		return r
 	}, s)
+}
+
+// Partly turns the error of a later step into PARTIAL, unless its outcome is not known. done says what was done before it.
+func Partly(err error, done, op string) *Error {
+	e := *AsError(err)
+	if e.Code != UnknownOutcome {
+		e.Message, e.Code, e.Status = done+": "+e.Message, Partial, codes.OK
+	}
+	e.Op = op
+	return &e
 }

@@ -58,6 +58,19 @@ func (c Context) Identity() (*identity.Identity, error) {
 	return id, nil
 }
 
+// ValidIdentity is [Context.Identity] with a clock, and refuses a certificate that has expired.
+func (c Context) ValidIdentity(now func() time.Time) (*identity.Identity, error) {
+	id, err := c.Identity()
+	if err != nil {
+		return nil, err
+	}
+	if id.WithClock(now); now().After(id.Expires()) {
+		return nil, Errorf(Denied, "the certificate of user %s in context %s expired on %s; ask an admin for a new one ('user renew %s')",
+			c.User, c.Name, id.Expires().Local().Format(time.DateOnly), c.User)
+	}
+	return id, nil
+}
+
 // Validate tells what is missing.
 func (c Context) Validate() error {
 	if err := cluster.ValidateTemplateName(c.Name); err != nil { // the same rule: it is a file's name
@@ -93,6 +106,28 @@ func DefaultContexts(env func(string) string) (Contexts, error) {
 		base = filepath.Join(home, ".config")
 	}
 	return Contexts{filepath.Join(base, "vzcluster")}, nil
+}
+
+// FindContext returns the path of the context that file, name, VZ_CONFIG, VZ_CONTEXT or 'context use' name, in this order.
+func FindContext(env func(string) string, file, name string) (string, error) {
+	if file == "" && name == "" {
+		file = env("VZ_CONFIG")
+	}
+	if file != "" {
+		return file, nil
+	}
+	all, err := DefaultContexts(env)
+	if name = cmp.Or(name, env("VZ_CONTEXT")); err == nil && name == "" {
+		name, err = all.Current()
+	}
+	if errors.Is(err, ErrNoContext) {
+		return "", Errorf(Denied, "no context is in use, so the cluster would not know who you are; 'context add FILE' takes the file that an admin created for you "+
+			"('user add'), 'context list' shows what there is. On a master 'vzmaster init' has created one for root")
+	}
+	if err == nil {
+		_, err = all.Get(name)
+	}
+	return all.Path(name), err
 }
 
 // Path is where the context name is or would be.

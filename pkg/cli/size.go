@@ -53,8 +53,11 @@ func ParsePair(s string, one func(string) (uint64, error)) (uint64, error) {
 	return limit, nil
 }
 
-// ParseCount reads a plain number.
+// ParseCount reads a whole number. It may be written as 8.0, as programs that know only floats do.
 func ParseCount(s string) (uint64, error) {
+	if whole, frac, _ := strings.Cut(s, "."); frac != "" && strings.Trim(frac, "0") == "" {
+		s = whole
+	}
 	if !digits(s) {
 		return 0, fmt.Errorf("not a number; use digits only")
 	}

@@ -19,6 +19,8 @@ type Column[T any] struct {
 	Value func(T) any
 	// Text is what the table shows; nil: the value.
 	Text func(T) string
+	// Hidden: it can be chosen, but is not listed.
+	Hidden bool
 }
 
 // Cell returns the text of the column for one row, "-" if there is none.
@@ -35,16 +37,19 @@ func (c Column[T]) Cell(row T) string {
 	return s
 }
 
-// Find returns the column with a name.
+// Find returns the column with a name, or else with that title, in upper or lower case.
 func Find[T any](cols []Column[T], name string) (Column[T], error) {
+	if i := slices.IndexFunc(cols, func(c Column[T]) bool { return strings.EqualFold(c.Name, name) }); i >= 0 {
+		return cols[i], nil
+	}
+	var names []string
 	for _, c := range cols {
-		if c.Name == name {
+		if name != "" && strings.EqualFold(c.Title, name) {
 			return c, nil
 		}
-	}
-	names := make([]string, len(cols))
-	for i, c := range cols {
-		names[i] = c.Name
+		if !c.Hidden {
+			names = append(names, c.Name)
+		}
 	}
 	return Column[T]{}, Errorf(Usage, "no column %q; there are %s", name, strings.Join(names, ","))
 }

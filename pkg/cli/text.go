@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"io"
 	"strings"
+	"time"
+	"unicode/utf8"
 
+	"golang.org/x/text/encoding/charmap"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
@@ -24,4 +27,27 @@ func ReadText(r io.Reader, limit int64) (string, error) {
 		return "", errors.New("not a text file")
 	}
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text), nil
+}
+
+// ToUTF8 takes each line that is not UTF-8 for Latin-1, as Windows extends it.
+func ToUTF8(text string) string {
+	var out strings.Builder
+	for line := range strings.Lines(text) {
+		if !utf8.ValidString(line) {
+			line, _ = charmap.Windows1252.NewDecoder().String(line) // every byte is decoded
+		}
+		out.WriteString(line)
+	}
+	return out.String()
+}
+
+// Millis writes a duration for people: in milliseconds, or from ten seconds on in seconds.
+func Millis(d time.Duration) string {
+	switch {
+	case d >= time.Minute:
+		return d.Round(time.Second).String()
+	case d >= 10*time.Second:
+		return d.Round(100 * time.Millisecond).String()
+	}
+	return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
 }

@@ -68,3 +68,29 @@ func reason(c *cluster.Container) string {
 	}
 	return c.Reason
 }
+
+// DiskChanged is the rule for "has the node changed the disk as asked?".
+func DiskChanged(asked cluster.Container) func(*cluster.Container) (bool, error) {
+	return func(c *cluster.Container) (bool, error) {
+		if c.SpecGen < asked.SpecGen || c.DiskBefore != nil {
+			return false, nil
+		}
+		if c.Spec.Disk() != asked.Spec.Disk() {
+			return false, Errorf(Conflict, "container %s keeps its disk as it was: %s", Title(c), c.Reason)
+		}
+		return true, nil
+	}
+}
+
+// AttachmentsChanged is the same for volumes, bind mounts and devices.
+func AttachmentsChanged(asked cluster.Container) func(*cluster.Container) (bool, error) {
+	return func(c *cluster.Container) (bool, error) {
+		if c.SpecGen < asked.SpecGen || c.AttachmentsBefore != nil {
+			return false, nil
+		}
+		if !c.Spec.Attachments().Equal(asked.Spec.Attachments()) {
+			return false, Errorf(Conflict, "container %s keeps its mounts and devices as they were: %s", Title(c), c.Reason)
+		}
+		return true, nil
+	}
+}

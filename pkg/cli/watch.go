@@ -30,7 +30,8 @@ func Watch[T any](ctx context.Context, c *Client, window time.Duration, open Ope
 	pause := firstPause
 	for heard := time.Now(); ; {
 		live := false
-		final, err := watchOnce(ctx, c, open, func(r T) (bool, error) {
+		addr, _ := c.master()
+		final, err := watchOnce(ctx, c, addr, open, func(r T) (bool, error) {
 			live = true
 			return each(r)
 		})
@@ -46,7 +47,7 @@ func Watch[T any](ctx context.Context, c *Client, window time.Duration, open Ope
 		if time.Since(heard) > window {
 			return fmt.Errorf("%w: %v", ErrWatchLost, err)
 		}
-		c.current = (c.current + 1) % len(c.addrs)
+		c.skip(addr)
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
@@ -57,10 +58,9 @@ func Watch[T any](ctx context.Context, c *Client, window time.Duration, open Ope
 }
 
 // watchOnce reads one stream. final: err is the answer; otherwise it is why the stream broke.
-func watchOnce[T any](ctx context.Context, c *Client, open Open[T], each func(T) (bool, error)) (final bool, err error) {
+func watchOnce[T any](ctx context.Context, c *Client, addr string, open Open[T], each func(T) (bool, error)) (final bool, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	addr := c.addrs[c.current]
 	conn, err := c.ready(ctx, addr, connectTime)
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", addr, err)

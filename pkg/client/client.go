@@ -1,0 +1,235 @@
+// Package client lets a Go program use a cluster: typed calls, lists that page by themselves, events, and operations to wait for.
+//
+// A [Client] finds a master that answers, and repeats a call while there is no leader. Each change carries an operation key, so the cluster
+// carries it out once however often it is sent. Records are those of package cluster. [Query] and [Submit] reach the calls that have no
+// method here.
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/rpc"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// How long a call looks for a master that answers, unless [Options.Timeout] is set.
+const (
+	DefaultReadTimeout   = 10 * time.Second
+	DefaultChangeTimeout = time.Minute
+)
+
+// Options say which cluster to use, and as whom. With the zero value that is the cluster which vzctl-cluster would use.
+type Options struct {
+	Config  string        // a context's file, as 'user add' writes it; default: $VZ_CONFIG
+	Context string        // the name of a stored context; default: $VZ_CONTEXT, or the current one
+	Masters []string      // HOST:PORT; default: $VZ_MASTERS, or those of the context
+	Timeout time.Duration // how long a call looks for a master that answers
+}
+
+// Client is a connection to a cluster. It is safe for concurrent use.
+type Client struct {
+	conn    *cli.Client
+	timeout time.Duration
+}
+
+// Open reads a context. It connects at the first call.
+func Open(o Options) (*Client, error) {
+	if o.Config != "" && o.Context != "" {
+		return nil, cli.Errorf(Usage, "both a context's file and a context's name are given; give one of them")
+	}
+	path, err := cli.FindContext(os.Getenv, o.Config, o.Context)
+	if err != nil {
+		return nil, err
+	}
+	stored, err := cli.ReadContext(path)
+	if err != nil {
+		return nil, err
+	}
+	id, err := stored.ValidIdentity(time.Now)
+	if err != nil {
+		return nil, err
+	}
+	addrs, err := cli.Masters(strings.Join(o.Masters, ","), os.Getenv("VZ_MASTERS"), stored.Masters)
+	if err != nil {
+		return nil, err
+	}
+	conn := cli.NewClient(addrs, func(addr string) (*grpc.ClientConn, error) { return rpc.Dial(addr, id.Client(identity.AnyMaster)) })
+	conn.Locate = func(ctx context.Context, addr string) ([]string, error) {
+		return identity.Locate(ctx, addr, id.Authorities())
+	}
+	return Over(conn, o.Timeout), nil
+}
+
+// Over makes a client for a program that dials the masters itself. timeout is [Options.Timeout].
+func Over(conn *cli.Client, timeout time.Duration) *Client { return &Client{conn, timeout} }
+
+// Close closes the connections.
+func (c *Client) Close() { c.conn.Close() }
+
+func (c *Client) readWindow() time.Duration   { return cmp.Or(c.timeout, DefaultReadTimeout) }
+func (c *Client) changeWindow() time.Duration { return cmp.Or(c.timeout, DefaultChangeTimeout) }
+
+// Error is what a call fails with. Its code is one of those of the command line.
+type Error = cli.Error
+
+// The codes of an [Error].
+const (
+	Internal       = cli.Internal       // a fault, or the work was accepted and then failed
+	Usage          = cli.Usage          // the request is invalid; nothing was changed
+	NotFound       = cli.NotFound       // no such object
+	Conflict       = cli.Conflict       // not possible in the present state; nothing was changed
+	Unreachable    = cli.Unreachable    // no master answers, or there is no quorum; nothing was changed
+	Denied         = cli.Denied         // the role does not suffice, or the certificate is not accepted
+	UnknownOutcome = cli.UnknownOutcome // it may have happened; repeat the call with the key in Error.Op
+	Partial        = cli.Partial        // the message says what was done and what was not
+	Interrupted    = cli.Interrupted    // the context ended before anything was changed
+)
+
+// Is tells whether err is an [Error] with that code.
+func Is(err error, code cli.Code) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == code
+}
+
+type keyContext struct{}
+
+// WithKey names the operation key for one change. For 24 hours, the same call with the same key changes nothing again, and another call
+// with it is a [Conflict]. Without a key, or with an empty one, each call gets a new one.
+func WithKey(ctx context.Context, key string) context.Context {
+	return context.WithValue(ctx, keyContext{}, key)
+}
+
+// Key returns the key of [WithKey], or a new one.
+func Key(ctx context.Context) string {
+	key, _ := ctx.Value(keyContext{}).(string)
+	return cmp.Or(key, rand.Text())
+}
+
+// Method is a unary call of the Cluster service, such as vzpb.ClusterClient.ListJobs.
+type Method[Req, Resp any] func(vzpb.ClusterClient, context.Context, Req, ...grpc.CallOption) (Resp, error)
+
+func (m Method[Req, Resp]) call(req Req, resp *Resp) cli.Call {
+	return func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
+		*resp, err = m(stub, ctx, req, opts...)
+		return err
+	}
+}
+
+// Query makes a call that changes nothing.
+func Query[Req, Resp any](ctx context.Context, c *Client, m Method[Req, Resp], req Req) (resp Resp, err error) {
+	err = c.conn.Read(ctx, c.readWindow(), m.call(req, &resp))
+	return resp, err
+}
+
+// Keyed is a request with an operation key. [Key] makes one.
+type Keyed interface{ GetOpKey() string }
+
+// Submit makes a change.
+func Submit[Req Keyed, Resp any](ctx context.Context, c *Client, m Method[Req, Resp], req Req) (resp Resp, err error) {
+	err = c.conn.Mutate(ctx, c.changeWindow(), req.GetOpKey(), m.call(req, &resp))
+	return resp, err
+}
+
+// jsonResponse is an answer that holds a record.
+type jsonResponse interface{ GetJson() []byte }
+
+func record[T any](r jsonResponse, err error) (T, error) {
+	var v T
+	if err == nil {
+		err = decode(r.GetJson(), &v)
+	}
+	return v, err
+}
+
+func records[T any, R jsonResponse](list []R, err error) ([]T, error) {
+	all := make([]T, len(list))
+	for i := 0; i < len(list) && err == nil; i++ {
+		all[i], err = record[T](list[i], nil)
+	}
+	return all, err
+}
+
+// decode leaves v as it is if the field is absent.
+func decode(b []byte, v any) error {
+	if len(b) == 0 {
+		return nil
+	}
+	if err := json.Unmarshal(b, v); err != nil {
+		return fmt.Errorf("decode answer: %w", err)
+	}
+	return nil
+}
+
+// paged yields the elements of all pages. An error is the last thing that it yields.
+func paged[R, T any](fetch func(*vzpb.Page) (list []R, next string, err error), convert func(R) (T, error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for token := ""; ; {
+			list, next, err := fetch(&vzpb.Page{Token: token})
+			if err != nil {
+				yield(*new(T), err)
+				return
+			}
+			for _, r := range list {
+				if v, err := convert(r); !yield(v, err) || err != nil {
+					return
+				}
+			}
+			if token = next; next == "" {
+				return
+			}
+		}
+	}
+}
+
+// Collect reads a list to its end.
+func Collect[T any](list iter.Seq2[T, error]) ([]T, error) {
+	all := []T{}
+	for v, err := range list {
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, v)
+	}
+	return all, nil
+}
+
+// Status returns the leader, the store format in force, and counts of nodes and containers.
+func (c *Client) Status(ctx context.Context) (cluster.Status, error) {
+	return record[cluster.Status](Query(ctx, c, vzpb.ClusterClient.Status, &vzpb.StatusRequest{}))
+}
+
+// requireFormat refuses what masters before a store format would ignore.
+func (c *Client) requireFormat(ctx context.Context, format int, what string) error {
+	s, err := c.Status(ctx)
+	if err == nil && s.Format < format {
+		return cli.Errorf(Conflict, "%s: not all masters support this yet; upgrade all masters first", what)
+	}
+	return err
+}
+
+// Verify lists what is wrong in the cluster.
+func (c *Client) Verify(ctx context.Context) ([]cluster.Finding, error) {
+	return record[[]cluster.Finding](Query(ctx, c, vzpb.ClusterClient.Verify, &vzpb.VerifyRequest{}))
+}
+
+// stream returns a stub for a call that must not be sent twice, once the masters have a leader.
+func (c *Client) stream(ctx context.Context) (vzpb.ClusterClient, error) {
+	if _, err := c.Status(ctx); err != nil {
+		return nil, err
+	}
+	return c.conn.Connect(ctx, c.changeWindow())
+}

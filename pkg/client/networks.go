@@ -1,0 +1,84 @@
+package client
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// Networks lists the networks, with the nodes' own bridge as [cluster.DefaultNetwork].
+func (c *Client) Networks(ctx context.Context) ([]cluster.NetworkStatus, error) {
+	r, err := Query(ctx, c, vzpb.ClusterClient.ListNetworks, &vzpb.ListNetworksRequest{})
+	return records[cluster.NetworkStatus](r.GetNetworks(), err)
+}
+
+// Network returns one network with its containers' addresses.
+func (c *Client) Network(ctx context.Context, name string) (cluster.NetworkStatus, error) {
+	r, err := Query(ctx, c, vzpb.ClusterClient.ListNetworks, &vzpb.ListNetworksRequest{Name: name})
+	if err == nil && (name == "" || len(r.Networks) != 1) {
+		err = cli.Errorf(NotFound, "no network %q", name)
+	}
+	if err != nil {
+		return cluster.NetworkStatus{}, err
+	}
+	return record[cluster.NetworkStatus](r.Networks[0], nil)
+}
+
+// CreateNetwork returns when the online nodes have set the network up. Those that could not are in the result's Problems.
+func (c *Client) CreateNetwork(ctx context.Context, def cluster.NetworkDef) (cluster.NetworkStatus, error) {
+	b, err := json.Marshal(def)
+	if err != nil {
+		return cluster.NetworkStatus{}, err
+	}
+	return record[cluster.NetworkStatus](Submit(ctx, c, vzpb.ClusterClient.CreateNetwork, &vzpb.CreateNetworkRequest{OpKey: Key(ctx), Name: def.Name, Json: b}))
+}
+
+// NetworkChange describes what changes in a network. Zero values leave things as they are.
+type NetworkChange struct {
+	GatewayNode  string
+	Nodes        []string
+	AllNodes     bool
+	NATAddresses []string // all that it is to have, or "none"
+}
+
+// UpdateNetwork changes a network.
+func (c *Client) UpdateNetwork(ctx context.Context, name string, ch NetworkChange) (cluster.NetworkStatus, error) {
+	req := &vzpb.SetNetworkRequest{OpKey: Key(ctx), Name: name, GatewayNode: ch.GatewayNode, Nodes: ch.Nodes, AllNodes: ch.AllNodes, NatAddresses: ch.NATAddresses}
+	return record[cluster.NetworkStatus](Submit(ctx, c, vzpb.ClusterClient.SetNetwork, req))
+}
+
+// RemoveNetwork removes a network that no container uses.
+func (c *Client) RemoveNetwork(ctx context.Context, name string) error {
+	_, err := Submit(ctx, c, vzpb.ClusterClient.RemoveNetwork, &vzpb.RemoveNetworkRequest{OpKey: Key(ctx), Name: name})
+	return err
+}
+
+// Forwards lists the forwarded ports of a network, or with an empty name of all.
+func (c *Client) Forwards(ctx context.Context, network string) ([]cluster.ForwardStatus, error) {
+	r, err := Query(ctx, c, vzpb.ClusterClient.ListForwards, &vzpb.ListForwardsRequest{Network: network})
+	return records[cluster.ForwardStatus](r.GetForwards(), err)
+}
+
+// Port is a port of a network's NAT addresses.
+type Port struct {
+	Network  string
+	Protocol string // tcp or udp; default: tcp
+	Number   uint16
+}
+
+// AddForward forwards a port to a container's port; 0 is the same number. warning says why the gateway has not confirmed it.
+func (c *Client) AddForward(ctx context.Context, p Port, container string, target uint16) (f cluster.ForwardStatus, warning string, err error) {
+	r, err := Submit(ctx, c, vzpb.ClusterClient.AddForward,
+		&vzpb.AddForwardRequest{OpKey: Key(ctx), Network: p.Network, Protocol: p.Protocol, Port: uint32(p.Number), Container: container, TargetPort: uint32(target)})
+	f, err = record[cluster.ForwardStatus](r, err)
+	return f, r.GetWarning(), err
+}
+
+// RemoveForward stops forwarding a port. warning says why the gateway has not confirmed it.
+func (c *Client) RemoveForward(ctx context.Context, p Port) (warning string, err error) {
+	r, err := Submit(ctx, c, vzpb.ClusterClient.RemoveForward, &vzpb.RemoveForwardRequest{OpKey: Key(ctx), Network: p.Network, Protocol: p.Protocol, Port: uint32(p.Number)})
+	return r.GetWarning(), err
+}

@@ -1,0 +1,121 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// NodeStatus is a node's record, and what is known of it besides.
+type NodeStatus struct {
+	cluster.Node
+	Live *cluster.NodeLive `json:"live,omitempty"` // absent if it is not connected
+	// Gossip is what the other members say of it: a hint. Absent if the master that answers takes no part.
+	Gossip *cluster.Gossip `json:"gossip,omitempty"`
+}
+
+// NodeOf reads an answer of [Query] or [Submit].
+func NodeOf(r *vzpb.NodeResponse) (NodeStatus, error) {
+	var s NodeStatus
+	err := cmp.Or(decode(r.GetJson(), &s.Node), decode(r.GetLiveJson(), &s.Live), decode(r.GetGossipJson(), &s.Gossip))
+	return s, err
+}
+
+// Nodes lists the nodes.
+func (c *Client) Nodes(ctx context.Context) iter.Seq2[NodeStatus, error] {
+	return paged(func(p *vzpb.Page) ([]*vzpb.NodeResponse, string, error) {
+		r, err := Query(ctx, c, vzpb.ClusterClient.ListNodes, &vzpb.ListNodesRequest{Page: p})
+		return r.GetNodes(), r.GetNextPageToken(), err
+	}, NodeOf)
+}
+
+// Cordon stops new placements on a node. What runs there stays.
+func (c *Client) Cordon(ctx context.Context, node, reason string) error {
+	_, err := Submit(ctx, c, vzpb.ClusterClient.CordonNode, &vzpb.CordonNodeRequest{OpKey: Key(ctx), Name: node, Cordon: true, Reason: reason})
+	return err
+}
+
+// Uncordon allows placements on a node again.
+func (c *Client) Uncordon(ctx context.Context, node string) error {
+	_, err := Submit(ctx, c, vzpb.ClusterClient.CordonNode, &vzpb.CordonNodeRequest{OpKey: Key(ctx), Name: node})
+	return err
+}
+
+// MaintenanceOperation is an evacuation, or the return of a node to service.
+type MaintenanceOperation = Operation[cluster.MaintenanceStatus]
+
+// Evacuate empties nodes. When waiting succeeds, they are safe to power off. o may be nil.
+func (c *Client) Evacuate(ctx context.Context, nodes []string, o *vzpb.MaintenanceOptions) (*MaintenanceOperation, error) {
+	return maintain(ctx, c, vzpb.ClusterClient.Evacuate, &vzpb.EvacuateRequest{OpKey: Key(ctx), Nodes: nodes, Options: o}, o)
+}
+
+// RestoreNode returns an evacuated node to service, and its containers to it. o may be nil.
+func (c *Client) RestoreNode(ctx context.Context, node string, o *vzpb.MaintenanceOptions) (*MaintenanceOperation, error) {
+	return maintain(ctx, c, vzpb.ClusterClient.RestoreNode, &vzpb.RestoreNodeRequest{OpKey: Key(ctx), Node: node, Options: o}, o)
+}
+
+const maintenancePoll = 250 * time.Millisecond
+
+func maintain[Req Keyed](ctx context.Context, c *Client, m Method[Req, *vzpb.MaintenanceResponse], req Req, o *vzpb.MaintenanceOptions) (*MaintenanceOperation, error) {
+	if o.GetAudit() {
+		if err := c.requireFormat(ctx, cluster.Format5, "audit"); err != nil {
+			return nil, err
+		}
+	}
+	begun, err := record[cluster.MaintenanceStatus](Submit(ctx, c, m, req))
+	if err == nil && !begun.State.Open() {
+		err = MaintenanceError(begun.Maintenance)
+	}
+	if err != nil {
+		return nil, err
+	}
+	patient := Over(c.conn, c.changeWindow()) // an election is no reason to give up
+	return &MaintenanceOperation{Key: req.GetOpKey(), Accepted: begun, what: begun.Summary(), wait: func(ctx context.Context) (cluster.MaintenanceStatus, error) {
+		job := begun
+		for job.State.Open() {
+			if err := wait.Sleep(ctx, maintenancePoll); err != nil {
+				return job, err
+			}
+			next, err := record[cluster.MaintenanceStatus](Query(ctx, patient, vzpb.ClusterClient.GetMaintenance, &vzpb.GetMaintenanceRequest{Id: job.ID}))
+			if err != nil {
+				return job, err
+			}
+			job = next
+		}
+		return job, MaintenanceError(job.Maintenance)
+	}}, nil
+}
+
+// MaintenanceError is nil for a job that has succeeded and for a plan that can be applied.
+func MaintenanceError(job cluster.Maintenance) error {
+	if job.Reason == "" {
+		return nil
+	}
+	e := cli.Errorf(Conflict, "%s: %s", job.Summary(), job.Reason)
+	uncordoned := job.Kind == cluster.Restoration && job.State != cluster.JobPlanned
+	handedOver := slices.ContainsFunc(job.Gateways, func(mv cluster.GatewayMove) bool { return !mv.Started.IsZero() })
+	if uncordoned || handedOver || slices.ContainsFunc(job.Moves, func(mv cluster.PlannedMove) bool { return mv.Committed || mv.StopGen != 0 }) {
+		e.Code = Partial
+	}
+	return e
+}
+
+// Jobs lists long-running work; with all, also what has ended.
+func (c *Client) Jobs(ctx context.Context, all bool) iter.Seq2[cluster.Job, error] {
+	return paged(func(p *vzpb.Page) ([]*vzpb.JobResponse, string, error) {
+		r, err := Query(ctx, c, vzpb.ClusterClient.ListJobs, &vzpb.ListJobsRequest{All: all, Page: p})
+		return r.GetJobs(), r.GetNextPageToken(), err
+	}, func(r *vzpb.JobResponse) (cluster.Job, error) { return record[cluster.Job](r, nil) })
+}
+
+// CancelJob aborts a job, named by its ID or by the key of the operation that began it.
+func (c *Client) CancelJob(ctx context.Context, id string) (cluster.Job, error) {
+	return record[cluster.Job](Submit(ctx, c, vzpb.ClusterClient.CancelJob, &vzpb.CancelJobRequest{OpKey: Key(ctx), Id: id}))
+}

@@ -1,0 +1,85 @@
+package client
+
+import (
+	"context"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// stepWait is how long a start or stop may take that a call makes on its own.
+const stepWait = 10 * time.Minute
+
+// Start starts a container, or resumes a suspended one. Starting one that runs changes nothing.
+func (c *Client) Start(ctx context.Context, name string) (*ContainerOperation, error) {
+	return begin(ctx, c, vzpb.ClusterClient.StartContainer, &vzpb.ContainerOpRequest{OpKey: Key(ctx), Name: name}, "start", c.awaitRun(cluster.WantRunning))
+}
+
+// StopOptions say how a container is stopped.
+type StopOptions struct {
+	Force   bool          // kill it at once
+	Timeout time.Duration // how long its init may take until it is killed; default: the cluster's
+}
+
+// Stop stops a container. Stopping one that is stopped changes nothing.
+func (c *Client) Stop(ctx context.Context, name string, o StopOptions) (*ContainerOperation, error) {
+	req := &vzpb.ContainerOpRequest{OpKey: Key(ctx), Name: name, Force: o.Force, TimeoutNs: int64(o.Timeout)}
+	return begin(ctx, c, vzpb.ClusterClient.StopContainer, req, "stop", c.awaitRun(cluster.WantStopped))
+}
+
+func (c *Client) awaitRun(want cluster.RunState) containerWait {
+	return func(ctx context.Context, s ContainerStatus) (ContainerStatus, error) {
+		s, err := c.AwaitContainer(ctx, s.CTID, cli.RunGoal{Want: want, Gen: s.RunGen}.Reached)
+		if text := s.CurrentWarning(); err == nil && text != "" {
+			s.Warnings = append(s.Warnings, text)
+		}
+		return s, err
+	}
+}
+
+// Restart stops a container, waits for that, and requests its start. If ctx ends in between, the container stays stopped.
+func (c *Client) Restart(ctx context.Context, name string, o StopOptions) (*ContainerOperation, error) {
+	key := Key(ctx)
+	s, err := c.Container(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	_, unknown := c.Outcome(ctx, key)
+	if unknown != nil && !Is(unknown, NotFound) {
+		return nil, unknown
+	}
+	if unknown == nil || s.State != cluster.ContainerRunning && s.Want != cluster.WantRunning { // a repeated call is past its stop
+		return c.Start(WithKey(ctx, key), s.CTID)
+	}
+	op, err := c.Stop(WithKey(ctx, key+".stop"), s.CTID, o)
+	if _, err := done(ctx, op, err); err != nil {
+		return nil, err
+	}
+	if op, err = c.Start(WithKey(ctx, key), s.CTID); err != nil {
+		return nil, cli.Partly(err, "container "+cli.Title(&s.Container)+" was stopped but not started", key)
+	}
+	return op, nil
+}
+
+// WhileRunning calls f while the container runs. One that is stopped is started before, and stopped afterwards.
+func (c *Client) WhileRunning(ctx context.Context, of cluster.Container, f func() error) error {
+	if of.State != cluster.ContainerStopped || of.Want == cluster.WantRunning {
+		return f()
+	}
+	starting, cancel := context.WithTimeout(WithKey(ctx, ""), stepWait)
+	defer cancel()
+	op, err := c.Start(starting, of.CTID)
+	if _, err := done(starting, op, err); err != nil {
+		return err
+	}
+	failed := f()
+	stopping, cancel := context.WithTimeout(WithKey(context.WithoutCancel(ctx), ""), stepWait)
+	defer cancel()
+	op, err = c.Stop(stopping, of.CTID, StopOptions{})
+	if _, err = done(stopping, op, err); err != nil && failed == nil {
+		return cli.Partly(err, "it was done, but container "+cli.Title(&of)+" was not stopped again", "")
+	}
+	return failed
+}
