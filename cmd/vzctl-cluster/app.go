@@ -17,14 +17,14 @@ import (
 	"google.golang.org/grpc/credentials"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 )
 
 // Defaults of --timeout.
 const (
-	readTimeout   = 10 * time.Second
-	mutateTimeout = 60 * time.Second
+	readTimeout   = client.DefaultReadTimeout
+	mutateTimeout = client.DefaultChangeTimeout
 )
 
 // app is one invocation: what it reads and writes, and the flags that all commands have.
@@ -179,6 +179,20 @@ func (a *app) cluster() (*cli.Client, error) {
 	return a.client, nil
 }
 
+// api returns the typed client. It shares the connections of [app.cluster].
+func (a *app) api() (*client.Client, error) {
+	c, err := a.cluster()
+	return client.Over(c, a.timeout), err
+}
+
+// leader is api for a command that cannot do with --stale.
+func (a *app) leader() (*client.Client, error) {
+	if a.stale {
+		return nil, cli.Errorf(cli.Usage, "--stale does not apply: this command needs the leader")
+	}
+	return a.api()
+}
+
 // window is how long to try: what --timeout says, or the default.
 func (a *app) window(def time.Duration) time.Duration {
 	if a.timeout > 0 {
@@ -215,15 +229,6 @@ func (a *app) mutate(ctx context.Context, op string, call cli.Call) error {
 func isTerminal(f any) bool {
 	file, ok := f.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
-}
-
-// usage turns a check's error into wrong usage.
-func usage(err error) error {
-	var invalid *cluster.InvalidError
-	if errors.As(err, &invalid) {
-		return cli.Errorf(cli.Usage, "%v", err)
-	}
-	return err
 }
 
 // runE wraps a command's work: an error of no known kind is a fault of ours, not of the usage.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -22,24 +24,36 @@ import (
 func (a *app) backupCommand() *cobra.Command {
 	var o order
 	var output string
+	var which selection
 	repo := &vzpb.RepositoryRequest{Keep: &vzpb.Retention{}}
 	cmd := &cobra.Command{
-		Use:   "backup CTID --output FILE | --repository NAME",
+		Use:   "backup " + selectionUse + " {--output FILE|DIR | --repository NAME}",
 		Short: "back a container up, while it runs, to a file or a restic repository",
 		Long: `back up a container's files and parameters as of one moment. A running one is copied while it runs, and pauses only for the last changes.
 FILE is a .tar.zst that tar can read and 'restore-backup' can restore; it must not exist, and appears only when it is complete.
-With --repository the container's node runs restic, which stores only what the repository does not have yet.`,
-		Example: "  vzctl-cluster backup web1 --output web1.tar.zst\n  vzctl-cluster backup web1 --repository offsite --keep-last 10",
-		Args:    operands("CTID"),
+With --repository the container's node runs restic, which stores only what the repository does not have yet.
+Several containers are backed up one after the other. --output is then a directory, which gets a file NAME.tar.zst for each.
+` + severalHelp,
+		Example: "  vzctl-cluster backup web1 --output web1.tar.zst\n  vzctl-cluster backup web1 --repository offsite --keep-last 10\n  vzctl-cluster backup --tag shop --repository offsite",
+		Args:    which.operands,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			if (output == "") == (repo.Repository == "") {
 				return hinted(cmd, "give either --output or --repository")
 			}
+			name, single := which.one(args)
 			if output != "" {
-				if name := firstChanged(cmd, "output"); name != "" {
-					return hinted(cmd, "--"+name+" is for --repository")
+				if flag := firstChanged(cmd, "output", "tag", "node"); flag != "" {
+					return hinted(cmd, "--"+flag+" is for --repository")
 				}
-				return a.backupToFile(cmd.Context(), args[0], output)
+				if single {
+					return a.backupToFile(cmd.Context(), name, output)
+				}
+				if st, err := os.Stat(output); err != nil || !st.IsDir() {
+					return hinted(cmd, "for several containers, --output must be an existing directory")
+				}
+				return a.each(cmd.Context(), &o, &which, args, several{done: "backed up", atOnce: 1, do: func(a *app, _ *order, c client.ContainerStatus) error {
+					return a.backupToFile(cmd.Context(), c.CTID, filepath.Join(output, cmp.Or(c.Name, c.CTID)+".tar.zst"))
+				}})
 			}
 			if err := cluster.ValidateRepository(repo.Repository); err != nil {
 				return usage(err)
@@ -47,12 +61,20 @@ With --repository the container's node runs restic, which stores only what the r
 			if err := a.requirePolicies(cmd.Context(), len(repo.Exclude) > 0); err != nil {
 				return err
 			}
-			repo.OpKey, repo.Name = o.key(), args[0]
-			return runTask(cmd.Context(), a, &o, vzpb.ClusterClient.BackupToRepository, repo)
+			backUp := func(a *app, o *order, name string) error {
+				repo.OpKey, repo.Name = o.key(), name
+				return runTask(cmd.Context(), a, o, vzpb.ClusterClient.BackupToRepository, repo)
+			}
+			if single {
+				return backUp(a, &o, name)
+			}
+			return a.each(cmd.Context(), &o, &which, args, several{done: "backed up", atOnce: 1,
+				do: func(a *app, o *order, c client.ContainerStatus) error { return backUp(a, o, c.CTID) }})
 		}),
-		ValidArgsFunction: a.completeContainer,
+		ValidArgsFunction: a.completeContainers,
 	}
 	cmd.Flags().StringVarP(&output, "output", "o", "", "the `FILE` to write; - is stdout")
+	a.registerSelection(cmd, &which)
 	registerRepository(cmd.Flags(), repo)
 	o.registerTask(cmd.Flags())
 	if !a.backsUpList {
@@ -186,12 +208,5 @@ func (a *app) streamTask(ctx context.Context, open func(context.Context, vzpb.Cl
 	if errors.Is(err, io.EOF) && len(all) > 0 {
 		return all, nil
 	}
-	return all, streamError(ctx, err)
-}
-
-func streamError(ctx context.Context, err error) error {
-	if ctx.Err() != nil {
-		return cli.Errorf(cli.Interrupted, "interrupted; the cluster discards what is not complete")
-	}
-	return cli.FromStatus(err)
+	return all, cli.StreamError(ctx, err)
 }

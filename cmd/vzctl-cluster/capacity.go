@@ -4,33 +4,15 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"github.com/vzcluster/vzcluster/internal/capacity"
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/scheduler/textfmt"
 )
-
-// capacityDoc is how many more containers of one kind fit.
-type capacityDoc struct {
-	Count     int               `json:"count"`
-	Resources cluster.Resources `json:"resources"` // of each
-	Limits    string            `json:"limits"`    // what keeps the next one out
-}
-
-// loseDoc is whether everything still fits without some nodes.
-type loseDoc struct {
-	Nodes    []string          `json:"nodes"`
-	Fits     bool              `json:"fits"`
-	Placed   int               `json:"placed"` // containers of those nodes that find a place
-	Homeless []scheduler.Stuck `json:"homeless"`
-	// MakeRoom are the migrations of other containers that this takes.
-	MakeRoom []simulatedMove `json:"make_room,omitempty"`
-}
 
 func (a *app) capacityCommand() *cobra.Command {
 	var s specFlags
@@ -45,7 +27,7 @@ target that takes them live. Nothing is changed.`,
 		Args:    operands(),
 		RunE: runE(func(cmd *cobra.Command, _ []string) error {
 			if len(lose) > 0 {
-				if len(s.fields)+len(s.attach.edits()) > 0 || s.spec.Storage != "" {
+				if len(s.Fields)+len(s.Attach.Edits()) > 0 || s.Spec.Storage != "" {
 					return hinted(cmd, "--lose applies to the existing containers and cannot be combined with container parameters")
 				}
 				return a.lose(cmd.Context(), lose)
@@ -53,7 +35,7 @@ target that takes them live. Nothing is changed.`,
 			return a.capacity(cmd.Context(), &s)
 		}),
 	}
-	s.registerPlacement(cmd.Flags())
+	s.RegisterPlacement(cmd.Flags())
 	cmd.Flags().StringSliceVar(&lose, "lose", nil, "what if these `NODE,...` were gone")
 	a.completeNodeFlag(cmd, "lose")
 	return cmd
@@ -69,7 +51,7 @@ func (a *app) model(ctx context.Context) (scheduler.Snapshot, error) {
 }
 
 func (a *app) capacity(ctx context.Context, s *specFlags) error {
-	spec, err := s.hypothetical()
+	spec, err := capacity.Hypothetical(s)
 	if err != nil {
 		return err
 	}
@@ -77,8 +59,7 @@ func (a *app) capacity(ctx context.Context, s *specFlags) error {
 	if err != nil {
 		return err
 	}
-	room := scheduler.Capacity(scheduler.NewModel(snap), s.request(spec, snap.Defaults), 0)
-	d := capacityDoc{room.Count, spec.Need(), room.Limits.String()}
+	d := capacity.For(snap, spec, s.Fields, 0)
 	return a.result(d, "%d more containers with %s CPU(s), %s of memory and %s of disk fit; then: %s", d.Count,
 		cli.FormatThousandths(spec.Resources.CPUMilli), cli.HumanSize(spec.Resources.MemoryBytes), cli.HumanSize(spec.Need().DiskBytes), d.Limits)
 }
@@ -88,24 +69,9 @@ func (a *app) lose(ctx context.Context, nodes []string) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range nodes {
-		if !slices.ContainsFunc(snap.Nodes, func(n scheduler.Node) bool { return n.Name == name }) {
-			return cli.Errorf(cli.NotFound, "node %q: unknown; 'node list' shows the nodes", name)
-		}
-	}
-	plan := scheduler.Lose(scheduler.NewModel(snap), nodes)
-	d := loseDoc{Nodes: nodes, Fits: true, Homeless: []scheduler.Stuck{}}
-	for _, mv := range plan.Moves {
-		if mv.RoomFor == "" {
-			d.Placed++
-		} else {
-			d.MakeRoom = append(d.MakeRoom, simulated(mv))
-		}
-	}
-	for _, s := range plan.Stuck {
-		if slices.Contains(nodes, s.Node) && !scheduler.IsReservation(s.Container) {
-			d.Fits, d.Homeless = false, append(d.Homeless, s)
-		}
+	d, err := capacity.Without(snap, nodes)
+	if err != nil {
+		return err
 	}
 	names := strings.Join(nodes, ", ")
 	if d.Fits && len(d.MakeRoom) > 0 {

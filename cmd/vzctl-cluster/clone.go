@@ -35,7 +35,7 @@ or from the pools of the original's networks; in a network without a pool it has
 				return hinted(cmd, fmt.Sprintf("--count is 1 to %d", cluster.MaxClones))
 			case cluster.AllDigits(args[1]):
 				return hinted(cmd, "with --count, NEW is a name and the cluster picks the CTIDs")
-			case count > 1 && c.spec.Hostname != "":
+			case count > 1 && c.Spec.Hostname != "":
 				return hinted(cmd, "clones cannot share a --hostname; each is called by its name")
 			}
 			var names []string
@@ -60,14 +60,14 @@ func (a *app) clone(ctx context.Context, c *copyFlags, name string, names []stri
 	}
 	spec := original.Spec
 	spec.Hostname = ""
-	if slices.Contains(c.fields, cluster.FieldNetwork) {
-		spec.Net.Name = c.spec.Net.Name
+	if slices.Contains(c.Fields, cluster.FieldNetwork) {
+		spec.Net.Name = c.Spec.Net.Name
 	}
 	if spec.Net, err = a.fromPools(ctx, spec.Net.WithoutMACs()); err != nil {
 		return err
 	}
-	req := &vzpb.CloneRequest{OpKey: newKey(), Name: original.CTID, Clones: names, On: c.on}
-	if req.SpecJson, err = c.apply(spec, names[len(names)-1]); err != nil {
+	req := &vzpb.CloneRequest{OpKey: newKey(), Name: original.CTID, Clones: names, On: c.On}
+	if req.SpecJson, err = c.Apply(spec, names[len(names)-1]); err != nil {
 		return err
 	}
 	made, err := a.streamTask(ctx, func(ctx context.Context, stub vzpb.ClusterClient) (grpc.ServerStreamingClient[vzpb.TaskStatus], error) {

@@ -7,25 +7,23 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// containerDoc is a container in JSON: its record, and what is known besides.
+// containerDoc is a container in JSON.
 type containerDoc struct {
-	cluster.Container
-	NodeState cluster.NodeState      `json:"node_state,omitempty"` // of its node
-	Status    cluster.ContainerState `json:"status,omitempty"`     // now; State is what its node said last
-	Frozen    bool                   `json:"frozen,omitempty"`     // by a migration
-	Usage     *cluster.Usage         `json:"usage,omitempty"`
-	Load      *cluster.Load          `json:"load,omitempty"` // 95th percentile over some minutes
-	Warnings  []string               `json:"warnings,omitempty"`
-	Op        string                 `json:"op,omitempty"`
-	DryRun    bool                   `json:"dry_run,omitempty"`
-	Detached  bool                   `json:"detached,omitempty"` // the order was accepted and not waited for
+	client.ContainerStatus
+	Op       string `json:"op,omitempty"`
+	DryRun   bool   `json:"dry_run,omitempty"`
+	Detached bool   `json:"detached,omitempty"` // the order was accepted and not waited for
+}
 
-	ReplicaStatus *cluster.ReplicaStatus `json:"replica_status,omitempty"`
-	FailoverPlan  *cluster.FailoverPlan  `json:"failover_plan,omitempty"`
+// containerOf reads an answer.
+func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
+	s, err := client.ContainerOf(r)
+	return containerDoc{ContainerStatus: s}, err
 }
 
 // status is the container's state for people: of a node that is silent nobody knows what runs there.
@@ -38,39 +36,6 @@ func (d containerDoc) status() string {
 		return "suspended"
 	}
 	return string(status)
-}
-
-// containerOf reads an answer.
-func containerOf(r *vzpb.ContainerResponse) (containerDoc, error) {
-	var d containerDoc
-	if err := decode(r.GetJson(), &d.Container); err != nil {
-		return d, err
-	}
-	d.NodeState, d.Frozen = cluster.NodeState(r.GetNodeState()), r.GetFrozen()
-	d.Status, d.Warnings = d.Container.Status(d.NodeState), r.GetWarnings()
-	if u := r.GetUsageJson(); len(u) > 0 {
-		d.Usage = &cluster.Usage{}
-		if err := decode(u, d.Usage); err != nil {
-			return d, err
-		}
-	}
-	if b := r.GetReplicaStatusJson(); len(b) > 0 {
-		if err := decode(b, &d.ReplicaStatus); err != nil {
-			return d, err
-		}
-	}
-	if b := r.GetFailoverPlanJson(); len(b) > 0 {
-		if err := decode(b, &d.FailoverPlan); err != nil {
-			return d, err
-		}
-	}
-	if l := r.GetLoadJson(); len(l) > 0 {
-		d.Load = &cluster.Load{}
-		if err := decode(l, d.Load); err != nil {
-			return d, err
-		}
-	}
-	return d, nil
 }
 
 // containers asks for containers: one by name, or those of a node, or all.

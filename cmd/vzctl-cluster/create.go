@@ -10,14 +10,16 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/internal/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 func (a *app) createCommand() *cobra.Command {
 	var o order
-	s := specFlags{spec: cluster.Spec{OnBoot: true}} // a node's reboot must not lose a service silently
+	s := specFlags{Spec: cluster.Spec{OnBoot: true}} // a node's reboot must not lose a service silently
 	var on string
 	var start, noAddress bool
 	var count uint64
@@ -32,16 +34,16 @@ Without --network and --bridge it joins the network that 'network default' shows
 		Example: "  vzctl-cluster create web1 --ostemplate debian --ram 1G --ipadd 10.0.0.5/24 --start",
 		Args:    operands("CTID|NAME"),
 		RunE: runE(func(cmd *cobra.Command, args []string) (err error) {
-			if err := s.completeNetwork(); err != nil {
+			if err := s.CompleteNetwork(); err != nil {
 				return err
 			}
-			if s.spec, err = s.attach.apply(s.spec); err != nil {
+			if s.Spec, err = s.Attach.Apply(s.Spec); err != nil {
 				return err
 			}
-			if err := checkCreate(args[0], on, s.spec); err != nil {
+			if err := specflags.CheckCreate(args[0], on, s.Spec); err != nil {
 				return err
 			}
-			if err := s.logins.validate(); err != nil {
+			if err := s.CheckLogins(); err != nil {
 				return err
 			}
 			a.warnZeros(&s)
@@ -56,7 +58,7 @@ Without --network and --bridge it joins the network that 'network default' shows
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
 	f := cmd.Flags()
-	s.registerCreate(f)
+	s.RegisterCreate(f)
 	f.StringVar(&on, "on", "", "the `NODE` to create it on")
 	f.BoolVar(&start, "start", false, "start it, too")
 	f.BoolVar(&noAddress, "no-address", false, "take no address from the pool of the network that 'network default' shows")
@@ -72,29 +74,12 @@ Without --network and --bridge it joins the network that 'network default' shows
 	return cmd
 }
 
-// checkCreate finds what is wrong without asking the cluster.
-func checkCreate(name, on string, s cluster.Spec) error {
-	check := cluster.ValidateName
-	if cluster.AllDigits(name) {
-		check = cluster.ValidateCTID
-	}
-	if err := check(name); err != nil {
-		return usage(err)
-	}
-	if on != "" {
-		if err := cluster.ValidateNodeName(on); err != nil {
-			return usage(err)
-		}
-	}
-	return usage(s.WithDefaults().Validate())
-}
-
 func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on string, start bool) error {
-	body, err := json.Marshal(s.spec)
+	body, err := json.Marshal(s.Spec)
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.CreateContainerRequest{OpKey: o.key(), Name: name, Alias: s.name, On: on, SpecJson: body, DryRun: o.dryRun}
+	req := &vzpb.CreateContainerRequest{OpKey: o.key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.dryRun}
 	var why cluster.Placement
 	d, err := a.change(ctx, o, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (*vzpb.ContainerResponse, error) {
 		r, err := stub.CreateContainer(ctx, req, opts...)
@@ -106,7 +91,7 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 	if err != nil {
 		return err
 	}
-	if err := s.checkNamed(d); err != nil {
+	if err := checkNamed(s, d); err != nil {
 		return err
 	}
 	if o.dryRun {
@@ -135,10 +120,10 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 		}
 		begun, result = "start", "was created and runs on "+d.Node
 	}
-	if len(s.add) == 0 && len(d.Spec.Net.Addresses) > 0 {
+	if len(s.Add) == 0 && len(d.Spec.Net.Addresses) > 0 {
 		result += " with " + strings.Join(d.Spec.Net.Addresses, " ")
 	}
-	if err := a.setLogins(ctx, d, &s.logins); err != nil {
+	if err := a.setLogins(ctx, d, s.Logins()); err != nil {
 		return partly(err, made+", but its logins were not set", o.key())
 	}
 	return a.done(o, d, begun, result)
@@ -147,18 +132,22 @@ func (a *app) create(ctx context.Context, o *order, s *specFlags, name, on strin
 // warnZeros tells of a 0 that stands for the default, although set refuses it.
 func (a *app) warnZeros(s *specFlags) {
 	for _, p := range cluster.Params() {
-		if filled := s.spec.WithDefaults(); slices.Contains(s.fields, p.Field) && !p.IsSet(&s.spec) && p.IsSet(&filled) {
+		if filled := s.Spec.WithDefaults(); slices.Contains(s.Fields, p.Field) && !p.IsSet(&s.Spec) && p.IsSet(&filled) {
 			a.warn("--%s 0 gives the default; for no limit say unlimited", p.Flag)
 		}
 	}
 }
 
-// partly turns the error of a second step into PARTIAL, unless its outcome is not known.
-func partly(err error, done, op string) error {
-	e := *cli.AsError(err)
-	if e.Code != cli.UnknownOutcome {
-		e.Message, e.Code = done+": "+e.Message, cli.Partial
+func partly(err error, done, op string) error { return cli.Partly(err, done, op) }
+
+// setLogins writes passwords and keys into a container.
+func (a *app) setLogins(ctx context.Context, d containerDoc, l client.Logins) error {
+	if l.IsZero() {
+		return nil
 	}
-	e.Op = op
-	return &e
+	c, err := a.leader()
+	if err != nil {
+		return err
+	}
+	return c.SetLogins(ctx, d.Container, l)
 }

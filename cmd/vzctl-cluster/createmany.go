@@ -36,7 +36,7 @@ type manyDoc struct {
 
 // createMany makes containers with one call, and waits for each of them.
 func (a *app) createMany(ctx context.Context, o *order, s *specFlags, name, on string, start bool, count int) error {
-	body, err := json.Marshal(s.spec)
+	body, err := json.Marshal(s.Spec)
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
@@ -79,7 +79,7 @@ func (a *app) createMany(ctx context.Context, o *order, s *specFlags, name, on s
 	if start {
 		what = "were created and started"
 		for i := range doc.Containers {
-			so := order{op: fmt.Sprintf("%s.start.%d", o.key(), i+1), detach: o.detach, wait: o.wait}
+			so := order{op: fmt.Sprintf("%s.Start.%d", o.key(), i+1), detach: o.detach, wait: o.wait}
 			d, err := a.start(ctx, &so, doc.Containers[i].CTID)
 			if err != nil {
 				return partly(err, fmt.Sprintf("%d containers were created, %d of them started", len(doc.Containers), i), so.op)

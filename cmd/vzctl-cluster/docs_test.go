@@ -113,7 +113,7 @@ a master does not answer or has no leader, the others are tried, until ` + "`--t
 often it is sent. If no reply arrived the exit code is 7 and the message has the key: ` + "`job show KEY`" + ` tells whether it was
 done (NOT_FOUND: not so far), ` + "`job wait KEY`" + ` waits for its result, and the same command with ` + "`--op-key KEY`" + ` retries it.
 A command with several steps derives the steps' keys from its own: ` + "`create --start`" + ` starts with KEY.start, ` + "`restart`" + ` stops with
-KEY.stop, ` + "`migrate 101,102`" + ` moves with KEY.1 and KEY.2.
+KEY.stop, ` + "`migrate 101,102`" + ` moves with KEY.1 and KEY.2. Any other command for several containers uses KEY.CTID.
 
 Commands wait for the result. Ctrl-C stops the waiting, never the operation (exit code 7; the message names the command that resumes waiting).
 

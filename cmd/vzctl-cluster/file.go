@@ -11,19 +11,19 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/rootfs"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 )
 
-// fileCopy is one copy between this machine and a container. The container's own programs do the work there, so its files
-// cannot lead anywhere else on its node.
+// fileCopy is one copy between this machine and a container.
 type fileCopy struct {
 	a                        *app
+	api                      *client.Client
 	container, remote, local string
 	recursive                bool
 	mode, owner              string
@@ -38,7 +38,7 @@ func (a *app) fileCommand() *cobra.Command {
 An existing file keeps its owner and mode; a new one is root's, with the local file's mode. Missing directories are created.`,
 		Example: "  vzctl-cluster file push nginx.conf web1:/etc/nginx/\n  vzctl-cluster file push -r site web1:/var/www",
 		Args:    remoteOperands(c, "FILE", "CTID:PATH"),
-		RunE:    runE(func(cmd *cobra.Command, _ []string) error { return c.report(c.push(cmd.Context())) }),
+		RunE:    runE(func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), c.push) }),
 	}
 	push.Flags().Var(matching("OCTAL", `^0?[0-7]{3,4}$`, &c.mode), "mode", "the file's mode, such as 640")
 	push.Flags().Var(matching("USER[:GROUP]", `^\w[\w.-]*(:\w[\w.-]*)?$`, &c.owner), "owner", "the file's owner in the container")
@@ -48,7 +48,7 @@ An existing file keeps its owner and mode; a new one is root's, with the local f
 		Long:    "copy a file out of a running container. It replaces FILE only when the transfer is complete. If FILE is a directory, the file goes into it.",
 		Example: "  vzctl-cluster file pull web1:/var/log/syslog .",
 		Args:    remoteOperands(c, "CTID:PATH", "FILE"),
-		RunE:    runE(func(cmd *cobra.Command, _ []string) error { return c.report(c.pull(cmd.Context())) }),
+		RunE:    runE(func(cmd *cobra.Command, _ []string) error { return c.run(cmd.Context(), c.pull) }),
 	}
 	for _, cmd := range []*cobra.Command{push, pull} {
 		cmd.Flags().BoolVarP(&c.recursive, "recursive", "r", false, "copy a directory into the given one, with the container's tar")
@@ -94,29 +94,15 @@ func remoteOperands(c *fileCopy, names ...string) cobra.PositionalArgs {
 	}
 }
 
-func (c *fileCopy) report(err error) error {
+func (c *fileCopy) run(ctx context.Context, transfer func(context.Context) error) (err error) {
+	if c.api, err = c.a.api(); err == nil {
+		err = transfer(ctx)
+	}
 	if err != nil || !c.a.json {
 		return err
 	}
 	return c.a.document(map[string]string{"container": c.container, "path": c.remote, "local": c.local})
 }
-
-// pushScript takes the path, the local name, the size, the mode of a new file, and the mode and owner to set. A cut connection looks like
-// the end of stdin, hence the size.
-const pushScript = `to=$1
-case $to in */) to=$to$2 ;; *) [ ! -d "$to" ] || to=$to/$2 ;; esac
-[ ! -L "$to" ] || to=$(readlink -f "$to")
-[ ! -e "$to" ] || [ -f "$to" ] || { echo "$to is not a regular file" >&2; exit 1; }
-mkdir -p "${to%/*}/"
-new=$(mktemp "${to%/*}/.push-XXXXXX")
-trap 'rm -f "$new"' EXIT
-cat >"$new"
-[ "$(wc -c <"$new")" -eq "$3" ] || { echo "the file did not arrive whole" >&2; exit 1; }
-mode=$4 owner=0:0
-[ ! -e "$to" ] || mode=$(stat -c %a "$to") owner=$(stat -c %u:%g "$to")
-chown "${6:-$owner}" "$new"
-chmod "${5:-$mode}" "$new"
-mv -f "$new" "$to"`
 
 // maxPipe is how much of a pipe is pushed, in bytes: its size must be known beforehand.
 const maxPipe = 256 << 20
@@ -154,8 +140,7 @@ func (c *fileCopy) push(ctx context.Context) error {
 	if c.local == "-" {
 		name = "stdin"
 	}
-	return c.a.shell(ctx, c.container, io.LimitReader(in, size), io.Discard, pushScript,
-		c.remote, name, strconv.FormatInt(size, 10), fmt.Sprintf("%o", mode), c.mode, c.owner)
+	return c.api.PushFile(ctx, c.container, client.File{Path: c.remote, Name: name, Size: size, Mode: c.mode, Owner: c.owner, NewMode: &mode}, in)
 }
 
 func (c *fileCopy) pushDir(ctx context.Context) error {
@@ -170,7 +155,7 @@ func (c *fileCopy) pushDir(ctx context.Context) error {
 		w.CloseWithError(err)
 		written <- err
 	}()
-	err = c.a.shell(ctx, c.container, r, io.Discard, `mkdir -p "$1"; tar -xof - -C "$1"`, path.Join(c.remote, filepath.Base(dir)))
+	err = c.api.PushTree(ctx, c.container, path.Join(c.remote, filepath.Base(dir)), r)
 	r.Close()
 	if failed := <-written; failed != nil && !errors.Is(failed, io.ErrClosedPipe) {
 		return cli.Errorf(cli.Partial, "%s was copied only in part: %v", c.local, failed)
@@ -178,15 +163,9 @@ func (c *fileCopy) pushDir(ctx context.Context) error {
 	return err
 }
 
-const (
-	existsScript = `[ -e "$1" ] || { echo "$1: no such file" >&2; exit 66; }` + "\n"
-	pullScript   = existsScript + `[ -f "$1" ] || { echo "$1 is not a regular file; give -r for a directory" >&2; exit 1; }
-cat "$1"`
-)
-
 func (c *fileCopy) pull(ctx context.Context) error {
 	if c.local == "-" {
-		return c.a.shell(ctx, c.container, nil, c.a.out, pullScript, c.remote)
+		return c.api.PullFile(ctx, c.container, c.remote, c.a.out)
 	}
 	to := c.local
 	if st, err := os.Stat(to); c.recursive || strings.HasSuffix(to, "/") || err == nil && st.IsDir() {
@@ -210,7 +189,7 @@ func (c *fileCopy) pull(ctx context.Context) error {
 	}
 	defer os.Remove(f.Name())
 	defer f.Close()
-	if err := c.a.shell(ctx, c.container, nil, f, pullScript, c.remote); err != nil {
+	if err := c.api.PullFile(ctx, c.container, c.remote, f); err != nil {
 		return err
 	}
 	if err := errors.Join(f.Chmod(mode), f.Sync(), f.Close()); err != nil {
@@ -238,7 +217,7 @@ func (c *fileCopy) pullDir(ctx context.Context, to string) error {
 		r.CloseWithError(err)
 		extracted <- err
 	}()
-	err = c.a.shell(ctx, c.container, nil, w, existsScript+`tar -cf - -C "$1" .`, c.remote)
+	err = c.api.PullTree(ctx, c.container, c.remote, w)
 	w.Close()
 	if err = cmp.Or(err, <-extracted); err != nil {
 		return err

@@ -30,40 +30,17 @@ func (a *app) contexts() (cli.Contexts, error) { return cli.DefaultContexts(a.en
 
 // findContext returns the context that --config, --context, VZ_CONFIG, VZ_CONTEXT or 'context use' name, in this order.
 func (a *app) findContext() (cli.Context, string, error) {
-	file, name := a.config, a.contextName
-	if file == "" && name == "" {
-		file = a.env("VZ_CONFIG")
-	}
-	if file != "" {
-		c, err := a.readContext(file)
-		if errors.Is(err, fs.ErrNotExist) && file == a.config {
-			err = cli.Errorf(cli.Usage, "%v; --config names a context file here. For an OpenVZ sample configuration, call this program as vzctl", err)
-		} else if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
-			err = cli.Errorf(cli.Usage, "%v", err)
-		}
-		return c, file, err
-	}
-	all, err := a.contexts()
+	file, err := cli.FindContext(a.env, a.config, a.contextName)
 	if err != nil {
 		return cli.Context{}, "", err
 	}
-	if name == "" {
-		name = a.env("VZ_CONTEXT")
+	c, err := a.readContext(file)
+	if errors.Is(err, fs.ErrNotExist) && file == a.config {
+		err = cli.Errorf(cli.Usage, "%v; --config names a context file here. For an OpenVZ sample configuration, call this program as vzctl", err)
+	} else if errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
+		err = cli.Errorf(cli.Usage, "%v", err)
 	}
-	if name == "" {
-		if name, err = all.Current(); errors.Is(err, cli.ErrNoContext) {
-			return cli.Context{}, "", cli.Errorf(cli.Denied, "no context is in use, so the cluster would not know who you are; 'context add FILE' takes the file that an admin created for you "+
-				"('user add'), 'context list' shows what there is. On a master 'vzmaster init' has created one for root")
-		}
-		if err != nil {
-			return cli.Context{}, "", err
-		}
-	}
-	if _, err := all.Get(name); err != nil {
-		return cli.Context{}, "", err
-	}
-	c, err := a.readContext(all.Path(name))
-	return c, all.Path(name), err
+	return c, file, err
 }
 
 func (a *app) readContext(file string) (cli.Context, error) {
@@ -80,13 +57,9 @@ func (a *app) identify() (*self, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, err := c.Identity()
+	id, err := c.ValidIdentity(a.now)
 	if err != nil {
 		return nil, err
-	}
-	if id.WithClock(a.now); a.now().After(id.Expires()) {
-		return nil, cli.Errorf(cli.Denied, "the certificate of user %s in context %s expired on %s; ask an admin for a new one ('user renew %s')",
-			c.User, c.Name, id.Expires().Local().Format(time.DateOnly), c.User)
 	}
 	return &self{c, path, id}, nil
 }

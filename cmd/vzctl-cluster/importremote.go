@@ -6,9 +6,10 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/origin"
+	"github.com/vzcluster/vzcluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/importer"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 )
 
@@ -25,10 +26,10 @@ type liveImport struct {
 	downtime time.Duration
 }
 
-func (a *app) openRemote(ctx context.Context, m *importFlags, conf []byte) (*importSource, error) {
+func (a *app) openRemote(ctx context.Context, m *importFlags, conf []byte) (from *importer.Source, done func(), err error) {
 	address, err := origin.ParseAddress(m.from)
 	if err != nil {
-		return nil, cli.Errorf(cli.Usage, "--from: %v", err)
+		return nil, nil, cli.Errorf(cli.Usage, "--from: %v", err)
 	}
 	o, err := origin.Dial(ctx, address, conf)
 	var size uint64
@@ -39,20 +40,20 @@ func (a *app) openRemote(ctx context.Context, m *importFlags, conf []byte) (*imp
 		}
 	}
 	if err != nil && ctx.Err() != nil {
-		return nil, cli.Errorf(cli.Interrupted, "interrupted; nothing was changed")
+		return nil, nil, cli.Errorf(cli.Interrupted, "interrupted; nothing was changed")
 	}
 	if err != nil {
-		return nil, originError(address, fmt.Errorf("%w; nothing was changed", err))
+		return nil, nil, originError(address, fmt.Errorf("%w; nothing was changed", err))
 	}
 	live := &liveImport{Original: o}
-	from := &importSource{Container: o.Container, size: size, live: live, close: o.Close}
+	from = &importer.Source{Container: o.Container, Size: size, Original: live}
 	if from.Format == foreign.Proxmox {
-		from.ctid = ctidOfFiles(address.Name)
+		from.CTID = importer.CTIDOfFiles(address.Name)
 	}
-	from.files = func(ctx context.Context, add func(*fstree.Entry) error, accepted func() error) error {
+	from.Files = func(ctx context.Context, add func(*fstree.Entry) error, accepted func() error) error {
 		return live.failed(a.copyRounds(ctx, live, m.grace, add, accepted))
 	}
-	return from, nil
+	return from, o.Close, nil
 }
 
 func originError(at origin.Address, err error) error {
@@ -70,11 +71,18 @@ func (l *liveImport) failed(err error) error {
 	return originError(l.Address, err)
 }
 
-// noteStart ends the downtime, if there is an original.
-func (l *liveImport) noteStart() {
-	if l != nil {
-		l.downtime = time.Since(l.halted)
+func (l *liveImport) Retire(ctx context.Context) error { return l.failed(l.Original.Retire(ctx)) }
+
+func (l *liveImport) Replaced() { l.downtime = time.Since(l.halted) }
+
+func (l *liveImport) Summary() (text string) {
+	if l.downtime > 0 {
+		text = fmt.Sprintf(" after %.1f s of downtime", l.downtime.Seconds())
 	}
+	if text += "; the original on " + l.Host + " is stopped"; l.Container.Autostart {
+		text += ", and its autostart is off"
+	}
+	return text
 }
 
 func (a *app) copyRounds(ctx context.Context, live *liveImport, grace time.Duration, add func(*fstree.Entry) error, accepted func() error) error {

@@ -49,15 +49,7 @@ func (a *app) awaitDisk(ctx context.Context, o *order, d containerDoc) (containe
 	if d.DiskBefore.Layout != d.Spec.Layout && !a.json {
 		fmt.Fprintf(a.err, "converting container %s to the layout %s\n", cli.Title(&d.Container), d.Spec.Layout.OrDir())
 	}
-	done, err := a.await(ctx, o, d.CTID, "the change of the disk of "+cli.Title(&d.Container), func(c *cluster.Container) (bool, error) {
-		if c.SpecGen < d.SpecGen || c.DiskBefore != nil {
-			return false, nil
-		}
-		if c.Spec.Disk() != d.Spec.Disk() {
-			return false, cli.Errorf(cli.Conflict, "container %s keeps its disk as it was: %s", cli.Title(c), c.Reason)
-		}
-		return true, nil
-	})
+	done, err := a.await(ctx, o, d.CTID, "the change of the disk of "+cli.Title(&d.Container), cli.DiskChanged(d.Container))
 	done.Op = d.Op
 	return done, err
 }

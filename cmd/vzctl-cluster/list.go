@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vzcluster/vzcluster/internal/openvz"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -18,17 +19,22 @@ func (a *app) listCommand() *cobra.Command {
 	var l listFlags
 	var all, stopped bool
 	var node string
+	var tags []string
 	var filter patterns
 	cmd := &cobra.Command{
 		Use:   "list [CTID...]",
 		Short: "list containers, as vzlist does: running ones unless -a",
 		Long: `list containers, as vzlist does. Without -a, -S or operands only running ones are shown, and those that ran when their
 node stopped reporting: their status is unknown.
-With -j the document is an array of records, or with -o of objects with just these fields.`,
+With -j the document is an array of records, or with -o of objects with just these fields.
+-o and -s also take the fields of vzlist, and a column's header, in upper or lower case.`,
 		Example: "  vzctl-cluster list -a -o ctid,node,status,ram -s -ram -H",
 		Args:    cobra.ArbitraryArgs,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			if done, err := checkList(a, &l, containerColumns(), listStandard); done || err != nil {
+			columns := append(containerColumns(), openvz.Columns(func(d containerDoc) (cluster.Container, cluster.NodeState, *cluster.Usage) {
+				return d.Container, d.NodeState, d.Usage
+			})...)
+			if done, err := checkList(a, &l, columns, listStandard); done || err != nil {
 				return err
 			}
 			if err := filter.validate(); err != nil {
@@ -41,7 +47,7 @@ With -j the document is an array of records, or with -o of objects with just the
 			docs = slices.DeleteFunc(docs, func(d containerDoc) bool {
 				running := d.State == cluster.ContainerRunning
 				switch {
-				case !filter.match(d):
+				case !filter.match(d) || !d.Spec.HasTags(tags):
 					return true
 				case stopped:
 					return d.State != cluster.ContainerStopped
@@ -57,7 +63,7 @@ With -j the document is an array of records, or with -o of objects with just the
 			if slices.ContainsFunc(docs, func(d containerDoc) bool { return d.Status == cluster.ContainerFailed }) {
 				shown += ",reason"
 			}
-			return table(a, &l, containerColumns(), shown, docs)
+			return table(a, &l, columns, shown, docs)
 		}),
 		ValidArgsFunction: a.completeContainers,
 	}
@@ -65,6 +71,7 @@ With -j the document is an array of records, or with -o of objects with just the
 	f.BoolVarP(&all, "all", "a", false, "all containers")
 	f.BoolVarP(&stopped, "stopped", "S", false, "only stopped ones")
 	f.StringVarP(&node, "node", "n", "", "only those of a `NODE`")
+	registerTags(f, &tags)
 	l.register(f)
 	filter.register(cmd)
 	a.completeNodeFlag(cmd, "node")
@@ -129,7 +136,7 @@ func containerColumns() []cli.Column[containerDoc] {
 		text("status", "STATUS", "creating, stopped, running or destroying; failed if it could not be created or started; frozen during a switchover; unknown if its node does not report", containerDoc.status),
 		text("want", "WANT", "desired state: stopped or running", func(r d) string { return string(r.Want) }),
 		used("nproc", "NPROC", "processes and threads now", func(u *cluster.Usage) uint64 { return u.Pids }, plain),
-		text("ip", "IP_ADDR", "addresses", func(r d) string { return joined(r.addresses()) }),
+		text("ip", "IP_ADDR", "addresses", func(r d) string { return joined(r.Addresses()) }),
 		text("hostname", "HOSTNAME", "host name inside", func(r d) string { return r.Spec.Hostname }),
 		text("ostemplate", "OSTEMPLATE", "the template that it was created from", func(r d) string { return r.Spec.Template }),
 		num("ram", "RAM", "memory reserved", func(r d) uint64 { return r.Spec.Resources.MemoryBytes }, cli.FormatSize),
@@ -149,6 +156,7 @@ func containerColumns() []cli.Column[containerDoc] {
 		flag("onboot", "ONBOOT", "start again after the node was booted", func(r d) bool { return r.Spec.OnBoot }),
 		num("bootorder", "BOOTORDER", "higher ones start first", func(r d) uint64 { return r.Spec.BootOrder }, nil),
 		text("description", "DESCRIPTION", "the operator's note", func(r d) string { return r.Spec.Description }),
+		text("tags", "TAGS", "its tags", func(r d) string { return joined(r.Spec.Tags) }),
 		flag("ha", "HA", "started on another node when its own has died", func(r d) bool { return r.Spec.HA }),
 		text("storage", "STORAGE", "the shared storage that it is on", func(r d) string { return r.Spec.Storage }),
 		text("replica", "REPLICA", "the node that has its replica", func(r d) string { return r.Replica.Node }),

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -214,7 +215,7 @@ func TestStatusOfSilentNode(t *testing.T) {
 		{cluster.ContainerRunning, cluster.NodeOffline, "unknown"},
 		{cluster.ContainerStopped, cluster.NodeOffline, "stopped"},
 	} {
-		d := containerDoc{Container: cluster.Container{State: tt.state}, NodeState: tt.node}
+		d := containerDoc{ContainerStatus: client.ContainerStatus{Container: cluster.Container{State: tt.state}, NodeState: tt.node}}
 		if got := d.status(); got != tt.want {
 			t.Errorf("%s on a node that is %q: %s, want %s", tt.state, tt.node, got, tt.want)
 		}

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -240,14 +242,9 @@ func detachedFrom(ctx context.Context, cause error, op, advice string) error {
 
 // maintenanceOutcome is nil for a job that has succeeded and for a plan that can be applied.
 func maintenanceOutcome(d maintenanceDoc) error {
-	if d.Reason == "" {
+	e, failed := errors.AsType[*cli.Error](client.MaintenanceError(d.Maintenance))
+	if !failed {
 		return nil
-	}
-	e := cli.Errorf(cli.Conflict, "%s: %s", d.Summary(), d.Reason)
-	uncordoned := d.Kind == cluster.Restoration && d.State != cluster.JobPlanned
-	handedOver := slices.ContainsFunc(d.Gateways, func(mv cluster.GatewayMove) bool { return !mv.Started.IsZero() })
-	if uncordoned || handedOver || slices.ContainsFunc(d.Moves, func(mv cluster.PlannedMove) bool { return mv.Committed || mv.StopGen != 0 }) {
-		e.Code = cli.Partial
 	}
 	e.Op, e.Details = d.Op, d
 	return e

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -37,9 +38,10 @@ type migrateFlags struct {
 
 func (a *app) migrateCommand() *cobra.Command {
 	var o order
+	var which selection
 	m := migrateFlags{mode: cluster.ModeAuto}
 	cmd := &cobra.Command{
-		Use:   "migrate CTID[,CTID...] [--to NODE]",
+		Use:   "migrate " + selectionUse + " [--to NODE]",
 		Short: "move containers to another node, running ones live",
 		Long: `move containers to another node, running ones live: processes, memory and open connections go along.
 Until the container is committed to the new node any failure leaves it running on the source (exit code 4).
@@ -48,14 +50,15 @@ If it cannot be started there, it is left failed and can be moved back (exit cod
 One that cannot move live, for example because it uses a device or runs containers itself, can be moved with --mode restart.
 On a terminal a bar shows the progress; otherwise one line on stderr for each phase. At the end: what took how long, and how long
 the container was frozen. Ctrl-C detaches, the migration continues. Several containers are moved one after the other;
-an affinity group leaves its node only if all of it is named.
+an affinity group leaves its node only if all of it is named. --tag and --node select the containers that match all of them and are not on
+the target already. Two operands without --to are a container and a node, as for vzmigrate: write two containers as CTID,CTID.
 A migration waits in phase pending, with the container running, until both nodes have a free slot: see 'job limits'.`,
-		Example: "  vzctl-cluster migrate web1 --to n2\n  vzctl-cluster migrate 101,102 --to n2 --bwlimit 50M\n  vzctl-cluster migrate db1 --to n3 --max-downtime 200ms",
-		Args:    operands("CTID"),
+		Example: "  vzctl-cluster migrate web1 --to n2\n  vzctl-cluster migrate 101,102 --to n2 --bwlimit 50M\n  vzctl-cluster migrate db1 --to n3 --max-downtime 200ms\n  vzctl-cluster migrate --tag shop --to n3",
+		Args:    which.operands,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			names := strings.Split(args[0], ",")
-			if slices.Contains(names, "") {
-				return hinted(cmd, "an empty CTID in the list")
+			names := named(args)
+			if m.cancel && which.given() {
+				return hinted(cmd, "--cancel takes a container, not --tag or --node")
 			}
 			if m.cancel {
 				return a.cancelMigration(cmd, &o, names)
@@ -68,9 +71,11 @@ A migration waits in phase pending, with the container running, until both nodes
 					return err
 				}
 			}
+			if which.given() {
+				return a.migrateSelected(cmd.Context(), &o, m, &which)
+			}
 			if len(names) > 1 {
-				m.with = names
-				return a.migrateAll(cmd.Context(), &o, m, names)
+				return a.migrateAll(cmd.Context(), &o, m, names, func(i int) string { return strconv.Itoa(i + 1) })
 			}
 			d, err := a.migrate(cmd.Context(), &o, m, names[0])
 			if err != nil {
@@ -95,6 +100,7 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.BoolVar(&m.throttle, "throttle", true, throttleHelp)
 	f.BoolVar(&m.audit, "audit", false, auditHelp)
 	f.BoolVar(&m.rehearse, "rehearse", false, "do everything up to just before the commit, then abort, and print the downtime; exit code 0 if it would have moved")
+	a.registerSelection(cmd, &which)
 	o.registerWait(f, 0)
 	f.BoolVar(&m.cancel, "cancel", false, "abort the container's migration and leave it on its node; exit code 4 after the commit")
 	a.completeNodeFlag(cmd, "to")
@@ -221,21 +227,31 @@ func (a *app) migratedLine(d migrationDoc) error {
 	return err
 }
 
-// notMoved is the entry of one container in the document of a list that was not done as a whole.
-type notMoved struct {
-	Container string   `json:"container"`
-	Code      cli.Code `json:"code"`
-	Message   string   `json:"message"`
-	Op        string   `json:"op,omitempty"`
+// migrateSelected names the operation keys after the CTIDs: when the command is repeated, fewer containers may match.
+func (a *app) migrateSelected(ctx context.Context, o *order, m migrateFlags, which *selection) error {
+	all, err := a.selected(ctx, which, nil)
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, c := range all {
+		if c.Node != m.to {
+			names = append(names, c.CTID)
+		} else if !a.json && !a.quiet {
+			fmt.Fprintln(a.out, cli.Line("container "+cli.Title(&c.Container)+" is on "+m.to+" already"))
+		}
+	}
+	return a.migrateAll(ctx, o, m, names, func(i int) string { return names[i] })
 }
 
 // migrateAll moves containers one after the other. One that can't be moved, or has lost its memory by that, doesn't stop the others.
-func (a *app) migrateAll(ctx context.Context, o *order, m migrateFlags, names []string) error {
-	moved, failed := []migrationDoc{}, []notMoved{}
+func (a *app) migrateAll(ctx context.Context, o *order, m migrateFlags, names []string, suffix func(int) string) error {
+	m.with = names
+	moved, failed := []migrationDoc{}, []notDone{}
 	var firstErr error
 	for i, name := range names {
 		one := *o
-		one.op = fmt.Sprintf("%s.%d", o.key(), i+1) // each its own key, and the same ones when repeated with --op-key
+		one.op = o.key() + "." + suffix(i) // each its own key, and the same ones when repeated with --op-key
 		d, err := a.migrate(ctx, &one, m, name)
 		if err == nil {
 			moved = append(moved, d)
@@ -251,7 +267,7 @@ func (a *app) migrateAll(ctx context.Context, o *order, m migrateFlags, names []
 		if d.Lost() {
 			moved = append(moved, d)
 		}
-		failed = append(failed, notMoved{name, e.Code, e.Error(), one.op})
+		failed = append(failed, notDone{name, e.Code, e.Error(), one.op})
 		if firstErr == nil {
 			firstErr = err
 		}
@@ -268,23 +284,8 @@ func (a *app) migrateAll(ctx context.Context, o *order, m migrateFlags, names []
 	case len(moved) == 0 && len(failed) == 1:
 		return firstErr
 	}
-	return a.partlyMoved(o, moved, failed, len(names), doc, m.rehearse)
-}
-
-// partlyMoved is the error of a list of which not all, or none, was moved.
-func (a *app) partlyMoved(o *order, moved []migrationDoc, failed []notMoved, n int, doc map[string]any, rehearsal bool) error {
-	var parts []string
-	for _, f := range failed {
-		parts = append(parts, fmt.Sprintf("%s: %s: %s", f.Container, f.Code, f.Message))
+	if m.rehearse {
+		return notAllDone(failed[0].Code, o, len(moved), len(names), "would have moved", failed, doc)
 	}
-	code, verb := cli.Partial, "were moved"
-	if len(moved) == 0 || rehearsal {
-		code = failed[0].Code
-	}
-	if rehearsal {
-		verb = "would have moved"
-	}
-	e := cli.Errorf(code, "%d of %d containers %s; %s", len(moved), n, verb, strings.Join(parts, "; "))
-	e.Op, e.Details = o.key(), doc
-	return e
+	return notAllDone(codeOfSeveral(len(moved), failed), o, len(moved), len(names), "were moved", failed, doc)
 }

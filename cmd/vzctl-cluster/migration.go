@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -32,19 +34,21 @@ type progressDoc struct {
 
 // migrationOf reads an answer.
 func migrationOf(r *vzpb.MigrationResponse) (migrationDoc, error) {
-	var d migrationDoc
-	if err := decode(r.GetJson(), &d.Migration); err != nil {
-		return d, err
+	d := migrationDoc{Progress: progressOf(r.GetProgress())}
+	err := decode(r.GetJson(), &d.Migration)
+	return d, err
+}
+
+func progressOf(p *vzpb.Progress) *progressDoc {
+	if p == nil {
+		return nil
 	}
-	if p := r.GetProgress(); p != nil {
-		d.Progress = &progressDoc{p.GetWhat(), p.GetDoneBytes(), p.GetTotalBytes(), p.GetDoneFiles(), p.GetTotalFiles(), p.GetRateBps()}
-	}
-	return d, nil
+	return &progressDoc{p.GetWhat(), p.GetDoneBytes(), p.GetTotalBytes(), p.GetDoneFiles(), p.GetTotalFiles(), p.GetRateBps()}
 }
 
 // follow watches a migration until it is closed, shows it, and says how it ended.
 func (a *app) follow(ctx context.Context, o *order, id string) (migrationDoc, error) {
-	c, err := a.cluster()
+	c, err := a.api()
 	if err != nil {
 		return migrationDoc{}, err
 	}
@@ -53,58 +57,19 @@ func (a *app) follow(ctx context.Context, o *order, id string) (migrationDoc, er
 	show := a.newProgress()
 	defer show.close()
 	var last migrationDoc
-	open := func(ctx context.Context, stub vzpb.ClusterClient) (cli.Stream[*vzpb.MigrationResponse], error) {
-		return stub.WatchMigration(ctx, &vzpb.WatchMigrationRequest{Id: id})
-	}
-	err = cli.Watch(wctx, c, a.window(mutateTimeout), open, func(r *vzpb.MigrationResponse) (bool, error) {
-		d, err := migrationOf(r)
-		if err != nil {
-			return false, err
-		}
-		last = d
-		show.update(d)
-		return d.Closed, nil
+	_, err = c.AwaitMigration(wctx, id, func(m cluster.Migration, p *vzpb.Progress) {
+		last = migrationDoc{Migration: m, Progress: progressOf(p)}
+		show.update(last)
 	})
 	last.Op = o.key()
 	if err := o.lost(ctx, err, "migration "+id); err != nil {
 		return last, err
 	}
-	return last, outcome(last)
-}
-
-// outcome says how a closed migration ended: nil if the container was moved as it was to be.
-func outcome(d migrationDoc) error {
-	e := cli.Errorf(cli.Conflict, "migration %s of %s to %s was aborted; %s: %s", d.ID, d.CTID, d.Target, afterAbort(d.Migration), why(d.Reason))
-	e.Retryable = true
-	switch {
-	case d.Lost() && d.Stats.NotStarted:
-		e = cli.Errorf(cli.Partial, "container %s does not run: %s; correct that and 'start %[1]s', or move it back: 'migrate %[1]s --to %[3]s'", d.CTID, d.Stats.Lost, d.Source)
-	case d.Lost():
-		e = cli.Errorf(cli.Partial, "migration %s of %s to %s is done, but not live: %s", d.ID, d.CTID, d.Target, d.Stats.Lost)
-	case d.Phase == cluster.PhaseDone, d.Rehearsed():
-		return nil
-	case d.Rehearse:
-		e.Message = fmt.Sprintf("rehearsal %s of %s to %s has failed; %s: %s", d.ID, d.CTID, d.Target, afterAbort(d.Migration), why(d.Reason))
+	if e, failed := errors.AsType[*cli.Error](client.MigrationError(last.Migration)); failed {
+		e.Op, e.Details = last.Op, last
+		return last, e
 	}
-	e.Op, e.Details = d.Op, d
-	return e
-}
-
-// afterAbort says what has become of the container of an aborted migration.
-func afterAbort(m cluster.Migration) string {
-	switch {
-	case m.Stats.Lost != "":
-		return m.Stats.Lost
-	case m.Mode == cluster.ModeCold:
-		return "the container stays on " + m.Source
-	case m.From.Step == cluster.SourceCopied || m.From.Step == cluster.SourceShipped:
-		return "the container may be frozen or down until " + m.Source + " reaches the masters again"
-	case m.Stats.Frozen > 0 && !cluster.Live(m.Mode):
-		return "the container was stopped and is started again on " + m.Source
-	case m.Stats.Frozen > 0:
-		return "after " + millis(m.Stats.Frozen) + " of downtime the container is still running on " + m.Source
-	}
-	return "the container is still running on " + m.Source
+	return last, nil
 }
 
 func why(reason string) string {
@@ -194,13 +159,4 @@ func memoryLine(s cluster.MigrationStats) string {
 	return "not copied"
 }
 
-// millis writes a duration in milliseconds with one decimal: stages are compared with each other. A long one is written as 12.3s or 6m27s.
-func millis(d time.Duration) string {
-	switch {
-	case d >= time.Minute:
-		return d.Round(time.Second).String()
-	case d >= 10*time.Second:
-		return d.Round(100 * time.Millisecond).String()
-	}
-	return fmt.Sprintf("%.1f ms", float64(d)/float64(time.Millisecond))
-}
+func millis(d time.Duration) string { return cli.Millis(d) }

@@ -86,7 +86,7 @@ vxlan: an overlay for nodes without a common layer 2. It uses UDP port 4789 betw
 // parseSubnets gives each gateway and range to the subnet that contains it.
 func parseSubnets(subnets, gateways, ranges []string) (all []cluster.Subnet, err error) {
 	for _, text := range subnets {
-		p, err := netip.ParsePrefix(strings.TrimSpace(text))
+		p, err := netip.ParsePrefix(cluster.WithPrefixLength(strings.TrimSpace(text)))
 		if err != nil {
 			return nil, &cluster.InvalidError{What: "subnet", Got: text, Why: "not a subnet", Do: "for example 10.50.0.0/24 or fd00:50::/64"}
 		}

@@ -53,7 +53,7 @@ Existing containers keep their networks.`,
 // declineDefaults names eth0's network for --network default and for --no-address, since the masters take an empty name for
 // the network of new containers and an address there.
 func (a *app) declineDefaults(ctx context.Context, s *specFlags, noAddress bool) error {
-	n, ownBridge := &s.spec.Net, slices.Contains(s.fields, cluster.FieldNetwork)
+	n, ownBridge := &s.Spec.Net, slices.Contains(s.Fields, cluster.FieldNetwork)
 	if n.Name != "" || n.Bridge != "" || !ownBridge && !noAddress {
 		return nil
 	}

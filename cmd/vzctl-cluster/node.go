@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -17,11 +18,8 @@ import (
 
 // nodeDoc is a node in JSON: its record, and what the leader knows of it now.
 type nodeDoc struct {
-	cluster.Node
-	Live *cluster.NodeLive `json:"live,omitempty"` // absent if it is not connected
-	// Gossip is what the other members say of it: a hint. Absent if the master that answers takes no part.
-	Gossip *cluster.Gossip `json:"gossip,omitempty"`
-	Op     string          `json:"op,omitempty"`
+	client.NodeStatus
+	Op string `json:"op,omitempty"`
 }
 
 // measured tells whether its figures are known.
@@ -37,23 +35,8 @@ func (a *app) nodeCommand() *cobra.Command {
 }
 
 func nodeOf(r *vzpb.NodeResponse) (nodeDoc, error) {
-	var d nodeDoc
-	if err := decode(r.GetJson(), &d.Node); err != nil {
-		return d, err
-	}
-	if l := r.GetLiveJson(); len(l) > 0 {
-		d.Live = &cluster.NodeLive{}
-		if err := decode(l, d.Live); err != nil {
-			return d, err
-		}
-	}
-	if g := r.GetGossipJson(); len(g) > 0 {
-		d.Gossip = &cluster.Gossip{}
-		if err := decode(g, d.Gossip); err != nil {
-			return d, err
-		}
-	}
-	return d, nil
+	s, err := client.NodeOf(r)
+	return nodeDoc{NodeStatus: s}, err
 }
 
 // gossipText is what gossip says of a node, with a mark if the lease says something else.

@@ -10,8 +10,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // orderWait is how long start, stop, create and destroy are waited for by default.
@@ -68,43 +68,19 @@ func newKey() string {
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[:4], b[4:6], b[6:8], b[8:10], b[10:])
 }
 
-// parseDuration reads a duration above 0, such as 90s or 5m.
-func parseDuration(s string) (time.Duration, error) {
-	d, err := time.ParseDuration(s)
-	if err != nil || d <= 0 {
-		return 0, errors.New("not a duration such as 90s or 5m")
-	}
-	return d, nil
-}
-
 // await watches a container until the rule is content, and returns the last record. what says in words what is being waited for.
 func (a *app) await(ctx context.Context, o *order, name, what string, rule func(*cluster.Container) (bool, error)) (containerDoc, error) {
-	c, err := a.cluster()
+	c, err := a.api()
 	if err != nil {
 		return containerDoc{}, err
 	}
 	wctx, cancel := o.limit(ctx)
 	defer cancel()
-	var last containerDoc
-	open := func(ctx context.Context, stub vzpb.ClusterClient) (cli.Stream[*vzpb.ContainerResponse], error) {
-		return stub.WatchContainer(ctx, &vzpb.WatchContainerRequest{Name: name})
+	last, err := c.AwaitContainer(wctx, name, rule)
+	if errors.Is(err, client.ErrNodeOffline) {
+		err = reattach(o.key(), fmt.Sprintf("node %s is offline, so the result of %s is not known", last.Node, what))
 	}
-	err = cli.Watch(wctx, c, a.window(mutateTimeout), open, func(r *vzpb.ContainerResponse) (bool, error) {
-		doc, err := containerOf(r)
-		if err != nil {
-			return false, err
-		}
-		last = doc
-		done, err := rule(&last.Container)
-		switch {
-		case err != nil || doc.Status != cluster.ContainerUnknown:
-			return done, err
-		case doc.NodeState == cluster.NodeOffline && !doc.Spec.HA: // else another node takes it over
-			return false, reattach(o.key(), fmt.Sprintf("node %s is offline, so the result of %s is not known", doc.Node, what))
-		}
-		return false, nil
-	})
-	return last, o.lost(ctx, err, what)
+	return containerDoc{ContainerStatus: last}, o.lost(ctx, err, what)
 }
 
 // limit returns a context that ends with the time to wait.

@@ -236,8 +236,8 @@ func TestAddresses(t *testing.T) {
 		{[]string{"10.0.0.5/24"}, nil, cur},
 		{[]string{"10.0.0.9/24"}, []string{"all"}, []string{"10.0.0.9/24"}},
 	} {
-		s := specFlags{add: c.add, del: c.del}
-		spec, err := cluster.Spec{Net: cluster.Network{Addresses: cur}}.Edit(s.addressEdit())
+		s := specFlags{Add: c.add, Del: c.del}
+		spec, err := cluster.Spec{Net: cluster.Network{Addresses: cur}}.Edit(s.AddressEdit())
 		got := spec.Net.Addresses
 		if err != nil || !reflect.DeepEqual(got, c.want) {
 			t.Errorf("+%v -%v: %v, %v", c.add, c.del, got, err)
@@ -273,8 +273,8 @@ func TestTemplates(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "t.tar")
 	var root bytes.Buffer
 	tw := tar.NewWriter(&root)
-	_ = tw.WriteHeader(&tar.Header{Name: "sbin/init", Size: importChunk*2 + 7})
-	_, _ = tw.Write(make([]byte, importChunk*2+7))
+	_ = tw.WriteHeader(&tar.Header{Name: "sbin/init", Size: 512<<10 + 7})
+	_, _ = tw.Write(make([]byte, 512<<10+7))
 	if err := errors.Join(tw.Close(), os.WriteFile(file, root.Bytes(), 0o600)); err != nil {
 		t.Fatal(err)
 	}

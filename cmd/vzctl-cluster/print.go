@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -85,6 +86,7 @@ func choose[T any](l *listFlags, cols []cli.Column[T], standard string) ([]cli.C
 // checkList finds wrong columns before the cluster is asked, and answers -L. done: there is nothing more to do.
 func checkList[T any](a *app, l *listFlags, cols []cli.Column[T], standard string) (done bool, err error) {
 	if l.help {
+		cols = slices.DeleteFunc(slices.Clone(cols), func(c cli.Column[T]) bool { return c.Hidden })
 		help := []cli.Column[cli.Column[T]]{
 			{Name: "field", Title: "FIELD", Value: func(c cli.Column[T]) any { return c.Name }},
 			{Name: "header", Title: "HEADER", Value: func(c cli.Column[T]) any { return c.Title }},

@@ -6,30 +6,9 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spf13/pflag"
-
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
-
-func (s *specFlags) registerReplica(f *pflag.FlagSet) {
-	s.param(f, "replica", "NODE|auto|none", cluster.FieldReplica, func(v string) error {
-		if s.spec.Replica = v; v == "none" {
-			s.spec.Replica = ""
-		}
-		return nonempty(v)
-	}, "keep a standby copy of its volumes on another node, for short moves and for failover")
-	s.param(f, "replica-interval", "DURATION", cluster.FieldReplicaInterval, func(v string) (err error) {
-		s.spec.ReplicaInterval, err = parseDuration(v)
-		return err
-	}, "how often the replica is brought up to date; at least 1s (default 30s)")
-	s.param(f, "max-data-loss", "DURATION|none", cluster.FieldMaxDataLoss, func(v string) (err error) {
-		if s.spec.MaxDataLoss = 0; v != "none" {
-			s.spec.MaxDataLoss, err = parseDuration(v)
-		}
-		return err
-	}, "how much of its latest writes an automatic failover to the replica may lose")
-}
 
 const (
 	pendingGuard = "once its node has confirmed it"

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/internal/importer"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -60,11 +61,12 @@ func (a *app) restoreStored(cmd *cobra.Command, s *storedFlags, c *copyFlags, as
 	if err := decode(resp.Json, &b); err != nil {
 		return err
 	}
-	req := &vzpb.RestoreStoredRequest{OpKey: o.key(), Repository: b.Repository, Name: s.query.Name, Id: b.ID, Replace: s.replace, As: as, On: c.on}
+	req := &vzpb.RestoreStoredRequest{OpKey: o.key(), Repository: b.Repository, Name: s.query.Name, Id: b.ID, Replace: s.replace, As: as, On: c.On}
 	if s.replace {
 		err = a.confirmed("Take container %s back to its backup of %s? What it has written since is lost%s.", req.Name, stamp(b.Taken), alsoExcluded(b))
 	} else {
-		req.SpecJson, err = a.restoredSpec(c, backup.Manifest{CTID: b.CTID, Name: b.Name, Spec: *b.Spec}, as)
+		m := importer.Importer{Options: importer.Options{Copy: *c, As: as}, Warn: a.warn}
+		req.SpecJson, err = m.RestoredSpec(backup.Manifest{CTID: b.CTID, Name: b.Name, Spec: *b.Spec})
 	}
 	if err != nil {
 		return err

@@ -52,7 +52,7 @@ An error is one line on stderr: "error: CODE: text".
 	})
 	root.AddCommand(
 		a.statusCommand(), a.verifyCommand(), a.masterCommand(), a.nodeCommand(), a.templateCommand(),
-		a.createCommand(), a.listCommand(), a.showCommand(), a.setCommand(),
+		a.createCommand(), a.listCommand(), a.inventoryCommand(), a.showCommand(), a.setCommand(),
 		a.startCommand(), a.stopCommand(), a.restartCommand(), a.destroyCommand(),
 		a.execCommand(), a.enterCommand(), a.consoleCommand(), a.runscriptCommand(), a.fileCommand(), a.importCommand(), a.importOpenVZCommand(),
 		a.networkCommand(),

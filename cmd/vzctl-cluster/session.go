@@ -12,8 +12,6 @@ import (
 
 	"golang.org/x/term"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -135,7 +133,7 @@ func (s *session) receive() error {
 	for {
 		r, err := s.stream.Recv()
 		if err != nil {
-			return lostSession(err, heard)
+			return cli.SessionError(err, heard)
 		}
 		heard = true
 		switch p := r.GetPart().(type) {
@@ -154,22 +152,6 @@ func (s *session) receive() error {
 			return fmt.Errorf("write output: %w", err)
 		}
 	}
-}
-
-// lostSession is the error of a stream that ended without an exit code.
-func lostSession(err error, heard bool) error {
-	if errors.Is(err, io.EOF) {
-		return cli.Errorf(cli.UnknownOutcome, "the session ended without an exit code: the command may still run")
-	}
-	switch status.Code(err) {
-	case codes.Canceled:
-		return cli.Errorf(cli.UnknownOutcome, "the session was cut off: the command may still run")
-	case codes.Unavailable, codes.DeadlineExceeded, codes.Unknown, codes.Aborted:
-		if heard {
-			return cli.Errorf(cli.UnknownOutcome, "the connection was lost (%s): the command may still run", status.Convert(err).Message())
-		}
-	}
-	return cli.FromStatus(err)
 }
 
 // size returns the window's size, nil if it is not known.

@@ -19,40 +19,41 @@ import (
 func (a *app) setCommand() *cobra.Command {
 	var o order
 	var s specFlags
+	var mode string
 	cmd := &cobra.Command{
 		Use:               "set CTID parameters",
 		Short:             "change a container's parameters; they are kept",
 		Long:              "change a container's parameters. They are kept (vzctl's --save is not needed) and apply at once, except these, which apply from the next start:\n" + strings.Join(atNextStart(cluster.FieldNames()), ", "),
 		Example:           "  vzctl-cluster set web1 --ram 2G --cpuunits 2000",
 		Args:              operands("CTID"),
-		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.set(cmd, &o, &s, args[0]) }),
+		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.set(cmd, &o, &s, mode, args[0]) }),
 		ValidArgsFunction: a.completeContainer,
 	}
-	s.registerSet(cmd.Flags())
+	s.RegisterSet(cmd.Flags())
 	cmd.Flags().Bool("save", true, "accepted for compatibility with vzctl: parameters are always kept")
 	_ = cmd.Flags().MarkHidden("save") // fails only for a flag that does not exist
-	cmd.Flags().Var(matching("restart|ignore", "^(restart|ignore)$", &s.setMode), "setmode", "restart: restart a running container if a parameter needs that")
+	cmd.Flags().Var(matching("restart|ignore", "^(restart|ignore)$", &mode), "setmode", "restart: restart a running container if a parameter needs that")
 	o.register(cmd.Flags())
 	return cmd
 }
 
-func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error {
-	fields := slices.Clone(s.fields)
-	edits := s.attach.edits()
-	if len(s.add)+len(s.del) > 0 {
-		edits = append(edits, s.addressEdit())
+func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, mode, name string) error {
+	fields := slices.Clone(s.Fields)
+	edits := s.Attach.Edits()
+	if len(s.Add)+len(s.Del) > 0 {
+		edits = append(edits, s.AddressEdit())
 	}
-	if e, ok := s.interfaceEdit(); ok {
+	if e, ok := s.InterfaceEdit(); ok {
 		edits = append(edits, e)
 	}
 	for _, e := range edits {
 		fields = append(fields, e.Field)
 	}
-	onlyLogins := len(fields) == 0 && s.name == ""
-	if onlyLogins && s.logins.empty() && s.setMode == "" {
+	onlyLogins := len(fields) == 0 && s.Name == ""
+	if onlyLogins && s.Logins().IsZero() && mode == "" {
 		return hinted(cmd, "no parameter to set")
 	}
-	if err := s.logins.validate(); err != nil {
+	if err := s.CheckLogins(); err != nil {
 		return err
 	}
 	ctx := cmd.Context()
@@ -61,7 +62,7 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 		return err
 	}
 	if onlyLogins {
-		if err := a.setLogins(ctx, d, &s.logins); err != nil {
+		if err := a.setLogins(ctx, d, s.Logins()); err != nil {
 			return err
 		}
 		return a.result(d, "container %s was changed", cli.Title(&d.Container))
@@ -74,13 +75,13 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 			return usage(err)
 		}
 	}
-	s.spec.Net.Addresses, s.spec.Net.Interfaces = edited.Net.Addresses, edited.Net.Interfaces // for masters that do not know edits
-	if len(s.attach.edits()) > 0 {
-		s.spec = s.spec.WithAttachments(edited.Attachments())
+	s.Spec.Net.Addresses, s.Spec.Net.Interfaces = edited.Net.Addresses, edited.Net.Interfaces // for masters that do not know edits
+	if len(s.Attach.Edits()) > 0 {
+		s.Spec = s.Spec.WithAttachments(edited.Attachments())
 	}
 	next := d.Spec
 	if len(fields) > 0 {
-		next, err = d.Spec.Take(s.spec, fields)
+		next, err = d.Spec.Take(s.Spec, fields)
 	}
 	if err == nil {
 		err = next.Validate()
@@ -88,11 +89,11 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if err != nil {
 		return usage(err)
 	}
-	body, err := json.Marshal(s.spec)
+	body, err := json.Marshal(s.Spec)
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.SetContainerRequest{OpKey: o.key(), Name: d.CTID, SpecJson: body, Fields: fields, Rename: s.name}
+	req := &vzpb.SetContainerRequest{OpKey: o.key(), Name: d.CTID, SpecJson: body, Fields: fields, Rename: s.Name}
 	for _, e := range edits {
 		req.Edits = append(req.Edits, &vzpb.ListEdit{Field: e.Field, Add: e.Add, Remove: e.Remove, Clear: e.Clear})
 	}
@@ -108,10 +109,10 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	if slices.Contains(fields, cluster.FieldHA) {
 		d = a.awaitGuard(ctx, o, d)
 	}
-	if err := s.checkNamed(d); err != nil {
+	if err := checkNamed(s, d); err != nil {
 		return err
 	}
-	if err := a.setLogins(ctx, d, &s.logins); err != nil {
+	if err := a.setLogins(ctx, d, s.Logins()); err != nil {
 		return partly(err, "container "+cli.Title(&d.Container)+" was changed, but not its logins", o.key())
 	}
 	asked := d.Container
@@ -129,7 +130,7 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 	}
 	if d.State == cluster.ContainerRunning {
 		if later := slices.Concat(a.deferredByAgent(ctx, d.Node, fields), atNextStart(fields), dhcpChange(before, d.Spec.Net)); len(later) > 0 {
-			if s.setMode == "restart" {
+			if mode == "restart" {
 				return a.restart(ctx, &order{op: o.key() + ".restart", wait: orderWait}, stopFlags{}, d.CTID)
 			}
 			return a.result(d, "container %s was changed; from its next start: %s", cli.Title(&d.Container), strings.Join(later, ", "))
@@ -139,8 +140,8 @@ func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, name string) error
 }
 
 // checkNamed notices masters that have ignored --name.
-func (s *specFlags) checkNamed(d containerDoc) error {
-	if s.name != "" && d.Name != s.name {
+func checkNamed(s *specFlags, d containerDoc) error {
+	if s.Name != "" && d.Name != s.Name {
 		return cli.Errorf(cli.Partial, "container %s did not get its name: upgrade the masters, then use 'set --name'", d.CTID)
 	}
 	return nil

@@ -50,7 +50,7 @@ func (a *app) show(ctx context.Context, name string) error {
 	if u := d.Usage; u != nil && u.Counters != nil && u.Counters.RootReadOnly {
 		status += ", but its root is read-only; 'verify' says what to do"
 	}
-	if g := d.guestNetwork(); g != nil && len(g.Missing) > 0 {
+	if g := d.GuestNetwork(); g != nil && len(g.Missing) > 0 {
 		status += ", but part of its network is missing; 'verify' says what to do"
 	}
 	rows := [][2]string{

@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/vzcluster/vzcluster/internal/capacity"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
@@ -41,22 +42,10 @@ type simulation struct {
 
 // simulatedDoc is a plan as JSON. Names and scores are what Ganeti's hbal has, so that plans can be compared.
 type simulatedDoc struct {
-	Initial float64           `json:"initial_score"`
-	Final   float64           `json:"final_score"`
-	Moves   []simulatedMove   `json:"moves"`
-	Stuck   []scheduler.Stuck `json:"stuck,omitempty"` // what should leave its node and can't
-}
-
-type simulatedMove struct {
-	Instance string  `json:"instance"`
-	From     string  `json:"from"`
-	To       string  `json:"to"`
-	Score    float64 `json:"score"` // after this step
-	RoomFor  string  `json:"room_for,omitempty"`
-}
-
-func simulated(mv scheduler.Move) simulatedMove {
-	return simulatedMove{mv.Container, mv.From, mv.To, mv.After.Score(), mv.RoomFor}
+	Initial float64                  `json:"initial_score"`
+	Final   float64                  `json:"final_score"`
+	Moves   []capacity.SimulatedMove `json:"moves"`
+	Stuck   []scheduler.Stuck        `json:"stuck,omitempty"` // what should leave its node and can't
 }
 
 // placeDoc is where containers would go.
@@ -106,7 +95,7 @@ With --format ganeti the file is in the text format of Ganeti's htools, and scor
 		Args:  operands(),
 		RunE:  runE(func(*cobra.Command, []string) error { return s.place() }),
 	}
-	s.spec.registerPlacement(place.Flags())
+	s.spec.RegisterPlacement(place.Flags())
 	s.count = 1
 	place.Flags().Var(&param{typ: "N", text: "1", set: func(v string) (err error) { s.count, err = cli.ParseCount(v); return err }}, "count", "how many containers to place")
 	place.Flags().BoolVar(&s.pack, "pack", false, "fill nodes one after the other instead of evenly")
@@ -221,9 +210,9 @@ func (s *simulation) plan(ctx context.Context, only []string) error {
 		p = scheduler.Balance(m, o)
 	}
 	if s.a.json {
-		d := simulatedDoc{Initial: p.Before.Score(), Final: p.After.Score(), Moves: make([]simulatedMove, len(p.Moves)), Stuck: p.Stuck}
+		d := simulatedDoc{Initial: p.Before.Score(), Final: p.After.Score(), Moves: make([]capacity.SimulatedMove, len(p.Moves)), Stuck: p.Stuck}
 		for i, mv := range p.Moves {
-			d.Moves[i] = simulated(mv)
+			d.Moves[i] = capacity.Simulated(mv)
 		}
 		return s.a.document(d)
 	}
@@ -248,7 +237,7 @@ func (s *simulation) place() error {
 	if s.count < 1 || s.count > 1e6 {
 		return cli.Errorf(cli.Usage, "--count %d: want 1 to 1000000", s.count)
 	}
-	spec, err := s.spec.hypothetical()
+	spec, err := capacity.Hypothetical(&s.spec)
 	if err != nil {
 		return err
 	}
@@ -257,7 +246,7 @@ func (s *simulation) place() error {
 		return err
 	}
 	m.Drain(s.evacuate...)
-	r := s.spec.request(spec, s.defaults)
+	r := capacity.Request(spec, s.spec.Fields, s.defaults)
 	if s.pack {
 		r.Policy = scheduler.Pack
 	}

@@ -7,25 +7,38 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 func (a *app) startCommand() *cobra.Command {
 	var o order
+	var which selection
 	cmd := &cobra.Command{
-		Use:   "start CTID",
-		Short: "start a container",
-		Args:  operands("CTID"),
+		Use:     "start " + selectionUse,
+		Short:   "start containers",
+		Long:    "start containers. Of several, those with a higher --bootorder are started first.\n" + severalHelp,
+		Example: "  vzctl-cluster start web1 web2\n  vzctl-cluster start --tag shop",
+		Args:    which.operands,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			d, err := a.start(cmd.Context(), &o, args[0])
-			if err != nil {
-				return err
+			start := func(a *app, o *order, name string) error {
+				d, err := a.start(cmd.Context(), o, name)
+				if err != nil {
+					return err
+				}
+				return a.done(o, d, "start", "runs on "+d.Node)
 			}
-			return a.done(&o, d, "start", "runs on "+d.Node)
+			if name, ok := which.one(args); ok {
+				return start(a, &o, name)
+			}
+			return a.each(cmd.Context(), &o, &which, args, several{done: "started", atOnce: maxAtOnce,
+				rank: func(c client.ContainerStatus) int64 { return -int64(c.Spec.BootOrder) },
+				do:   func(a *app, o *order, c client.ContainerStatus) error { return start(a, o, c.CTID) }})
 		}),
-		ValidArgsFunction: a.completeContainer,
+		ValidArgsFunction: a.completeContainers,
 	}
+	a.registerSelection(cmd, &which)
 	o.registerWait(cmd.Flags(), orderWait)
 	return cmd
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -27,21 +28,33 @@ func (s *stopFlags) register(f *pflag.FlagSet) {
 
 func (a *app) stopCommand() *cobra.Command {
 	var o order
+	var which selection
 	var s stopFlags
 	cmd := &cobra.Command{
-		Use:   "stop CTID",
-		Short: "stop a container: shut it down cleanly, and kill it after a timeout",
-		Args:  operands("CTID"),
+		Use:     "stop " + selectionUse,
+		Short:   "shut containers down, and kill those that take too long",
+		Long:    "shut containers down, and kill those that take too long. Of several, those with a higher --bootorder are stopped last.\n" + severalHelp,
+		Example: "  vzctl-cluster stop web1 web2\n  vzctl-cluster stop --tag test --node n1",
+		Args:    which.operands,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
-			d, err := a.stop(cmd.Context(), &o, s, args[0])
-			if err != nil {
-				return err
+			stop := func(a *app, o *order, name string) error {
+				d, err := a.stop(cmd.Context(), o, s, name)
+				if err != nil {
+					return err
+				}
+				return a.done(o, d, "stop", "is stopped")
 			}
-			return a.done(&o, d, "stop", "is stopped")
+			if name, ok := which.one(args); ok {
+				return stop(a, &o, name)
+			}
+			return a.each(cmd.Context(), &o, &which, args, several{done: "stopped", atOnce: maxAtOnce,
+				rank: func(c client.ContainerStatus) int64 { return int64(c.Spec.BootOrder) },
+				do:   func(a *app, o *order, c client.ContainerStatus) error { return stop(a, o, c.CTID) }})
 		}),
-		ValidArgsFunction: a.completeContainer,
+		ValidArgsFunction: a.completeContainers,
 	}
 	s.register(cmd.Flags())
+	a.registerSelection(cmd, &which)
 	o.registerWait(cmd.Flags(), orderWait)
 	return cmd
 }

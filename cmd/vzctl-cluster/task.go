@@ -50,7 +50,7 @@ func runTask[Req interface{ GetOpKey() string }](ctx context.Context, a *app, o 
 
 // awaitTask shows the progress of d's task, and returns the record at its end.
 func (a *app) awaitTask(ctx context.Context, o *order, d containerDoc) (containerDoc, error) {
-	c, err := a.cluster()
+	c, err := a.api()
 	if err != nil || !d.Task.Open {
 		return d, err
 	}
@@ -58,17 +58,8 @@ func (a *app) awaitTask(ctx context.Context, o *order, d containerDoc) (containe
 	defer cancel()
 	m := a.newMeter()
 	defer m.close()
-	req := &vzpb.WatchTaskRequest{Name: d.CTID, Task: d.Task.ID}
-	open := func(ctx context.Context, stub vzpb.ClusterClient) (cli.Stream[*vzpb.TaskStatus], error) {
-		return stub.WatchTask(ctx, req)
-	}
 	var end containerDoc
-	err = cli.Watch(wctx, c, a.window(mutateTimeout), open, func(s *vzpb.TaskStatus) (bool, error) {
-		if m.show(s.GetProgress()); len(s.GetContainersJson()) == 0 {
-			return false, nil
-		}
-		return true, decode(s.GetContainersJson()[0], &end.Container)
-	})
+	end.Container, err = c.AwaitTask(wctx, d.Container, m.show)
 	return end, o.lost(ctx, err, fmt.Sprintf("the %s of %s", d.Task.Title(), cli.Title(&d.Container)))
 }
 

@@ -2,21 +2,15 @@ package main
 
 import (
 	"context"
-	"errors"
-	"io"
 	"os"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/rootfs"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
-
-// importChunk is the size of one message of data.
-const importChunk = 256 << 10
 
 // maxTemplate is the size in bytes up to which nodes take a template.
 const maxTemplate = 16 << 30
@@ -93,47 +87,25 @@ func (a *app) uploadRoot(ctx context.Context, o *order, name string, root *rootf
 	if err != nil {
 		return d, err
 	}
-	c, err := a.cluster()
+	c, err := a.leader()
 	if err != nil {
 		return d, err
 	}
-	var resp *vzpb.TemplateResponse
-	err = c.Upload(ctx, a.window(mutateTimeout), o.key(), func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
-		resp, err = a.upload(ctx, stub, opts, &vzpb.ImportTemplateRequest_Header{OpKey: o.key(), Name: name, Size: uint64(st.Size())}, f)
-		return err
-	})
-	if err != nil {
-		return d, err
-	}
+	bar := a.transferBar(st.Size())
+	defer bar.close()
 	d.Op = o.key()
-	return d, decode(resp.GetJson(), &d.Template)
+	d.Template, err = c.ImportTemplate(client.WithKey(ctx, d.Op), name, shownFile{f, bar}, st.Size())
+	return d, err
 }
 
-// upload sends the whole file to one master.
-func (a *app) upload(ctx context.Context, stub vzpb.ClusterClient, opts []grpc.CallOption, h *vzpb.ImportTemplateRequest_Header, f *os.File) (*vzpb.TemplateResponse, error) {
-	ctx, cancel := context.WithCancel(ctx) // ends the stream if the file can't be read to its end
-	defer cancel()
-	st, err := stub.ImportTemplate(ctx, opts...)
-	if err != nil {
-		return nil, err
-	}
-	err = st.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: h}})
-	r, bar, sent := io.NewSectionReader(f, 0, int64(h.Size)), a.transferBar(int64(h.Size)), int64(0)
-	buf := make([]byte, importChunk)
-	for err == nil {
-		var n int
-		n, err = io.ReadFull(r, buf)
-		if n > 0 {
-			if e := st.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: buf[:n]}}); e != nil {
-				err = e
-			}
-			sent += int64(n)
-			bar.update(sent, int64(n))
-		}
-	}
-	bar.close()
-	if !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) {
-		return nil, cli.Errorf(cli.Internal, "read template: %v", err)
-	}
-	return st.CloseAndRecv() // also when the master ended the stream early: then it says why
+// shownFile shows how far a file has been read.
+type shownFile struct {
+	file *os.File
+	bar  *transferBar
+}
+
+func (s shownFile) ReadAt(p []byte, at int64) (int, error) {
+	n, err := s.file.ReadAt(p, at)
+	s.bar.update(at+int64(n), int64(n))
+	return n, err
 }

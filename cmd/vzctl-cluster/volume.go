@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -121,8 +122,8 @@ func (a *app) mountVolume(cmd *cobra.Command, o *order, container, name, mp stri
 		return cli.Errorf(cli.NotFound, "container %s: it has no volume %q; 'volume list %s' shows them", cli.Title(&d.Container), name, d.CTID)
 	}
 	var s specFlags
-	s.attach.volumes.Add = []string{name + ",mp=" + mp}
-	return a.set(cmd, o, &s, d.CTID)
+	s.Attach.Volumes.Add = []string{name + ",mp=" + mp}
+	return a.set(cmd, o, &s, "", d.CTID)
 }
 
 func (a *app) moveVolumeCommand() *cobra.Command {
@@ -169,15 +170,7 @@ func (a *app) awaitAttachments(ctx context.Context, o *order, d containerDoc, as
 	if asked.AttachmentsBefore == nil {
 		return d, nil
 	}
-	done, err := a.await(ctx, o, d.CTID, "the change of the mounts and devices of "+cli.Title(&asked), func(c *cluster.Container) (bool, error) {
-		if c.SpecGen < asked.SpecGen || c.AttachmentsBefore != nil {
-			return false, nil
-		}
-		if !c.Spec.Attachments().Equal(asked.Spec.Attachments()) {
-			return false, cli.Errorf(cli.Conflict, "container %s keeps its mounts and devices as they were: %s", cli.Title(c), c.Reason)
-		}
-		return true, nil
-	})
+	done, err := a.await(ctx, o, d.CTID, "the change of the mounts and devices of "+cli.Title(&asked), cli.AttachmentsChanged(asked))
 	done.Op = d.Op
 	return done, err
 }
@@ -208,4 +201,32 @@ func (a *app) completeVolume(cmd *cobra.Command, args []string, begun string) ([
 		d, err := a.container(ctx, args[0])
 		return volumeNames(d.Spec), err
 	})
+}
+
+// attachmentRows are the lines of 'show' about volumes, bind mounts and devices.
+func attachmentRows(c cluster.Container) (rows [][2]string) {
+	for _, v := range c.Spec.Volumes {
+		rows = append(rows, [2]string{"volume", v.String()})
+	}
+	for _, b := range c.Spec.Binds {
+		rows = append(rows, [2]string{"bind", b.String()})
+	}
+	if len(c.Spec.Devices) > 0 {
+		rows = append(rows, [2]string{"device", strings.Join(c.Spec.Devices, " ")})
+	}
+	rows = append(rows, [2]string{"tags", strings.Join(c.Spec.Tags, " ")})
+	if c.AttachmentsBefore != nil {
+		rows = append(rows, [2]string{"mounts", "being changed"})
+	}
+	for _, pin := range c.Pins() {
+		rows = append(rows, [2]string{"pinned", pin.Reason})
+	}
+	return append(rows, [2]string{"nesting", yesNo(c.Spec.Nesting)}, [2]string{"protect", yesNo(c.Spec.Protect)})
+}
+
+func volumeNames(s cluster.Spec) (names []string) {
+	for _, v := range s.Volumes {
+		names = append(names, v.Name)
+	}
+	return names
 }

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/internal/foreign"
 )
 
 // mount is a line of mountinfo.

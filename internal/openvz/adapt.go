@@ -46,7 +46,7 @@ func (a Adapter) Adapt(verb string, words []string, native *pflag.FlagSet) ([]st
 		flags = append(flags, translated...)
 		a.warnRepeated(w, given)
 	}
-	if verb == "migrate" && len(operands) == 2 {
+	if _, to := given["to"]; verb == "migrate" && len(operands) == 2 && !to {
 		flags, operands = destination(flags, operands, live)
 	}
 	if verb == "set" && noEffect {

@@ -67,7 +67,7 @@ func (c Config) translate(name, v string) ([]string, error) {
 		return []string{"--iolimit=" + inUnit("B")(v)}, nil
 	case name == "DESCRIPTION":
 		if text, err := url.PathUnescape(v); err == nil { // as Proxmox saves it
-			v = strings.TrimSpace(text)
+			v = strings.TrimSpace(cli.ToUTF8(text))
 		}
 		return []string{"--description=" + v}, nil
 	case name == "NETIF":

@@ -34,16 +34,11 @@ func (n NIC) Link() string {
 // ChooseNetwork returns the network here for an interface. first is the one that becomes eth0.
 type ChooseNetwork func(n, first NIC) (string, error)
 
-// addAddress also reads a dotted netmask.
 func (n *NIC) addAddress(v string) error {
-	if ip, mask, _ := strings.Cut(v, "/"); strings.Contains(mask, ".") {
-		ones, bits := net.IPMask(net.ParseIP(mask).To4()).Size()
-		if bits == 0 {
-			return errors.New("not a netmask")
-		}
-		v = ip + "/" + strconv.Itoa(ones)
-	}
 	address, err := cluster.ParseAddress(v)
+	if _, mask, _ := strings.Cut(v, "/"); err != nil && strings.Contains(mask, ".") {
+		return errors.New("not a netmask")
+	}
 	if err != nil || cluster.IsAuto(address) {
 		return errors.New("not an address such as 10.0.0.5/24")
 	}

@@ -24,7 +24,7 @@ func ParseConfig(r io.Reader) (Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := Config{}
+	c, text := Config{}, cli.ToUTF8(text)
 	for rest := strings.TrimSpace(text); rest != ""; rest = strings.TrimSpace(rest) {
 		if rest[0] == '#' {
 			_, rest, _ = strings.Cut(rest, "\n")

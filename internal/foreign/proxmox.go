@@ -88,7 +88,7 @@ func (c *Container) pctSetting(s Setting) error {
 		c.setHostname(s)
 	case "description":
 		if text, err := url.PathUnescape(s.Value); err == nil {
-			s.Value = toUTF8(text)
+			s.Value = cli.ToUTF8(text)
 		}
 		c.set(s, func(spec *cluster.Spec) { spec.Description = strings.TrimSpace(s.Value) })
 	case "memory":
@@ -108,6 +108,9 @@ func (c *Container) pctSetting(s Setting) error {
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.Privileged = !on })
 	case "protection":
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.Protect = on })
+	case "tags":
+		tags := strings.FieldsFunc(s.Value, func(r rune) bool { return r == ';' || r == ',' || r == ' ' })
+		c.set(s, func(spec *cluster.Spec) { spec.Tags = slices.Compact(slices.Sorted(slices.Values(tags))) })
 	case "nameserver":
 		c.set(s, func(spec *cluster.Spec) { spec.Net.Nameserver = splitList(s.Value) })
 	case "searchdomain":

@@ -1,4 +1,4 @@
-package main
+package importer
 
 import (
 	"context"
@@ -11,11 +11,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/rootfs"
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // vzdumpDir is where a vzdump archive has the container's configuration.
@@ -24,8 +23,8 @@ const vzdumpDir = "etc/vzdump"
 // ctidRE finds the CTID in 101.conf, and in vzdump-lxc-101-DATE.tar and its like.
 var ctidRE = regexp.MustCompile(`^(?:vzdump-(?:openvz-|lxc-)?)?([0-9]+)(?:[.-]|$)`)
 
-// ctidOfFiles returns the first CTID that the names of some files tell.
-func ctidOfFiles(files ...string) string {
+// CTIDOfFiles returns the first CTID that the names of some files tell.
+func CTIDOfFiles(files ...string) string {
 	for _, file := range files {
 		if found := ctidRE.FindStringSubmatch(filepath.Base(file)); found != nil {
 			return found[1]
@@ -34,22 +33,14 @@ func ctidOfFiles(files ...string) string {
 	return ""
 }
 
-// openFiles reads an archive or a directory to its end, so that damage shows before anything is made.
-func (a *app) openFiles(ctx context.Context, m *importFlags, source string, conf []byte) (*importSource, error) {
-	root, err := a.openRoot(ctx, source, cluster.MaxBytes)
-	if err != nil {
-		return nil, err
-	}
+// Describe finds the container in a root that was read from source. conf replaces its own configuration unless it is nil.
+func (m *Options) Describe(root *rootfs.Root, source string, conf []byte) (*Source, error) {
 	from, err := describeFiles(m, root, conf)
 	if err != nil {
-		root.Close()
 		return nil, cli.Errorf(cli.Usage, "%s: %v", source, err)
 	}
 	if from.Format == foreign.Proxmox {
-		from.ctid = ctidOfFiles(m.conf, source)
-	}
-	if dir, err := filepath.Abs(source); from.Name == "" && from.Format == foreign.LXC && err == nil && source != "-" {
-		from.SetName(foreign.Setting{Parameter: "directory", Value: filepath.Base(strings.TrimSuffix(dir, "/rootfs"))})
+		from.CTID = CTIDOfFiles(m.ConfFile, source)
 	}
 	return from, nil
 }
@@ -69,7 +60,7 @@ func ownConfig(root *rootfs.Root) (text []byte, err error) {
 		"For OpenVZ use 'import-openvz', for a backup 'restore-backup', and for an image 'template import'")
 }
 
-func describeFiles(m *importFlags, root *rootfs.Root, conf []byte) (_ *importSource, err error) {
+func describeFiles(m *Options, root *rootfs.Root, conf []byte) (_ *Source, err error) {
 	own := conf == nil
 	if own {
 		if conf, err = ownConfig(root); err != nil {
@@ -90,11 +81,11 @@ func describeFiles(m *importFlags, root *rootfs.Root, conf []byte) (_ *importSou
 	if err := checkVolumes(m, root, c, own); err != nil {
 		return nil, err
 	}
-	return &importSource{Container: c, size: uint64(root.Size()), close: root.Close, files: filesOf(root, skip)}, nil
+	return &Source{Container: c, Size: uint64(root.Size()), Files: filesOf(root, skip)}, nil
 }
 
 // checkVolumes refuses a source that lacks the files of a volume. An empty directory may be a volume that is not mounted.
-func checkVolumes(m *importFlags, root *rootfs.Root, c *foreign.Container, own bool) error {
+func checkVolumes(m *Options, root *rootfs.Root, c *foreign.Container, own bool) error {
 	var missing []foreign.Disk
 	for _, d := range c.Disks {
 		if !own || !d.Backup {
@@ -113,7 +104,7 @@ func checkVolumes(m *importFlags, root *rootfs.Root, c *foreign.Container, own b
 		}
 	}
 	for _, d := range missing {
-		if !slices.ContainsFunc(m.empty, func(dir string) bool { return path.Clean(dir) == d.MountPoint }) {
+		if !slices.ContainsFunc(m.AllowEmpty, func(dir string) bool { return path.Clean(dir) == d.MountPoint }) {
 			return fmt.Errorf("it lacks the files of the volume at %s (%s); import with --from, which copies all volumes, or give --allow-empty %[1]s", d.MountPoint, d.Parameter)
 		}
 		c.Note(d.Setting, "the source lacks its files")
@@ -122,7 +113,7 @@ func checkVolumes(m *importFlags, root *rootfs.Root, c *foreign.Container, own b
 }
 
 // filesOf yields the entries of a root, but for vzdump's own and what is in the directories skip.
-func filesOf(root *rootfs.Root, skip []string) importFiles {
+func filesOf(root *rootfs.Root, skip []string) Files {
 	var skipped []func(*fstree.Path, bool) (*fstree.Path, bool)
 	for _, dir := range skip {
 		skipped = append(skipped, fstree.Below(dir[1:]))

@@ -10,9 +10,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"unicode/utf8"
-
-	"golang.org/x/text/encoding/charmap"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -79,7 +76,7 @@ func Parse(raw []byte) (*Container, error) {
 	if err != nil {
 		return nil, err
 	}
-	text = toUTF8(text)
+	text = cli.ToUTF8(text)
 	c := &Container{Spec: cluster.Spec{Unlimited: cluster.Unlimited{CPU: true, Memory: true, Disk: true}}}
 	var parse func(string) error
 	switch {
@@ -97,18 +94,6 @@ func Parse(raw []byte) (*Container, error) {
 		return nil, err
 	}
 	return c, nil
-}
-
-// toUTF8 takes each line that is not UTF-8 for Latin-1, as Windows extends it.
-func toUTF8(text string) string {
-	var out strings.Builder
-	for line := range strings.Lines(text) {
-		if !utf8.ValidString(line) {
-			line, _ = charmap.Windows1252.NewDecoder().String(line) // every byte is decoded
-		}
-		out.WriteString(line)
-	}
-	return out.String()
 }
 
 // Note lists a setting as having no equivalent.

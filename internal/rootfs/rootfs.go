@@ -36,6 +36,8 @@ type Root struct {
 	temp  string
 	limit int64 // of each temporary file, and of the root's content
 
+	noPrograms bool
+
 	names   *names
 	walk    walker
 	native  string // the file that walk reads, if it is in a format that nodes read
@@ -45,11 +47,23 @@ type Root struct {
 	ids     func(id uint32, group bool) uint32
 }
 
-// Open finds the root in a file, a directory or a pipe; "-" is stdin. limit bounds its size in bytes.
-func Open(ctx context.Context, source string, stdin io.Reader, limit int64) (_ *Root, err error) {
-	r := &Root{ctx: ctx, limit: limit}
+// Options say how a root is read.
+type Options struct {
+	Limit      int64  // of its size, in bytes
+	TempDir    string // default: TMPDIR, or /var/tmp
+	NoPrograms bool   // refuse the formats that only another program reads
+}
+
+// Open is [Options.Open] with only a limit.
+func Open(ctx context.Context, source string, stdin io.Reader, limit int64) (*Root, error) {
+	return Options{Limit: limit}.Open(ctx, source, stdin)
+}
+
+// Open finds the root in a file, a directory or a pipe; "-" is stdin.
+func (o Options) Open(ctx context.Context, source string, stdin io.Reader) (_ *Root, err error) {
+	r := &Root{ctx: ctx, limit: o.Limit, noPrograms: o.NoPrograms}
 	// Not /tmp, which is often in memory.
-	if r.temp, err = os.MkdirTemp(cmp.Or(os.Getenv("TMPDIR"), "/var/tmp"), "vzcluster-import-"); err != nil {
+	if r.temp, err = os.MkdirTemp(cmp.Or(o.TempDir, os.Getenv("TMPDIR"), "/var/tmp"), "vzcluster-import-"); err != nil {
 		return nil, fmt.Errorf("%w; set TMPDIR to a directory with free space", err)
 	}
 	defer func() {
@@ -256,7 +270,7 @@ func (r *Root) Template() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return f.Name(), errors.Join(writeTar(zw, false, r.Walk), zw.Close(), f.Close())
+	return f.Name(), errors.Join(writeTar(contextWriter{r.ctx, zw}, false, r.Walk), zw.Close(), f.Close())
 }
 
 // shallow returns the text of a path that is short enough to be one that we look for, and else nothing.
@@ -278,4 +292,17 @@ func (c contextReader) Read(p []byte) (int, error) {
 		return 0, err
 	}
 	return c.Reader.Read(p)
+}
+
+// contextWriter stops writing when its context ends.
+type contextWriter struct {
+	ctx context.Context
+	io.Writer
+}
+
+func (c contextWriter) Write(p []byte) (int, error) {
+	if err := c.ctx.Err(); err != nil {
+		return 0, err
+	}
+	return c.Writer.Write(p)
 }

@@ -102,6 +102,9 @@ func findField(name string) (field, error) {
 	if i := slices.IndexFunc(fields, func(f field) bool { return f.Name == name }); i >= 0 {
 		return fields[i], nil
 	}
+	if i := slices.IndexFunc(fields, func(f field) bool { return strings.EqualFold(f.Title, name) }); i >= 0 {
+		return fields[i], nil
+	}
 	base, _, _ := strings.Cut(name, ".")
 	instead := refusedFields[base]
 	if o, ok := parameters["--"+base]; ok && instead == "" {
@@ -113,6 +116,19 @@ func findField(name string) (field, error) {
 		return field{}, fmt.Errorf("field %s is not supported: %s", name, instead)
 	}
 	return field{}, fmt.Errorf("unknown field %q; 'vzlist -L' lists the fields", name)
+}
+
+// Columns are the fields of vzlist, hidden, for a table whose rows hold containers.
+func Columns[T any](of func(T) (cluster.Container, cluster.NodeState, *cluster.Usage)) (all []cli.Column[T]) {
+	row := func(r T) (c container) {
+		c.Container, c.NodeState, c.Usage = of(r)
+		return c
+	}
+	for _, f := range fields {
+		all = append(all, cli.Column[T]{Name: f.Name, Title: f.Title, Right: f.width > 0, Hidden: true,
+			Value: func(r T) any { return f.Value(row(r)) }, Text: func(r T) string { return f.Cell(row(r)) }})
+	}
+	return all
 }
 
 func counters(c container) cluster.Counters {

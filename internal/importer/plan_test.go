@@ -1,4 +1,4 @@
-package main
+package importer
 
 import (
 	"net/netip"
@@ -7,19 +7,17 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func TestImportFindsNetworks(t *testing.T) {
-	var networks []networkDoc
+	var networks []cluster.NetworkStatus
 	for _, d := range []cluster.NetworkDef{
 		{Name: cluster.DefaultNetwork}, {Name: "back", Subnets: []cluster.Subnet{{Prefix: netip.MustParsePrefix("10.9.0.0/24")}}},
 		{Name: "dmz", VLAN: 20}, {Name: "incusbr0"}, {Name: "a", VLAN: 30}, {Name: "b", VLAN: 30},
 	} {
-		var doc networkDoc
-		doc.NetworkDef = d
-		networks = append(networks, doc)
+		networks = append(networks, cluster.NetworkStatus{NetworkDef: d})
 	}
 	first := foreign.NIC{Name: "eth0", Bridge: "vmbr0"}
 	const refused = "refused"
@@ -40,10 +38,10 @@ func TestImportFindsNetworks(t *testing.T) {
 		{foreign.NIC{Name: "eth0", Bridge: "vmbr0", VLAN: 30}, "", refused},
 		{foreign.NIC{Name: "eth0", Bridge: "vmbr0", VLAN: 30}, "--bridge-map=vmbr0.30=b", "b"},
 	} {
-		m := importFlags{given: pflag.NewFlagSet("", pflag.ContinueOnError)}
-		m.registerSet(m.given)
-		m.given.StringToStringVar(&m.networks, "bridge-map", nil, "")
-		if err := m.given.Parse(strings.Fields(c.flags)); err != nil {
+		m, flags := Options{}, pflag.NewFlagSet("", pflag.ContinueOnError)
+		m.RegisterSet(flags)
+		flags.StringToStringVar(&m.Networks, "bridge-map", nil, "")
+		if err := flags.Parse(strings.Fields(c.flags)); err != nil {
 			t.Fatal(err)
 		}
 		eth0 := first

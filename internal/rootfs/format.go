@@ -59,6 +59,13 @@ func (s signature) refusal() error {
 	return fmt.Errorf("it is %s; mount its root file system and give that directory", s.what)
 }
 
+// NeedsConversion tells by its first eight bytes whether a file is compressed or packed in a way that nodes do not read.
+func NeedsConversion(head []byte) bool {
+	magic := []string{"\xfd7zXZ\x00", "BZh", "\x04\x22\x4d\x18", "LZIP", "\xff\x06\x00\x00", "\x5d\x00\x00", "PK\x03\x04", "7z\xbc\xaf"}
+	_, known := signatureOf(head)
+	return known || slices.ContainsFunc(magic, func(m string) bool { return bytes.HasPrefix(head, []byte(m)) })
+}
+
 // identify sets r.walk for a directory or an archive. Of anything else it removes one layer, and returns the resulting file.
 func (r *Root) identify(source string) (inner string, err error) {
 	f, err := os.Open(source)
@@ -122,6 +129,9 @@ func (r *Root) decompress(in io.Reader, open decompressor) (string, error) {
 func (r *Root) convert(s signature, source string) (string, error) {
 	if s.convert == nil {
 		return "", s.refusal()
+	}
+	if r.noPrograms {
+		return "", fmt.Errorf("it is %s, which is not read here; convert it with '%s FILE >root.tar', or use the command line", s.what, strings.Join(s.convert[:len(s.convert)-1], " "))
 	}
 	ctx, cancel := context.WithCancel(r.ctx)
 	defer cancel()

@@ -1,85 +1,87 @@
-package main
+package importer
 
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"maps"
 	"slices"
 	"strings"
 
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/internal/foreign"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// importPlan is the container that an import is to make.
-type importPlan struct {
+// plan is the container that an import is to make.
+type plan struct {
 	header  *vzpb.RestoreBackupRequest_Header
 	volumes bool
 	protect bool // it is set last, so that a failed import can be removed
 }
 
-func (a *app) planImport(ctx context.Context, m *importFlags, from *importSource) (plan importPlan, err error) {
-	networks, err := a.networks(ctx, "")
+func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
+	networks, err := m.Client.Networks(ctx)
 	if err != nil {
-		return plan, err
+		return p, err
 	}
-	for link := range m.networks {
+	for link := range m.Networks {
 		if !slices.ContainsFunc(from.NICs, func(n foreign.NIC) bool { return n.Link() == link }) {
-			return plan, cli.Errorf(cli.Usage, "--bridge-map %s: no interface of the container is on that bridge; leave it out, and the command names the bridges", link)
+			return p, cli.Errorf(cli.Usage, "--bridge-map %s: no interface of the container is on that bridge; leave it out, and the command names the bridges", link)
 		}
 	}
-	if err := from.Complete(from.size, func(n, first foreign.NIC) (string, error) { return m.networkFor(from.Container, n, first, networks) }); err != nil {
-		return plan, cli.Errorf(cli.Usage, "%v", err)
+	if err := from.Complete(from.Size, func(n, first foreign.NIC) (string, error) { return m.networkFor(from.Container, n, first, networks) }); err != nil {
+		return p, cli.Errorf(cli.Usage, "%v", err)
 	}
-	if plan.header, err = m.identify(from); err != nil {
-		return plan, err
+	if p.header, err = m.identify(ctx, from); err != nil {
+		return p, err
 	}
 	spec := from.Spec
-	if m.given.Changed("privileged") {
-		spec.Privileged = m.spec.Privileged
+	if m.Privileged != nil {
+		spec.Privileged = *m.Privileged
 	} else if spec.Privileged {
-		a.warn("the original is privileged, so its files will run as root of the node; --privileged=false gives it a user namespace")
+		m.Warn("the original is privileged, so its files will run as root of the node; --privileged=false gives it a user namespace")
 	}
-	if len(m.add) > 0 && !m.given.Changed("gateway") {
+	if len(m.Add) > 0 && !m.Given("gateway") {
 		spec.Net.Gateway = ""
 	}
-	if m.newMAC {
+	if m.NewMAC {
 		spec.Net = spec.Net.WithoutMACs()
 	}
-	body, err := m.apply(spec, plan.header.Name)
+	body, err := m.Apply(spec, p.header.Name)
 	if err != nil {
-		return plan, err
+		return p, err
 	}
 	spec = cluster.Spec{}
-	if err := decode(body, &spec); err != nil {
-		return plan, err
+	if err := json.Unmarshal(body, &spec); err != nil {
+		return p, err
 	}
-	if from.live != nil {
+	if from.Original != nil {
 		for _, n := range from.NICs {
-			plan.header.Yielding = append(plan.header.Yielding, n.MAC)
+			p.header.Yielding = append(p.header.Yielding, n.MAC)
 		}
 	}
-	plan.volumes, plan.protect, spec.Protect = len(spec.Volumes) > 0, spec.Protect, false
-	plan.header.SpecJson, err = json.Marshal(spec)
-	return plan, err
+	p.volumes, p.protect, spec.Protect = len(spec.Volumes) > 0, spec.Protect, false
+	p.header.SpecJson, err = json.Marshal(spec)
+	return p, err
 }
 
 // identify chooses the CTID and the name.
-func (m *importFlags) identify(from *importSource) (*vzpb.RestoreBackupRequest_Header, error) {
-	ctid, name := from.ctid, cmp.Or(m.name, from.Name)
+func (m *Options) identify(ctx context.Context, from *Source) (*vzpb.RestoreBackupRequest_Header, error) {
+	ctid, name := from.CTID, cmp.Or(m.Name, from.Name)
 	switch {
-	case cluster.AllDigits(m.as):
-		ctid = m.as
-	case m.as != "":
-		ctid, name = "", m.as
+	case cluster.AllDigits(m.As):
+		ctid = m.As
+	case m.As != "":
+		ctid, name = "", m.As
 	case ctid != "" && cluster.ValidateCTID(ctid) != nil:
 		from.Note(foreign.Setting{Parameter: "CTID", Value: ctid}, "numbers begin at %d; it gets a free one, or that of --as", cluster.MinCTID)
 		ctid, name = "", cmp.Or(name, "ct"+ctid)
 	}
-	h := &vzpb.RestoreBackupRequest_Header{OpKey: newKey(), Name: cmp.Or(name, ctid), On: m.on}
+	h := &vzpb.RestoreBackupRequest_Header{OpKey: client.Key(ctx), Name: cmp.Or(name, ctid), On: m.On}
 	if h.Name == "" {
 		return nil, cli.Errorf(cli.Usage, "the source has no container name; give --as CTID or --as NAME")
 	}
@@ -90,22 +92,22 @@ func (m *importFlags) identify(from *importSource) (*vzpb.RestoreBackupRequest_H
 }
 
 // networkFor finds the network that an interface belongs into. It guesses only for the untagged bridge of eth0.
-func (m *importFlags) networkFor(c *foreign.Container, n, first foreign.NIC, networks []networkDoc) (string, error) {
+func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, networks []cluster.NetworkStatus) (string, error) {
 	stored := func(name string) (string, error) {
 		if name == cluster.DefaultNetwork {
 			name = ""
 		}
 		return name, nil
 	}
-	if name, ok := m.networks[n.Link()]; ok {
+	if name, ok := m.Networks[n.Link()]; ok {
 		return stored(name)
 	}
-	if n.Link() == first.Link() && (m.given.Changed("network") || m.given.Changed("bridge")) {
-		if n.Name == first.Name || m.given.Changed("network") {
-			return stored(m.spec.Net.Name)
+	if n.Link() == first.Link() && (m.Given("network") || m.Given("bridge")) {
+		if n.Name == first.Name || m.Given("network") {
+			return stored(m.Spec.Net.Name)
 		}
 	}
-	if slices.Contains(m.netif.Remove, n.Name) || m.netif.Clear && n.Name != first.Name || slices.ContainsFunc(m.netif.Add, func(text string) bool { return strings.HasPrefix(text+",", n.Name+",") }) {
+	if slices.Contains(m.Netif.Remove, n.Name) || m.Netif.Clear && n.Name != first.Name || slices.ContainsFunc(m.Netif.Add, func(text string) bool { return strings.HasPrefix(text+",", n.Name+",") }) {
 		return "", nil // the command line replaces it
 	}
 	found := map[string]bool{}
@@ -128,7 +130,7 @@ func (m *importFlags) networkFor(c *foreign.Container, n, first foreign.NIC, net
 	names := slices.Collect(maps.Keys(found))
 	switch {
 	case len(names) == 1:
-	case len(names) == 0 && n.VLAN == 0 && n.Link() == first.Link() && !m.given.Changed("bridge"):
+	case len(names) == 0 && n.VLAN == 0 && n.Link() == first.Link() && !m.Given("bridge"):
 		names = []string{cluster.DefaultNetwork}
 	default:
 		return "", cli.Errorf(cli.Usage, "interface %s is on %q, and no single network here is known to match it; give --bridge-map %[2]s=NETWORK ('network list' shows them)", n.Name, n.Link())
@@ -139,15 +141,15 @@ func (m *importFlags) networkFor(c *foreign.Container, n, first foreign.NIC, net
 	return stored(names[0])
 }
 
-// rehearseImport asks whether the cluster would take the container, before a file is sent.
-func (a *app) rehearseImport(ctx context.Context, h *vzpb.RestoreBackupRequest_Header) (containerDoc, error) {
-	req := &vzpb.CreateContainerRequest{OpKey: newKey(), Name: h.Name, On: h.On, SpecJson: h.SpecJson, DryRun: true, FromArchive: true, Yielding: h.Yielding}
+// rehearse asks whether the cluster would take the container, before a file is sent.
+func (m *Importer) rehearse(ctx context.Context, h *vzpb.RestoreBackupRequest_Header) (client.ContainerStatus, error) {
+	req := &vzpb.CreateContainerRequest{OpKey: rand.Text(), Name: h.Name, On: h.On, SpecJson: h.SpecJson, DryRun: true, FromArchive: true, Yielding: h.Yielding}
 	if h.Ctid != "" {
 		req.Name, req.Alias = h.Ctid, h.Name
 	}
-	d, err := submitFor(ctx, a, vzpb.ClusterClient.CreateContainer, req)
+	resp, err := client.Submit(ctx, m.Client, vzpb.ClusterClient.CreateContainer, req)
 	if err == nil {
-		return d, nil
+		return client.ContainerOf(resp)
 	}
 	e := *cli.AsError(err)
 	switch {
@@ -159,5 +161,5 @@ func (a *app) rehearseImport(ctx context.Context, h *vzpb.RestoreBackupRequest_H
 		e = cli.Error{Code: cli.Conflict, Message: "the masters are of a release without import; upgrade them"}
 	}
 	e.Message, e.Op = e.Message+"; nothing was changed", ""
-	return d, &e
+	return client.ContainerStatus{}, &e
 }

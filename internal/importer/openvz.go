@@ -1,0 +1,150 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/vzcluster/vzcluster/internal/foreign"
+	"github.com/vzcluster/vzcluster/internal/openvz"
+	"github.com/vzcluster/vzcluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/specflags"
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// OpenVZ is the format of [Importer.ImportOpenVZ].
+const OpenVZ foreign.Format = "openvz"
+
+// ImportAny is [Importer.Import] or [Importer.ImportOpenVZ], by the format of conf or, if that is nil, of the root's own configuration.
+func (m *Importer) ImportAny(ctx context.Context, root *rootfs.Root, source string, conf []byte) (r Result, err error) {
+	for _, warning := range root.Warnings() {
+		m.Warn("%s", warning)
+	}
+	if !isOpenVZ(root, conf) {
+		from, err := m.Describe(root, source, conf)
+		if err != nil {
+			return r, err
+		}
+		return m.Import(ctx, from)
+	}
+	if len(m.Networks)+len(m.AllowEmpty) > 0 {
+		return r, cli.Errorf(cli.Usage, "--bridge-map and --allow-empty do not apply to a container of OpenVZ; leave them out")
+	}
+	var parsed openvz.Config
+	if conf != nil {
+		parsed, _ = openvz.ParseConfig(bytes.NewReader(conf)) // isOpenVZ has read it
+	}
+	return m.ImportOpenVZ(ctx, root, source, parsed)
+}
+
+// ImportOpenVZ makes a container of a root that was read from source. With a nil conf the root is a vzdump archive, which has one.
+func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source string, conf openvz.Config) (r Result, err error) {
+	if conf == nil {
+		if conf, err = vzdumpConfig(root); err != nil {
+			return r, cli.Errorf(cli.Usage, "%s: %v", source, err)
+		}
+	}
+	saved, differences, err := m.translate(conf, uint64(root.Size()))
+	if err != nil {
+		return r, err
+	}
+	h, err := m.header(ctx, source, saved)
+	if err != nil {
+		return r, err
+	}
+	r.Format, r.NoEquivalent = OpenVZ, m.noted(differences)
+	if m.DryRun {
+		r.Summary = fmt.Sprintf("container %s would be imported; nothing was changed", cmp.Or(h.Ctid, h.Name))
+		err = json.Unmarshal(h.SpecJson, &r.Spec)
+		return r, err
+	}
+	made, err := m.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), filesOf(root, nil))
+	if err != nil {
+		return r, err
+	}
+	m.WarnOmitted(made)
+	m.Start = !m.Stopped && !conf.Disabled()
+	ready, err := m.SetUp(ctx, made)
+	r.ContainerStatus, r.Op = ready.ContainerStatus, ready.Op
+	r.Summary = fmt.Sprintf("container %s was imported and is %s on %s", cli.Title(&r.Container), r.State, r.Node)
+	return r, err
+}
+
+func vzdumpConfig(root *rootfs.Root) (openvz.Config, error) {
+	text, err := root.ReadFile(vzdumpDir+"/vps.conf", openvz.MaxConfig)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, errors.New("it has no " + vzdumpDir + "/vps.conf, so it is no vzdump archive of OpenVZ; give --conf, or use 'import' or 'template import'")
+	}
+	if err != nil {
+		return nil, err
+	}
+	return openvz.ParseConfig(bytes.NewReader(text))
+}
+
+// translate returns the parameters of a configuration that the command line does not override, and what has no equivalent.
+func (m *Options) translate(conf openvz.Config, size uint64) (*specflags.Flags, []foreign.Note, error) {
+	saved := &specflags.Flags{Spec: cluster.Spec{Template: "openvz", OnBoot: true, Privileged: m.Privileged != nil && *m.Privileged, Unlimited: cluster.Unlimited{CPU: true}}}
+	saved.Spec.Resources.DiskBytes = max(cluster.DefaultDisk, 2*size)
+	f := pflag.NewFlagSet("", pflag.ContinueOnError)
+	saved.Register(f)
+	differences := []foreign.Note{}
+	for _, s := range conf.Settings() {
+		for _, flag := range s.Flags {
+			name, value, _ := strings.Cut(flag[len("--"):], "=")
+			if m.Given(name) || name == "bridge" && m.Given("network") {
+				continue
+			}
+			err := f.Lookup(name).Value.Set(value)
+			if err == nil && name != "ipadd" {
+				err = saved.Spec.WithDefaults().Validate()
+			}
+			if err != nil && name == "name" {
+				saved.Name, s.Reason = "", err.Error()
+			} else if err != nil {
+				return nil, nil, cli.Errorf(cli.Usage, "%s=%q: %v; correct it, or override it with --%s", s.Parameter, s.Value, err, name)
+			}
+		}
+		if s.Reason != "" {
+			differences = append(differences, foreign.Note{Setting: foreign.Setting{Parameter: s.Parameter, Value: s.Value}, Reason: s.Reason})
+		}
+	}
+	saved.Spec.Net.Addresses = saved.Add
+	return saved, differences, nil
+}
+
+func (m *Options) header(ctx context.Context, source string, saved *specflags.Flags) (*vzpb.RestoreBackupRequest_Header, error) {
+	id, name := cmp.Or(m.As, CTIDOfFiles(m.ConfFile, source)), cmp.Or(m.Name, saved.Name)
+	h := &vzpb.RestoreBackupRequest_Header{OpKey: client.Key(ctx), Name: cmp.Or(id, name), On: m.On}
+	switch {
+	case h.Name == "":
+		return nil, cli.Errorf(cli.Usage, "the file names contain no CTID; give --as CTID")
+	case cluster.AllDigits(id) && cluster.ValidateCTID(id) != nil:
+		return nil, cli.Errorf(cli.Usage, "%v, with --as", cluster.ValidateCTID(id))
+	case cluster.AllDigits(id) && name != "":
+		h.Name, h.Ctid = name, id
+	}
+	var err error
+	h.SpecJson, err = m.Apply(saved.Spec, h.Name)
+	return h, err
+}
+
+// isOpenVZ tells whether conf, or else the root's own configuration, is one of OpenVZ.
+func isOpenVZ(root *rootfs.Root, conf []byte) bool {
+	if conf == nil {
+		_, err := root.ReadFile(vzdumpDir+"/vps.conf", openvz.MaxConfig)
+		return !errors.Is(err, fs.ErrNotExist)
+	}
+	_, err := openvz.ParseConfig(bytes.NewReader(conf))
+	return err == nil
+}

@@ -1,0 +1,56 @@
+package importer
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/pkg/backup"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// RestoredSpec returns the parameters of a container that is made from an archive, as JSON.
+func (m *Importer) RestoredSpec(of backup.Manifest) ([]byte, error) {
+	if of.Spec.Privileged {
+		m.Warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
+	}
+	if kept, _ := m.Attach.Apply(of.Spec); of.Spec.UsesHost() && kept.UsesHost() {
+		m.Warn("the archive gives the container bind mounts or devices of its node; check them with 'show'. Whoever could write the archive has chosen them")
+	}
+	return m.Apply(of.RestoredSpec(m.As != ""), cmp.Or(m.As, of.Name, of.CTID))
+}
+
+// Restore makes a container of a backup archive, and sets it up. file names the archive in errors; size is 0 if it is not known.
+func (m *Importer) Restore(ctx context.Context, file string, in io.Reader, size uint64) (r Result, err error) {
+	var head bytes.Buffer
+	archive, err := backup.NewReader(io.TeeReader(in, &head))
+	if err != nil {
+		return r, cli.Errorf(cli.Usage, "%s: %v", file, err)
+	}
+	archive.Close()
+	of := archive.Manifest
+	h := &vzpb.RestoreBackupRequest_Header{OpKey: client.Key(ctx), Name: cmp.Or(m.As, of.Name, of.CTID), On: m.On}
+	if m.As == "" && of.Name != "" {
+		h.Ctid = of.CTID
+	}
+	if h.SpecJson, err = m.RestoredSpec(of); err != nil {
+		return r, err
+	}
+	made, err := m.send(ctx, h, io.MultiReader(&head, in), size)
+	if err != nil {
+		e := cli.AsError(err)
+		if m.As == "" && strings.Contains(e.Message, "exists already") {
+			e.Message += " with --as"
+		}
+		return r, e
+	}
+	m.WarnOmitted(made)
+	r, err = m.SetUp(ctx, made)
+	r.Summary = fmt.Sprintf("container %s was restored and is %s on %s", cli.Title(&r.Container), r.State, r.Node)
+	return r, err
+}
