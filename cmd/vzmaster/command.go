@@ -133,6 +133,7 @@ func (o *options) run(ctx context.Context) error {
 		return fmt.Errorf("listen: %w", err)
 	}
 	defer lis.Close()
+	o.http.UploadDir = filepath.Clean(o.dataDir) + ".uploads"
 	web, err := o.http.open()
 	if err != nil {
 		return err

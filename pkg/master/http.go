@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
@@ -33,6 +35,8 @@ type HTTPConfig struct {
 	// CertFile and KeyFile are the server's certificate. Empty: the cluster's authority signs one.
 	CertFile, KeyFile string
 	Rate              int // requests a second from one address
+	// UploadDir holds an uploaded archive while it is converted. The master removes it at its start. Empty: TMPDIR, or /var/tmp.
+	UploadDir string
 }
 
 // web is a checked [HTTPConfig].
@@ -77,12 +81,18 @@ func (m *Master) serveWeb(ctx context.Context) error {
 		return err
 	}
 	pipe := bufconn.Listen(256 << 10)
-	conn, err := rpc.Dial(m.cfg.Advertise, m.cfg.Identity.Client(identity.AnyMaster),
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return pipe.DialContext(ctx) }))
+	dial := func(addr string) (*grpc.ClientConn, error) {
+		return rpc.Dial(addr, m.cfg.Identity.Client(identity.AnyMaster),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return pipe.DialContext(ctx) }))
+	}
+	conn, err := dial(m.cfg.Advertise)
 	if err != nil {
 		return err
 	}
-	api, err := rest.New(rest.Config{Cluster: conn, TLS: m.cfg.Identity.HTTPS(m.web.certificate), Page: http.HandlerFunc(webui.Serve), Rate: m.web.Rate})
+	typed := client.Over(cli.NewClient([]string{m.cfg.Advertise}, dial), 0)
+	defer typed.Close()
+	api, err := rest.New(rest.Config{Cluster: conn, Client: typed, UploadDir: m.web.UploadDir,
+		TLS: m.cfg.Identity.HTTPS(m.web.certificate), Page: http.HandlerFunc(webui.Serve), Rate: m.web.Rate})
 	if err != nil {
 		return errors.Join(err, conn.Close())
 	}

@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -11,6 +12,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
 )
 
@@ -111,9 +113,21 @@ var problems = map[codes.Code]struct {
 	codes.Canceled:           {http.StatusGatewayTimeout, "UNKNOWN_OUTCOME"},
 }
 
+// clientCodes are those of the errors that package client makes itself.
+var clientCodes = map[cli.Code]codes.Code{
+	cli.Usage: codes.InvalidArgument, cli.NotFound: codes.NotFound, cli.Conflict: codes.FailedPrecondition, cli.Denied: codes.PermissionDenied,
+	cli.Unreachable: codes.Unavailable, cli.UnknownOutcome: codes.Unknown, cli.Interrupted: codes.Canceled,
+}
+
 func problemOf(err error) *Problem {
 	if p := (*Problem)(nil); errors.As(err, &p) {
 		return p
+	}
+	if e, ok := errors.AsType[*cli.Error](err); ok {
+		if e.Code == cli.Partial {
+			return problem(http.StatusConflict, "PARTIAL", "%s", e.Message)
+		}
+		err = status.Error(cmp.Or(e.Status, clientCodes[e.Code], codes.Internal), e.Message)
 	}
 	s, ok := status.FromError(err)
 	if known, found := problems[s.Code()]; ok && found {

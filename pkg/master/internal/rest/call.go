@@ -9,11 +9,14 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // call is one request to a route.
@@ -74,6 +77,30 @@ func claimed(req *http.Request) (identity.Peer, error) {
 	return identity.Peer{}, status.Error(codes.Unauthenticated, "the request has neither a token nor a user's certificate; 'vzctl-cluster api-token create' creates a token")
 }
 
+// admit refuses a caller who may not use the route, before any work is done for them. The refusal comes from the method itself, which
+// audits it.
+func (c *call) admit() error {
+	who, err := vzpb.NewClusterClient(c.server.cfg.Cluster).GetCaller(c.ctx, &vzpb.GetCallerRequest{})
+	if err != nil || cluster.Role(who.Role).Includes(c.route.rule.User) {
+		return err
+	}
+	fields := object{}
+	switch name := c.req.PathValue("container"); {
+	case c.route.name == "Exec":
+		fields["start"] = object{"name": name}
+	case name != "":
+		fields["name"] = name
+	}
+	next, err := c.open(fields)
+	if err == nil {
+		_, err = next()
+	}
+	if status.Code(err) != codes.PermissionDenied { // the role has changed meanwhile
+		return status.Error(codes.Unavailable, "your role could not be checked; send the request again")
+	}
+	return err
+}
+
 // plain serves a route that needs no handler of its own.
 func (c *call) plain() error {
 	fields, err := c.fields()
@@ -109,12 +136,8 @@ func (c *call) invoke(fields object) (object, error) {
 		}
 		return render(first)
 	}
-	in, err := message(r.method.Input(), fields)
-	if err != nil {
-		return nil, err
-	}
 	out := dynamicpb.NewMessage(r.method.Output())
-	if err := c.server.cfg.Cluster.Invoke(c.ctx, r.fullMethod(), in, out); err != nil {
+	if err := c.invokeInto(fields, out); err != nil {
 		return nil, err
 	}
 	if r.record {
@@ -128,6 +151,14 @@ func (c *call) invoke(fields object) (object, error) {
 		return nil, status.Errorf(codes.NotFound, "%.200s: unknown", c.req.URL.Path)
 	}
 	return render(list.Get(0).Message())
+}
+
+func (c *call) invokeInto(fields object, out proto.Message) error {
+	in, err := message(c.route.method.Input(), fields)
+	if err != nil {
+		return err
+	}
+	return c.server.cfg.Cluster.Invoke(c.ctx, c.route.fullMethod(), in, out)
 }
 
 // open calls a method that streams its answers.

@@ -12,7 +12,6 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"google.golang.org/grpc"
 
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -118,16 +117,7 @@ var terminal = &handler{
 			`the server's last message is {"exit_code"} or an error.`}
 	},
 	serve: func(c *call) error {
-		// Whoever may not have a shell gets an HTTP error, and from Exec itself, which audits the refusal.
-		who, err := vzpb.NewClusterClient(c.server.cfg.Cluster).GetCaller(c.ctx, &vzpb.GetCallerRequest{})
-		if err != nil {
-			return err
-		}
-		if !cluster.Role(who.Role).Includes(c.route.rule.User) {
-			stream, err := c.start(&vzpb.ExecRequest_Start{})
-			if err == nil {
-				_, err = stream.Recv()
-			}
+		if err := c.admit(); err != nil {
 			return err
 		}
 		if !strings.EqualFold(c.req.Header.Get("Upgrade"), "websocket") {

@@ -24,6 +24,10 @@ const (
 	// maxStreams leaves half of a follower's one connection to the leader for other calls.
 	maxStreams     = 64
 	maxPeerStreams = 16 // of one token or certificate
+	// diskReserve is what the conversion of an archive leaves free, in bytes.
+	diskReserve = 2 << 30
+	// maxCount bounds the work of counting how many containers fit.
+	maxCount = 100_000
 	// ioTimeout is how long a client may take to send a body, or to read an answer or an event.
 	ioTimeout = 30 * time.Second
 )

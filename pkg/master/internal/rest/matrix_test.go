@@ -65,6 +65,7 @@ func TestRoutesPage(t *testing.T) {
 		}
 		want += "\n"
 	}
+	want += commandsSection()
 	if *update {
 		if err := os.WriteFile(routesPage, []byte(want), 0o644); err != nil {
 			t.Fatal(err)
@@ -121,7 +122,7 @@ func TestMatrix(t *testing.T) {
 			switch {
 			case c.role == "", op.Method == "Login":
 				want = http.StatusUnauthorized
-			case !c.role.Includes(op.Role), c.token && op.Method == "CreateAPIToken":
+			case !c.role.Includes(op.Role), c.token && slices.Contains([]string{"CreateAPIToken", "AddUser", "RenewUser", "CreateToken", "SaveSnapshot"}, op.Method):
 				want = http.StatusForbidden
 			}
 			if got := resp.StatusCode; want != 0 && got != want || want == 0 && (got == 401 || got == 403 || got == 405 || got >= 500 && got != 503) {

@@ -215,7 +215,7 @@ func embed(m protoreflect.MessageDescriptor, fields object) (out object, err err
 		f := all[i]
 		if inner, ok := v.(object); ok && f.Message() != nil && !f.IsMap() {
 			v, err = embed(f.Message(), inner)
-		} else if embeddedType(f) != nil {
+		} else if embeddedType(f) != nil && embeddedType(f) != text { // a text is given as bytes
 			v, err = json.Marshal(v)
 		}
 		if err != nil {

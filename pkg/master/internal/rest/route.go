@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -51,6 +52,41 @@ type handler struct {
 	raw      bool
 	describe func(s *schemas, r *route, op *huma.Operation) // may be nil
 	serve    func(c *call) error
+}
+
+// composite is a handler for work that takes several calls. It has checked the caller, and counts as an open stream.
+func composite(describe func(*schemas, *route, *huma.Operation), serve func(*call) error) *handler {
+	return &handler{raw: true, describe: describe, serve: func(c *call) error {
+		if err := c.admit(); err != nil {
+			return err
+		}
+		release, err := c.server.streams.acquire(c.peer)
+		if err != nil {
+			return err
+		}
+		defer release()
+		return serve(c)
+	}}
+}
+
+// jsonBody describes a route that takes a T.
+func jsonBody[T any](s *schemas, r *route, op *huma.Operation) {
+	r.body = s.in.Schema(reflect.TypeFor[T](), true, "")
+	op.RequestBody = &huma.RequestBody{Content: content(mediaJSON, r.body)}
+}
+
+// jsonAnswer describes a route that answers with a T.
+func jsonAnswer[T any](s *schemas, op *huma.Operation) {
+	op.Responses["200"].Content = content(mediaJSON, s.out.Schema(reflect.TypeFor[T](), true, ""))
+}
+
+// bodyOf reads the body of a route that [jsonBody] describes.
+func bodyOf[T any](c *call) (body T, err error) {
+	if _, err := c.query(); err != nil {
+		return body, err
+	}
+	err = c.readBody(&body)
+	return body, err
 }
 
 type option func(*route)

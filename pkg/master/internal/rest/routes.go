@@ -5,6 +5,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/scheduler/textfmt"
 )
 
 // routes is the API: a pattern, the method of the Cluster service that it calls, and a summary. The rest follows from the method.
@@ -17,11 +18,15 @@ func routes() []*route {
 		to("GET /v1/overview", "Overview", "Get a summary of nodes, containers and moves"),
 		to("GET /v1/verify", "Verify", "List what is wrong"),
 		to("GET /v1/events", "WatchEvents", "Follow events", custom(events)),
+		to("GET /v1/dump", "Dump", "Download the cluster as text for simulations", with("revision", textfmt.Revision), custom(download(mediaText))),
+		to("POST /v1/capacity", "Dump", "Count how many more containers fit", custom(room)),
+		to("POST /v1/capacity/lose", "Dump", "Check that all containers fit without some nodes", custom(lose)),
 		to("GET /v1/operations/{op_key}", "GetOperation", "Find a change by its idempotency key"),
 
 		to("GET /v1/nodes", "ListNodes", "List nodes", without("name")),
 		to("GET /v1/nodes/{node}", "ListNodes", "Get a node", single),
 		to("DELETE /v1/nodes/{node}", "RemoveNode", "Remove a node"),
+		to("GET /v1/nodes/{node}/usage", "GetNodeUsageHistory", "Get a node's recent load"),
 		to("PATCH /v1/nodes/{node}/labels", "LabelNode", "Change labels"),
 		to("POST /v1/nodes/{node}/cordon", "CordonNode", "Cordon a node", with("cordon", true)),
 		to("POST /v1/nodes/{node}/uncordon", "CordonNode", "Uncordon a node", with("cordon", false), without("reason")),
@@ -46,11 +51,14 @@ func routes() []*route {
 		to("GET /v1/containers", "ListContainers", "List containers", without("name")),
 		to("POST /v1/containers", "CreateContainer", "Create a container", without("count"), adjust(startOnBoot)),
 		to("POST /v1/batches", "CreateBatch", "Create many containers", adjust(startOnBoot)),
+		to("POST /v1/imports", "RestoreBackup", "Import a container of Proxmox, Incus, LXC or OpenVZ", custom(importArchive)),
+		to("POST /v1/restores", "RestoreBackup", "Restore a backup file", custom(restoreArchive)),
 		to("GET /v1/containers/{container}", "ListContainers", "Get a container", single),
 		to("PATCH /v1/containers/{container}", "SetContainer", "Change parameters", without("fields"), adjust(patch("spec"))),
 		to("DELETE /v1/containers/{container}", "DestroyContainer", "Destroy a container", without("timeout_ns")),
 		to("POST /v1/containers/{container}/start", "StartContainer", "Start a container", without("force", "timeout_ns")),
 		to("POST /v1/containers/{container}/stop", "StopContainer", "Stop a container"),
+		to("POST /v1/containers/{container}/restart", "StopContainer", "Restart a container", custom(restart)),
 		to("POST /v1/containers/{container}/migrate", "Migrate", "Migrate a container"),
 		to("POST /v1/containers/{container}/rehearse", "RehearseMigration", "Rehearse a migration"),
 		to("POST /v1/containers/{container}/failover", "Failover", "Take a container over from its dead node"),
@@ -61,6 +69,9 @@ func routes() []*route {
 		to("GET /v1/containers/{container}/console", "ConsoleLog", "Get the console log"),
 		to("GET /v1/containers/{container}/watch", "WatchContainer", "Follow a container"),
 		to("POST /v1/containers/{container}/exec", "Exec", "Run a command", custom(execute)),
+		to("POST /v1/containers/{container}/logins", "Exec", "Set passwords and ssh keys", custom(setLogins)),
+		to("GET /v1/containers/{container}/files", "Exec", "Download a file or directory", custom(pullFile)),
+		to("PUT /v1/containers/{container}/files", "Exec", "Upload a file or directory", custom(pushFile)),
 		to("GET /v1/containers/{container}/terminal", "Exec", "Open a shell over a WebSocket", custom(terminal)),
 
 		to("POST /v1/containers/{container}/suspend", "SuspendContainer", "Suspend a container"),
@@ -70,7 +81,7 @@ func routes() []*route {
 		to("DELETE /v1/containers/{container}/volumes/{volume}", "DeleteVolume", "Delete a volume"),
 		to("POST /v1/containers/{container}/volumes/{volume}/move", "MoveVolume", "Give a volume to another container"),
 		to("POST /v1/containers/{container}/clone", "Clone", "Clone a container", adjust(startOnBoot)),
-		to("POST /v1/containers/{container}/export", "Backup", "Download a backup", custom(download)),
+		to("POST /v1/containers/{container}/export", "Backup", "Download a backup", custom(download(mediaBinary))),
 		to("POST /v1/containers/{container}/backup", "BackupToRepository", "Back up to a repository", without("schedule", "skip")),
 		to("PUT /v1/containers/{container}/backup-schedule", "SetBackupSchedule", "Set the backup schedule"),
 		to("GET /v1/backup-policies", "ListBackupPolicies", "List the schedules of all containers and of pools"),
@@ -120,10 +131,23 @@ func routes() []*route {
 		to("PUT /v1/ha", "SetHA", "Arm or disarm failover"),
 
 		to("GET /v1/masters", "ListMasters", "List masters"),
+		to("POST /v1/masters", "AddMaster", "Add a master", without("presence_json")),
 		to("DELETE /v1/masters/{id}", "RemoveMaster", "Remove a master", without("keep_identity")),
 		to("POST /v1/leader/step-down", "StepDown", "Hand over the leadership"),
 		to("GET /v1/authorities", "ListAuthorities", "List certificate authorities"),
+		to("POST /v1/authorities", "RotateAuthority", "Rotate the certificate authority"),
+		to("DELETE /v1/authorities/{id}", "DropAuthority", "Remove an old certificate authority"),
+		to("GET /v1/gossip-keys", "GossipKeys", "List gossip keys"),
+		to("POST /v1/gossip-keys", "ChangeGossipKey", "Add a gossip key", with("action", "add"), without("id")),
+		to("POST /v1/gossip-keys/{id}/use", "ChangeGossipKey", "Encrypt with a gossip key", with("action", "use")),
+		to("DELETE /v1/gossip-keys/{id}", "ChangeGossipKey", "Remove a gossip key", with("action", "remove")),
+		to("GET /v1/join-tokens", "ListTokens", "List join tokens"),
+		to("POST /v1/join-tokens", "CreateToken", "Create a join token", without("id", "hash"), recordOnly, custom(createJoinToken)),
+		to("DELETE /v1/join-tokens/{id}", "DeleteToken", "Delete a join token"),
+		to("POST /v1/store/snapshot", "SaveSnapshot", "Download a snapshot of the masters' state", custom(download(mediaBinary))),
 		to("GET /v1/users", "ListUsers", "List users"),
+		to("POST /v1/users", "AddUser", "Add a user", recordOnly, custom(certify)),
+		to("POST /v1/certificates", "RenewUser", "Renew a user's certificate", recordOnly, custom(certify)),
 		to("PATCH /v1/users/{user}", "SetUserRole", "Change a role", recordOnly),
 		to("DELETE /v1/users/{user}", "RemoveUser", "Remove a user"),
 		to("GET /v1/audit", "ReadAudit", "Read the audit log"),
@@ -143,6 +167,13 @@ var text = reflect.TypeFor[string]()
 // its `items` if it is a list, or its `spec` in a request.
 var embedded = map[string]reflect.Type{
 	"APITokenResponse.json":             reflect.TypeFor[cluster.APITokenInfo](),
+	"AddUserRequest.csr":                text,
+	"RenewUserRequest.csr":              text,
+	"CreateTokenResponse.json":          reflect.TypeFor[cluster.Token](),
+	"DumpResponse.data":                 text,
+	"SaveSnapshotResponse.data":         text,
+	"GossipKeysResponse.json":           reflect.TypeFor[cluster.GossipKeys](),
+	"ListTokensResponse.json":           reflect.TypeFor[[]cluster.Token](),
 	"BackupPoliciesResponse.json":       reflect.TypeFor[[]cluster.BackupPolicy](),
 	"BackupResponse.json":               reflect.TypeFor[cluster.StoredBackup](),
 	"CheckContainerResponse.json":       reflect.TypeFor[[]cluster.Blocker](),

@@ -13,14 +13,17 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/gzhttp"
 	"golang.org/x/time/rate"
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/internal/slots"
 )
@@ -28,9 +31,12 @@ import (
 // Config is what a [Server] needs.
 type Config struct {
 	Cluster grpc.ClientConnInterface // to a master, with a master's identity
-	TLS     *tls.Config
-	Page    http.Handler // serves what is outside the API
-	Rate    int          // 0: DefaultRate
+	Client  *client.Client           // the same, for the routes that take several calls
+	// UploadDir holds an archive while it is converted. It is emptied at the start. Empty: TMPDIR, or /var/tmp.
+	UploadDir string
+	TLS       *tls.Config
+	Page      http.Handler // serves what is outside the API
+	Rate      int          // 0: DefaultRate
 }
 
 // Server is the REST API of one master.
@@ -40,6 +46,8 @@ type Server struct {
 	handler http.Handler
 	limiter limiter
 	streams streamCount
+	// One archive is converted, and one capacity is counted, at a time.
+	converting, counting sync.Mutex
 }
 
 // New fails if a route does not fit its method.
@@ -47,6 +55,11 @@ func New(cfg Config) (*Server, error) {
 	def, err := define()
 	if err != nil {
 		return nil, fmt.Errorf("REST routes: %w", err)
+	}
+	if cfg.UploadDir != "" {
+		if err := os.RemoveAll(cfg.UploadDir); err != nil {
+			return nil, err
+		}
 	}
 	s := &Server{cfg: cfg, def: def}
 	s.limiter.perSecond, s.limiter.clients = cmp.Or(cfg.Rate, DefaultRate), map[netip.Addr]*rate.Limiter{}

@@ -1,68 +1,178 @@
 package rest
 
 import (
+	"bufio"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
 	"io"
 	"net/http"
+	"os"
+	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+	"golang.org/x/sys/unix"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/rootfs"
+	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 const uploadChunk = 256 << 10
 
-// upload streams the body to ImportTemplate.
-var upload = &handler{
-	raw: true,
-	describe: func(s *schemas, r *route, op *huma.Operation) {
-		op.Parameters = append(op.Parameters, keyParam())
-		op.RequestBody = &huma.RequestBody{Required: true, Content: content(mediaBinary, &huma.Schema{Type: huma.TypeString, Format: "binary"})}
-		op.Responses["200"].Content = content(mediaJSON, s.answer(r.method.Output()))
-	},
-	serve: func(c *call) error {
-		if _, err := c.query(); err != nil {
-			return err
+// maxTemplate is the size in bytes up to which nodes take a template.
+const maxTemplate = 16 << 30
+
+// upload stores the body as a template. What nodes can read is streamed to them, and anything else is converted first.
+var upload = composite(func(s *schemas, r *route, op *huma.Operation) {
+	op.Parameters = append(op.Parameters, keyParam())
+	op.RequestBody = &huma.RequestBody{Required: true, Content: binary(mediaBinary)}
+	op.Responses["200"].Content = content(mediaJSON, s.answer(r.method.Output()))
+}, func(c *call) error {
+	if _, err := c.query(); err != nil {
+		return err
+	}
+	if c.req.ContentLength < 0 {
+		return problem(http.StatusLengthRequired, "INVALID_ARGUMENT", "the template's size must be known; send Content-Length")
+	}
+	name, body := c.req.PathValue("template"), bufio.NewReader(c.longBody())
+	if err := cluster.ValidateTemplateName(name); err != nil {
+		return invalid("%v", err)
+	}
+	if head, _ := body.Peek(8); !rootfs.NeedsConversion(head) { // a shorter body is refused later
+		return c.storeTemplate(name, body, c.req.ContentLength)
+	}
+	return c.withRoot(body, maxTemplate, func(root *rootfs.Root) error {
+		file, err := root.Template()
+		if err != nil {
+			return invalid("convert the root: %v", err)
 		}
-		if c.req.ContentLength < 0 {
-			return problem(http.StatusLengthRequired, "INVALID_ARGUMENT", "the template's size must be known; send Content-Length")
-		}
-		release, err := c.server.streams.acquire(c.peer)
+		f, err := os.Open(file)
 		if err != nil {
 			return err
 		}
-		defer release()
-		client := vzpb.NewClusterClient(c.server.cfg.Cluster)
-		// A slow upload with a made-up token must not hold its stream.
-		if _, err := client.GetCaller(c.ctx, &vzpb.GetCallerRequest{}); err != nil {
-			return err
-		}
-		stream, err := client.ImportTemplate(c.ctx)
+		defer f.Close()
+		st, err := f.Stat()
 		if err != nil {
 			return err
 		}
-		head := &vzpb.ImportTemplateRequest_Header{OpKey: c.opKey(), Name: c.req.PathValue("template"), Size: uint64(c.req.ContentLength)}
-		// Why a Send fails shows at CloseAndRecv.
-		for msg := (&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: head}}); stream.Send(msg) == nil; {
-			_ = c.control.SetReadDeadline(time.Now().Add(ioTimeout))
-			data, err := io.ReadAll(io.LimitReader(c.req.Body, uploadChunk))
-			_ = c.control.SetReadDeadline(time.Time{})
-			if err != nil {
-				return invalid("the upload was interrupted: %v; nothing was stored", err)
-			}
-			if len(data) == 0 {
-				break
-			}
-			msg = &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: data}}
-		}
-		resp, err := stream.CloseAndRecv()
+		return c.storeTemplate(name, f, st.Size())
+	})
+})
+
+func (c *call) storeTemplate(name string, tar io.Reader, size int64) error {
+	stream, err := vzpb.NewClusterClient(c.server.cfg.Cluster).ImportTemplate(c.ctx)
+	if err != nil {
+		return err
+	}
+	head := &vzpb.ImportTemplateRequest_Header{OpKey: c.opKey(), Name: name, Size: uint64(size)}
+	// Why a Send fails shows at CloseAndRecv.
+	for msg := (&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: head}}); stream.Send(msg) == nil; {
+		data, err := io.ReadAll(io.LimitReader(tar, uploadChunk))
 		if err != nil {
-			return err
+			return invalid("%v; nothing was stored", err)
 		}
-		out, err := render(resp.ProtoReflect())
-		if err != nil {
-			return err
+		if len(data) == 0 {
+			break
 		}
-		return c.reply(out)
-	},
+		msg = &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: data}}
+	}
+	resp, err := stream.CloseAndRecv()
+	if err != nil {
+		return err
+	}
+	out, err := render(resp.ProtoReflect())
+	if err != nil {
+		return err
+	}
+	return c.reply(out)
+}
+
+// longBody is a request's body that may take as long as it keeps coming.
+type longBody struct {
+	call *call
+
+	mu     sync.Mutex
+	failed error
+	closed bool
+}
+
+func (c *call) longBody() *longBody { return &longBody{call: c} }
+
+func (b *longBody) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.closed {
+		return 0, os.ErrClosed
+	}
+	_ = b.call.control.SetReadDeadline(time.Now().Add(ioTimeout))
+	defer b.call.control.SetReadDeadline(time.Time{})
+	n, err := b.call.req.Body.Read(p)
+	if err != nil && err != io.EOF {
+		b.failed = fmt.Errorf("the upload broke off: %v", err)
+		err = b.failed
+	}
+	return n, err
+}
+
+// close waits for a read in another goroutine, which must not outlast the request. It returns the error of any read.
+func (b *longBody) close() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.closed = true
+	return b.failed
+}
+
+// withRoot copies an archive to this master's disk, and calls use with the root file system in it. It gives up before the disk is full,
+// since the masters' log may be on it.
+func (c *call) withRoot(archive io.Reader, limit int64, use func(*rootfs.Root) error) error {
+	if !c.server.converting.TryLock() {
+		return status.Error(codes.ResourceExhausted, "this master is converting another archive; try again later, or use another master")
+	}
+	defer c.server.converting.Unlock()
+	dir := c.server.cfg.UploadDir
+	if dir == "" {
+		dir = cmp.Or(os.Getenv("TMPDIR"), "/var/tmp")
+	} else if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	} else {
+		defer os.Remove(dir)
+	}
+	ctx, stop := keepFree(c.ctx, dir, max(c.req.ContentLength, 0))
+	defer stop()
+	root, err := rootfs.Options{Limit: limit, TempDir: dir, NoPrograms: true}.Open(ctx, "-", archive)
+	if err != nil {
+		err = invalid("file: %v", err)
+	} else {
+		defer root.Close()
+		err = use(root)
+	}
+	if full, ok := errors.AsType[*Problem](context.Cause(ctx)); ok && problemOf(cmp.Or(err, error(full))).Status == http.StatusBadRequest {
+		return full
+	}
+	return err
+}
+
+// keepFree returns a context that ends when less than [diskReserve] is free in dir, or would be after coming bytes.
+func keepFree(ctx context.Context, dir string, coming int64) (context.Context, func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	check := func(need int64) {
+		var fs unix.Statfs_t
+		if err := unix.Statfs(dir, &fs); err != nil || int64(fs.Bavail)*fs.Bsize-diskReserve < need {
+			cancel(problem(http.StatusRequestEntityTooLarge, "TOO_LARGE",
+				"this master has no room to convert the archive, and keeps %d MiB free; use another master, or the command line", diskReserve>>20))
+		}
+	}
+	check(coming)
+	go func() {
+		for wait.Sleep(ctx, 50*time.Millisecond) == nil {
+			check(0)
+		}
+	}()
+	return ctx, func() { cancel(nil) }
 }

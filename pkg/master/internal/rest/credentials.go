@@ -1,0 +1,79 @@
+package rest
+
+import (
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// NewJoinToken is the only answer that has a join token's secret.
+type NewJoinToken struct {
+	cluster.Token
+	Secret string `json:"token"`
+}
+
+var createJoinToken = &handler{
+	describe: func(s *schemas, _ *route, op *huma.Operation) { jsonAnswer[NewJoinToken](s, op) },
+	serve: func(c *call) error {
+		fields, err := c.fields()
+		if err != nil {
+			return err
+		}
+		kind, _ := fields["kind"].(string)
+		token := identity.NewToken(identity.Kind(kind))
+		fields["id"], fields["hash"] = token.ID, identity.HashSecret(token.Secret())
+		var resp vzpb.CreateTokenResponse
+		var out NewJoinToken
+		if err := c.invokeInto(fields, &resp); err != nil {
+			return err
+		}
+		if err := json.Unmarshal(resp.Json, &out.Token); err != nil || len(resp.Pin) != len(identity.Pin{}) {
+			return errors.New("the leader's answer lacks the token or its authority")
+		}
+		out.Secret = token.For(identity.Pin(resp.Pin)).Reveal()
+		return c.reply(out)
+	},
+}
+
+// Certified is what a user's context needs beside the private key.
+type Certified struct {
+	User        cluster.User `json:"user"`
+	Certificate string       `json:"certificate"`
+	CA          string       `json:"ca"`
+	Masters     []string     `json:"masters"`
+	ClusterID   string       `json:"cluster_id"`
+}
+
+// certify takes the certificate request as PEM.
+var certify = &handler{
+	describe: func(s *schemas, _ *route, op *huma.Operation) { jsonAnswer[Certified](s, op) },
+	serve: func(c *call) error {
+		fields, err := c.fields()
+		if err != nil {
+			return err
+		}
+		if text, ok := fields["csr"].(string); ok {
+			block, _ := pem.Decode([]byte(text))
+			if block == nil || !strings.HasSuffix(block.Type, "CERTIFICATE REQUEST") {
+				return invalid("csr: not a certificate request in PEM; 'openssl req -new' makes one")
+			}
+			fields["csr"] = block.Bytes
+		}
+		var resp vzpb.UserResponse
+		if err := c.invokeInto(fields, &resp); err != nil {
+			return err
+		}
+		out := Certified{Certificate: resp.Certificates, CA: resp.Trust, Masters: resp.Masters, ClusterID: resp.ClusterId}
+		if err := json.Unmarshal(resp.Json, &out.User); err != nil {
+			return err
+		}
+		return c.reply(out)
+	},
+}
