@@ -80,8 +80,9 @@ func renderValue(f protoreflect.FieldDescriptor, v protoreflect.Value) (any, err
 type Problem struct {
 	Status int    `json:"status"`
 	Title  string `json:"title"`
-	Detail string `json:"detail" doc:"What is wrong, and what to do"`
-	Code   string `json:"code" doc:"Stable, for programs"`
+	Detail string `json:"detail"`
+	Code   string `json:"code"`
+	Field  string `json:"field,omitempty"`
 }
 
 func (p *Problem) Error() string { return p.Detail }

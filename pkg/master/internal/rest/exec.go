@@ -18,7 +18,7 @@ import (
 // Command is what to run in a container.
 type Command struct {
 	Argv  []string `json:"argv"`
-	Env   []string `json:"env" doc:"KEY=VALUE"`
+	Env   []string `json:"env"`
 	Cwd   string   `json:"cwd"`
 	Stdin string   `json:"stdin"`
 }
@@ -28,7 +28,7 @@ type CommandResult struct {
 	ExitCode  int32  `json:"exit_code"`
 	Stdout    string `json:"stdout"`
 	Stderr    string `json:"stderr"`
-	Truncated bool   `json:"truncated" doc:"Output beyond 1 MiB was dropped"`
+	Truncated bool   `json:"truncated"`
 }
 
 type execStream = grpc.BidiStreamingClient[vzpb.ExecRequest, vzpb.ExecResponse]

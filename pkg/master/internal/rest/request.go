@@ -186,7 +186,7 @@ func plainIntegers(v any) any {
 
 // message makes a request of its members in JSON.
 func message(m protoreflect.MessageDescriptor, fields object) (proto.Message, error) {
-	wire, err := embed(m, fields)
+	wire, err := toWire(m, fields)
 	if err != nil {
 		return nil, err
 	}
@@ -202,9 +202,9 @@ func message(m protoreflect.MessageDescriptor, fields object) (proto.Message, er
 	return out, nil
 }
 
-// embed returns the members as protojson reads them: what a bytes field holds is encoded. Keys are sorted, so requests that mean the same
+// toWire returns the members as protojson reads them: what a bytes field holds is encoded. Keys are sorted, so requests that mean the same
 // are the same to an idempotency key.
-func embed(m protoreflect.MessageDescriptor, fields object) (out object, err error) {
+func toWire(m protoreflect.MessageDescriptor, fields object) (out object, err error) {
 	out = object{}
 	all := fieldsOf(m)
 	for name, v := range fields {
@@ -214,7 +214,7 @@ func embed(m protoreflect.MessageDescriptor, fields object) (out object, err err
 		}
 		f := all[i]
 		if inner, ok := v.(object); ok && f.Message() != nil && !f.IsMap() {
-			v, err = embed(f.Message(), inner)
+			v, err = toWire(f.Message(), inner)
 		} else if embeddedType(f) != nil && embeddedType(f) != text { // a text is given as bytes
 			v, err = json.Marshal(v)
 		}

@@ -17,19 +17,46 @@ const schemaPrefix = "#/components/schemas/"
 // schemas derives JSON schemas from messages and from the Go types that they embed.
 type schemas struct {
 	// A type has a schema for each direction: an answer has all its fields and may gain more, a request has any of them and no others.
-	in, out huma.Registry
-	err     error
+	in, out   huma.Registry
+	reference reference
+	owners    map[string]any // by a schema's name: the type or message that has it
+	err       error
 }
 
 func newSchemas() *schemas {
-	return &schemas{
-		in:  huma.NewMapRegistry(schemaPrefix, func(t reflect.Type, hint string) string { return huma.DefaultSchemaNamer(t, hint) + "Input" }),
-		out: huma.NewMapRegistry(schemaPrefix, huma.DefaultSchemaNamer),
+	s := &schemas{owners: map[string]any{}}
+	s.in, s.out = s.registry("Input"), s.registry("")
+	s.reference, s.err = readReference()
+	return s
+}
+
+func (s *schemas) registry(suffix string) huma.Registry {
+	return huma.NewMapRegistry(schemaPrefix, func(t reflect.Type, hint string) string {
+		name := huma.DefaultSchemaNamer(t, hint) + suffix
+		if t.Kind() == reflect.Pointer {
+			t = t.Elem()
+		}
+		if t.Kind() != reflect.Struct {
+			return name
+		}
+		return s.claim(name, t)
+	})
+}
+
+// claim reserves a schema's name. A second owner is an error, and gets another name so that building can go on.
+func (s *schemas) claim(name string, owner any) string {
+	if first, taken := s.owners[name]; taken && first != owner {
+		s.err = errors.Join(s.err, fmt.Errorf("%v and %v would both be the schema %s: rename the newer one", first, owner, name))
+		return fmt.Sprint(name, owner)
 	}
+	s.owners[name] = owner
+	return name
 }
 
 // components returns the named schemas of both directions.
 func (s *schemas) components() huma.Registry {
+	s.describeTypes(s.in)
+	s.describeTypes(s.out)
 	for _, schema := range s.out.Map() {
 		schema.AdditionalProperties = nil
 	}
@@ -74,7 +101,7 @@ func fieldsOf(m protoreflect.MessageDescriptor) (all []protoreflect.FieldDescrip
 func (s *schemas) request(fields []protoreflect.FieldDescriptor) *huma.Schema {
 	out := &huma.Schema{Type: huma.TypeObject, Properties: map[string]*huma.Schema{}, AdditionalProperties: false}
 	for _, f := range fields {
-		out.Properties[memberName(f)] = s.field(s.in, f)
+		out.Properties[memberName(f)] = s.property(s.in, f)
 	}
 	out.PrecomputeMessages()
 	return out
@@ -97,7 +124,7 @@ func (s *schemas) answer(m protoreflect.MessageDescriptor) *huma.Schema {
 	}
 	for _, f := range fields {
 		if !inlined(f) {
-			add(memberName(f), s.field(s.out, f), !optional(f))
+			add(memberName(f), s.property(s.out, f), !optional(f))
 			continue
 		}
 		inner := s.out.Schema(embeddedType(f), false, "")
@@ -109,13 +136,19 @@ func (s *schemas) answer(m protoreflect.MessageDescriptor) *huma.Schema {
 	if !strings.HasSuffix(string(m.Name()), "Response") {
 		return out // its name may be that of a Go type
 	}
-	s.out.Map()[string(m.Name())] = out
-	return &huma.Schema{Ref: schemaPrefix + string(m.Name())}
+	name := s.claim(string(m.Name()), m.FullName())
+	s.out.Map()[name] = s.describe(s.out, out, "proto."+name, nil)
+	return &huma.Schema{Ref: schemaPrefix + name}
 }
 
 // optional tells whether an answer leaves f out when it is not set.
 func optional(f protoreflect.FieldDescriptor) bool {
 	return f.HasPresence() || f.Kind() == protoreflect.BytesKind && embeddedType(f) != text
+}
+
+// property is the schema of f with its description.
+func (s *schemas) property(reg huma.Registry, f protoreflect.FieldDescriptor) *huma.Schema {
+	return s.describe(reg, s.field(reg, f), "proto."+string(f.Parent().Name())+"."+memberName(f), nil)
 }
 
 func (s *schemas) field(reg huma.Registry, f protoreflect.FieldDescriptor) *huma.Schema {
