@@ -134,6 +134,7 @@ func (c *call) readOptions(part io.Reader, options any) (given []string, err err
 	if err != nil || len(text) > maxBody {
 		return nil, invalid("options: incomplete, or larger than %d bytes", maxBody)
 	}
+	c.sent = text
 	var members object
 	if err := cmp.Or(decodeBody(text, c.server.def.inputs, c.route.body, options), decodeBody(text, c.server.def.inputs, c.route.body, &members)); err != nil {
 		return nil, err

@@ -27,6 +27,7 @@ type call struct {
 	server  *Server
 	route   *route
 	peer    identity.Peer
+	sent    []byte // the JSON body, once it has been read
 	// ctx names the peer to the Cluster service. A call made without it would have the master's own rights.
 	ctx context.Context
 }
@@ -48,7 +49,7 @@ func (s *Server) serve(r *route) http.HandlerFunc {
 			serve = r.custom.serve
 		}
 		if err := serve(c); err != nil {
-			fail(w, err)
+			fail(w, c.explain(err))
 		}
 	}
 }

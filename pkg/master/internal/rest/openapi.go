@@ -35,7 +35,7 @@ var releasedIDs = map[string]string{"POST /v1/plans": "make-rebalancing-plan-for
 type definition struct {
 	routes   []*route
 	inputs   huma.Registry
-	document []byte
+	document func() ([]byte, error) // encodes it at the first call, which spares a master's start
 	unused   []string // keys of the reference that describe nothing
 }
 
@@ -45,7 +45,7 @@ func Document() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return d.document, nil
+	return d.document()
 }
 
 var define = sync.OnceValues(func() (*definition, error) {
@@ -83,8 +83,8 @@ var define = sync.OnceValues(func() (*definition, error) {
 			d.unused = append(d.unused, key)
 		}
 	}
-	d.document, err = json.Marshal(doc)
-	return d, err
+	d.document = sync.OnceValues(func() ([]byte, error) { return json.Marshal(doc) })
+	return d, nil
 })
 
 // operation describes r, and gives it the schema of its body.

@@ -19,13 +19,14 @@ import (
 )
 
 func defined(t testing.TB) (d *definition, doc object) {
-	d, err := define()
+	text, err := Document()
 	if err == nil {
-		err = json.Unmarshal(d.document, &doc)
+		err = json.Unmarshal(text, &doc)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
+	d, _ = define() // it has succeeded for Document
 	return d, doc
 }
 

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"io"
 	"maps"
-	"math"
 	"net/http"
 	"net/url"
 	"slices"
@@ -57,10 +56,18 @@ func (c *call) fields() (object, error) {
 	if r.keyed() {
 		fields["op_key"] = c.opKey()
 	}
+	if fields["spec"] == nil && r.needsSpec() {
+		fields["spec"] = object{} // so that the refusal names what it lacks
+	}
 	if r.adjust != nil {
 		r.adjust(fields)
 	}
 	return fields, nil
+}
+
+// needsSpec tells whether the route has a spec, and no other to fall back on.
+func (r *route) needsSpec() bool {
+	return r.body != nil && r.body.Properties["spec"] != nil && r.name != "RestoreFromRepository"
 }
 
 // opKey is the client's idempotency key, or a new one. The answer names it.
@@ -78,7 +85,7 @@ func (c *call) query() (object, error) {
 		return nil, invalid("query: %v", err)
 	}
 	if r.paged {
-		size, err := strconv.ParseUint(cmp.Or(query.Get("page_size"), strconv.Itoa(defaultPage)), 10, 32)
+		size, err := boundsOfKind[protoreflect.Uint32Kind].read(cmp.Or(query.Get("page_size"), strconv.Itoa(defaultPage)))
 		if err != nil {
 			return nil, invalid("page_size %.40q: give a number from 1 to 1000", query.Get("page_size"))
 		}
@@ -121,6 +128,7 @@ func (c *call) readBody(v any) error {
 		return invalid("body: %v", err)
 	}
 	_ = c.control.SetReadDeadline(time.Time{}) // or it would end a long call
+	c.sent = b
 	return decodeBody(b, c.server.def.inputs, c.route.body, v)
 }
 
@@ -133,27 +141,19 @@ func decodeBody(b []byte, reg huma.Registry, schema *huma.Schema, v any) error {
 		return invalid("the body is not UTF-8; convert it")
 	}
 	var parsed any
-	if err := json.Unmarshal(b, &parsed); err != nil {
+	if err := cmp.Or(json.Unmarshal(b, new(json.RawMessage)), decodeExactly(b, &parsed)); err != nil {
 		return invalid("the body is not JSON: %v", err)
 	}
-	path, result := huma.NewPathBuffer(nil, 0), &huma.ValidateResult{}
-	path.Push("body")
-	huma.Validate(reg, schema, path, huma.ModeWriteToServer, parsed, result)
-	var faults []string
-	for _, err := range result.Errors[:min(len(result.Errors), 5)] {
-		if d := (*huma.ErrorDetail)(nil); errors.As(err, &d) {
-			faults = append(faults, d.Location[:min(len(d.Location), 100)]+": "+d.Message)
-		}
+	c := checker{reg: reg}
+	if parsed = c.check(schema, parsed); len(c.faults) > 0 {
+		return invalid("%s; see /openapi.json", strings.Join(c.faults, "; "))
 	}
-	if len(result.Errors) > 0 {
-		return invalid("%s; see /openapi.json", strings.Join(faults, "; "))
-	}
-	err := decodeExactly(b, &parsed)
-	if err == nil {
-		b, err = json.Marshal(plainIntegers(parsed))
-	}
+	b, err := json.Marshal(parsed)
 	if err = cmp.Or(err, decodeExactly(b, v)); err != nil {
-		return invalid("body: %v", err)
+		if e, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+			return invalid("body.%s: not a value that it takes; see /openapi.json", e.Field)
+		}
+		return invalid("body: a value does not fit its schema; see /openapi.json")
 	}
 	return nil
 }
@@ -163,25 +163,6 @@ func decodeExactly(b []byte, v any) error {
 	dec := json.NewDecoder(bytes.NewReader(b))
 	dec.UseNumber()
 	return dec.Decode(v)
-}
-
-// plainIntegers rewrites numbers such as 8.0 and 2e9, which are integers to the schema but not to encoding/json.
-func plainIntegers(v any) any {
-	switch v := v.(type) {
-	case map[string]any:
-		for name, member := range v {
-			v[name] = plainIntegers(member)
-		}
-	case []any:
-		for i, element := range v {
-			v[i] = plainIntegers(element)
-		}
-	case json.Number:
-		if f, err := v.Float64(); err == nil && f == math.Trunc(f) && math.Abs(f) < 1<<53 { // beyond that, it may have been rounded
-			return int64(f)
-		}
-	}
-	return v
 }
 
 // message makes a request of its members in JSON.
@@ -196,8 +177,7 @@ func message(m protoreflect.MessageDescriptor, fields object) (proto.Message, er
 	}
 	out := dynamicpb.NewMessage(m)
 	if err := protojson.Unmarshal(b, out); err != nil {
-		_, why, _ := strings.Cut(err.Error(), "): ") // the position is not one in the client's text
-		return nil, invalid("%.200s", cmp.Or(why, err.Error()))
+		return nil, invalid("a value does not fit its schema; see /openapi.json") // err names types that the client does not know
 	}
 	return out, nil
 }
@@ -212,8 +192,15 @@ func toWire(m protoreflect.MessageDescriptor, fields object) (out object, err er
 		if i < 0 {
 			return nil, invalid("%.40q: unknown; see /openapi.json", name)
 		}
+		if v == nil { // null is the same as absent
+			continue
+		}
 		f := all[i]
-		if inner, ok := v.(object); ok && f.Message() != nil && !f.IsMap() {
+		if given, ok := v.(string); ok && boundsOfKind[f.Kind()].high > 0 { // from the query or the path
+			if v, err = boundsOfKind[f.Kind()].read(given); err != nil {
+				return nil, invalid("%s %.40q: %v", name, given, err)
+			}
+		} else if inner, ok := v.(object); ok && f.Message() != nil && !f.IsMap() {
 			v, err = toWire(f.Message(), inner)
 		} else if embeddedType(f) != nil && embeddedType(f) != text { // a text is given as bytes
 			v, err = json.Marshal(v)

@@ -151,6 +151,7 @@ func (c client) do(request, body string) (*http.Response, object) {
 		if err := json.Unmarshal(must(io.ReadAll(resp.Body)), &out); err != nil {
 			c.t.Fatalf("%s: %v", request, err)
 		}
+		conforms(c.t, resp, out)
 	}
 	return resp, out
 }

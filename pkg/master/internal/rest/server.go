@@ -88,8 +88,13 @@ func New(cfg Config) (*Server, error) {
 	mux := http.NewServeMux()
 	mux.Handle("/v1/", sameOrigin(api))
 	mux.Handle("/openapi.json", gzhttp.GzipHandler(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		doc, err := def.document()
+		if err != nil {
+			fail(w, err)
+			return
+		}
 		w.Header().Set("Content-Type", mediaJSON)
-		_, _ = w.Write(def.document) // the client has gone
+		_, _ = w.Write(doc) // the client has gone
 	})))
 	mux.Handle("/", gzhttp.GzipHandler(cfg.Page))
 	s.handler = mux
