@@ -70,7 +70,7 @@ cli-cross: ## dist/: vzctl-cluster for macOS and for Linux on arm64
 proto: ## proto/vzpb from proto/*.proto
 	@scripts/proto.sh
 
-check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the web page's linter and types, alert rules, govulncheck
+check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the OpenAPI document, the web page's linter and types, alert rules, govulncheck
 	@scripts/check.sh
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
@@ -191,4 +191,4 @@ bench-quality: build ## rebalancing plans beside hbal's on the same clusters, ju
 	bin/vzbenchsched quality
 
 clean: ## remove what was built (not the caches of make deps)
-	rm -rf bin dist coverage.out web/node_modules pkg/master/internal/webui/static/assets
+	rm -rf bin dist coverage.out web/node_modules tools/openapi/node_modules pkg/master/internal/webui/static/assets

@@ -78,6 +78,7 @@ check 'every method says who may call it' go run ./pkg/auth/methods
 check 'go.mod is tidy' go mod tidy -diff
 check 'tools/go.mod is tidy' go -C tools mod tidy -diff
 check shellcheck shell
+check 'OpenAPI document' scripts/openapi.sh
 check 'web page: linter' scripts/web.sh lint
 check 'web page: types' scripts/web.sh types
 check 'alert rules and dashboard' scripts/monitoring.sh
