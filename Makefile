@@ -75,7 +75,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the OpenA
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes replica faults backup manual fidelity generated maintenance web network balance switching pull gossip lab demo bench/migrate faultfs)
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes replica faults backup manual fidelity generated maintenance web network balance switching client pull gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
 # Tests that need the processors to themselves: three whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestHeavyWriter|TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$

@@ -22,6 +22,7 @@ test_packages+=(lzop squashfs-tools-ng libarchive-tools acl attr dropbear-bin) #
 run_packages+=(e2fsprogs lxcfs)
 test_packages+=(libsqlite3-dev)
 test_packages+=(restic zstd) # backups
+test_packages+=(ansible-core)
 
 [[ $EUID == 0 ]] || die 'make deps needs root: it installs packages and CRIU. Run it as root once; `make build` and `make test-unit` need none.'
 for tool in apt-get dpkg-query; do

@@ -102,6 +102,8 @@ var together = []page{
 
 // elsewhere names the suites that run the examples of other pages.
 var elsewhere = map[string]string{
+	"docs/ansible.md": "e2e/client",
+	"docs/client.md":  "e2e/client",
 	"docs/api.md":     "e2e/web",
 	"docs/masters.md": "e2e/masters",
 }

@@ -93,3 +93,12 @@ func FuzzParseConfig(f *testing.F) {
 		}
 	})
 }
+
+func TestLatin1Description(t *testing.T) {
+	for _, value := range []string{"Caf\xe9", "Caf%E9", "Café"} {
+		c, err := ParseConfig(strings.NewReader("DESCRIPTION=\"" + value + "\"\n"))
+		if err != nil || c.Settings()[0].Flags[0] != "--description=Café" {
+			t.Errorf("%q: %q, %v", value, c, err)
+		}
+	}
+}
