@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -137,6 +138,14 @@ func TestMountsKeepTheirPropagation(t *testing.T) {
 				t.Errorf("before:\n%s\nafter:\n%s", before, after)
 			}
 		})
+	}
+}
+
+func TestDeletedSourceWithXattrsIsRefused(t *testing.T) {
+	l := newLAN(t, "debian-redis")
+	l.run(l.a, "cd /srv; touch file f; perl -e 'my @a = (q(f), q(user.k), q(v)); syscall(188, @a, 1, 0) == 0 or die $!'; mount --bind f file; rm f")
+	if _, err := l.a.try(Order{Op: "preflight", A: l.attempt(), Limit: time.Minute}); err == nil || !strings.Contains(err.Error(), "extended attributes would be lost") {
+		t.Errorf("the check says %v", err)
 	}
 }
 

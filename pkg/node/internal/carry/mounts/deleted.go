@@ -28,6 +28,19 @@ func (u *Unit) saveDeleted(g *carry.Guest, p *carry.Process, path string) {
 	}
 }
 
+// hasXattrs leaves out the label that the target's SELinux gives a file anew.
+func hasXattrs(p *carry.Process, path string) bool {
+	fd, err := p.Open(path, unix.O_PATH|unix.O_NOFOLLOW)
+	if err != nil {
+		return false // it was unmounted meanwhile
+	}
+	defer unix.Close(fd)
+	const label = "security.selinux\x00"
+	names := make([]byte, len(label))
+	n, err := unix.Listxattr(fmt.Sprint("/proc/self/fd/", fd), names)
+	return errors.Is(err, unix.ERANGE) || n > 0 && string(names[:n]) != label
+}
+
 func (d Deleted) restore(g *carry.Guest) error {
 	p, err := g.Process(d.PID)
 	if err != nil {

@@ -69,6 +69,9 @@ func (n namespace) whyOdd(m *mountinfo.Info, ofHost bool) string {
 		if empty := kind == unix.S_IFREG && st.Nlink == 0 && st.Size == 0; err == nil && kind != unix.S_IFDIR && !empty {
 			return "of a deleted file, whose content would be lost"
 		}
+		if err == nil && st.Nlink == 0 && hasXattrs(n.process, m.Mountpoint) {
+			return "of a deleted path, whose extended attributes would be lost"
+		}
 	}
 	return ""
 }
