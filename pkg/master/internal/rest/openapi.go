@@ -36,7 +36,7 @@ type definition struct {
 	routes   []*route
 	inputs   huma.Registry
 	document func() ([]byte, error) // encodes it at the first call, which spares a master's start
-	unused   []string // keys of the reference that describe nothing
+	unused   []string               // keys of the reference that describe nothing
 }
 
 // Document returns the OpenAPI document.
