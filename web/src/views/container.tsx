@@ -1,4 +1,4 @@
-import { api, type Container, ok, onContainer } from "../api";
+import { api, type Container, type Migration, ok, onContainer } from "../api";
 import { Alert, Badge, Card, Empty, Facts, Heading, NodeLink, Pending, TimelineLink, Warnings } from "../components";
 import { bytes, cpus, parseNumber, parseSize, time } from "../format";
 import { Action, Check, Dialog, Field, Select, type Values } from "../forms";
@@ -54,10 +54,11 @@ function Orders({ c }: Props) {
   const busy = !!c.migration || !!c.task?.open || ["creating", "destroying", "failed"].includes(c.state);
   const migrate = async (v: Values) => {
     const limits = { max_downtime_ns: parseNumber(v("downtime") || "0", 1e6), bwlimit: parseSize(v("bwlimit") || "0") };
+    const mode = v("mode") as Migration["mode"];
     const m = await ok(
       api.POST("/v1/containers/{container}/migrate", {
         ...at,
-        body: { to: v("to"), mode: v("mode"), close_sessions: !!v("close"), throttle: !!v("throttle"), ...limits },
+        body: { to: v("to"), mode, close_sessions: !!v("close"), throttle: !!v("throttle"), ...limits },
       }),
     );
     go(`migrations/${m.id}`);

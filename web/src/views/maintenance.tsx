@@ -32,7 +32,7 @@ function Progress({ job }: { job: Job }) {
   const open = isOpen(job);
   return (
     <Card
-      title={{ evacuate: "Evacuation", rehearse: "Rehearsal" }[job.kind] ?? "Restore"}
+      title={{ evacuate: "Evacuation", rehearse: "Rehearsal", restore: "Restore" }[job.kind]}
       actions={
         <>
           <Badge state={open && job.paused ? "paused" : job.state} tone={open && !job.paused ? "busy" : undefined} />
@@ -85,14 +85,15 @@ function Planner({ node, kind }: { node: string; kind: "evacuation" | "restore" 
   const [preview, setPreview] = useState<{ plan: Job; values: Values }>();
   const send = (v: Values, dry_run: boolean) => {
     const options = {
-      fallback: v("fallback"),
+      fallback: v("fallback") as Job["options"]["fallback"],
       reason: v("reason"),
       max_downtime_ns: parseNumber(v("downtime") || "0", 1e6),
       bwlimit: parseSize(v("bwlimit") || "0"),
       no_throttle: !v("throttle"),
     };
+    const mode = v("mode") as keyof typeof restoreModes;
     return kind === "restore"
-      ? ok(api.POST("/v1/nodes/{node}/restore", { ...onNode(node), body: { options, dry_run, mode: v("mode") } }))
+      ? ok(api.POST("/v1/nodes/{node}/restore", { ...onNode(node), body: { options, dry_run, mode } }))
       : ok(api.POST("/v1/nodes/{node}/evacuate", { ...onNode(node), body: { options, dry_run } }));
   };
   const blocked = preview?.plan.moves?.filter((m) => m.state === "blocked").length ?? 0;

@@ -95,7 +95,7 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
     submit="Save"
     run={async (v) => {
       const settings = {
-        mode: v("mode"),
+        mode: v("mode") as Schema["Rebalance"]["mode"],
         threshold: parseNumber(v("threshold")),
         cooldown: parseNumber(v("cooldown"), 60e9),
         budget: parseNumber(v("budget")),
