@@ -28,7 +28,7 @@ GOTEST = scripts/test.sh -vet=off -tags $(TESTTAGS) -timeout $(TEST_TIMEOUT) $(G
 .DEFAULT_GOAL := help
 # deps comes before build, and no two targets share the machine.
 .NOTPARALLEL:
-.PHONY: web bench-web
+.PHONY: web bench-web provider
 .PHONY: help deps build build-failpoints install package cli-cross proto check test test-long test-unit test-corpus test-published test-generated test-churn test-sim test-vm test-vm-short model mutants fuzz soak demo bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-replica bench-network bench-rootfs bench-trees bench-store bench-scheduler bench-quality clean
 
 help: ## say what can be made
@@ -55,6 +55,11 @@ build-failpoints: ## bin/failpoints: masters and agents for tests that do harm a
 	@mkdir -p bin/failpoints
 	@set -e; for p in vzmaster vznode; do $(GOBUILD) -o "bin/failpoints/$$p" "./cmd/$$p"; done
 
+# A module of its own, so that the programs do not depend on the plugin framework.
+PROVIDER := terraform-provider-vzcluster
+provider: ## bin/terraform-provider-vzcluster: the provider for OpenTofu and Terraform
+	@cd $(PROVIDER) && $(GOBUILD) -o ../bin/$(PROVIDER) .
+
 PREFIX ?= /usr/local
 install: build ## programs, systemd units, man pages and completions into PREFIX (/usr/local); CRIU comes from make deps
 	@PREFIX='$(PREFIX)' DESTDIR='$(DESTDIR)' scripts/install.sh cli daemons
@@ -75,7 +80,7 @@ check: ## vet, staticcheck, gofmt, generated code, go.mod, shellcheck, the OpenA
 
 # Packages whose tests bring up real hosts and containers, the slowest first. Each has labs of its own, and waits much of its time, so SUITES of
 # them run at once. They never come from the test cache, which does not know of bin/, CRIU and the kernel.
-REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes replica faults backup manual fidelity generated maintenance web network balance switching client pull gossip lab demo bench/migrate faultfs)
+REAL := $(patsubst %,./e2e/%/...,masters real ha guests nesting storage trees volumes replica faults backup manual fidelity generated maintenance web network balance switching client tofu pull gossip lab demo bench/migrate faultfs)
 SUITES ?= 2
 # Tests that need the processors to themselves: three whose guest must write faster than a link carries, and one that does the work of 200 hosts.
 ALONE := ^(TestHeavyWriter|TestThrottled|TestLadderTakesPostCopy|TestGossipConverges)$$
@@ -84,7 +89,7 @@ ALONE := ^(TestHeavyWriter|TestThrottled|TestLadderTakesPostCopy|TestGossipConve
 LONG := ^(TestMigrateRound|TestNoMasters|TestWallClock|TestLeaderKilledEtcd|TestEtcdMemberHangs|TestRollingUpgrade|TestCorpus|TestPowerCutAtEveryStep|TestRolesChangeAfterCrashes|TestTargetDiesAfterCommit|TestRemovedNode|TestHotNode|TestDisasters|TestRealImageServers|TestThousandProcesses|TestPostgresAcrossFileSystems|TestImportDatabaseOverSSH|TestImportFromRealIncus|TestImportPrivilegedOverSSH|TestImportLosesItsLastAnswer|TestImportOverSilentConnection)$$
 PACKAGES := go list -tags $(GOTAGS)
 
-test: deps build build-failpoints test-unit ## the tests that a change must pass, with real containers and CRIU (root)
+test: deps build build-failpoints provider test-unit ## the tests that a change must pass, with real containers and CRIU (root)
 	$(GOTEST) -p $(SUITES) -count=1 -skip '$(ALONE)|$(LONG)' $(REAL)
 	$(GOTEST) -p 1 -count=1 -run '$(ALONE)' ./e2e/real ./e2e/gossip
 
@@ -117,6 +122,7 @@ test-sim: ## the simulator with 2000 random scenarios and 1000 random evacuation
 test-unit: TEST_TIMEOUT = 25m
 test-unit: ## the tests without real hosts
 	@unit=$$($(PACKAGES) ./... | grep -vxF "$$($(PACKAGES) $(REAL))") && set -x; $(GOTEST) $$unit
+	go -C $(PROVIDER) test -vet=off -timeout $(TEST_TIMEOUT) $(GOTEST_ARGS) ./...
 
 VMTEST = cd e2e/vm && go test -tags $(TESTTAGS) -count=1 -timeout 240m $(GOTEST_ARGS)
 test-vm: package build-failpoints ## Debian 12 and 13 hosts in QEMU: stock kernels, systemd, cgroup v2, reboots (root)

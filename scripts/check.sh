@@ -3,6 +3,7 @@
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 tags=${GOTAGS:?run it by: make check}
+provider=terraform-provider-vzcluster
 failed=()
 
 # check NAME COMMAND...: a check fails by its exit code.
@@ -48,6 +49,11 @@ generated() {
 	return $rc
 }
 
+provider_staticcheck() {
+	local tool
+	tool=$(go tool -modfile=tools/go.mod -n staticcheck) && (cd "$provider" && "$tool" ./...)
+}
+
 shell() {
 	command -v shellcheck >/dev/null || return 0
 	git ls-files -co --exclude-standard '*.sh' .ci/run | xargs -r shellcheck -x -P SCRIPTDIR -e SC2016,SC2119,SC2120
@@ -77,6 +83,9 @@ check 'generated code is fresh' generated
 check 'every method says who may call it' go run ./pkg/auth/methods
 check 'go.mod is tidy' go mod tidy -diff
 check 'tools/go.mod is tidy' go -C tools mod tidy -diff
+check 'provider: go vet' go -C "$provider" vet ./...
+check 'provider: staticcheck' provider_staticcheck
+check 'provider: go.mod is tidy' go -C "$provider" mod tidy -diff
 check shellcheck shell
 check 'OpenAPI document' scripts/openapi.sh
 check 'web page: linter' scripts/web.sh lint

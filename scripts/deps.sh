@@ -62,3 +62,4 @@ fi
 "$here/template-busybox.sh"
 "$here/template-systemd.sh"
 "$here/web-deps.sh"
+"$here/tofu.sh"

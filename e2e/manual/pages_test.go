@@ -102,10 +102,11 @@ var together = []page{
 
 // elsewhere names the suites that run the examples of other pages.
 var elsewhere = map[string]string{
-	"docs/ansible.md": "e2e/client",
-	"docs/client.md":  "e2e/client",
-	"docs/api.md":     "e2e/web",
-	"docs/masters.md": "e2e/masters",
+	"docs/ansible.md":  "e2e/client",
+	"docs/client.md":   "e2e/client",
+	"docs/api.md":      "e2e/web",
+	"docs/masters.md":  "e2e/masters",
+	"docs/opentofu.md": "e2e/tofu",
 }
 
 // unmarked are the pages whose commands need no tag. They are only checked.
