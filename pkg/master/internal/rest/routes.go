@@ -41,6 +41,7 @@ func routes() []*route {
 		to("POST /v1/maintenance/{id}/resume", "ControlMaintenance", "Resume maintenance", with("action", "resume"), without("node")),
 		to("POST /v1/maintenance/{id}/cancel", "ControlMaintenance", "Cancel maintenance", with("action", "cancel"), without("node")),
 		to("POST /v1/rolling", "StartRolling", "Start rolling maintenance"),
+		to("GET /v1/rolling", "GetRolling", "Get the latest rolling maintenance", without("id")),
 		to("GET /v1/rolling/{id}", "GetRolling", "Get rolling maintenance"),
 		to("POST /v1/rolling/{id}", "ControlRolling", "Control rolling maintenance"),
 
