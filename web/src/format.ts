@@ -43,3 +43,29 @@ export function parseNumber(text: string, scale = 1): number {
   if (!/^\d*\.?\d+$/.test(text.trim())) throw new Error(`"${text}" is not a number. Write it as in 2 or 0.5.`);
   return Math.round(Number(text) * scale);
 }
+
+const seconds = { d: 86400, h: 3600, m: 60, s: 1 };
+
+/** Reads 30s, 2m, 1.5h or 1d as nanoseconds. */
+export function parseDuration(text: string): number {
+  const m = text.trim().match(/^(\d+(?:\.\d+)?)\s*(d|h|m|s)(?:(?<=m)in)?$/);
+  if (!m && text.trim() !== "0") throw new Error(`"${text}" is not a duration. Write it with a unit, as in 30s or 2m.`);
+  return m ? Math.round(Number(m[1]) * seconds[m[2] as keyof typeof seconds] * 1e9) : 0;
+}
+
+/** The shortest text that parseDuration reads as exactly ns. */
+export function exactDuration(ns: number): string {
+  const [unit, length] = Object.entries(seconds).find(([, n]) => ns % (n * 1e9) === 0) ?? ["s", 1];
+  return `${ns / length / 1e9}${unit}`;
+}
+
+/** The items of a list that was typed with commas or spaces. */
+export const parseList = (text: string) => text.split(/[\s,]+/).filter(Boolean);
+
+export const cpuCount = (milli: number) => `${cpus(milli)} ${milli === 1000 ? "CPU" : "CPUs"}`;
+
+/** An estimate, with no more digits than it deserves. */
+export const roughly = (ns: number) => (ns < 60e9 ? "less than a minute" : `about ${count(Math.round(ns / 60e9), "minute")}`);
+
+/** What people call a container. */
+export const title = (c: { ctid: string; name?: string }) => c.name || c.ctid;

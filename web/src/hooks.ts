@@ -1,20 +1,37 @@
 import { createContext } from "preact";
-import { useCallback, useContext, useEffect, useRef, useState } from "preact/hooks";
+import { useContext, useEffect, useLayoutEffect, useRef, useState } from "preact/hooks";
 
-export const Role = createContext("viewer");
+const roles = ["viewer", "operator", "admin"] as const;
+export type Role = (typeof roles)[number];
 
-/** Whether the session may change containers and nodes. The master checks it again. */
-export const useOperator = () => useContext(Role) !== "viewer";
-export const useAdmin = () => useContext(Role) === "admin";
+export const Caller = createContext({ user: "", role: "viewer" });
+
+/** The role that the controls inside need, unless they name one. */
+export const Needs = createContext<Role>("operator");
+
+export const includes = (role: string, needs: Role) => roles.indexOf(role as Role) >= roles.indexOf(needs);
+
+/** Whether the session has a role. The master checks it again. */
+export function useMay(needs?: Role): boolean {
+  const usual = useContext(Needs);
+  return includes(useContext(Caller).role, needs ?? usual);
+}
 
 /** Fires "change" after each action, so that views load at once. */
 const changes = new EventTarget();
 
-const toError = (e: unknown) => (e instanceof Error ? e : new Error(String(e)));
+export const reload = () => changes.dispatchEvent(new Event("change"));
 
-/** Loads now, again each period while the page is visible, and whenever key changes. The last data stays through an error. */
-export function usePoll<T>(load: () => Promise<T>, key = "", period = 2000): { data?: T; error?: Error } {
-  const [state, setState] = useState<{ data?: T; error?: Error }>({});
+export const toError = (e: unknown) => (e instanceof Error ? e : new Error(String(e)));
+
+export type Polled<T> = { data?: T; error?: Error };
+
+/**
+ * Loads now, again each period while the page is visible, and whenever key changes. A slow load is repeated less often.
+ * The last data stays through an error, and until that of a new key has come: `current` is false meanwhile.
+ */
+export function usePoll<T>(load: () => Promise<T>, key = "", period = 2000, afterActions = true): Polled<T> & { current: boolean } {
+  const [state, setState] = useState<Polled<T> & { key?: string }>({});
   const latest = useRef(load);
   latest.current = load;
   useEffect(() => {
@@ -24,16 +41,17 @@ export function usePoll<T>(load: () => Promise<T>, key = "", period = 2000): { d
       clearTimeout(timer);
       const mine = ++turn;
       if (mine > 1 && document.hidden) return;
+      const began = performance.now();
       const result = await latest.current().then(
-        (data) => ({ data, error: undefined }),
+        (data) => ({ data, key, error: undefined }),
         (e) => ({ error: toError(e) }),
       );
       if (mine !== turn) return;
       setState((was) => ({ ...was, ...result }));
-      timer = window.setTimeout(tick, period);
+      timer = window.setTimeout(tick, Math.max(period, 3 * (performance.now() - began)));
     };
     const stop = new AbortController();
-    changes.addEventListener("change", tick, stop);
+    if (afterActions) changes.addEventListener("change", tick, stop);
     document.addEventListener("visibilitychange", tick, stop);
     tick();
     return () => {
@@ -42,21 +60,33 @@ export function usePoll<T>(load: () => Promise<T>, key = "", period = 2000): { d
       stop.abort();
     };
   }, [key, period]);
-  return state;
+  return { data: state.data, error: state.error, current: state.key === key };
 }
 
-/** Runs what a button or a form does, and keeps its error. */
-export function useAction() {
-  const [busy, setBusy] = useState(false);
-  const [error, setError] = useState<Error>();
-  const run = useCallback(async (action: () => Promise<unknown>) => {
-    setBusy(true);
-    setError(undefined);
-    await action().catch((e) => setError(toError(e)));
-    setBusy(false);
-    changes.dispatchEvent(new Event("change"));
-  }, []);
-  return { busy, error, run, dismiss: () => setError(undefined) };
+/** Loads once for each key. It never returns the answer for another key. */
+export function useLoad<T>(load: () => Promise<T>, key = ""): Polled<T> {
+  const [state, setState] = useState<Polled<T> & { key?: string }>({});
+  useEffect(() => {
+    let wanted = true;
+    load().then(
+      (data) => wanted && setState({ key, data }),
+      (e) => wanted && setState({ key, error: toError(e) }),
+    );
+    return () => {
+      wanted = false;
+    };
+  }, [key]);
+  return state.key === key ? state : {};
+}
+
+/** Renders again whenever source fires "change". */
+export function useChanges(source: EventTarget) {
+  const [, setTurn] = useState(0);
+  useLayoutEffect(() => {
+    const update = () => setTurn((n) => n + 1);
+    source.addEventListener("change", update);
+    return () => source.removeEventListener("change", update);
+  }, [source]);
 }
 
 /** value, once it has stopped changing. */

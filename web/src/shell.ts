@@ -8,6 +8,7 @@ export function openShell(element: HTMLElement, ctid: string, signal: AbortSigna
   const fit = new FitAddon();
   term.loadAddon(fit);
   term.open(element);
+  term.attachCustomKeyEventHandler((e) => !(e.key === "Tab" && e.shiftKey)); // the keyboard's way out
   const socket = new WebSocket(`wss://${location.host}/v1/containers/${ctid}/terminal`);
   socket.binaryType = "arraybuffer";
   const send = (data: string | Uint8Array<ArrayBuffer>) => socket.readyState === WebSocket.OPEN && socket.send(data);

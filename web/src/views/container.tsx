@@ -1,184 +1,122 @@
-import { api, type Container, type Migration, ok, onContainer } from "../api";
-import { Alert, Badge, Card, Empty, Facts, Heading, NodeLink, Pending, TimelineLink, Warnings } from "../components";
-import { bytes, cpus, parseNumber, parseSize, time } from "../format";
-import { Action, Check, Dialog, Field, Select, type Values } from "../forms";
-import { go, useOperator, usePoll } from "../hooks";
-import { stateOf } from "./containers";
+import type { ComponentType } from "preact";
+import { api, type Container, ok, onContainer, onJob } from "../api";
+import { bytes, cpus, time, title } from "../format";
+import { Needs, useMay, usePoll } from "../hooks";
+import { remember } from "../names";
+import { lockOf, taskName } from "../orders";
+import { Card, Facts, Heading, Tabs } from "../ui/layout";
+import { NetworkLink, NodeLink, TimelineLink } from "../ui/links";
+import { Alert, Banner, Note, Pending, Warnings } from "../ui/prose";
+import { Availability } from "./availability";
+import { ContainerBackups } from "./backups";
+import { ConsoleLog } from "./console";
+import { addressesOf, StateBadges, Tags } from "./containers";
+import { CancelJob } from "./jobs";
 import { Limits } from "./limits";
 import { MigrationList } from "./migrations";
+import { Power } from "./power";
+import { describeSchedule } from "./schedules";
+import { describeRules, Settings } from "./settings";
 import { Snapshots } from "./snapshots";
 import { Terminal } from "./terminal";
 import { Usage } from "./usage";
+import { ContainerVolumes } from "./volumes";
 
 type Props = { c: Container };
 
-const tabs = [
-  { path: "", title: "Usage", view: Summary },
+const tabs: { path: string; title: string; view: ComponentType<Props>; enters?: boolean }[] = [
+  { path: "", title: "Summary", view: Summary },
+  { path: "settings", title: "Settings", view: Settings },
   { path: "limits", title: "Limits", view: Limits },
+  { path: "volumes", title: "Volumes", view: ContainerVolumes },
   { path: "snapshots", title: "Snapshots", view: Snapshots },
-  { path: "migrations", title: "Migrations", view: ({ c }: Props) => <MigrationList container={c.ctid} /> },
-  { path: "console", title: "Console log", view: ConsoleLog, operator: true },
-  { path: "terminal", title: "Terminal", view: Terminal, operator: true },
+  { path: "backups", title: "Backups", view: ContainerBackups },
+  { path: "availability", title: "Availability", view: Availability },
+  { path: "migrations", title: "Migrations", view: ({ c }) => <MigrationList container={c.ctid} /> },
+  { path: "console", title: "Console log", view: ConsoleLog, enters: true },
+  { path: "terminal", title: "Terminal", view: Terminal, enters: true },
 ];
 
+/** Root in a privileged container is root on its host. */
+export const roleFor = (c: Container) => (c.spec.privileged ? "admin" : "operator");
+
 export function ContainerView({ id, tab }: { id: string; tab: string }) {
-  const { data: c, error } = usePoll(() => ok(api.GET("/v1/containers/{container}", onContainer(id))), id);
-  const operator = useOperator();
+  const load = async () => {
+    const c = await ok(api.GET("/v1/containers/{container}", onContainer(id)));
+    remember([c]);
+    return c;
+  };
+  const { data: c, error } = usePoll(load, id);
+  const may = useMay(c && roleFor(c));
   if (!c) return <Pending error={error} />;
-  const allowed = tabs.filter((t) => operator || !t.operator);
-  const View = allowed.find((t) => t.path === tab)?.view ?? Summary;
+  const allowed = tabs.filter((t) => may || !t.enters);
+  const current = allowed.find((t) => t.path === tab);
+  const View = current?.view ?? Summary;
   return (
-    <>
-      <Heading title={c.name || `Container ${c.ctid}`} badges={<Badge state={stateOf(c)} />}>
-        <TimelineLink id={c.migration} />
-        <Orders c={c} />
+    <Needs.Provider value={roleFor(c)}>
+      <Heading title={c.name || `Container ${c.ctid}`} badges={<StateBadges c={c} />}>
+        <Power c={c} />
       </Heading>
       <Alert error={error ?? c.reason} />
-      <Alert error={c.task?.error && `The last ${c.task.kind} failed: ${c.task.error}`} />
-      <Warnings of={c.task?.warning ? [c.task.warning] : []} />
-      <nav class="tabs">
-        {allowed.map((t) => (
-          <a key={t.path} href={`#/containers/${id}/${t.path}`} aria-current={t.view === View ? "page" : undefined}>
-            {t.title}
-          </a>
-        ))}
-      </nav>
+      {lockOf(c) && <Lock c={c} />}
+      <Alert error={c.task?.error && `The last ${taskName(c.task)} did not succeed: ${c.task.error}`} />
+      <Warnings of={[c.task?.warning, c.warning?.run_gen === c.run_gen && c.warning.text]} />
+      {c.node_state === "offline" && (
+        <Banner tone="warn">
+          Its node <NodeLink name={c.node} /> is offline. See <a href={`#/containers/${id}/availability`}>whether it can fail over</a>.
+        </Banner>
+      )}
+      <Tabs base={`containers/${id}`} tabs={allowed} current={current?.path ?? ""} />
       <View c={c} />
-    </>
+    </Needs.Provider>
   );
 }
 
-function Orders({ c }: Props) {
-  const at = onContainer(c.ctid);
-  const title = c.name || c.ctid;
-  const busy = !!c.migration || !!c.task?.open || ["creating", "destroying", "failed"].includes(c.state);
-  const migrate = async (v: Values) => {
-    const limits = { max_downtime_ns: parseNumber(v("downtime") || "0", 1e6), bwlimit: parseSize(v("bwlimit") || "0") };
-    const mode = v("mode") as Migration["mode"];
-    const m = await ok(
-      api.POST("/v1/containers/{container}/migrate", {
-        ...at,
-        body: { to: v("to"), mode, close_sessions: !!v("close"), throttle: !!v("throttle"), ...limits },
-      }),
-    );
-    go(`migrations/${m.id}`);
-  };
-  const destroy = async (v: Values) => {
-    if (v("confirm") !== title) throw new Error(`Type ${title} to confirm.`);
-    await ok(api.DELETE("/v1/containers/{container}", at));
-    go("containers");
-  };
-  const running = c.state === "running";
+/** Why the container takes no orders, how far that work is, and the way to end it. */
+function Lock({ c }: Props) {
+  const id = c.migration ? `migration/${c.migration}` : c.task?.open ? `task/${c.ctid}.${c.task.id}` : "";
+  const { data: job, current } = usePoll(async () => (id ? ok(api.GET("/v1/jobs/{kind}/{number}", onJob(id))) : undefined), id);
   return (
-    <>
-      {running ? (
-        <Dialog
-          label="Stop"
-          title={`Stop ${title}`}
-          submit="Stop"
-          disabled={busy}
-          run={(v) => ok(api.POST("/v1/containers/{container}/stop", { ...at, body: { force: !!v("force") } }))}
-        >
-          <Check label="Kill it without a shutdown" name="force" />
-        </Dialog>
-      ) : (
-        <Action
-          label="Start"
-          kind="primary"
-          disabled={busy}
-          run={() => ok(api.POST("/v1/containers/{container}/start", { ...at, body: {} }))}
-        />
-      )}
-      {running && (
-        <Action label="Suspend" disabled={busy} run={() => ok(api.POST("/v1/containers/{container}/suspend", { ...at, body: {} }))} />
-      )}
-      <Dialog label="Migrate" title={`Migrate ${title} from ${c.node}`} submit="Migrate" disabled={busy} run={migrate}>
-        {running && <Blockers c={c} />}
-        <Field label="To node" name="to" hint="chosen by the scheduler" />
-        <Select label="Mode" name="mode" options={running ? modes : { cold: "Copy its files" }} />
-        {running && <Field label="Downtime limit (ms)" name="downtime" hint="none" />}
-        <Field label="Bandwidth per second" name="bwlimit" hint="no limit, or 50M" />
-        {running && <Check label="Slow it down if it writes too fast" name="throttle" checked />}
-        {running && <Check label="Close open terminals" name="close" />}
-      </Dialog>
-      <Dialog
-        label="Destroy"
-        title={`Destroy ${title} and its files`}
-        kind="danger"
-        submit="Destroy"
-        disabled={running || !!c.migration}
-        run={destroy}
-      >
-        <Field label={`Type ${title} to confirm`} name="confirm" />
-      </Dialog>
-    </>
-  );
-}
-
-const modes = {
-  auto: "Live",
-  precopy: "Live, pre-copy",
-  stopcopy: "Live, stop and copy",
-  postcopy: "Live, post-copy",
-  restart: "Restart it there",
-};
-
-function Blockers({ c }: Props) {
-  const { data, error } = usePoll(() => ok(api.GET("/v1/containers/{container}/check", onContainer(c.ctid))), c.ctid, 10000);
-  return (
-    <Warnings
-      of={error ? [error.message] : data?.items?.map((b) => `${b.pid ? `Process ${b.pid} (${b.command}) ` : ""}${b.reason}: ${b.remedy}`)}
-    />
+    <Banner tone="busy" actions={current && job && <CancelJob job={job} />}>
+      {lockOf(c)} {c.task?.cancel && "Its node has been asked to cancel that."} <TimelineLink id={c.migration} />
+      <Note text={current && job && `Since ${time(job.created)}: ${job.reason ?? job.summary}`} />
+    </Banner>
   );
 }
 
 function Summary({ c }: Props) {
-  const { resources } = c.spec;
+  const { resources, tags } = c.spec;
+  const load = () => ok(api.GET("/v1/containers/{container}/usage", onContainer(c.ctid)));
   return (
     <div class="columns">
-      <Usage c={c} />
+      <Usage load={load} />
       <div>
         <Card title="Details">
           <Facts
             of={{
               CTID: c.ctid,
+              Description: c.spec.description,
+              Tags: tags?.length && <Tags of={tags} />,
               Node: <NodeLink name={c.node} />,
               Template: c.spec.template,
               "Host name": c.spec.hostname,
-              Addresses: c.spec.net.addresses?.join(", "),
+              Network: c.spec.net.bridge ? `the bridge ${c.spec.net.bridge}` : <NetworkLink name={c.spec.net.network} />,
+              Addresses: addressesOf(c),
               CPUs: cpus(resources.cpu_milli),
               Memory: `${c.usage ? bytes(c.usage.memory_bytes) : "–"} of ${bytes(resources.memory_bytes)}`,
               Disk: `${c.usage ? bytes(c.usage.disk_bytes) : "–"} of ${bytes(resources.disk_bytes)}`,
               Processes: c.usage?.pids,
               Storage: c.spec.storage,
-              Failover: c.spec.ha && "yes",
-              Privileged: c.spec.privileged && "yes",
+              Rules: describeRules(c.spec.rules),
+              Backups: describeSchedule(c.backups),
+              Replica: c.replica?.node && <NodeLink name={c.replica.node} />,
+              "High availability": c.spec.ha && (c.ha_pending ? "not confirmed by its node yet" : "on"),
+              Privileged: c.spec.privileged && `yes: only an admin may change or enter ${title(c)}`,
               Created: time(c.created),
             }}
           />
         </Card>
       </div>
     </div>
-  );
-}
-
-// biome-ignore lint/suspicious/noControlCharactersInRegex: these are a terminal's colour and cursor codes
-const escapes = /\x1b\[[0-9;?]*[ -/]*[@-~]|\r/g;
-
-function ConsoleLog({ c }: Props) {
-  const params = { path: { container: c.ctid }, query: { max_bytes: 65536 } };
-  const { data, error } = usePoll(() => ok(api.GET("/v1/containers/{container}/console", { params })), c.ctid);
-  if (!data) return <Pending error={error} />;
-  return (
-    <Card title="Console log">
-      <Alert error={error} />
-      {data.data ? (
-        <div class="console">
-          <pre>{data.data.replace(escapes, "")}</pre>
-        </div>
-      ) : (
-        <Empty>The container has written nothing to its console.</Empty>
-      )}
-    </Card>
   );
 }

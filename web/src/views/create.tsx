@@ -1,58 +1,68 @@
-import { api, awaitContainer, ok, onContainer } from "../api";
-import { Alert } from "../components";
-import { parseNumber, parseSize } from "../format";
-import { Check, Dialog, Field, Select, type Values } from "../forms";
-import { go, usePoll } from "../hooks";
+import { api, ok, type Schema } from "../api";
+import { parseDuration, parseList, parseNumber, parseSize, title } from "../format";
+import { go, toError } from "../hooks";
+import { created, start } from "../orders";
+import { Dialog } from "../ui/dialog";
+import { Check, Field, More, Select } from "../ui/fields";
+import { type Run, useValues } from "../ui/form";
+import { notify } from "../ui/notices";
+import { addressesIn, addressHint, NetworkSelect, NodeSelect, StorageSelect, TemplateSelect } from "./choices";
+import { LoginFields, loginsOf, setLogins } from "./logins";
 
-async function create(v: Values) {
-  const spec = {
+const create: Run = async (v, progress) => {
+  const logins = loginsOf(v);
+  const replicated = v("ha") && !v("storage");
+  const spec: Schema["SpecInput"] = {
     template: v("template"),
     resources: { cpu_milli: parseNumber(v("cpus"), 1000), memory_bytes: parseSize(v("memory")), disk_bytes: parseSize(v("disk")) },
-    net: {
-      network: v("network"),
-      addresses: v("addresses")
-        .split(/[\s,]+/)
-        .filter(Boolean),
-    },
+    net: { network: v("network"), addresses: await addressesIn(v("network"), v("addresses")) },
+    tags: parseList(v("tags")),
+    storage: v("storage"),
+    layout: v.choice("layout"),
+    ha: !!v("ha"),
+    ...(replicated && { replica: "auto", max_data_loss: parseDuration(v("loss")) }),
   };
-  const { ctid } = await ok(api.POST("/v1/containers", { body: { name: v("name"), on: v("node"), spec } }));
-  if (v("start")) {
-    const made = await awaitContainer(ctid, (c) => c.state !== "creating");
-    if (made.state === "stopped") await ok(api.POST("/v1/containers/{container}/start", { ...onContainer(ctid), body: {} }));
+  let c = await ok(api.POST("/v1/containers", { body: { name: v("name"), on: v("node"), spec } }));
+  // From here on it exists, so a failure must not invite sending the form again.
+  let step = "it is not complete";
+  try {
+    progress("Unpacking the template…");
+    c = await created(c);
+    step = logins ? "it was not started, and has no password or keys" : "it was not started";
+    if (v("start")) c = await start(c);
+    step = "its password and keys were not set";
+    if (logins) await setLogins(c.ctid, logins);
+    notify(`${title(c)} was created on ${c.node}.`);
+  } catch (e) {
+    notify(`${title(c)} exists, but ${step}: ${toError(e).message}`, "bad");
   }
-  go(`containers/${ctid}`);
-}
+  go(`containers/${c.ctid}`);
+};
 
-function TemplateField() {
-  const { data, error } = usePoll(() => ok(api.GET("/v1/templates")), "", 10000);
-  if (data?.templates.length === 0)
-    return <Alert error="There is no template yet. Make one with: vzctl-cluster template build debian-13" />;
-  if (error) return <Alert error={error} />;
-  return <Select label="Template" name="template" options={Object.fromEntries(data?.templates.map((t) => [t.name, t.name]) ?? [])} />;
-}
-
-function NetworkField() {
-  const { data } = usePoll(() => ok(api.GET("/v1/networks")), "", 10000);
-  if (!data?.networks.length) return null;
-  return (
-    <Select
-      label="Network"
-      name="network"
-      options={{ "": "The default", ...Object.fromEntries(data.networks.map((n) => [n.name, n.name])) }}
-    />
-  );
+function DataLoss() {
+  const v = useValues();
+  if (!v("ha") || v("storage")) return null;
+  return <Field label="Data loss limit" name="loss" value="2m" hint="It gets a replica, which may lack this much of its latest writes" />;
 }
 
 export const CreateDialog = ({ on }: { on?: string }) => (
   <Dialog label="New container" title="New container" kind="primary" submit="Create" run={create}>
     <Field label="Name" name="name" required />
-    <TemplateField />
+    <TemplateSelect />
     <Field label="CPUs" name="cpus" value="1" />
     <Field label="Memory" name="memory" value="512M" />
     <Field label="Disk" name="disk" value="2G" />
-    <Field label="Node" name="node" value={on} hint="chosen by the scheduler" />
-    <NetworkField />
-    <Field label="Addresses" name="addresses" hint="10.213.1.1/16" />
+    <NodeSelect value={on} />
+    <NetworkSelect />
+    <Field label="Addresses" name="addresses" hint={addressHint} />
+    <Field label="Tags" name="tags" />
+    <LoginFields />
+    <More>
+      <StorageSelect />
+      <Select label="Layout" name="layout" options={{ "": "As the cluster prefers", dir: "A directory", image: "A disk image" }} />
+      <Check label="High availability: start it on another node if its own fails" name="ha" />
+      <DataLoss />
+    </More>
     <Check label="Start it" name="start" checked />
   </Dialog>
 );

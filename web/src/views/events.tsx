@@ -1,51 +1,107 @@
 import { useEffect, useState } from "preact/hooks";
 import type { Schema } from "../api";
-import { Card, Empty } from "../components";
 import { clock } from "../format";
+import { knownName } from "../names";
+import { proseColumn, timeColumn } from "../ui/columns";
+import { Card, Heading } from "../ui/layout";
+import { ObjectLink } from "../ui/links";
+import { Empty, Loading, Note, Prose, Warnings } from "../ui/prose";
+import { Table } from "../ui/table";
 
-const shown = 12;
-const pages: Record<string, string> = { container: "containers", node: "nodes", migration: "migrations" };
+type Entry = Schema["Event"] & { key: number };
 
-/** The newest events. since is the store's revision when the view opened. */
-export function Events({ since }: { since: number }) {
-  const [events, setEvents] = useState<(Schema["Event"] & { key: number })[]>([]);
-  const [first] = useState(Math.max(since - shown, 0));
+/** Follows the events after an index, and keeps the newest. `events` is undefined until the first answer has been read. */
+function useEvents(first: number, keep: number) {
+  const [events, setEvents] = useState<Entry[]>();
+  const [broken, setBroken] = useState(false);
   useEffect(() => {
-    let [after, key, timer] = [String(first), 0, 0];
+    let [after, key, retry, flush] = [String(first), 0, 0, 0];
+    let fresh: Entry[] = [];
     let source: EventSource;
+    const show = () => {
+      flush ||= window.setTimeout(() => {
+        const batch = fresh.reverse();
+        [fresh, flush] = [[], 0];
+        setEvents((was = []) => [...batch, ...was].slice(0, keep));
+      }, 100);
+    };
     const connect = () => {
       source = new EventSource(`/v1/events?after=${after}`);
+      source.onopen = () => {
+        setBroken(false);
+        show();
+      };
       source.onmessage = (e) => {
         after = e.lastEventId || after;
-        const event = { ...JSON.parse(e.data), key: key++ };
-        setEvents((was) => [event, ...was].slice(0, shown));
+        fresh.push({ ...JSON.parse(e.data), key: key++ });
+        show();
       };
       // The browser gives up on an HTTP error, as while the masters elect a leader.
       source.onerror = () => {
         source.close();
-        timer = window.setTimeout(connect, 3000);
+        setBroken(true);
+        retry = window.setTimeout(connect, 3000);
       };
     };
     connect();
     return () => {
-      clearTimeout(timer);
+      clearTimeout(retry);
+      clearTimeout(flush);
       source.close();
     };
-  }, [first]);
+  }, [first, keep]);
+  return { events, warning: broken && "The connection is lost, so newer events may be missing. Trying again…" };
+}
+
+const recent = 12;
+
+/** since is the store's revision when the view opened. */
+export function RecentEvents({ since }: { since: number }) {
+  const [first] = useState(Math.max(since - 4 * recent, 0));
+  const { events, warning } = useEvents(first, recent);
   return (
-    <Card title="Events">
-      {events.length === 0 && <Empty>Nothing has happened lately.</Empty>}
+    <Card title="Events" actions={<a href="#/events">All events</a>}>
+      <Warnings of={[warning]} />
+      {events ? events.length === 0 && <Empty>Nothing has happened lately.</Empty> : <Loading />}
       <ul class="feed">
-        {events.map((e) => {
-          const [kind = "", id] = e.object.split("/");
-          return (
-            <li key={e.key}>
-              <time>{clock(e.time)}</time> {pages[kind] ? <a href={`#/${pages[kind]}/${id}`}>{e.object}</a> : e.object} {e.what}
-              {e.why && <small>{e.why}</small>}
-            </li>
-          );
-        })}
+        {events?.map((e) => (
+          <li key={e.key}>
+            <time>{clock(e.time)}</time> <ObjectLink object={e.object} /> <Prose text={e.what} />
+            <Note text={e.why} />
+          </li>
+        ))}
       </ul>
     </Card>
+  );
+}
+
+export function EventsView() {
+  const { events, warning } = useEvents(0, 10000);
+  return (
+    <>
+      <Heading title="Events" />
+      <Warnings of={[warning]} />
+      <Card title="History" actions={<small>A master keeps the last 10,000, until it restarts.</small>}>
+        <Table<Entry>
+          rows={events}
+          id={(e) => String(e.key)}
+          filter="Filter events"
+          empty="Nothing has happened lately."
+          columns={{
+            Time: timeColumn((e) => e.time),
+            About: {
+              named: true,
+              by: (e) => `${knownName(e.object.match(/^(?:container|task)\/(\d+)/)?.[1] ?? "") ?? ""} ${e.object}`.trim(),
+              cell: (e) => <ObjectLink object={e.object} />,
+            },
+            What: proseColumn(
+              (e) => e.what,
+              (e) => e.why,
+            ),
+            By: (e) => e.who,
+          }}
+        />
+      </Card>
+    </>
   );
 }

@@ -1,47 +1,80 @@
 import { useState } from "preact/hooks";
-import { api, ok, onID, onNode, type Schema } from "../api";
-import { Alert, Badge, Card, ContainerLink, Meter, MoveMeter, Path, Table, TimelineLink, Warnings } from "../components";
-import { bytes, count, duration, parseNumber, parseSize } from "../format";
-import { Action, Check, Field, Form, Select, type Values } from "../forms";
-import { useOperator, usePoll } from "../hooks";
+import { api, type Node, ok, onID, onNode, type Schema } from "../api";
+import { count, parseNumber, parseSize, roughly, time } from "../format";
+import { useMay, usePoll } from "../hooks";
+import type { paths } from "../schema";
+import { Action } from "../ui/button";
+import { bytesColumn, containerColumn, durationColumn, moveColumn } from "../ui/columns";
+import { Check, Field, Select } from "../ui/fields";
+import { Form, type Values } from "../ui/form";
+import { Badge, Card, Heading, JobBadge, Meter, MoveMeter } from "../ui/layout";
+import { TimelineLink } from "../ui/links";
+import { Alert, Empty, Note, Pending, Warnings } from "../ui/prose";
+import { Table } from "../ui/table";
+import { CancelJob, isOpen } from "./jobs";
 
 type Job = Schema["MaintenanceStatus"];
-type Node = Schema["NodeResponse"];
+type Move = Schema["PlannedMove"];
 
-const isOpen = (job?: Job) => job?.state === "running" || job?.state === "queued";
+const useJob = (id: string) => usePoll(async () => (id ? ok(api.GET("/v1/maintenance/{id}", onID(id))) : undefined), id, 1000);
 
-/** A node's latest evacuation or restore, and the forms that plan the next. */
+/** The forms that plan a node's next evacuation or restore, and its latest one. */
 export function Maintenance({ node }: { node: Node }) {
-  const id = node.maintenance?.job ?? "";
-  const { data: job, error } = usePoll(async () => (id ? ok(api.GET("/v1/maintenance/{id}", onID(id))) : undefined), id, 1000);
+  const { data: job, error } = useJob(node.maintenance?.job ?? "");
   const state = node.maintenance?.state;
-  const idle = useOperator() && !isOpen(job) && state !== "draining" && state !== "restoring";
+  const idle = useMay() && !isOpen(job) && state !== "draining" && state !== "restoring";
   return (
     <>
       <Alert error={error} />
-      {job && <Progress job={job} />}
       {idle && state && <Planner node={node.name} kind="restore" />}
       {idle && state !== "drained" && <Planner node={node.name} kind="evacuation" />}
+      {job && <Progress job={job} />}
+      {!idle && !node.maintenance?.job && <Empty>This node has not been evacuated.</Empty>}
     </>
   );
 }
 
+export function JobProgress({ id }: { id: string }) {
+  const { data: job, error } = useJob(id);
+  return job ? <Progress job={job} /> : <Pending error={error} />;
+}
+
+export const MaintenanceView = ({ id }: { id: string }) => (
+  <>
+    <Heading title={`Maintenance ${id}`} />
+    <JobProgress id={id} />
+  </>
+);
+
+/** The master's estimate assumes that all moves go on, so it means nothing while one of them waits for something. */
+function outlook(job: Job): string {
+  if (!isOpen(job)) return "Progress";
+  if (job.paused) return "Paused";
+  if (!job.in_flight?.length) return "Waiting";
+  const held = job.moves?.some((m) => m.state === "pending" && m.reason);
+  return job.eta && !held ? `${roughly(job.eta)} left` : "Moving";
+}
+
 function Progress({ job }: { job: Job }) {
-  const control = (action: "pause" | "resume" | "cancel") => () =>
-    ok(api.POST(`/v1/maintenance/{id}/${action}`, { ...onID(job.id), body: {} }));
+  const control = (action: "pause" | "resume") => () => ok(api.POST(`/v1/maintenance/{id}/${action}`, { ...onID(job.id), body: {} }));
   const open = isOpen(job);
+  const kind = job.kind === "evacuate" ? "Evacuation" : job.kind === "rehearse" ? "Rehearsal" : "Restore";
+  const summary = `${kind} of ${job.nodes?.join(", ")}`;
   return (
     <Card
-      title={{ evacuate: "Evacuation", rehearse: "Rehearsal", restore: "Restore" }[job.kind]}
+      title={kind}
       actions={
         <>
-          <Badge state={open && job.paused ? "paused" : job.state} tone={open && !job.paused ? "busy" : undefined} />
+          {open && job.paused ? <Badge state="paused" /> : <JobBadge state={job.state} />}
           {open && <Action label={job.paused ? "Resume" : "Pause"} run={control(job.paused ? "resume" : "pause")} />}
-          {open && <Action label="Cancel" kind="danger" disabled={!!job.abort} run={control("cancel")} />}
+          {!job.abort && !job.rolling && <CancelJob job={{ id: `maintenance/${job.id}`, state: job.state, summary }} />}
         </>
       }
     >
-      <Meter plain label={job.eta ? `${duration(job.eta)} left` : "Progress"} value={job.progress} of={1} />
+      <small>
+        {summary}, {open ? `since ${time(job.started ?? job.created)}` : time(job.changed)}
+      </small>
+      {open && <Meter plain label={outlook(job)} value={job.progress} of={1} />}
       <Alert error={job.reason} />
       <Warnings of={job.warnings} />
       <MoveTable job={job} />
@@ -50,80 +83,94 @@ function Progress({ job }: { job: Job }) {
 }
 
 function MoveTable({ job, preview }: { job: Job; preview?: boolean }) {
-  const progress = (m: Schema["PlannedMove"]) => {
+  const state = (m: Move) => {
     const flight = job.in_flight?.find((f) => f.ctid === m.ctid);
-    return flight && <MoveMeter move={flight} />;
+    return (
+      <>
+        <JobBadge state={m.state} /> {m.fallback ?? (m.mode === "auto" ? "live" : m.mode)}
+        <Note text={m.reason} />
+        {flight && <MoveMeter move={flight} />}
+      </>
+    );
   };
+  const downtime = (m: Move, cost?: Schema["MoveCost"]) => (m.mode === "cold" ? undefined : cost?.downtime);
   return (
-    <Table<Schema["PlannedMove"]>
-      rows={job.moves?.toSorted((a, b) => Number(b.state === "blocked") - Number(a.state === "blocked"))}
+    <Table<Move>
+      rows={job.moves?.toSorted((a, b) => Number(b.state === "blocked") - Number(a.state === "blocked")) ?? []}
       id={(m) => m.ctid}
       empty="No container has to move."
+      actions={!preview && ((m) => <TimelineLink id={m.migration} />)}
       columns={{
-        Container: (m) => <ContainerLink of={m} />,
-        Move: (m) => <Path from={m.from} to={m.to} />,
-        State: (m) => (
-          <>
-            <Badge state={m.state} tone={m.state === "running" ? "busy" : undefined} />{" "}
-            {m.fallback ?? (m.mode === "auto" ? "live" : m.mode)}
-            {m.reason && <small>{m.reason}</small>}
-            {progress(m)}
-          </>
-        ),
-        Data: (m) => m.estimate && bytes((m.actual ?? m.estimate).bytes),
-        "Est. downtime": (m) => m.estimate && duration(m.estimate.downtime),
-        ...(preview ? {} : { Downtime: (m) => m.actual && duration(m.actual.downtime), "": (m) => <TimelineLink id={m.migration} /> }),
+        Container: containerColumn((m) => m),
+        Move: moveColumn((m) => m),
+        State: { by: (m) => m.state, cell: state },
+        Data: bytesColumn((m) => (m.actual ?? m.estimate)?.bytes),
+        "Est. downtime": durationColumn((m) => downtime(m, m.estimate)),
+        ...(preview ? {} : { Downtime: durationColumn((m: Move) => downtime(m, m.actual)) }),
       }}
     />
   );
 }
 
-const fallbacks = { refuse: "Do not start", leave: "Leave it running here", restart: "Restart it elsewhere", stop: "Stop it" };
+const fallbacks = { refuse: "Evacuate nothing", leave: "Leave it running here", restart: "Restart it elsewhere", stop: "Stop it" };
+const relaxable = { "": "None", "anti-affinity": "Anti-affinity", affinity: "Affinity", constraint: "Constraints" };
 const restoreModes = { "to-origin": "Bring its containers back", rebalance: "Fill it by rebalancing", skip: "Move nothing" };
+
+export const EvacuationFields = () => (
+  <>
+    <Select label="If a container cannot move live" name="fallback" options={fallbacks} />
+    <Select label="Rules that may be broken" name="relax" options={relaxable} />
+    <Field label="Reason" name="reason" />
+  </>
+);
+
+export const MoveFields = () => (
+  <>
+    <Field label="Downtime limit (ms)" name="downtime" hint="Empty: none" />
+    <Field label="Bandwidth per second" name="bwlimit" hint="Empty: no limit. Or 50M" />
+    <Check label="Slow down heavy writers" name="throttle" checked />
+  </>
+);
+
+type Options = NonNullable<NonNullable<paths["/v1/rolling"]["post"]["requestBody"]>["content"]["application/json"]["options"]>;
+
+export const maintenanceOptions = (v: Values): Options => ({
+  fallback: v.choice("fallback"),
+  relax: v.all("relax").filter(Boolean) as Options["relax"],
+  reason: v("reason"),
+  max_downtime_ns: parseNumber(v("downtime") || "0", 1e6),
+  bwlimit: parseSize(v("bwlimit") || "0"),
+  no_throttle: !v("throttle"),
+});
 
 function Planner({ node, kind }: { node: string; kind: "evacuation" | "restore" }) {
   const [preview, setPreview] = useState<{ plan: Job; values: Values }>();
   const send = (v: Values, dry_run: boolean) => {
-    const options = {
-      fallback: v("fallback") as Job["options"]["fallback"],
-      reason: v("reason"),
-      max_downtime_ns: parseNumber(v("downtime") || "0", 1e6),
-      bwlimit: parseSize(v("bwlimit") || "0"),
-      no_throttle: !v("throttle"),
-    };
-    const mode = v("mode") as keyof typeof restoreModes;
+    const options = maintenanceOptions(v);
     return kind === "restore"
-      ? ok(api.POST("/v1/nodes/{node}/restore", { ...onNode(node), body: { options, dry_run, mode } }))
+      ? ok(api.POST("/v1/nodes/{node}/restore", { ...onNode(node), body: { options, dry_run, mode: v.choice("mode") } }))
       : ok(api.POST("/v1/nodes/{node}/evacuate", { ...onNode(node), body: { options, dry_run } }));
   };
   const blocked = preview?.plan.moves?.filter((m) => m.state === "blocked").length ?? 0;
+  const why = blocked > 0 && `Blocked by ${count(blocked, "container")}. Remove the cause, or choose what happens if one cannot move live.`;
   return (
     <Card title={kind === "restore" ? "Return to service" : "Evacuate"}>
       <div onInput={() => setPreview(undefined)}>
         <Form submit={`Preview ${kind}`} run={async (values) => setPreview({ values, plan: await send(values, true) })}>
-          {kind === "restore" ? (
-            <Select label="Containers" name="mode" options={restoreModes} />
-          ) : (
-            <Select label="If one cannot move live" name="fallback" options={fallbacks} />
-          )}
-          <Field label="Downtime limit (ms)" name="downtime" hint="none" />
-          <Field label="Bandwidth per second" name="bwlimit" hint="no limit, or 50M" />
-          {kind === "evacuation" && <Field label="Reason" name="reason" />}
-          <Check label="Slow down heavy writers" name="throttle" checked />
+          {kind === "restore" ? <Select label="Containers" name="mode" options={restoreModes} /> : <EvacuationFields />}
+          <MoveFields />
         </Form>
       </div>
       {preview && (
         <>
-          <Alert
-            error={blocked ? `Blocked by ${count(blocked, "container")}. Remove the cause, or choose a fallback.` : preview.plan.reason}
-          />
+          <Alert error={why || preview.plan.reason} />
           <Warnings of={preview.plan.warnings} />
           <MoveTable job={preview.plan} preview />
           <div class="actions">
             <Action
               label={`Start ${kind}`}
               kind="primary"
-              disabled={blocked > 0}
+              locked={why}
               run={() => send(preview.values, false).then(() => setPreview(undefined))}
             />
           </div>

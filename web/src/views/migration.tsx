@@ -1,40 +1,34 @@
-import { api, type Migration, ok, onContainer, onID } from "../api";
-import { Alert, Badge, Card, ContainerLink, Facts, Heading, Meter, MoveMeter, Path, Pending, Stat, Table } from "../components";
+import { api, type Migration, ok, onID } from "../api";
 import { bytes, duration, instant, time } from "../format";
-import { Action } from "../forms";
 import { usePoll } from "../hooks";
-import { moved, outcome } from "./migrations";
+import { Badge, Card, Facts, Heading, Meter, MoveMeter, Stat } from "../ui/layout";
+import { ContainerLink, Path } from "../ui/links";
+import { Alert, Pending } from "../ui/prose";
+import { Table } from "../ui/table";
+import { CancelJob } from "./jobs";
+import { downtimeOf, moved, outcome } from "./migrations";
 import { Timelines } from "./timeline";
 
 export function MigrationView({ id }: { id: string }) {
   const { data: m, error } = usePoll(() => ok(api.GET("/v1/migrations/{id}", onID(id))), id, 1000);
-  const ctid = m?.ctid;
-  const { data: container } = usePoll(
-    async () => (ctid ? ok(api.GET("/v1/containers/{container}", onContainer(ctid))) : undefined),
-    ctid,
-    60000,
-  );
   if (!m) return <Pending error={error} />;
   const { stats } = m;
+  const cold = m.mode === "cold";
   const estimate = stats.expected || m.predicted?.frozen;
   return (
     <>
       <Heading title={`Migration ${m.id}`} badges={<Badge state={outcome(m)} />}>
         {["pending", "prepare", "copy"].includes(m.phase) && (
-          <Action
-            label="Cancel"
-            kind="danger"
-            run={() => ok(api.POST("/v1/jobs/{kind}/{number}/cancel", { params: { path: { kind: "migration", number: id } }, body: {} }))}
-          />
+          <CancelJob job={{ id: `migration/${id}`, state: "running", summary: `${m.ctid} from ${m.source} to ${m.target}` }} />
         )}
       </Heading>
       <Alert error={error ?? (stats.lost || (m.would_commit ? undefined : m.reason))} />
       <div class="stats">
-        <Stat label="Container" value={<ContainerLink of={container ?? m} />}>
+        <Stat label="Container" value={<ContainerLink of={m} />}>
           <Path from={m.source} to={m.target} />
         </Stat>
-        <Stat label="Downtime" value={stats.frozen ? duration(stats.frozen) : "–"}>
-          {estimate ? `${duration(estimate)} estimated` : ""}
+        <Stat label="Downtime" value={downtimeOf(m) ? duration(stats.frozen) : "–"}>
+          {cold ? "It was not running" : estimate ? `${duration(estimate)} estimated` : ""}
         </Stat>
         <Stat label="Data sent" value={bytes(moved(m))}>
           {stats.way ?? m.mode}
@@ -53,7 +47,7 @@ export function MigrationView({ id }: { id: string }) {
           <Timelines migration={m} />
         </div>
         <div>
-          <Downtime m={m} />
+          {!cold && <Downtime m={m} />}
           <Rounds m={m} />
         </div>
       </div>
@@ -101,9 +95,9 @@ function Rounds({ m: { stats } }: { m: Migration }) {
         id={(r) => r.name}
         empty="The rounds appear when the copy has ended."
         columns={{
-          Round: (r) => <span class="nowrap">{r.name}</span>,
-          Data: (r) => <Meter plain label="" value={r.bytes} of={largest} text={bytes(r.bytes)} />,
-          Took: (r) => <span class="nowrap">{r.took}</span>,
+          Round: { cell: (r) => <span class="nowrap">{r.name}</span> },
+          Data: { cell: (r) => <Meter plain label="" value={r.bytes} of={largest} text={bytes(r.bytes)} /> },
+          Took: { cell: (r) => <span class="nowrap">{r.took}</span> },
         }}
       />
     </Card>

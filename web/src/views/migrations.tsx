@@ -1,8 +1,10 @@
-import { useState } from "preact/hooks";
 import { api, type Migration, ok } from "../api";
-import { Alert, Badge, Card, ContainerLink, Heading, Pager, Path, Pending, Table, TimelineLink } from "../components";
-import { bytes, duration, time } from "../format";
-import { usePoll } from "../hooks";
+import { useListing } from "../lists";
+import { bytesColumn, containerColumn, durationColumn, moveColumn, timeColumn } from "../ui/columns";
+import { Badge, Card, Heading } from "../ui/layout";
+import { TimelineLink } from "../ui/links";
+import { Note } from "../ui/prose";
+import { Table } from "../ui/table";
 
 export function outcome(m: Migration) {
   if (m.rehearse && m.phase === "failed")
@@ -18,36 +20,40 @@ export const MigrationsView = () => (
   </>
 );
 
-/** The newest migrations, of one container or of all. */
+/** A container that does not run has no downtime. */
+export const downtimeOf = (m: Migration) => (m.mode !== "cold" && m.stats.frozen) || undefined;
+
+/** The migrations of one container or of all, the newest first. */
 export function MigrationList({ container }: { container?: string }) {
-  const [pages, setPages] = useState([""]);
-  const page_token = pages.at(-1);
-  const query = { name: container, all: true, newest_first: true, page_size: 30, page_token };
-  const { data, error } = usePoll(() => ok(api.GET("/v1/migrations", { params: { query } })), page_token);
-  if (!data) return <Pending error={error} />;
+  const listing = useListing(async (paging) => {
+    const page = await ok(api.GET("/v1/migrations", { params: { query: { name: container, all: true, newest_first: true, ...paging } } }));
+    return { rows: page.migrations, next: page.next_page_token };
+  });
   return (
     <Card title="History">
-      <Alert error={error} />
-      <Table
-        rows={data.migrations}
+      <Table<Migration>
+        {...listing}
         id={(m) => m.id}
+        filter="Filter migrations"
         empty="Nothing has been migrated yet."
+        actions={(m) => <TimelineLink id={m.id} />}
         columns={{
-          Ordered: (m) => time(m.created),
-          Container: (m) => <ContainerLink of={m} />,
-          Move: (m) => <Path from={m.source} to={m.target} />,
-          Phase: (m) => (
-            <>
-              <Badge state={outcome(m)} /> {m.stats.way}
-              {m.reason && <small>{m.reason}</small>}
-            </>
-          ),
-          Data: (m) => bytes(moved(m)),
-          Downtime: (m) => m.stats.frozen > 0 && duration(m.stats.frozen),
-          "": (m) => <TimelineLink id={m.id} />,
+          Ordered: timeColumn((m) => m.created),
+          Container: containerColumn((m) => m, true),
+          Move: moveColumn((m) => ({ from: m.source, to: m.target })),
+          Phase: {
+            by: outcome,
+            cell: (m) => (
+              <>
+                <Badge state={outcome(m)} /> {m.stats.way}
+                <Note text={m.reason} />
+              </>
+            ),
+          },
+          Data: bytesColumn(moved),
+          Downtime: durationColumn(downtimeOf),
         }}
       />
-      <Pager pages={pages} next={data.next_page_token} set={setPages} />
     </Card>
   );
 }

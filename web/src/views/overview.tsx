@@ -1,26 +1,15 @@
 import { useState } from "preact/hooks";
 import { api, ok, type Schema } from "../api";
-import {
-  Alert,
-  Badge,
-  Card,
-  ContainerLink,
-  Empty,
-  Meter,
-  MoveMeter,
-  NodeLink,
-  Path,
-  Pending,
-  Stat,
-  Table,
-  TimelineLink,
-  toneOf,
-  Warnings,
-} from "../components";
 import { bytes, count, cpus } from "../format";
-import { Search } from "../forms";
 import { usePoll, useSettled } from "../hooks";
-import { Events } from "./events";
+import { Button } from "../ui/button";
+import { containerColumn, moveColumn, stateColumn } from "../ui/columns";
+import { Search } from "../ui/fields";
+import { Badge, Card, Heading, Meter, MoveMeter, Stat, toneOf } from "../ui/layout";
+import { NodeLink, TimelineLink } from "../ui/links";
+import { Alert, Empty, Note, Pending, Prose, Warnings } from "../ui/prose";
+import { Table } from "../ui/table";
+import { RecentEvents } from "./events";
 
 const nodesAtOnce = 60;
 const maxNodes = 1000;
@@ -44,6 +33,7 @@ export function OverviewView() {
   const nodes = data.nodes ?? [];
   return (
     <>
+      <Heading title="Cluster" />
       <Alert error={error} />
       <Warnings of={status.alarms} />
       <div class="stats">
@@ -87,7 +77,7 @@ export function OverviewView() {
         </div>
         <div>
           <Findings />
-          <Events since={status.rev} />
+          <RecentEvents since={status.rev} />
         </div>
       </div>
     </>
@@ -122,7 +112,13 @@ function NodeTile({ node }: { node: Schema["NodeSummary"] }) {
         {shown.map((c) => {
           const state = c.moving ? "moving" : c.status;
           return (
-            <a key={c.ctid} class={`chip ${toneOf(state)}`} href={`#/containers/${c.ctid}`} title={`${c.ctid}: ${state}`}>
+            <a
+              key={c.ctid}
+              class={`chip ${toneOf(state)}`}
+              href={`#/containers/${c.ctid}`}
+              title={state}
+              aria-label={`${c.name || c.ctid}, ${state}`}
+            >
               {c.name || c.ctid}
             </a>
           );
@@ -135,24 +131,28 @@ function NodeTile({ node }: { node: Schema["NodeSummary"] }) {
 }
 
 export const Moves = ({ moves, open }: { moves: Schema["MoveSummary"][] | null; open: number }) => (
-  <Card title="Moves in flight" actions={<small>{count(open, "migration")}</small>}>
-    <Table
-      rows={moves}
+  <Card
+    title="Moves in flight"
+    actions={<a href="#/migrations">{moves && moves.length < open ? `${moves.length} of ${open}` : count(open, "migration")}</a>}
+  >
+    <Table<Schema["MoveSummary"]>
+      rows={moves ?? []}
       id={(m) => m.id}
       empty="Nothing is moving."
+      actions={(m) => <TimelineLink id={m.id} />}
       columns={{
-        Container: (m) => <ContainerLink of={m} />,
-        Move: (m) => <Path from={m.from} to={m.to} />,
-        Phase: (m) => <Badge state={m.phase} />,
-        Progress: (m) => <MoveMeter move={m} />,
-        "": (m) => <TimelineLink id={m.id} />,
+        Container: containerColumn((m) => m),
+        Move: moveColumn((m) => m),
+        Phase: stateColumn((m) => m.phase),
+        Progress: { cell: (m) => <MoveMeter move={m} /> },
       }}
     />
   </Card>
 );
 
 function Findings() {
-  const { data, error } = usePoll(() => ok(api.GET("/v1/verify", { params: { query: { limit: 20 } } })), "", 10000);
+  const [limit, setLimit] = useState(20);
+  const { data, error } = usePoll(() => ok(api.GET("/v1/verify", { params: { query: { limit } } })), String(limit), 10000);
   const items = data?.items ?? [];
   return (
     <Card title="Findings">
@@ -161,12 +161,12 @@ function Findings() {
       <ul class="feed">
         {items.map((f) => (
           <li key={`${f.code} ${f.object} ${f.text}`}>
-            <Badge state={f.severity} /> <b>{f.object}</b>: {f.text}
-            <small>{f.do}</small>
+            <Badge state={f.severity} /> <Prose text={`${f.object}: ${f.text}`} />
+            <Note text={f.do} />
           </li>
         ))}
       </ul>
-      {data && data.total > items.length && <small>{data.total - items.length} more: run vzctl-cluster verify.</small>}
+      {data && data.total > items.length && <Button label={`Show more of ${data.total}`} press={() => setLimit(5 * limit)} />}
     </Card>
   );
 }

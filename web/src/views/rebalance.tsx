@@ -1,38 +1,27 @@
 import { useState } from "preact/hooks";
 import { api, ok, onID, type Schema } from "../api";
-import {
-  Alert,
-  Badge,
-  Card,
-  ContainerLink,
-  Empty,
-  Facts,
-  Heading,
-  Meter,
-  NodeLink,
-  Path,
-  Pending,
-  Table,
-  TimelineLink,
-  Warnings,
-} from "../components";
-import { bytes, count, duration, parseNumber, time } from "../format";
-import { Action, Check, Dialog, Field, Select } from "../forms";
-import { useAdmin, usePoll } from "../hooks";
+import { count, duration, parseNumber, time, title } from "../format";
+import { go, usePoll } from "../hooks";
+import { Action } from "../ui/button";
+import { bytesColumn, containerColumn, durationColumn, moveColumn, nodeColumn, stateColumn } from "../ui/columns";
+import { Dialog } from "../ui/dialog";
+import { Check, Field, Select } from "../ui/fields";
+import { Card, Facts, Heading, JobBadge, Meter } from "../ui/layout";
+import { TimelineLink } from "../ui/links";
+import { Alert, Empty, Note, Pending, Prose, Warnings } from "../ui/prose";
+import { Table } from "../ui/table";
 
 type Plan = Schema["Plan"];
 
-export function RebalanceView() {
+export function RebalanceView({ id }: { id: string }) {
   const { data, error } = usePoll(() => ok(api.GET("/v1/rebalance", { params: { query: { history: true } } })));
-  const [chosen, choose] = useState<string>();
   const [nothing, setNothing] = useState<string>();
-  const admin = useAdmin();
   if (!data) return <Pending error={error} />;
   const { settings } = data;
-  const plan = data.plans?.find((p) => p.id === chosen) ?? data.plans?.[0];
+  const plan = data.plans?.find((p) => p.id === id) ?? data.plans?.[0];
   const propose = async () => {
     const made = await ok(api.POST("/v1/plans", { body: {} }));
-    choose(undefined);
+    if (made.steps?.length) go("rebalance");
     setNothing(made.steps?.length ? undefined : `No move is worth making: ${made.reason || "the cluster is balanced"}.`);
   };
   return (
@@ -53,13 +42,13 @@ export function RebalanceView() {
           )}
         </div>
         <div>
-          <Card title="Settings" actions={admin && <Settings settings={settings} />}>
+          <Card title="Settings" actions={<Settings settings={settings} />}>
             <Facts
               of={{
                 Mode: settings.mode,
-                Verdict: data.verdict,
+                Verdict: <Prose text={data.verdict} />,
                 Until: data.until && time(data.until),
-                Waiting: data.waiting?.map((w) => `${w.name || w.ctid} ${w.why}${w.until ? `, until ${time(w.until)}` : ""}`).join("; "),
+                Waiting: data.waiting?.map((w) => `${title(w)} ${w.why}${w.until ? `, until ${time(w.until)}` : ""}`).join("; "),
                 "Hot above": `${settings.threshold}%`,
                 Cooldown: duration(settings.cooldown),
                 Budget: `${data.moved} of ${settings.budget} moves an hour`,
@@ -67,18 +56,14 @@ export function RebalanceView() {
             />
           </Card>
           <Card title="Plans">
-            <Table
-              rows={data.plans}
+            <Table<Plan>
+              rows={data.plans ?? []}
               id={(p) => p.id}
               empty="None so far."
               columns={{
-                Plan: (p) => (
-                  <button type="button" class="link" onClick={() => choose(p.id)}>
-                    {time(p.created)}
-                  </button>
-                ),
+                Plan: { by: (p) => p.created, cell: (p) => <a href={`#/rebalance/${p.id}`}>{time(p.created)}</a> },
                 Moves: (p) => p.steps?.length,
-                State: (p) => <Badge state={p.state} />,
+                State: { by: (p) => p.state, cell: (p) => <JobBadge state={p.state} /> },
               }}
             />
           </Card>
@@ -91,11 +76,12 @@ export function RebalanceView() {
 const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
   <Dialog
     label="Change"
+    needs="admin"
     title="Rebalancing settings"
     submit="Save"
     run={async (v) => {
-      const settings = {
-        mode: v("mode") as Schema["Rebalance"]["mode"],
+      const settings: Schema["RebalanceInput"] = {
+        mode: v.choice("mode"),
         threshold: parseNumber(v("threshold")),
         cooldown: parseNumber(v("cooldown"), 60e9),
         budget: parseNumber(v("budget")),
@@ -132,7 +118,7 @@ function PlanCard({ plan }: { plan: Plan }) {
       title={`Plan ${plan.id}`}
       actions={
         <>
-          <Badge state={plan.state} />
+          <JobBadge state={plan.state} />
           {plan.state === "advised" && <Action label="Approve" kind="primary" run={control("approve")} />}
           {["advised", "running"].includes(plan.state) && (
             <Action label={plan.state === "advised" ? "Reject" : "Stop"} run={control("stop")} />
@@ -141,37 +127,36 @@ function PlanCard({ plan }: { plan: Plan }) {
       }
     >
       <p>
-        {count(plan.steps?.length ?? 0, "move")}: {plan.cause}. {plan.reason}
+        {count(plan.steps?.length ?? 0, "move")}: <Prose text={plan.cause} />.
+        <Note text={plan.reason} />
       </p>
       <Warnings of={plan.warnings} />
-      <Table
-        rows={plan.nodes}
+      <Table<Schema["PlanNode"]>
+        rows={plan.nodes ?? []}
         id={(n) => n.name}
         empty="This plan has no figures of its nodes."
         columns={{
-          Node: (n) => <NodeLink name={n.name} />,
-          "CPU load": (n) => <Change node={n} part={(f) => f.cpu_milli} of={n.capacity.cpu_milli} />,
-          "Memory in use": (n) => <Change node={n} part={(f) => f.memory_bytes} of={n.capacity.memory_bytes} />,
-          "Memory reserved": (n) => <Change node={n} part={(f) => f.reserved.memory_bytes} of={n.capacity.memory_bytes} />,
+          Node: nodeColumn((n) => n.name),
+          "CPU load": { cell: (n) => <Change node={n} part={(f) => f.cpu_milli} of={n.capacity.cpu_milli} /> },
+          "Memory in use": { cell: (n) => <Change node={n} part={(f) => f.memory_bytes} of={n.capacity.memory_bytes} /> },
+          "Memory reserved": { cell: (n) => <Change node={n} part={(f) => f.reserved.memory_bytes} of={n.capacity.memory_bytes} /> },
         }}
       />
-      <Table
-        rows={plan.steps}
+      <Table<Schema["PlanStep"]>
+        rows={plan.steps ?? []}
         id={(s) => `${s.ctid} ${s.from} ${s.to}`}
-        empty=""
+        empty="It has no moves."
+        actions={(s) => <TimelineLink id={s.migration} />}
         columns={{
-          Container: (s) => <ContainerLink of={s} />,
-          Move: (s) => <Path from={s.from} to={s.to} />,
-          State: (s) => (
-            <>
-              <Badge state={s.state} />
-              <small>{s.error || s.why}</small>
-            </>
+          Container: containerColumn((s) => s),
+          Move: moveColumn((s) => s),
+          State: stateColumn(
+            (s) => s.state,
+            (s) => s.error || s.why,
           ),
-          Data: (s) => bytes(s.bytes ?? s.predicted.bytes),
-          "Est. downtime": (s) => duration(s.predicted.frozen),
-          Downtime: (s) => s.frozen && duration(s.frozen),
-          "": (s) => <TimelineLink id={s.migration} />,
+          Data: bytesColumn((s) => s.bytes ?? s.predicted.bytes),
+          "Est. downtime": durationColumn((s) => s.predicted.frozen),
+          Downtime: durationColumn((s) => s.frozen),
         }}
       />
     </Card>

@@ -1,20 +1,26 @@
 import { api, type Container, ok, onContainer, type Schema } from "../api";
-import { Card, Table } from "../components";
-import { bytes, time } from "../format";
-import { Check, Dialog, Field } from "../forms";
+import { time, title } from "../format";
+import { useMay } from "../hooks";
+import { finished, lockOf } from "../orders";
+import { bytesColumn, timeColumn } from "../ui/columns";
+import { Dialog } from "../ui/dialog";
+import { Check, Field } from "../ui/fields";
+import { Card } from "../ui/layout";
+import { later } from "../ui/notices";
+import { Table } from "../ui/table";
 
 export function Snapshots({ c }: { c: Container }) {
-  const busy = !!c.task?.open || !!c.migration;
   const create = (
     <Dialog
       label="New snapshot"
       title="New snapshot"
       kind="primary"
       submit="Create"
-      disabled={busy}
-      run={(v) => {
+      locked={lockOf(c)}
+      run={async (v) => {
         const body = { snapshot: v("name"), description: v("description"), memory: !!v("memory") };
-        return ok(api.POST("/v1/containers/{container}/snapshots", { ...onContainer(c.ctid), body }));
+        const ordered = await ok(api.POST("/v1/containers/{container}/snapshots", { ...onContainer(c.ctid), body }));
+        later(finished(ordered, `The snapshot ${body.snapshot} is made.`));
       }}
     >
       <Field label="Name" name="name" required />
@@ -24,37 +30,45 @@ export function Snapshots({ c }: { c: Container }) {
   );
   return (
     <Card title="Snapshots" actions={create}>
-      <Table
-        rows={c.snapshots}
+      <Table<Schema["Snapshot"]>
+        rows={c.snapshots ?? []}
+        actions={useMay() && ((s) => <Orders c={c} snapshot={s} />)}
         id={(s) => String(s.id)}
         empty="This container has no snapshots."
         columns={{
-          Name: (s) => (
-            <>
-              {s.name}
-              <small>{s.description}</small>
-            </>
-          ),
-          Created: (s) => time(s.created),
+          Name: {
+            by: (s) => s.name,
+            cell: (s) => [
+              s.name,
+              <small key="about" class="note">
+                {s.description}
+              </small>,
+            ],
+          },
+          Created: timeColumn((s) => s.created),
           Contains: (s) => (s.memory ? "files and memory" : "files"),
-          Size: (s) => bytes(s.bytes),
-          "": (s) => <Orders c={c} snapshot={s} disabled={busy} />,
+          Size: bytesColumn((s) => s.bytes),
         }}
       />
     </Card>
   );
 }
 
-function Orders({ c, snapshot, disabled }: { c: Container; snapshot: Schema["Snapshot"]; disabled: boolean }) {
+function Orders({ c, snapshot }: { c: Container; snapshot: Schema["Snapshot"] }) {
   const params = { path: { container: c.ctid, snapshot: snapshot.name ?? "" } };
   return (
-    <div class="actions">
+    <>
       <Dialog
         label="Restore"
         title={`Restore snapshot ${snapshot.name}`}
-        submit="Restore"
-        disabled={disabled}
-        run={(v) => ok(api.POST("/v1/containers/{container}/snapshots/{snapshot}/restore", { params, body: { no_memory: !!v("files") } }))}
+        kind="danger"
+        locked={lockOf(c)}
+        run={async (v) => {
+          const ordered = await ok(
+            api.POST("/v1/containers/{container}/snapshots/{snapshot}/restore", { params, body: { no_memory: !!v("files") } }),
+          );
+          later(finished(ordered, `${title(c)} is back at the snapshot ${snapshot.name}.`));
+        }}
       >
         <p>Everything that the container has done since {time(snapshot.created)} is lost.</p>
         {snapshot.memory && <Check label="Only its files" name="files" />}
@@ -63,10 +77,9 @@ function Orders({ c, snapshot, disabled }: { c: Container; snapshot: Schema["Sna
         label="Delete"
         title={`Delete snapshot ${snapshot.name}`}
         kind="danger"
-        submit="Delete"
-        disabled={disabled}
+        locked={lockOf(c)}
         run={() => ok(api.DELETE("/v1/containers/{container}/snapshots/{snapshot}", { params }))}
       />
-    </div>
+    </>
   );
 }

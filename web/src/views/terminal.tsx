@@ -1,6 +1,7 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Container } from "../api";
-import { Alert, Card } from "../components";
+import { Card } from "../ui/layout";
+import { Alert } from "../ui/prose";
 
 export function Terminal({ c }: { c: Container }) {
   const [attempt, setAttempt] = useState(0);
@@ -24,7 +25,7 @@ function Shell({ ctid, again }: { ctid: string; again: () => void }) {
     </button>
   );
   return (
-    <Card title="Terminal" actions={ended ? reconnect : <small>An open terminal blocks a live migration.</small>}>
+    <Card title="Terminal" actions={ended ? reconnect : <small>It blocks a live migration while it is open. Shift+Tab leaves it.</small>}>
       <Alert error={ended} />
       <div class="shell">
         <div ref={box} />

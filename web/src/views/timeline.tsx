@@ -1,6 +1,7 @@
 import type { Migration, Schema } from "../api";
-import { Card, Empty } from "../components";
 import { duration, instant } from "../format";
+import { Card } from "../ui/layout";
+import { Empty } from "../ui/prose";
 
 /** Times are milliseconds, by the clock of the host that reported them. */
 type Interval = { from: number; to: number };
@@ -37,7 +38,7 @@ export function Timelines({ migration }: { migration: Migration }) {
   const lanes = lanesOf(migration);
   const bars = lanes.flatMap((lane) => lane.bars);
   const whole = { from: Math.min(...bars.map((b) => b.from)), to: Math.max(...bars.map((b) => b.to)) };
-  const downtime = downtimeOf(lanes);
+  const downtime = migration.mode === "cold" ? undefined : downtimeOf(lanes);
   const legend = (
     <>
       <span class="key source">{migration.source} (source)</span>

@@ -1,9 +1,10 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { api, type Container, ok, onContainer, type Schema } from "../api";
-import { Alert, Card } from "../components";
+import type { Schema } from "../api";
 import { bytes, cpus } from "../format";
 import { usePoll } from "../hooks";
+import { Card } from "../ui/layout";
+import { Alert } from "../ui/prose";
 
 type Sample = Schema["LoadSample"];
 type Series = { title: string; value: (s: Sample) => number; format: (n: number) => string; least: number; binary?: boolean };
@@ -20,8 +21,8 @@ const plots: Series[] = [
 /** The leader keeps the last minutes; the view keeps more for as long as it is open. */
 const maxSamples = 720;
 
-export function Usage({ c }: { c: Container }) {
-  const { data, error } = usePoll(() => ok(api.GET("/v1/containers/{container}/usage", onContainer(c.ctid))), c.ctid, 3000);
+export function Usage({ load }: { load: () => Promise<Schema["GetUsageHistoryResponse"]> }) {
+  const { data, error } = usePoll(load, "", 3000);
   const [samples, setSamples] = useState<Sample[]>([]);
   useEffect(() => {
     setSamples((was) => {
@@ -39,7 +40,7 @@ export function Usage({ c }: { c: Container }) {
           <Card
             key={series.title}
             title={series.title}
-            actions={<small>{latest ? series.format(series.value(latest)) : "no samples yet"}</small>}
+            actions={<small>{latest ? series.format(series.value(latest)) : data && "no samples yet"}</small>}
           >
             <Plot series={series} samples={samples} />
           </Card>
@@ -49,7 +50,7 @@ export function Usage({ c }: { c: Container }) {
   );
 }
 
-const height = 160;
+const height = 140;
 const powersOfTwo = Array.from({ length: 50 }, (_, i) => 2 ** i);
 
 function Plot({ series, samples }: { series: Series; samples: Sample[] }) {
@@ -71,15 +72,18 @@ function Plot({ series, samples }: { series: Series; samples: Sample[] }) {
       },
       axes: [
         { ...axis, size: 30, space: 90, values: (_, ticks) => ticks.map((t) => new Date(1000 * t).toLocaleTimeString()) },
-        { ...axis, size: 72, ...(series.binary && { incrs: powersOfTwo }), values: (_, ticks) => ticks.map(series.format) },
+        { ...axis, size: 76, ...(series.binary && { incrs: powersOfTwo }), values: (_, ticks) => ticks.map(series.format) },
       ],
       series: [{}, { stroke: colour("--busy"), fill: "#3b82f622", width: 2 }],
     };
     const made = new uPlot(options, [[], []], element);
     const sizes = new ResizeObserver(() => made.setSize({ width: element.clientWidth, height }));
     sizes.observe(element);
+    const scheme = matchMedia("(prefers-color-scheme: dark)");
+    scheme.onchange = () => made.redraw();
     setPlot(made);
     return () => {
+      scheme.onchange = null;
       sizes.disconnect();
       made.destroy();
     };
