@@ -22,11 +22,14 @@ import (
 // c is the lab's cluster, shared by all tests.
 var c *harness.Cluster
 
+// scratch has what fixtures.sh makes. It goes with the lab.
+var scratch = filepath.Join(lab.DefaultDir("web"), "scratch")
+
 func TestMain(m *testing.M) {
 	harness.Suite{
 		Lab: lab.Config{Name: "web", Masters: 3, Nodes: 3, Web: true,
-			MasterArgs: []string{"--load-window", "18s"}, NodeArgs: []string{"--capacity-memory", fmt.Sprint(3 << 30)}},
-		Templates: []string{"debian-redis", "busybox"},
+			MasterArgs: []string{"--load-window", "18s"}, NodeArgs: []string{"--capacity-memory", fmt.Sprint(3 << 30), "--restic-dir", scratch}},
+		Templates: []string{"busybox"},
 	}.Main(m, &c)
 }
 
@@ -76,8 +79,25 @@ func TestManual(t *testing.T) {
 	script(t, dir, []string{"URL=" + masters[i].State.URL}, "bash", "-euxo", "pipefail", "-c", examples)
 }
 
+// TestBrowser runs the files of web/test. Each has its own browser, and removes what it has made.
 func TestBrowser(t *testing.T) {
-	script(t, ".", []string{"SUITE=browser.test"}, "../../scripts/web.sh", "test")
+	env := []string{"SCRATCH=" + scratch, "TEMPLATES=" + harness.TemplateDir()}
+	script(t, ".", env, "./fixtures.sh")
+	suite := func(t *testing.T, name string, parallel bool) {
+		t.Run(name, func(t *testing.T) {
+			if parallel {
+				t.Parallel()
+			}
+			script(t, ".", append([]string{"SUITE=" + name + ".test"}, env...), "../../scripts/web.sh", "test")
+		})
+	}
+	suite(t, "moves", false)
+	t.Run("together", func(t *testing.T) {
+		for _, name := range []string{"backups", "containers", "cluster"} {
+			suite(t, name, true)
+		}
+	})
+	suite(t, "outages", false)
 }
 
 func TestFormatting(t *testing.T) {

@@ -1,54 +1,39 @@
-// One session from the login to the logout. The steps build on each other; e2e/web runs them against its lab.
+// Migration and maintenance, from the login to the logout. The steps build on each other, and need the cluster to themselves.
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { test } from "node:test";
-import type { Locator } from "playwright-core";
-import { cli, lab, launch, screenshot, show, visit } from "./lab";
-
-const markup = `<img src=x onerror="document.title='broken'"><u>text</u>`;
-const small = ["--ostemplate", "busybox", "--cpus", "0.2", "--ram", "256M", "--diskspace", "256M", "--start"];
-
-const faults: string[] = [];
-const browser = await launch();
-const link = await cli("ui");
-const page = await visit(browser, link, faults);
-const origin = new URL(link).origin;
-
-const open = (path: string) => page.goto(`${origin}/#/${path}`);
-const card = (name: string) => page.getByRole("region", { name, exact: true });
-const dialog = page.getByRole("dialog");
-const heading = page.locator(".heading");
-const press = (name: string, within: Locator = page.locator("body")) => within.getByRole("button", { name, exact: true }).click();
-const follow = (name: string, within: Locator = page.locator("body")) => within.getByRole("link", { name, exact: true }).first().click();
-const sees = (text: string | RegExp, within: Locator = page.locator("body")) => within.getByText(text).first().waitFor();
-const badge = (state: string, within: Locator) => within.locator(".badge").getByText(state, { exact: true }).first().waitFor();
-
-async function submit(name: string) {
-  await press(name, dialog);
-  await dialog.waitFor({ state: "detached" });
-}
-
-async function staysText(within: Locator) {
-  await sees(markup, within);
-  assert.equal(await page.locator("main img, main u").count(), 0);
-  assert.equal(await page.title(), "vzcluster");
-}
-
-let failed = false;
-const step = (name: string, run: () => Promise<void>) =>
-  test(name, { skip: failed }, async () => {
-    try {
-      await run();
-      assert.deepEqual(faults, []);
-    } catch (e) {
-      failed = true;
-      await screenshot(page, "failure");
-      console.log(await page.locator("body").innerText(), faults);
-      throw e;
-    }
-  });
+import { inspect } from "./inspect";
+import { cli, destroy, guest, show, visit } from "./lab";
+import {
+  badge,
+  browser,
+  button,
+  card,
+  dialog,
+  faults,
+  field,
+  fill,
+  finish,
+  follow,
+  gone,
+  heading,
+  link,
+  look,
+  markup,
+  menu,
+  open,
+  order,
+  origin,
+  page,
+  press,
+  refusesMarkup,
+  row,
+  sees,
+  staysText,
+  step,
+  submit,
+} from "./session";
 
 await step("the link logs in once", async () => {
   await card("Nodes").getByRole("article", { name: "n3" }).waitFor();
@@ -56,29 +41,24 @@ await step("the link logs in once", async () => {
   assert.equal(await page.evaluate(() => document.cookie), "");
   const second = await visit(browser, link, faults);
   await second.getByText("used up").waitFor();
-  await screenshot(second, "login");
+  assert.deepEqual(await inspect(second, "login"), []);
   await second.context().close();
 });
 
 await step("settings are saved", async () => {
-  await follow("Rebalancing");
+  await menu("Rebalancing");
   await press("Change");
-  await dialog.getByLabel("Mode").selectOption("off"); // or the cluster's own plans would take the place of ours
+  await fill({ Mode: "off" }); // or the cluster's own plans would take the place of ours
   await submit("Save");
   await sees(/^off$/, card("Settings"));
 });
 
 await step("a container is created", async () => {
-  await follow("Containers");
+  await menu("Containers");
   await press("New container");
-  await dialog.getByLabel("Name").fill("cache");
-  await dialog.getByLabel("Template").selectOption("debian-redis");
-  await dialog.getByLabel("Node").fill("n1");
-  await dialog.getByLabel("Addresses").fill("10.77.1.1/16");
-  await dialog.getByLabel("Memory").fill("lots");
+  await fill({ Name: "cache", Template: "busybox", Node: "n1", Addresses: "10.77.1.1/16", Memory: "lots" });
   await press("Create", dialog);
   await sees("is not a size", dialog);
-  await screenshot(page, "create");
   await dialog.getByLabel("Memory").fill("256M");
   await submit("Create");
   await badge("running", heading);
@@ -87,14 +67,14 @@ await step("a container is created", async () => {
 
 await step("limits reach the container", async () => {
   await follow("Limits");
-  await page.getByLabel("Memory", { exact: true }).fill("384M");
+  await press("Edit");
+  await field("Memory").fill("384M");
   await cli("set", "cache", "--cpuunits", "2000");
-  await press("Save");
-  await sees("Saved.");
+  await submit("Save");
   await card("Counters")
     .getByRole("row", { name: /^Memory .* 384 MiB/ })
     .waitFor();
-  await screenshot(page, "limits");
+  await look("limits");
   const { spec } = await show("cache");
   assert.deepEqual([spec.resources.memory_bytes, spec.resources.cpu_milli, spec.cpuunits], [384 << 20, 1000, 2000]);
 });
@@ -102,47 +82,58 @@ await step("limits reach the container", async () => {
 await step("the terminal is a shell, and markup in it and in the console stays text", async () => {
   await cli("exec", "cache", "--", "sh", "-c", 'echo "$0" >/markup; head -c 20000000 /dev/urandom >/ballast', markup);
   await follow("Terminal");
-  await sees("root@cache", card("Terminal"));
+  await sees("#", card("Terminal"));
   await page.keyboard.type("tee /dev/console </markup; echo columns-$(stty size | cut -d' ' -f2)\n");
   await staysText(card("Terminal"));
   await sees(/columns-1\d\d/, card("Terminal"));
-  await screenshot(page, "terminal");
+  await look("terminal");
+  await page.keyboard.press("Shift+Tab");
+  assert.equal(await card("Terminal").locator(":focus").count(), 0);
+  await card("Terminal").locator(".shell").click();
   await page.keyboard.type("exit 3\n");
   await sees("exit code 3");
   await follow("Console log");
   await staysText(card("Console log"));
+  await look("console");
 });
 
 await step("usage is plotted", async () => {
-  await follow("Usage");
+  await follow("Summary");
   await page.getByRole("img", { name: /^Memory: ([5-9]|\d\d+) samples/ }).waitFor();
   await sees(/ MiB$/, card("Memory"));
-  await screenshot(page, "container");
+  await look("container");
 });
 
-await step("markup in a reason stays text, and in a label is refused", async () => {
-  await assert.rejects(cli("node", "label", "n1", `rack=${markup}`), /not a value of a label/);
-  await cli("node", "label", "n1", "rack=r1");
+await step("a node has plots and labels, and markup in a reason stays text", async () => {
+  await cli("node", "label", "n1", "old=yes");
   await open("nodes/n1");
+  await page.getByRole("img", { name: /^Memory: [1-9]/ }).waitFor();
+  await sees(/free of/, card("Host"));
+  await press("Edit labels");
+  await refusesMarkup("Save", "Labels");
+  await fill({ Labels: "rack=r1" });
+  await submit("Save");
   await press("Cordon");
   await dialog.getByLabel("Reason").fill(markup);
   await submit("Cordon");
   await staysText(card("Host"));
-  await sees("rack=r1", card("Host"));
-  await follow("Cluster");
+  await sees(/^rack=r1$/, card("Host"));
+  await look("node");
+  await menu("Cluster");
   await staysText(card("Events"));
   await follow("n1", card("Nodes"));
   await press("Uncordon");
-  await page.getByRole("button", { name: "Cordon", exact: true }).waitFor();
+  await button("Cordon").waitFor();
 });
 
 await step("the preview shows a blocker", async () => {
-  await cli("create", "sandboxed", "--on", "n1", "--sandbox", "full", ...small);
+  await guest("sandboxed", "--on", "n1", "--sandbox", "full");
+  await follow("Maintenance");
   await press("Preview evacuation");
   await badge("blocked", card("Evacuate").getByRole("row", { name: "sandboxed" }));
   assert.ok(await page.getByRole("button", { name: "Start evacuation" }).isDisabled());
-  await screenshot(page, "preview");
-  await cli("destroy", "sandboxed", "--force", "--yes");
+  await look("preview");
+  await destroy("sandboxed");
 });
 
 await step("an evacuation is paused, resumed and cancelled", async () => {
@@ -150,16 +141,16 @@ await step("an evacuation is paused, resumed and cancelled", async () => {
   await press("Preview evacuation");
   await press("Start evacuation");
   await badge("running", card("Evacuation").getByRole("row", { name: "cache" }));
-  await screenshot(page, "evacuation");
-  await follow("Cluster");
+  await look("evacuation");
+  await menu("Cluster");
   await badge("copy", card("Moves in flight").getByRole("row", { name: "cache" }));
-  await screenshot(page, "cluster");
-  await follow("n1", card("Nodes"));
+  await look("cluster");
+  await open("nodes/n1/maintenance");
   await press("Pause");
   await badge("paused", card("Evacuation"));
   await press("Resume");
   await page.getByRole("button", { name: "Pause" }).waitFor();
-  await press("Cancel");
+  await order("Cancel", card("Evacuation"), {}, "Cancel the job");
   await badge("cancelled", card("Evacuation"));
   assert.equal((await show("cache")).node, "n1");
 });
@@ -167,9 +158,9 @@ await step("an evacuation is paused, resumed and cancelled", async () => {
 await step("the node is evacuated", async () => {
   await press("Preview evacuation");
   await press("Start evacuation");
-  await badge("drained", heading);
+  await sees("n1 is drained, and safe to power off");
   await badge("moved", card("Evacuation"));
-  await screenshot(page, "drained");
+  await look("drained");
   assert.notEqual((await show("cache")).node, "n1");
 });
 
@@ -182,11 +173,11 @@ await step("the timeline has both hosts, the rounds and the downtime", async () 
   await sees("memory 1", card("Pre-copy rounds"));
   await sees("Planned", card("Estimated and real downtime"));
   await sees("Measured", card("Estimated and real downtime"));
-  await screenshot(page, "migration");
+  await look("migration");
 });
 
 await step("the node is restored", async () => {
-  await open("nodes/n1");
+  await open("nodes/n1/maintenance");
   await press("Preview restore");
   await press("Start restore");
   await badge("done", card("Restore"));
@@ -194,8 +185,8 @@ await step("the node is restored", async () => {
 });
 
 await step("a rebalancing plan waits for approval", async () => {
-  await cli("create", "web", "--count", "4", "--on", "n1", ...small);
-  await follow("Rebalancing");
+  await guest("web", "--count", "4", "--on", "n1");
+  await menu("Rebalancing");
   await press("Make a plan");
   const plan = page.getByRole("region", { name: /^Plan \d/ });
   await badge("advised", plan);
@@ -205,20 +196,22 @@ await step("a rebalancing plan waits for approval", async () => {
     .last();
   const [before = 0, after = 0] = (await reserved.innerText()).match(/\d+/g)?.map(Number) ?? [];
   assert.ok(after < before, `${before}% of n1 is reserved before and ${after}% after`);
-  await screenshot(page, "rebalance");
+  await look("rebalance");
   await press("Approve");
   await badge("done", plan.locator("header"));
-  await follow("Migrations");
+  await menu("Migrations");
   await badge("done", card("History").getByRole("row").nth(1));
-  await screenshot(page, "migrations");
+  await page.getByRole("searchbox").fill("cache");
+  await row(/cache .* done/).waitFor();
+  await gone(row("web-"));
+  await look("migrations");
 });
 
 await step("a container is found, migrated, stopped, started and destroyed", async () => {
-  await follow("Containers");
+  await menu("Containers");
   await sees("cache", card("All containers"));
-  await screenshot(page, "containers");
   await page.getByRole("searchbox").fill("WEB-3");
-  await page.getByRole("link", { name: "cache" }).waitFor({ state: "detached" });
+  await gone(row("cache"));
   await follow("web-3");
   const was = (await show("web-3")).node;
   await press("Migrate");
@@ -236,11 +229,14 @@ await step("a container is found, migrated, stopped, started and destroyed", asy
   await page.route("**/start", (route) => route.fulfill({ status: 503 }), { times: 1 }); // as during an election
   await press("Start");
   await stop();
-  await press("Destroy");
-  await dialog.getByLabel("to confirm").fill("web-3");
-  await submit("Destroy");
+  await order("Migrate", heading);
+  await sees("It was not running");
+  await badge("done");
+  assert.equal(await page.getByText("Estimated and real downtime").count(), 0);
+  await follow("web-3");
+  await order("Destroy", heading, { "Type web-3 to confirm": "web-3" });
   await sees("cache", card("All containers"));
-  await page.getByRole("link", { name: "web-3" }).waitFor({ state: "detached" });
+  await gone(row("web-3"));
 });
 
 await step("a snapshot is made, restored and deleted", async () => {
@@ -251,7 +247,7 @@ await step("a snapshot is made, restored and deleted", async () => {
   await dialog.getByLabel("Description").fill(markup);
   await submit("Create");
   await staysText(card("Snapshots"));
-  await screenshot(page, "snapshots");
+  await look("snapshots");
   await cli("exec", "web-4", "--", "touch", "/later");
   await press("Suspend");
   await badge("suspended", heading);
@@ -282,32 +278,10 @@ await step("another site cannot use the session", async () => {
   }
 });
 
-await step("a viewer is offered no change", async () => {
-  const viewer = await visit(browser, await cli("ui", "--role", "viewer"), faults);
-  await viewer.emulateMedia({ colorScheme: "dark" });
-  await viewer.getByText("Nothing is wrong").or(viewer.locator(".feed .badge").first()).waitFor();
-  await screenshot(viewer, "dark");
-  await viewer.getByRole("link", { name: "cache", exact: true }).click();
-  await viewer.getByRole("region", { name: "Details" }).waitFor();
-  assert.deepEqual(await viewer.getByRole("button").allInnerTexts(), ["Log out"]);
-  await viewer.context().close();
-});
-
-await step("a lost node comes first, and is a finding", async () => {
-  await follow("Cluster");
-  await lab("kill", "n3", "--role", "node");
-  try {
-    await sees("node n3", card("Findings"));
-    await card("Nodes").getByRole("article").first().getByRole("heading", { name: "n3" }).waitFor();
-    await screenshot(page, "finding");
-  } finally {
-    await lab("start", "n3");
-  }
-});
-
 await step("logging out ends the session", async () => {
-  await press("Log out");
+  await destroy("cache", "web-1", "web-2", "web-4");
+  await press("Log out", page.getByRole("navigation", { name: "Main" }));
   await sees("Log in to vzcluster");
 });
 
-await browser.close();
+await finish();
