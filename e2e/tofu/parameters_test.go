@@ -95,3 +95,42 @@ resource "vzcluster_backup_schedule" "all" {
 }`)
 	p.applyFails(`exists already; import it with the ID "pool/db"`)
 }
+
+// TestGeneratedConfiguration imports what the command line has made, with a configuration that OpenTofu writes.
+func TestGeneratedConfiguration(t *testing.T) {
+	p := parallelProject(t)
+	p.sh(`vz network create made --driver vxlan --subnet 10.63.0.0/24
+vz create 700 --ostemplate busybox --network made --ipadd auto --netif eth1,ip=dhcp --volume data,mp=/data,size=32M --ram unlimited`)
+	p.write("main.tf", `import {
+  to = vzcluster_network.made
+  id = "made"
+}
+import {
+  to = vzcluster_container.made
+  id = "700"
+}`)
+	p.sh("tofu plan -generate-config-out made.tf")
+	p.apply("2 imported, 0 added, 0 changed, 0 destroyed")
+	p.sh("tofu destroy -auto-approve -target vzcluster_container.made; rm main.tf") // nothing says that it needs the network
+}
+
+// TestUserData also has the template's file go missing.
+func TestUserData(t *testing.T) {
+	p := parallelProject(t)
+	p.sh(`mkdir root; tar xf "$TEMPLATES/busybox.tar" -C root; ln -s /bin/true root/usr/bin/cloud-init; tar cf cloud.tar -C root .`)
+	p.write("main.tf", `resource "vzcluster_template" "cloud" {
+  name   = "cloud"
+  source = "cloud.tar"
+}
+resource "vzcluster_container" "cloud" {
+  name      = "cloud"
+  template  = vzcluster_template.cloud.name
+  user_data = "#cloud-config\n# first"
+}`)
+	p.apply()
+	p.edit("first", "secret")
+	p.sh("rm cloud.tar; tofu apply -auto-approve | tee out; ! grep secret out", "1 changed", "(sensitive value)", "Template cloud stays as it is")
+	if got := p.container("cloud").Spec.UserData; got != "#cloud-config\n# secret" {
+		t.Errorf("its user data is %q", got)
+	}
+}
