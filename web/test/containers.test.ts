@@ -171,7 +171,7 @@ await step("the list is filtered and sorted, and the selected containers are sto
 
 await step("sorting covers the pages that were not loaded", async () => {
   const model = await show("db");
-  const all = Array.from({ length: 1500 }, (_, i) => ({ ...model, ctid: String(1000 + i), name: `many-${i}` }));
+  const all = Array.from({ length: 1500 }, (_, i) => ({ ...model, ctid: String(1000 + i), name: `${"x".repeat(58)}${i}` }));
   await page.route("**/v1/containers?*", (route) => {
     const query = new URL(route.request().url()).searchParams;
     const [from, size] = [Number(query.get("page_token")), Number(query.get("page_size"))];
@@ -184,7 +184,12 @@ await step("sorting covers the pages that were not loaded", async () => {
   await press("Name");
   await press("Name");
   await sees("1 to 50 of 1500");
-  assert.equal(await page.locator("td[data-label=Name] a").first().innerText(), "many-1499");
+  assert.match(await page.locator("td[data-label=Name] a").first().innerText(), /x1499$/);
+  await page.getByRole("button", { name: "Next" }).click();
+  await sees("51 to 100 of 1500");
+  all.length = 3;
+  await gone(button("Next"));
+  await look("long-names");
   await page.unroute("**/v1/containers?*");
 });
 

@@ -82,7 +82,7 @@ await step("limits reach the container", async () => {
 await step("the terminal is a shell, and markup in it and in the console stays text", async () => {
   await cli("exec", "cache", "--", "sh", "-c", 'echo "$0" >/markup; head -c 20000000 /dev/urandom >/ballast', markup);
   await follow("Terminal");
-  await sees("#", card("Terminal"));
+  await sees("~ #", card("Terminal"));
   await page.keyboard.type("tee /dev/console </markup; echo columns-$(stty size | cut -d' ' -f2)\n");
   await staysText(card("Terminal"));
   await sees(/columns-1\d\d/, card("Terminal"));

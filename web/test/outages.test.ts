@@ -133,7 +133,7 @@ await step("a lost node comes first, and its container fails over once the host 
   await menu("Cluster");
   await lab("poweroff", "n3");
   try {
-    await sees("node n3", card("Findings"));
+    await sees("If it is lost", card("Findings"));
     await card("Nodes").getByRole("article").first().getByRole("heading", { name: "n3" }).waitFor();
     await look("finding");
     await menu("Replicas");

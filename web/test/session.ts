@@ -23,10 +23,13 @@ export const row = (name: string | RegExp, within = main) => within.getByRole("r
 export const button = (name: string, within = main) => within.getByRole("button", { name, exact: true });
 export const field = (label: string, within = dialog) => within.getByLabel(label, { exact: true });
 
-export const open = (path: string) => page.goto(`${origin}/#/${path}`);
+/** The old view is gone by the next frame, and may have had buttons of the same names. */
+const nextFrame = () => page.evaluate(() => new Promise(requestAnimationFrame));
+
+export const open = (path: string) => page.goto(`${origin}/#/${path}`).then(nextFrame);
 export const menu = (name: string) => follow(name, page.getByRole("navigation", { name: "Main" }));
 export const press = (name: string, within = main) => button(name, within).click();
-export const follow = (name: string, within = main) => within.getByRole("link", { name, exact: true }).first().click();
+export const follow = (name: string, within = main) => within.getByRole("link", { name, exact: true }).first().click().then(nextFrame);
 export const sees = (text: string | RegExp, within = main) => within.getByText(text).first().waitFor();
 export const gone = (what: Locator) => what.waitFor({ state: "detached" });
 export const badge = (state: string, within = heading) => within.locator(".badge").getByText(state, { exact: true }).first().waitFor();

@@ -6,7 +6,7 @@ export const NetworkLink = ({ name }: { name?: string }) => <a href={`#/networks
 
 export function ContainerLink({ of }: { of: { ctid: string; name?: string } }) {
   const nameOf = useNames();
-  return <a href={`#/containers/${of.ctid}`}>{of.name || nameOf(of.ctid) || of.ctid}</a>;
+  return <a href={`#/containers/${of.ctid}`}>{of.name || nameOf(of.ctid) || `container ${of.ctid}`}</a>;
 }
 
 export const TimelineLink = ({ id }: { id?: string }) => (id ? <a href={`#/migrations/${id}`}>Timeline</a> : null);

@@ -31,43 +31,39 @@ export function RebalanceView({ id }: { id: string }) {
       </Heading>
       <Alert error={error} />
       <Warnings of={nothing ? [nothing] : []} />
-      <div class="columns">
-        <div>
-          {plan ? (
-            <PlanCard plan={plan} />
-          ) : (
-            <Card title="Plan">
-              <Empty>There is no plan. A new one moves nothing until it is approved.</Empty>
-            </Card>
-          )}
-        </div>
-        <div>
-          <Card title="Settings" actions={<Settings settings={settings} />}>
-            <Facts
-              of={{
-                Mode: settings.mode,
-                Verdict: <Prose text={data.verdict} />,
-                Until: data.until && time(data.until),
-                Waiting: data.waiting?.map((w) => `${title(w)} ${w.why}${w.until ? `, until ${time(w.until)}` : ""}`).join("; "),
-                "Hot above": `${settings.threshold}%`,
-                Cooldown: duration(settings.cooldown),
-                Budget: `${data.moved} of ${settings.budget} moves an hour`,
-              }}
-            />
-          </Card>
-          <Card title="Plans">
-            <Table<Plan>
-              rows={data.plans ?? []}
-              id={(p) => p.id}
-              empty="None so far."
-              columns={{
-                Plan: { by: (p) => p.created, cell: (p) => <a href={`#/rebalance/${p.id}`}>{time(p.created)}</a> },
-                Moves: (p) => p.steps?.length,
-                State: { by: (p) => p.state, cell: (p) => <JobBadge state={p.state} /> },
-              }}
-            />
-          </Card>
-        </div>
+      {plan ? (
+        <PlanCard plan={plan} />
+      ) : (
+        <Card title="Plan">
+          <Empty>There is no plan. A new one moves nothing until it is approved.</Empty>
+        </Card>
+      )}
+      <div class="halves">
+        <Card title="Settings" actions={<Settings settings={settings} />}>
+          <Facts
+            of={{
+              Mode: settings.mode,
+              Verdict: <Prose text={data.verdict} />,
+              Until: data.until && time(data.until),
+              Waiting: data.waiting?.map((w) => `${title(w)} ${w.why}${w.until ? `, until ${time(w.until)}` : ""}`).join("; "),
+              "Hot above": `${settings.threshold}%`,
+              Cooldown: duration(settings.cooldown),
+              Budget: `${data.moved} of ${settings.budget} moves an hour`,
+            }}
+          />
+        </Card>
+        <Card title="Plans">
+          <Table<Plan>
+            rows={data.plans ?? []}
+            id={(p) => p.id}
+            empty="None so far."
+            columns={{
+              Plan: { by: (p) => p.created, cell: (p) => <a href={`#/rebalance/${p.id}`}>{time(p.created)}</a> },
+              Moves: (p) => p.steps?.length,
+              State: { by: (p) => p.state, cell: (p) => <JobBadge state={p.state} /> },
+            }}
+          />
+        </Card>
       </div>
     </>
   );
