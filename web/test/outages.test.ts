@@ -95,7 +95,7 @@ await step("a new container has high availability", async () => {
   await menu("Containers");
   await press("New container");
   await dialog.getByText("More options").click();
-  await fill({ Name: "guarded", Memory: "128M", Disk: "256M", "High availability": true, "Data loss limit": "5m", "Start it": false });
+  await fill({ Name: "guarded", Memory: "128M", Disk: "256M", "High availability": true, "Data loss limit": "5m" });
   await submit("Create");
   const { spec } = await show("guarded");
   assert.deepEqual([spec.ha, spec.replica, spec.max_data_loss], [true, "auto", 300e9]);
