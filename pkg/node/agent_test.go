@@ -294,6 +294,29 @@ func TestTemplateDigestIsChecked(t *testing.T) {
 	})
 }
 
+// The directive in which the CTID is free need not arrive.
+func TestNewContainerDoesNotInheritAFailure(t *testing.T) {
+	inWorld(t, func(w *world) {
+		dir := t.TempDir()
+		l := newLeader(w, "m1:7700")
+		rt := nodetest.New("n1", dir)
+		rt.Put(node.Copy{CTID: "101", Epoch: 1, RunGen: 1, SpecGen: 1, State: cluster.CopyStopped}, "")
+		rt.Hook = func(_ context.Context, call, _ string) error {
+			return map[string]error{"Start": errors.New("no init")}[call]
+		}
+		w.agent("n1", dir, rt, "m1:7700")
+		old := cluster.Container{CTID: "101", Node: "n1", Epoch: 1, SpecGen: 1, State: cluster.ContainerStopped, Want: cluster.WantRunning, RunGen: 2}
+		next := cluster.Container{CTID: "101", Node: "n1", Epoch: 2, SpecGen: 1, State: cluster.ContainerCreating, Created: time.Now()}
+		for _, as := range []*vzpb.Assignment{assignment(old, false), assignment(old, true), assignment(next, false)} {
+			l.set(func(d *vzpb.Directive) { d.Containers = []*vzpb.Assignment{as} })
+			settle()
+		}
+		if got := copyOf(l.last(), "101"); got.Error != "" {
+			t.Errorf("the new container is reported as %v", got)
+		}
+	})
+}
+
 // An order that fails is reported with its generation and not tried again; the next one is.
 func TestFailedOrder(t *testing.T) {
 	inWorld(t, func(w *world) {

@@ -300,12 +300,12 @@ func (a *Agent) take(d *vzpb.Directive) error {
 		return err
 	}
 	a.mu.Lock()
-	a.wanted, a.discards, a.desired, a.replicaOrders = want, d.Discards, moves, replicas
 	for ctid := range a.failures {
-		if _, ok := want[ctid]; !ok {
+		if w, ok := want[ctid]; !ok || !w.c.Created.Equal(a.wanted[ctid].c.Created) { // a new container may have the CTID
 			delete(a.failures, ctid)
 		}
 	}
+	a.wanted, a.discards, a.desired, a.replicaOrders = want, d.Discards, moves, replicas
 	for id, dm := range moves {
 		if m := a.migrations[id]; m != nil {
 			m.assign(dm)
