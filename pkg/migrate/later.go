@@ -126,7 +126,7 @@ func (t *Target) lose(why string, bytes uint64) {
 	if t.has(stepLost) {
 		return
 	}
-	s := cluster.MigrationStats{Lost: why + "; the container could only be started anew from its disk", MemoryLost: bytes}
+	s := cluster.MigrationStats{Lost: why + "; the container could only be restarted from its disk", MemoryLost: bytes}
 	t.log.Error(s.Lost)
 	if err := t.j.Append(stepLost, s); err != nil { // no reason to keep the container down
 		t.log.Error("the loss is forgotten if this agent ends now", "err", err)
