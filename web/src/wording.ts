@@ -64,6 +64,11 @@ const fields: Record<string, string> = {
   "new-mac": "New MAC addresses",
   "replica-interval": "Interval",
   "close-sessions": "Close open terminals",
+  "disk-bytes": "Disk",
+  "memory-bytes": "Memory",
+  addresses: "Addresses",
+  constraints: "Constraints",
+  template: "Template",
   affinity: "Affinity groups",
   as: "Name",
   conf: "Configuration file",
@@ -166,9 +171,9 @@ const before = String.raw`(?:[Cc]ontainers? \(?|(?:backup|restore|import|snapsho
 const rules: [RegExp, (nameOf: NameOf, ...match: string[]) => Part][] = [
   [/(?<!\w)'[a-z][^']*'(?!\w)|`vzctl-cluster [^`]*`/g, (nameOf, quoted) => command(quoted, nameOf)],
   [
-    /(?<![\w-])--([a-z][a-z-]*)|`([a-z_]+)`/g,
-    (_, all, flag, option) => {
-      const name = flag || option.replaceAll("_", "-");
+    /(?<![\w-])--([a-z][a-z-]*)|`([a-z_.]+)`|^(spec\.[a-z_.]+)/g,
+    (_, all, flag, quoted, leading) => {
+      const name = flag || (quoted || leading).replace(/.*\./, "").replaceAll("_", "-");
       return Object.hasOwn(fields, name) ? `“${fields[name]}”` : { code: all.replaceAll("`", "") };
     },
   ],

@@ -40,6 +40,7 @@ test("the masters' texts are said in the page's terms", () => {
     "node n1 has 2 containers (121, 122): migrate them": "node n1 has 2 containers (web, db): migrate them",
     "container 999 is the node's, and process 121 (sh) has 121 MiB": "container 999 is the node's, and process 121 (sh) has 121 MiB",
     "say how much may be lost, for example --max-data-loss 2m": "say how much may be lost, for example “Data loss limit” 2m",
+    'spec.ha "yes": for example `spec.max_data_loss` 2m': '“High availability” "yes": for example “Data loss limit” 2m',
     "start the agent with --firewall off": "start the agent with --firewall off",
     "'ca drop 7' is the node's last resort": "vzctl-cluster ca drop 7 is the node's last resort",
     "when it is back: vzctl-cluster restore n1": "when it is back: Return to service on n1",
