@@ -34,7 +34,10 @@ refused INVALID_ARGUMENT 'a directory' '/containers/a/files?path=/new/' -X PUT -
 refused FAILED_PRECONDITION 'not a regular file' '/containers/a/files?path=/srv' -X PUT --data-binary x
 
 vz /containers/a/export -X POST -o a.tar.zst
-refused ALREADY_EXISTS 'with `as`' /restores -F file=@a.tar.zst
+for _ in {1..40}; do # the answer races with the upload
+	refused ALREADY_EXISTS 'with `as`' /restores -F file=@a.tar.zst
+	refused INVALID_ARGUMENT 'file: ' /restores -F file=@big
+done
 head -c 2000000 a.tar.zst >cut.tar.zst
 call /restores -F 'options={"as": "cut"}' -F file=@cut.tar.zst | jq -e '.status >= 400'
 vz /restores -F 'options={"as": "b", "start": true, "spec": {"resources": {"memory_bytes": 1e8}}}' -F file=@a.tar.zst |

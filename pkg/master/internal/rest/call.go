@@ -50,6 +50,7 @@ func (s *Server) serve(r *route) http.HandlerFunc {
 		}
 		if err := serve(c); err != nil {
 			fail(w, c.explain(err))
+			c.linger()
 		}
 	}
 }

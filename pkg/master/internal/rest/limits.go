@@ -28,6 +28,8 @@ const (
 	diskReserve = 2 << 30
 	// maxCount bounds the work of counting how many containers fit.
 	maxCount = 100_000
+	// lingerTime is how long a refused upload is still read.
+	lingerTime = 2 * time.Second
 	// ioTimeout is how long a client may take to send a body, or to read an answer or an event.
 	ioTimeout = 30 * time.Second
 )

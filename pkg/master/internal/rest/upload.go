@@ -128,6 +128,15 @@ func (b *longBody) close() error {
 	return b.failed
 }
 
+// linger gives a client that is still uploading time to read a refusal. HTTP/2 resets the stream when the handler returns, and curl then
+// drops what it has not read yet.
+func (c *call) linger() {
+	if c.route.raw() && c.req.ProtoMajor == 2 && c.req.ContentLength != 0 && c.control.Flush() == nil {
+		_ = c.control.SetReadDeadline(time.Now().Add(lingerTime))
+		_, _ = io.Copy(io.Discard, c.req.Body) // however it ends
+	}
+}
+
 // withRoot copies an archive to this master's disk, and calls use with the root file system in it. It gives up before the disk is full,
 // since the masters' log may be on it.
 func (c *call) withRoot(archive io.Reader, limit int64, use func(*rootfs.Root) error) error {
