@@ -285,7 +285,7 @@ func (a *app) migrateAll(ctx context.Context, o *order, m migrateFlags, names []
 		return firstErr
 	}
 	if m.rehearse {
-		return notAllDone(failed[0].Code, o, len(moved), len(names), "would have moved", failed, doc)
+		return listError(failed[0].Code, o, len(moved), len(names), "would have moved", failed, doc)
 	}
-	return notAllDone(codeOfSeveral(len(moved), failed), o, len(moved), len(names), "were moved", failed, doc)
+	return notAllDone(o, len(moved), len(names), "moved", failed, doc)
 }

@@ -165,10 +165,8 @@ func (a *app) each(ctx context.Context, o *order, s *selection, args []string, h
 	}
 	doc := map[string]any{"containers": docs, "failed": failed, "op": key}
 	switch {
-	case len(failed) > 0 && o.dryRun:
-		return notAllDone(failed[0].Code, o, succeeded, len(all), "would be "+how.done, failed, doc)
 	case len(failed) > 0:
-		return notAllDone(codeOfSeveral(succeeded, failed), o, succeeded, len(all), "were "+how.done, failed, doc)
+		return notAllDone(o, succeeded, len(all), how.done, failed, doc)
 	case a.json:
 		return a.document(doc)
 	}
@@ -197,7 +195,19 @@ func codeOfSeveral(succeeded int, failed []notDone) cli.Code {
 	return failed[0].Code
 }
 
-func notAllDone(code cli.Code, o *order, succeeded, of int, verb string, failed []notDone, doc any) error {
+// notAllDone is the error of a list with failures. A dry run has changed nothing, and a detached command does not know the results.
+func notAllDone(o *order, succeeded, of int, done string, failed []notDone, doc any) error {
+	code, verb := codeOfSeveral(succeeded, failed), "were "+done
+	switch {
+	case o.dryRun:
+		code, verb = failed[0].Code, "would be "+done
+	case o.detach:
+		verb = "are being " + done
+	}
+	return listError(code, o, succeeded, of, verb, failed, doc)
+}
+
+func listError(code cli.Code, o *order, succeeded, of int, verb string, failed []notDone, doc any) error {
 	var parts []string
 	for _, f := range failed {
 		parts = append(parts, fmt.Sprintf("%s: %s: %s", f.Container, f.Code, f.Message))

@@ -71,7 +71,7 @@ func TestSeveralReportEachFailure(t *testing.T) {
 	if len(keys()) > 0 {
 		t.Fatalf("requests were sent: %q", keys())
 	}
-	f.run(t, "stop", "web,101", "no", "--detach").fails(t, 8, "PARTIAL", "1 of 2 containers were stopped", "no: CONFLICT: locked")
+	f.run(t, "stop", "web,101", "no", "--detach").fails(t, 8, "PARTIAL", "1 of 2 containers are being stopped", "no: CONFLICT: locked")
 	f.run(t, "stop", "no", "db", "--detach").fails(t, 4, "CONFLICT", "0 of 2")
 	f.run(t, "stop", "web", "db", "--dry-run").fails(t, 4, "CONFLICT", "1 of 2 containers would be stopped")
 }
@@ -86,6 +86,17 @@ func TestMigrateSelected(t *testing.T) {
 	if req, n := last[*vzpb.MigrateRequest](f); n != 4 || req.Name != "db" || req.To != "n3" {
 		t.Errorf("two operands and --to: %d requests, the last %v", n, req)
 	}
+}
+
+func TestDryRunOfSeveralMovesNothing(t *testing.T) {
+	f := shop(t)
+	f.answer["Migrate"] = func(req proto.Message) (proto.Message, error) {
+		if req.(*vzpb.MigrateRequest).Name == "db" {
+			return nil, status.Error(codes.FailedPrecondition, "no room")
+		}
+		return migrationResp(cluster.Migration{}), nil
+	}
+	f.run(t, "migrate", "web,db", "--dry-run").fails(t, 4, "CONFLICT", "1 of 2 containers would be moved")
 }
 
 func TestInventory(t *testing.T) {
