@@ -51,7 +51,8 @@ func (c *Client) Uncordon(ctx context.Context, node string) error {
 // MaintenanceOperation is an evacuation, or the return of a node to service.
 type MaintenanceOperation = Operation[cluster.MaintenanceStatus]
 
-// Evacuate empties nodes. When waiting succeeds, they are safe to power off. o may be nil.
+// Evacuate empties nodes. When waiting succeeds, they are drained. Read the result's Warnings before you power one off: containers may
+// still need it as their gateway. o may be nil.
 func (c *Client) Evacuate(ctx context.Context, nodes []string, o *vzpb.MaintenanceOptions) (*MaintenanceOperation, error) {
 	return maintain(ctx, c, vzpb.ClusterClient.Evacuate, &vzpb.EvacuateRequest{OpKey: Key(ctx), Nodes: nodes, Options: o}, o)
 }

@@ -212,3 +212,7 @@ function joined(parts: Part[]): Part[] {
 }
 
 export const plain = (parts: Part[]) => parts.map((p) => (typeof p === "string" ? p : "code" in p ? p.code : p.text)).join("");
+
+/** Reads an evacuation's warnings as Maintenance.WarnsOfFixedGateway in pkg/cluster does. */
+export const isFixedGateway = (node: string, warnings?: string[] | null) =>
+  !!warnings?.some((w) => w.startsWith(`node ${node}: its bridge `));

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { bytes, duration, exactDuration, exactSize, instant, parseDuration, parseNumber, parseSize } from "../src/format";
 import { arrange } from "../src/ui/arrange";
-import { plain, reword } from "../src/wording";
+import { isFixedGateway, plain, reword } from "../src/wording";
 
 test("sizes are read as people write them", () => {
   for (const text of ["1536M", " 1536m ", "1.5 GiB", "1.5gb", "1572864K", "1610612736B"]) assert.equal(parseSize(text), 1610612736, text);
@@ -61,4 +61,9 @@ test("rows sort by value, with unknown ones last, and the filter takes each word
   assert.deepEqual(names("", "Size"), ["n10", "m1", "n9"]);
   assert.deepEqual(names("", "Size", true), ["m1", "n10", "n9"]);
   assert.deepEqual(names(" N 1", "Name"), ["n10"]);
+});
+
+test("a gateway that the cluster cannot move is found among the warnings", () => {
+  const warnings = ["node n1: its bridge vzbr0 has the containers' gateway 10.213.0.1, which the cluster cannot move"];
+  assert.deepEqual([isFixedGateway("n1", warnings), isFixedGateway("n2", warnings), isFixedGateway("n1")], [true, false, false]);
 });

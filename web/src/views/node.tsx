@@ -10,6 +10,7 @@ import { Card, Facts, Heading, Tabs } from "../ui/layout";
 import { Alert, Banner, Pending } from "../ui/prose";
 import { ContainerList } from "./containers";
 import { CreateDialog } from "./create";
+import { Drained } from "./drained";
 import { Maintenance } from "./maintenance";
 import { labelsOf, NodeBadges, ShareMeter, shares } from "./nodes";
 import { Usage } from "./usage";
@@ -21,7 +22,6 @@ const tabs = [
 
 const meanings: Record<string, string> = {
   draining: "is being evacuated. Do not power it off yet.",
-  drained: "is drained, and safe to power off.",
   incomplete: "is not empty after its evacuation. Do not power it off.",
   restoring: "is returning to service.",
 };
@@ -51,8 +51,9 @@ export function NodeView({ name, tab }: { name: string; tab: string }) {
         )}
       </Heading>
       <Alert error={error} />
-      {state && !error && (
-        <Banner tone={state === "drained" ? "good" : "warn"}>
+      {state === "drained" && !error && <Drained name={name} safe={`${name} is drained, and safe to power off.`} />}
+      {state && state !== "drained" && !error && (
+        <Banner tone="warn">
           {name} {meanings[state]}
         </Banner>
       )}

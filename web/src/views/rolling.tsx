@@ -10,6 +10,7 @@ import type { Values } from "../ui/form";
 import { Badge, Card, Facts, Heading, JobBadge } from "../ui/layout";
 import { Alert, Banner, Empty, Pending, Warnings } from "../ui/prose";
 import { Table } from "../ui/table";
+import { Drained } from "./drained";
 import { CancelJob, isOpen } from "./jobs";
 import { EvacuationFields, JobProgress, MoveFields, maintenanceOptions } from "./maintenance";
 
@@ -158,7 +159,7 @@ function Turn({ job, node: { name, stage } }: { job: Job; node: Stop }) {
         {name} is drained. Before you touch it, begin the work here: the masters then check that they can do without it.
       </Banner>
     );
-  const safe = !error && node?.maintenance?.state === "drained";
+  const drained = !error && node?.maintenance?.state === "drained";
   const actions = (
     <>
       <Dialog
@@ -182,9 +183,10 @@ function Turn({ job, node: { name, stage } }: { job: Job; node: Stop }) {
       </Dialog>
     </>
   );
+  if (drained) return <Drained name={name} safe={`${name} is safe to power off. Do your work on it now.`} actions={actions} />;
   return (
-    <Banner tone={safe ? "good" : "warn"} actions={actions}>
-      {safe ? `${name} is safe to power off. Do your work on it now.` : `${name} is not known to be drained. Do not power it off.`}
+    <Banner tone="warn" actions={actions}>
+      {name} is not known to be drained. Do not power it off.
     </Banner>
   );
 }
