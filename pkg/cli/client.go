@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/internal/release"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -153,7 +154,7 @@ func attempt(ctx context.Context, conn *grpc.ClientConn, limit time.Duration, ca
 		defer cancel()
 	}
 	var header, trailer metadata.MD
-	err = call(ctx, vzpb.NewClusterClient(conn), grpc.Header(&header), grpc.Trailer(&trailer))
+	err = call(release.Announce(ctx), vzpb.NewClusterClient(conn), grpc.Header(&header), grpc.Trailer(&trailer))
 	return len(header)+len(trailer) > 0, err
 }
 

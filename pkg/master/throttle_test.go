@@ -1,12 +1,15 @@
 package master
 
 import (
+	"context"
+	"crypto/rand"
 	"testing"
 	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/release"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -36,6 +39,33 @@ func TestThrottleIsTheDefault(t *testing.T) {
 		}
 		off := &vzpb.SetRebalanceRequest{OpKey: w.opKey(), SettingsJson: []byte(`{"no_throttle":true}`), Fields: []string{cluster.FieldNoThrottle}}
 		wantCode(w.t, "a setting that older masters would drop", errOf(c.SetRebalance(w.ctx, off)), codes.FailedPrecondition)
+	})
+}
+
+// The CLIs before format 5 send --throttle=false as an unset field, which their successors send for the default.
+func TestUnsetThrottleByClient(t *testing.T) {
+	withClient(t, 3, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {
+		w.running(c, "web", "n1")
+		for i := range 3 { // two of them forward
+			c, done := w.client(i)
+			defer done()
+			for _, client := range []struct {
+				name, key, mode string
+				ctx             context.Context
+				want            bool
+			}{
+				{"an old CLI", "5f0c2a52-3d0e-4c3b-9c57-0d1b6a7e8f90", cluster.ModeAuto, w.ctx, false},
+				{"an old CLI with --op-key", "mine", cluster.ModePreCopy, w.ctx, false},
+				{"the first pkg/client", "mine", "", w.ctx, true},
+				{"the first pkg/client with a mode", rand.Text(), cluster.ModeAuto, w.ctx, true},
+				{"pkg/client and REST", "mine", cluster.ModeAuto, release.Announce(w.ctx), true},
+			} {
+				r := must(c.Migrate(client.ctx, &vzpb.MigrateRequest{OpKey: client.key, Name: "web", Mode: client.mode, DryRun: true}))
+				if got := decodeJSON[cluster.Migration](w.t, r.Json).Throttle; got != client.want {
+					w.t.Errorf("%s at master %d: throttle is %v", client.name, i, got)
+				}
+			}
+		}
 	})
 }
 

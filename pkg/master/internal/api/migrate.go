@@ -59,7 +59,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		if !ok {
 			return "", rpcerr.UnknownContainer(r.Name)
 		}
-		m, err := t.Queue.EnqueueWith(tx, c, r.With, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: throttles(tx.State(), r),
+		m, err := t.Queue.EnqueueWith(tx, c, r.With, migration.Request{Target: r.To, Mode: mode, BWLimit: r.Bwlimit, MaxDowntime: time.Duration(r.MaxDowntimeNs), Throttle: throttles(ctx, tx.State(), r),
 			CloseSessions: r.CloseSessions, Storage: storageOf(r), Audit: r.Audit, Rehearse: rehearse}, now)
 		if err != nil {
 			return "", err
@@ -85,14 +85,6 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		return nil, rpcerr.NotFound("migration %s: it ended long ago, and its record was deleted", id)
 	}
 	return migrationResponse(m, session.Snapshot{})
-}
-
-// throttles returns [cluster.Migration.Throttle] for a request. A master before format 5 drops an explicit false when it forwards one.
-func throttles(st *store.State, r *vzpb.MigrateRequest) bool {
-	if r.Throttle == nil {
-		return st.FormatInForce() >= cluster.Format5
-	}
-	return *r.Throttle
 }
 
 // storageOf returns [cluster.Migration.Storage] for a request.

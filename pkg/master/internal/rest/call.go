@@ -16,6 +16,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/internal/release"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -41,7 +42,7 @@ func (s *Server) serve(r *route) http.HandlerFunc {
 		}
 		md := metadata.MD{}
 		auth.Forward(identity.NewContext(context.Background(), peer), md)
-		ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(req.Context(), md))
+		ctx, cancel := context.WithCancel(release.Announce(metadata.NewOutgoingContext(req.Context(), md)))
 		defer cancel()
 		c := &call{ResponseWriter: w, control: http.NewResponseController(w), req: req, server: s, route: r, peer: peer, ctx: ctx}
 		serve := (*call).plain
