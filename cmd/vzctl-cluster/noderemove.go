@@ -16,6 +16,7 @@ import (
 type removedDoc struct {
 	Name      string   `json:"name"`
 	Forgotten []string `json:"forgotten,omitempty"` // CTIDs
+	Left      []string `json:"copies_left,omitempty"`
 	Op        string   `json:"op"`
 }
 
@@ -27,7 +28,8 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 		Short: "remove a node from the cluster and revoke its access",
 		Long: "remove a node from the cluster and revoke its access within seconds. It can only come back with a new join token. A node that has containers is\n" +
 			"refused. --force removes an offline node that is permanently lost: its containers' records are deleted, and copies of them are\n" +
-			"deleted if the host ever joins again. Make sure that it is really off: containers on a host that is only unreachable keep running.",
+			"deleted if the host ever joins again. Make sure that it is really off: containers on a host that is only unreachable keep running.\n" +
+			"The node first deletes the copies that it has retained from an evacuation. Copies that stay on its disk are named.",
 		Args:              operands("NODE"),
 		ValidArgsFunction: a.completeNode,
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
@@ -44,7 +46,11 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			doc := removedDoc{args[0], resp.GetForgotten(), o.key()}
+			doc := removedDoc{args[0], resp.GetForgotten(), resp.GetCopiesLeft(), o.key()}
+			if len(doc.Left) > 0 {
+				a.warn("the disk of %s may still have copies of %s, below private/ in its data directory (/vz); take what you need from them, and delete them there",
+					args[0], strings.Join(doc.Left, ", "))
+			}
 			if len(doc.Forgotten) > 0 {
 				return a.result(doc, "node %s is removed; forgotten with it: %s", args[0], strings.Join(doc.Forgotten, ", "))
 			}

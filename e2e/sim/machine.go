@@ -38,7 +38,7 @@ type machine struct {
 	standby  map[string]standby          // by CTID
 	kept     map[cluster.CopyName]uint64 // the workload's number in each
 	oldAgent bool                        // its next agent knows no replicas
-	refuses  map[string]error            // by call: "round" or "promote"
+	refuses  map[string]error            // by call: "round", "promote" or "drop"
 
 	shutsDown bool // why its agent was last told to end
 

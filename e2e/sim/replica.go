@@ -167,6 +167,9 @@ func (e replicator) Promote(ctx context.Context, c cluster.Container) error {
 // DropReplica implements [node.Replicator].
 func (e replicator) DropReplica(ctx context.Context, name cluster.CopyName) error {
 	return e.do(ctx, "drop", name.CTID, func(m *machine) error {
+		if err := m.refuses["drop"]; err != nil {
+			return err
+		}
 		if m.standby[name.CTID].epoch == name.Epoch {
 			m.dropStandby(name.CTID)
 		}

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"iter"
 	"log/slog"
 	"slices"
@@ -27,7 +29,8 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		return nil, err
 	}
 	out := &vzpb.RemoveNodeResponse{}
-	if _, done := st.Operations().Get(r.OpKey); !done && r.Force {
+	_, done := st.Operations().Get(r.OpKey)
+	if !done && r.Force {
 		n, known := st.Nodes().Get(r.Name)
 		switch {
 		case !known:
@@ -57,28 +60,21 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 			return nil, err
 		}
 	}
+	if !done {
+		// A removal that is refused deletes nothing.
+		if _, _, _, err := s.mutate(ctx, "RemoveNode", r, func(tx *store.Tx, _ time.Time) (string, error) {
+			return "", cmp.Or(removable(tx, r), record.ErrDryRun)
+		}); err != nil && !errors.Is(err, record.ErrDryRun) {
+			return nil, err
+		}
+		left, err := s.deleteRetained(ctx, r.Name)
+		if err != nil {
+			return nil, err
+		}
+		out.CopiesLeft = slices.DeleteFunc(left, func(ctid string) bool { return slices.Contains(out.Forgotten, ctid) })
+	}
 	_, name, _, err := s.mutate(ctx, "RemoveNode", r, func(tx *store.Tx, now time.Time) (string, error) {
-		if _, known := tx.Nodes().Get(r.Name); !known {
-			return "", rpcerr.UnknownNode(r.Name)
-		}
-		if err := moving(tx.Migrations().All(), r.Name); err != nil {
-			return "", err
-		}
-		if err := recovering(tx.Containers().All(), r.Name); err != nil {
-			return "", err
-		}
-		var owned []string
-		for c := range tx.Containers().All() {
-			if c.Node == r.Name {
-				owned = append(owned, c.CTID)
-			}
-		}
-		if len(owned) > 0 {
-			return "", rpcerr.Refuse("node %s has %d containers (%s): migrate or destroy them first. If the host is permanently lost, --force forgets them: data that is only on its disk is lost",
-				r.Name, len(owned), some(owned))
-		}
-		tx.Networks().Watch()
-		if err := networks.CheckRemoval(tx.State(), r.Name, r.Force); err != nil {
+		if err := removable(tx, r); err != nil {
 			return "", err
 		}
 		tx.Nodes().Delete(r.Name)
@@ -91,8 +87,33 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 	if t := s.term.Load(); t != nil {
 		t.Registry.Forget(name)
 	}
-	slog.Info("node removed", "node", name, "forgotten", out.Forgotten)
+	slog.Info("node removed", "node", name, "forgotten", out.Forgotten, "copies_left", out.CopiesLeft)
 	return out, nil
+}
+
+// removable refuses a node that the cluster still needs.
+func removable(tx *store.Tx, r *vzpb.RemoveNodeRequest) error {
+	if _, known := tx.Nodes().Get(r.Name); !known {
+		return rpcerr.UnknownNode(r.Name)
+	}
+	if err := moving(tx.Migrations().All(), r.Name); err != nil {
+		return err
+	}
+	if err := recovering(tx.Containers().All(), r.Name); err != nil {
+		return err
+	}
+	var owned []string
+	for c := range tx.Containers().All() {
+		if c.Node == r.Name {
+			owned = append(owned, c.CTID)
+		}
+	}
+	if len(owned) > 0 {
+		return rpcerr.Refuse("node %s has %d containers (%s): migrate or destroy them first. If the host is permanently lost, --force forgets them: data that is only on its disk is lost",
+			r.Name, len(owned), some(owned))
+	}
+	tx.Networks().Watch()
+	return networks.CheckRemoval(tx.State(), r.Name, r.Force)
 }
 
 // moving refuses while the node is part of a migration, which ends by itself.

@@ -51,6 +51,18 @@ func replicaOrders(st *store.State, node string, reportOf func(string) *Report) 
 	return o
 }
 
+// Dropping lists the containers of which a node still reports a copy of any kind that it is told to delete.
+func Dropping(st *store.State, node string, seen Snapshot) (ctids []string) {
+	o := replicaOrders(st, node, func(name string) *Report { return seen.Nodes[name] })
+	for _, name := range slices.Concat(o.Drop, o.DropKept) {
+		ctids = append(ctids, name.CTID)
+	}
+	for _, d := range discards(st, node, seen) {
+		ctids = append(ctids, d.Ctid)
+	}
+	return ctids
+}
+
 // encodeOrders gives equal orders equal bytes.
 func encodeOrders(o cluster.ReplicaOrders) ([]byte, error) {
 	if len(o.Send)+len(o.Hold)+len(o.Keep)+len(o.Drop)+len(o.DropKept) == 0 {

@@ -1,0 +1,81 @@
+//go:build failpoints
+
+package sim
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// removeNode returns the containers of which the node is said to keep a copy.
+func (o operator) removeNode(node string) (left string, err error) {
+	out, err := o.call(func(ctx context.Context, api vzpb.ClusterClient, key string) (any, error) {
+		return api.RemoveNode(ctx, &vzpb.RemoveNodeRequest{OpKey: key, Name: node})
+	})
+	r, _ := out.(*vzpb.RemoveNodeResponse)
+	return fmt.Sprint(r.GetCopiesLeft()), err
+}
+
+// After the evacuation n1 has the replica of db, and a retained copy of web.
+func TestRemovalOfANodeWithCopies(t *testing.T) {
+	removed := func(o operator, left ...string) {
+		o.t.Helper()
+		got, err := o.removeNode("n1")
+		o.ok(err)
+		ctids := []string{}
+		for _, name := range left {
+			ctids = append(ctids, o.container(name).CTID)
+		}
+		o.equal("copies left", got, fmt.Sprint(ctids))
+	}
+	for name, test := range map[string]func(o operator, runs string){
+		"the retained copy is deleted": func(o operator, runs string) {
+			removed(o, "db")
+			o.copies("web", runs+":runs")
+		},
+		"the node is off": func(o operator, runs string) {
+			o.do("outage n1 60s")
+			removed(o, "db", "web")
+			o.copies("web", "n1:replica "+runs+":runs")
+		},
+		"it may be the only copy": func(o operator, runs string) {
+			o.do("outage " + runs + " 120s; wait 30s")
+			removed(o, "db", "web")
+			o.copies("web", "n1:replica "+runs+":stopped")
+		},
+		"the deletion fails": func(o operator, runs string) {
+			o.breaks("n1", "drop", errors.New("input/output error"))
+			_, err := o.removeNode("n1")
+			o.says(fmt.Sprint(err), "has not yet deleted its copies of "+o.container("web").CTID)
+			o.breaks("n1", "", nil)
+			o.do("wait 60s")
+			removed(o, "db")
+			o.copies("web", runs+":runs")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			replicating(t, func(o operator) {
+				o.do("run db on n1 ha replica; replicate db to n3; run web on n1")
+				o.succeeds(o.evacuate("n1", nil))
+				test(o, o.container("web").Node)
+			})
+		})
+	}
+}
+
+func TestRefusedRemovalDeletesNothing(t *testing.T) {
+	replicating(t, func(o operator) {
+		o.do("run web on n1")
+		o.label("n1", map[string]string{"only": "here"})
+		o.run("pinned", "n1", 1, cluster.Spec{Rules: cluster.Rules{Constraints: []string{"only=here"}}})
+		o.ended(o.evacuate("n1", &vzpb.MaintenanceOptions{Fallback: "stop"}))
+		o.refusal("has 1 containers")(o.removeNode("n1"))
+		o.do("wait 10s")
+		o.copies("web", "n1:replica "+o.container("web").Node+":runs")
+	})
+}

@@ -1,0 +1,126 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+)
+
+// deletePatience is how long a removal waits for the node to delete copies. Clients wait 20 s for an answer.
+const deletePatience = 15 * time.Second
+
+var errStillDeleting = errors.New("the node is still deleting")
+
+// deleteRetained has a node that is about to be removed delete the copies that it has retained, and waits until it has deleted all that
+// it was told to. Afterwards it could no longer be told. left names the containers of which it may still have files.
+func (s *Server) deleteRetained(ctx context.Context, node string) (left []string, err error) {
+	waiting, cancel := context.WithTimeoutCause(ctx, deletePatience, errStillDeleting)
+	defer cancel()
+	var before, deleting []string // before: the records forget a retained copy sooner than the node does
+	for {
+		st, seen, err := s.fresh(ctx)
+		if err != nil {
+			return nil, err
+		}
+		n, _ := st.Nodes().Get(node)
+		if n.State != cluster.NodeOnline {
+			return sortedSet(before, copiesOn(st, seen, node)), nil
+		}
+		left, before = copiesOn(st, seen, node), sortedSet(before, copiesOn(st, seen, node))
+		spare := spareRetained(st, seen, node)
+		if err := s.releaseRetained(ctx, spare, node); err != nil {
+			return nil, err
+		}
+		if deleting = sortedSet(spare, session.Dropping(st, node, seen)); seen.Nodes[node] == nil {
+			deleting = before // this leader has yet to hear what it has
+		}
+		if len(deleting) == 0 && (len(left) == 0 || allHeard(st, seen, left)) {
+			return left, nil
+		}
+		select {
+		case <-time.After(100 * time.Millisecond):
+		case <-waiting.Done():
+			switch {
+			case ctx.Err() != nil:
+				return nil, rpcerr.ToStatus(ctx.Err())
+			case len(deleting) == 0:
+				return left, nil
+			}
+			return nil, rpcerr.Refuse("node %s has not yet deleted its copies of %s, and stays in the cluster: remove it again later. "+
+				"To leave them on its disk, stop its agent first", node, some(deleting))
+		}
+	}
+}
+
+// allHeard tells whether this leader has a report from each online owner of the containers.
+func allHeard(st *store.State, seen session.Snapshot, ctids []string) bool {
+	return !slices.ContainsFunc(ctids, func(ctid string) bool {
+		c, _ := st.Containers().Get(ctid)
+		owner, _ := st.Nodes().Get(c.Node)
+		return owner.State == cluster.NodeOnline && seen.Nodes[c.Node] == nil
+	})
+}
+
+// spareRetained lists the containers whose retained copy is on the node, and which are known to be whole on their own.
+func spareRetained(st *store.State, seen session.Snapshot, node string) (ctids []string) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Replica.Retained == node }) {
+		if session.Settled(st, c, seen.Nodes[c.Node]) {
+			ctids = append(ctids, c.CTID)
+		}
+	}
+	return ctids
+}
+
+func (s *Server) releaseRetained(ctx context.Context, ctids []string, node string) error {
+	t, err := s.leader()
+	if err != nil {
+		return err
+	}
+	for batch := range slices.Chunk(ctids, gc.BatchSize) {
+		if _, err := t.Allocator.Reserve(ctx, func(tx *placement.Txn) error {
+			for _, ctid := range batch {
+				if c, ok := tx.Containers().Get(ctid); ok && c.Replica.Retained == node {
+					c.Replica.Retained, c.Changed = "", time.Now().UTC()
+					tx.PutContainer(c)
+				}
+			}
+			return nil
+		}); err != nil {
+			return rpcerr.ToStatus(err)
+		}
+	}
+	return nil
+}
+
+// copiesOn lists the containers of which a node has a copy, by the records or by its last report, without those that it owns.
+func copiesOn(st *store.State, seen session.Snapshot, node string) []string {
+	var ctids []string
+	for c := range st.Containers().Where(func(c *cluster.Container) bool {
+		return slices.Contains(c.Replica.Nodes(), node) || slices.Contains(c.KeptOn(), node)
+	}) {
+		ctids = append(ctids, c.CTID)
+	}
+	if r := seen.Nodes[node]; r != nil {
+		for _, name := range r.Standby() {
+			ctids = append(ctids, name.CTID)
+		}
+		for _, cp := range r.Copies {
+			if c, _ := st.Containers().Get(cp.CTID); c.Node != node {
+				ctids = append(ctids, cp.CTID)
+			}
+		}
+	}
+	return sortedSet(ctids)
+}
+
+func sortedSet(lists ...[]string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}
