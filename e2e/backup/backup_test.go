@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -43,7 +44,7 @@ func testPostgreSQL(s site, onVolume bool) {
 	s.sh("db", env+"pgbench -q -i -s 3 postgres; setsid pgbench -n -c 4 -T 3600 postgres >/tmp/pgbench.log 2>&1 &")
 	transactions := func(name string) (n int) {
 		_, err := fmt.Sscan(s.sh(name, env+"psql -Atc 'select count(*) from pgbench_history'"), &n)
-		check(s.t, err)
+		harness.Check(s.t, err)
 		return n
 	}
 	moreThan := func(least int) (n int) {
@@ -113,9 +114,9 @@ func testBadArchives(s site) {
 	file := s.file("web.tar.zst")
 	s.run(0, "backup web --output", file)
 	whole, err := os.ReadFile(file)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	plain, err := exec.Command("zstd", "-dc", file).Output()
-	check(s.t, err)
+	harness.Check(s.t, err)
 	flipped := bytes.Clone(whole)
 	flipped[len(flipped)/2] ^= 1
 	for _, bad := range []struct {
@@ -130,11 +131,11 @@ func testBadArchives(s site) {
 		{bytes.Replace(plain, []byte(`"onboot": true`), []byte(`"onboot":false`), 1), 4, "damaged or was edited"},
 		{nil, 2, "not a backup"},
 	} {
-		check(s.t, os.WriteFile(file, bad.content, 0o600))
+		harness.Check(s.t, os.WriteFile(file, bad.content, 0o600))
 		s.contains(s.run(bad.exit, "restore-backup --as bad --start", file), bad.why)
 		s.run(3, "show bad")
 	}
-	check(s.t, os.WriteFile(file, plain, 0o600))
+	harness.Check(s.t, os.WriteFile(file, plain, 0o600))
 	s.refused("--diskspace", "restore-backup --as bad --diskspace 16M", file)
 	s.run(0, "restore-backup --as bad", file)
 }

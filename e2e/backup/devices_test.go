@@ -3,6 +3,7 @@ package backup
 import (
 	"strings"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -57,7 +58,7 @@ func testUnrestorable(s site) {
 	} {
 		s.sh("web", "echo one >/dev/shm/data; "+c.script)
 		r, err := s.CLI(s.ctx, "check", "web")
-		check(s.t, err)
+		harness.Check(s.t, err)
 		s.contains(r.Stdout, c.want)
 		s.refused(c.want, "suspend web")
 		s.refused(c.want, "snapshot create web a --memory")
@@ -114,8 +115,8 @@ func testPowerLossInSuspend(s site) {
 	s.sh("web", "sync")
 	trap := s.trap("n1", failpoint.HostArchive.Before(), failpoint.Kill)
 	wait := s.start("suspend web")
-	check(s.t, trap.Wait(s.ctx))
-	check(s.t, s.Lab.Poweroff("n1"))
+	harness.Check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, s.Lab.Poweroff("n1"))
 	s.revive("n1")
 	s.contains(wait(4), "its processes ended before their memory was saved")
 	s.awaitRecord("web", "its boot", func(c cluster.Container) bool { return c.Epoch > 1 && c.State == cluster.ContainerRunning })

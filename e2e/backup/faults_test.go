@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -16,7 +17,7 @@ func (s site) killedAt(p failpoint.Point, exit int, line string, args ...string)
 	s.t.Helper()
 	trap := s.trap("n1", p, failpoint.Kill)
 	wait := s.start(line, args...)
-	check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, trap.Wait(s.ctx))
 	s.revive("n1")
 	return wait(exit)
 }
@@ -86,8 +87,8 @@ func testKilledInRestore(s site, layout []string) {
 	s.sh("web", "echo two >/data")
 	trap := s.trap("n1", failpoint.HostLive.Before(), failpoint.Hold)
 	wait := s.start("snapshot restore web a")
-	check(s.t, trap.Wait(s.ctx))
-	check(s.t, s.Lab.Poweroff("n1"))
+	harness.Check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, s.Lab.Poweroff("n1"))
 	s.revive("n1")
 	wait(0)
 	s.holds("web", "one", "one")
@@ -103,16 +104,16 @@ func testFullDisk(s site) {
 	s.sh("web", "echo two >/data")
 
 	filler, err := os.Create(s.path("n1", "/vz/filler"))
-	check(s.t, err)
+	harness.Check(s.t, err)
 	defer os.Remove(filler.Name())
 	defer filler.Close()
 	var size int64
 	for _, free := range []int64{72 << 20, 1 << 20} { // it runs out halfway; it cannot begin
 		var fs unix.Statfs_t
-		check(s.t, unix.Syncfs(int(filler.Fd()))) // ext4 frees blocks at its next commit
-		check(s.t, unix.Fstatfs(int(filler.Fd()), &fs))
+		harness.Check(s.t, unix.Syncfs(int(filler.Fd()))) // ext4 frees blocks at its next commit
+		harness.Check(s.t, unix.Fstatfs(int(filler.Fd()), &fs))
 		size += int64(fs.Bavail)*fs.Bsize - free
-		check(s.t, unix.Fallocate(int(filler.Fd()), 0, 0, size))
+		harness.Check(s.t, unix.Fallocate(int(filler.Fd()), 0, 0, size))
 		for _, command := range []string{"backup web --output " + other, "snapshot create web b", "snapshot restore web a", "suspend web",
 			"restore-backup --as copy --on n1 " + file} {
 			s.refused("the disk is full", command)
@@ -125,10 +126,10 @@ func testFullDisk(s site) {
 	s.awaitFiles("n1", "/vz/snapshots/"+ctid, 0)
 
 	// The client's disk.
-	check(s.t, filler.Truncate(0))
+	harness.Check(s.t, filler.Truncate(0))
 	small := s.t.TempDir()
-	check(s.t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=1m"))
-	defer func() { check(s.t, unix.Unmount(small, 0)) }()
+	harness.Check(s.t, unix.Mount("tmpfs", small, "tmpfs", 0, "size=1m"))
+	defer func() { harness.Check(s.t, unix.Unmount(small, 0)) }()
 	s.refused("no space left", "backup web --output", filepath.Join(small, "web.tar.zst"))
 	s.noFile(filepath.Join(small, "web"))
 	s.awaitRecord("web", "the end of the task", func(c cluster.Container) bool { return !c.Task.Open })
@@ -144,33 +145,33 @@ func testExclusion(s site) {
 
 	trap := s.trap("n1", failpoint.SourceRound.Before(), failpoint.Hold)
 	migrate := s.start("migrate web --to n2")
-	check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, trap.Wait(s.ctx))
 	for _, command := range tasks {
 		s.refused("migration", command)
 	}
-	check(s.t, trap.Release())
+	harness.Check(s.t, trap.Release())
 	migrate(0)
 
 	trap = s.trap("n2", failpoint.HostCapture.Before(), failpoint.Hold)
 	backup := s.start("backup web --output", file)
-	check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, trap.Wait(s.ctx))
 	for _, command := range append(tasks, "migrate web --to n1", "destroy web --force", "stop web", "set web --ram 128M") {
 		s.refused("its backup is under way", command)
 	}
 	cancel := s.start("cancel web")
 	s.contains(backup(4), "cancelled")
-	check(s.t, trap.Release())
+	harness.Check(s.t, trap.Release())
 	cancel(0)
 	s.noFile(file)
 
 	trap = s.trap("n2", failpoint.HostArchive.Before(), failpoint.Hold)
 	s.run(0, "snapshot create web b --detach --op-key snapshot-b")
-	check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, trap.Wait(s.ctx))
 	s.run(0, "evacuate n2 --detach")
 	if c := s.record("web"); c.Migration != "" {
 		s.t.Errorf("migration %s has begun during a snapshot", c.Migration)
 	}
-	check(s.t, trap.Release())
+	harness.Check(s.t, trap.Release())
 	s.contains(s.run(0, "job wait snapshot-b"), "has the snapshot b")
 	s.awaitRecord("web", "the evacuation", func(c cluster.Container) bool { return c.Node != "n2" && c.Migration == "" })
 	s.holds("web", "one", "one")
@@ -182,13 +183,13 @@ func testLeaderKilled(s site) {
 	s.small("web")
 	during := func(p failpoint.Point, exit int, line string, args ...string) {
 		var status cluster.Status
-		check(s.t, s.JSON(s.ctx, &status, "status"))
+		harness.Check(s.t, s.JSON(s.ctx, &status, "status"))
 		trap := s.trap("n1", p, failpoint.Hold)
 		wait := s.start(line, args...)
-		check(s.t, trap.Wait(s.ctx))
-		check(s.t, s.Lab.KillNow(status.Leader))
+		harness.Check(s.t, trap.Wait(s.ctx))
+		harness.Check(s.t, s.Lab.KillNow(status.Leader))
 		s.await("the start of "+status.Leader, func() error { return s.Lab.Start(status.Leader) })
-		check(s.t, trap.Release())
+		harness.Check(s.t, trap.Release())
 		wait(exit)
 		s.awaitRecord("web", "the end of the task", func(c cluster.Container) bool { return !c.Task.Open })
 		s.holds("web", "one", "one")

@@ -23,31 +23,12 @@ type site struct {
 	restic string // the nodes' --restic-dir
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newSite(t *testing.T, cfg lab.Config, templates ...string) site {
-	ctx, cancel := context.WithTimeout(context.Background(), 25*time.Minute)
-	t.Cleanup(cancel)
-	bin, err := harness.BinDir()
-	check(t, err)
-	s := site{t: t, ctx: ctx}
-	s.restic, err = os.MkdirTemp("/var/tmp", "vzrestic") // hosts have their own /tmp
-	check(t, err)
-	t.Cleanup(func() { os.RemoveAll(s.restic) })
-	cfg.Ephemeral, cfg.BinDir, cfg.KeeperArgv = true, filepath.Join(bin, "failpoints"), []string{filepath.Join(bin, "vzlab"), "host-init"}
-	cfg.Env, cfg.NodeArgs = append(cfg.Env, failpoint.Env+"=/run/failpoints"), []string{"--restic-dir", s.restic}
-	s.Cluster, err = harness.Up(ctx, cfg)
-	check(t, err)
-	t.Cleanup(func() { check(t, s.Close(t.Failed())) })
-	for _, name := range templates {
-		s.run(0, "template import", name, filepath.Join(harness.TemplateDir(), name+".tar"))
-	}
-	return s
+	restic, err := os.MkdirTemp("/var/tmp", "vzrestic") // hosts have their own /tmp
+	harness.Check(t, err)
+	t.Cleanup(func() { os.RemoveAll(restic) })
+	cfg.NodeArgs = []string{"--restic-dir", restic}
+	return site{harness.Suite{Lab: cfg, Traps: "failpoints", Templates: templates}.Start(t), t, harness.Context(t, 25*time.Minute), restic}
 }
 
 // test runs a subtest. Its containers are destroyed after it, and must leave nothing on any node.
@@ -61,7 +42,7 @@ func (s site) test(name string, f func(site)) {
 
 func (s site) clear() {
 	nodes, err := s.Nodes(s.ctx)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	for _, ctid := range strings.Fields(s.run(0, "list -a -1")) {
 		s.await("destroy "+ctid, func() error {
 			_, err := s.Must(s.ctx, "destroy", ctid, "--force")
@@ -79,13 +60,13 @@ func (s site) clear() {
 
 func (s site) await(what string, f func() error) {
 	s.t.Helper()
-	check(s.t, harness.Poll(s.ctx, what, 2*time.Minute, f))
+	harness.Check(s.t, harness.Poll(s.ctx, what, 2*time.Minute, f))
 }
 
 // path is a file of a host that is on.
 func (s site) path(host, file string) string {
 	hosts, err := s.Lab.Hosts()
-	check(s.t, err)
+	harness.Check(s.t, err)
 	for _, h := range hosts {
 		if h.Name == host {
 			return fmt.Sprintf("/proc/%d/root%s", h.Pid, file)
@@ -127,7 +108,7 @@ func (s site) start(line string, args ...string) (wait func(exit int) string) {
 	}()
 	return func(exit int) string {
 		s.t.Helper()
-		check(s.t, <-done)
+		harness.Check(s.t, <-done)
 		s.t.Logf("$ vzctl-cluster %s\n%.1500s%.600s", strings.Join(args, " "), r.Stderr, r.Stdout)
 		if r.Code != exit {
 			s.t.Fatalf("exit code %d, want %d", r.Code, exit)
@@ -167,7 +148,7 @@ func (s site) sh(name, script string) string {
 func (s site) record(name string) cluster.Container {
 	s.t.Helper()
 	c, err := s.Container(s.ctx, name)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	return c
 }
 
@@ -199,9 +180,9 @@ func (s site) holds(name, onDisk, inMemory string) {
 
 func (s site) trap(host string, p failpoint.Point, action string) *failpoint.Trap {
 	dir, err := s.Lab.RunPath(host, "failpoints")
-	check(s.t, err)
+	harness.Check(s.t, err)
 	trap, err := failpoint.Dir(dir).Arm(p, "", 1, action)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	return trap
 }
 
@@ -216,7 +197,7 @@ func (s site) revive(host string) {
 		return node.AgentStarts, err
 	}
 	before, err := starts()
-	check(s.t, err)
+	harness.Check(s.t, err)
 	s.await("the session of "+host, func() error {
 		if err := s.Lab.Start(host); err != nil { // it does nothing while the old agent is still dying
 			return err

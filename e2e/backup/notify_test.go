@@ -10,6 +10,7 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -24,10 +25,10 @@ type webhook struct {
 func (s site) webhook() *webhook {
 	h := &webhook{site: s}
 	l, err := s.Lab.ListenOnLAN()
-	check(s.t, err)
+	harness.Check(s.t, err)
 	go http.Serve(l, h)
 	file := s.file("url")
-	check(s.t, os.WriteFile(file, fmt.Appendf(nil, "http://%s/s3cret\n", l.Addr()), 0o600))
+	harness.Check(s.t, os.WriteFile(file, fmt.Appendf(nil, "http://%s/s3cret\n", l.Addr()), 0o600))
 	s.run(0, "notify set hook --url-file", file)
 	s.t.Cleanup(func() {
 		l.Close()
@@ -83,8 +84,8 @@ func testNotifications(s site) {
 		s.t.Error("a secret is shown")
 	}
 	var status cluster.Status
-	check(s.t, s.JSON(s.ctx, &status, "status"))
-	check(s.t, s.Lab.KillNow(status.Leader))
+	harness.Check(s.t, s.JSON(s.ctx, &status, "status"))
+	harness.Check(s.t, s.Lab.KillNow(status.Leader))
 	h.down.Store(false)
 	h.told(cluster.TopicBackupFailed, 1)
 	h.told(cluster.TopicMaintenanceEnded, 1)

@@ -8,12 +8,13 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
 func (s site) lose(host string) {
-	check(s.t, s.Lab.Poweroff(host))
+	harness.Check(s.t, s.Lab.Poweroff(host))
 	s.awaitOutput("offline", "node show "+host)
 }
 
@@ -26,7 +27,7 @@ func (s site) replica(name string) cluster.ReplicaStatus {
 	var d struct {
 		Status cluster.ReplicaStatus `json:"replica_status"`
 	}
-	check(s.t, s.JSON(s.ctx, &d, "show", name))
+	harness.Check(s.t, s.JSON(s.ctx, &d, "show", name))
 	return d.Status
 }
 
@@ -70,7 +71,7 @@ func testLostNode(s site) {
 
 	var plan cluster.RecoveryPlan
 	began := time.Now()
-	check(s.t, json.Unmarshal([]byte(s.run(0, "node recover n1 --host-is-off -j")), &plan))
+	harness.Check(s.t, json.Unmarshal([]byte(s.run(0, "node recover n1 --host-is-off -j")), &plan))
 	s.t.Log("the recovery took", time.Since(began))
 	s.equal("steps", fmt.Sprint(len(plan.Steps)), "10")
 	s.equal("bstopped", s.status("bstopped"), "stopped")
@@ -138,11 +139,11 @@ func testFailedRecovery(s site) {
 
 	trap := s.trap("n2", failpoint.HostClaim.After(), failpoint.Hold)
 	wait := s.start(recoverAll + " --accept-older")
-	check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, trap.Wait(s.ctx))
 	s.refused("being recovered", "node remove n1 --force")
 	s.revive("n1")
 	s.contains(wait(8), "n1 is back")
-	check(s.t, trap.Release())
+	harness.Check(s.t, trap.Release())
 	s.awaitRunning("web")
 	s.equal("its node", s.record("web").Node, "n1")
 	s.holds("web", "two", "none")

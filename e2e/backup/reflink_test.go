@@ -8,6 +8,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -16,7 +17,7 @@ import (
 func (s site) sharesBlocks(file string) bool {
 	const fiemap, syncFirst, shared = 0xc020660b, 1, 0x2000 // linux/fiemap.h
 	f, err := os.Open(file)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	defer f.Close()
 	m := struct {
 		start, length          uint64
@@ -45,9 +46,9 @@ func testReflinks(s site, node string) {
 
 	trap := s.trap(node, failpoint.HostCapture.After(), failpoint.Hold)
 	wait := s.start("backup web --output", s.file("web.tar.zst"))
-	check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, trap.Wait(s.ctx))
 	shares("a backup's staging copy", live("web"))
-	check(s.t, trap.Release())
+	harness.Check(s.t, trap.Release())
 	wait(0)
 
 	s.run(0, "clone web twin --start --on", node)

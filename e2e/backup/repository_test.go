@@ -18,7 +18,7 @@ import (
 func (s site) repository(name string) string {
 	dir := filepath.Join(s.restic, name)
 	s.host("sh", "-ec", "RESTIC_PASSWORD=x restic --no-cache -r $0 init", dir)
-	check(s.t, os.WriteFile(dir+".env", []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+dir), 0o600))
+	harness.Check(s.t, os.WriteFile(dir+".env", []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+dir), 0o600))
 	s.await("nodes that know "+name, func() error {
 		nodes, err := s.Nodes(s.ctx)
 		if slices.ContainsFunc(nodes, func(n harness.Node) bool { return !n.KnowsRepository(name) }) {
@@ -41,7 +41,7 @@ func (s site) damage(repository string) (mend func()) {
 	}
 	flip := func() {
 		data[len(data)*3/4] ^= 1
-		check(s.t, os.WriteFile(file, data, 0o600))
+		harness.Check(s.t, os.WriteFile(file, data, 0o600))
 	}
 	flip()
 	return flip
@@ -57,7 +57,7 @@ func testRepository(s site) {
 	s.run(0, "backup web --repository vault")
 	s.sh("web", "echo three >/data")
 	var all []cluster.StoredBackup
-	if check(s.t, s.JSON(s.ctx, &all, "backup", "list", "--repository", "vault")); len(all) != 2 || all[1].Name != "web" || len(all[1].Excluded) != 1 {
+	if harness.Check(s.t, s.JSON(s.ctx, &all, "backup", "list", "--repository", "vault")); len(all) != 2 || all[1].Name != "web" || len(all[1].Excluded) != 1 {
 		s.t.Fatalf("%+v", all)
 	}
 	was := s.record("web").Backups

@@ -1,13 +1,13 @@
 package backup
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -16,7 +16,7 @@ func testRestic(s site) {
 	s.sh("web", "head -c 40000000 /dev/urandom >/big")
 	repo := filepath.Join(s.restic, "repo")
 	s.refused("does not know the repository", "backup web --repository offsite")
-	check(s.t, os.WriteFile(filepath.Join(s.restic, "offsite.env"), []byte("RESTIC_REPOSITORY="+repo+"\nRESTIC_PASSWORD='a $ecret'\n"), 0o600))
+	harness.Check(s.t, os.WriteFile(filepath.Join(s.restic, "offsite.env"), []byte("RESTIC_REPOSITORY="+repo+"\nRESTIC_PASSWORD='a $ecret'\n"), 0o600))
 	s.refused("repository", "backup web --repository offsite")
 	restic := func(script string) string {
 		return s.host("sh", "-ec", "export RESTIC_REPOSITORY=$0 RESTIC_PASSWORD='a $ecret'; restic --no-cache "+script, repo)
@@ -40,7 +40,7 @@ func testRestic(s site) {
 	s.run(0, "backup-schedule delete web")
 	s.awaitPrune("offsite")
 	var kept []struct{ ID string }
-	check(s.t, json.Unmarshal([]byte(restic("snapshots --json")), &kept))
+	harness.Check(s.t, json.Unmarshal([]byte(restic("snapshots --json")), &kept))
 	if len(kept) != 1 {
 		s.t.Fatalf("--keep-last 1 has kept %v", kept)
 	}
@@ -48,7 +48,7 @@ func testRestic(s site) {
 	file := s.file("web.tar")
 	restic("dump --host ct" + ctid + " latest ct" + ctid + ".tar >" + file)
 	in, err := os.Open(file)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	defer in.Close()
 	if r, err := s.CLIInput(s.ctx, in, "restore-backup", "-", "--as", "copy", "--start"); err != nil || r.Code != 0 {
 		s.t.Fatalf("restore-backup -: %+v %v", r, err)
@@ -56,9 +56,9 @@ func testRestic(s site) {
 	s.holds("copy", "two", "none")
 }
 
-// trixieRestic is the directory in which `make deps` has put Debian 13's restic.
+// trixieRestic is the directory in which scripts/restic.sh has put Debian 13's restic.
 func trixieRestic() string {
-	return filepath.Join(cmp.Or(os.Getenv("VZ_CACHE"), "/var/cache/vzcluster"), "restic", "trixie")
+	return harness.Cache("restic", "trixie")
 }
 
 // awaitOutput repeats a command until its output has want in it.
@@ -88,7 +88,7 @@ func testResticLocks(s site) {
 	}
 	s.run(0, "backup-schedule set w1 --repository locks --schedule @yearly")
 	s.awaitOutput("repository-unknown", "verify -j")
-	check(s.t, os.WriteFile(filepath.Join(s.restic, "locks.env"), []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+repo), 0o600))
+	harness.Check(s.t, os.WriteFile(filepath.Join(s.restic, "locks.env"), []byte("RESTIC_PASSWORD=x\nRESTIC_REPOSITORY="+repo), 0o600))
 	s.run(0, "backup w1 --repository locks")
 	s.contains(s.host("sh", "-ec", "RESTIC_PASSWORD=x $0/restic --no-cache -r $1 snapshots --json", trixieRestic(), repo), "restic 0.18")
 
@@ -105,7 +105,7 @@ func testResticLocks(s site) {
 		return nil
 	})
 	s.run(0, "backup w2 --repository locks")
-	check(s.t, s.Lab.Poweroff("n2"))
+	harness.Check(s.t, s.Lab.Poweroff("n2"))
 	<-stalled
 
 	s.run(0, "backup w1 --repository locks --keep-last 1")

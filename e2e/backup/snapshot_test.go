@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -13,10 +14,10 @@ import (
 // Redis, which saves nothing, keeps its data through a suspension with a power failure, and through a snapshot that has followed a migration.
 func testRedis(s site, layout []string) {
 	r, err := s.Redis(s.ctx, "redis", "10.77.1.1", "n1", 24, append(layout, "--diskspace", "300M")...)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	digest := func() string {
 		d, err := r.DigestWithoutCounter(s.ctx)
-		check(s.t, err)
+		harness.Check(s.t, err)
 		return d
 	}
 	want := digest()
@@ -26,7 +27,7 @@ func testRedis(s site, layout []string) {
 	if copies, err := s.KernelCopies(ctid); err != nil || len(copies) > 0 {
 		s.t.Fatalf("a suspended container has processes: %v %v", copies, err)
 	}
-	check(s.t, s.Lab.Poweroff("n1"))
+	harness.Check(s.t, s.Lab.Poweroff("n1"))
 	s.revive("n1")
 	s.equal("status", s.status("redis"), "suspended")
 	s.refused("suspended", "set redis --ram 1G")
@@ -36,11 +37,11 @@ func testRedis(s site, layout []string) {
 
 	s.sh("redis", "redis-server --port 0 --unixsocket /var/socket --daemonize yes; until redis-cli -s /var/socket ping; do sleep 0.1; done")
 	probe, err := r.Probe(s.ctx)
-	check(s.t, err)
+	harness.Check(s.t, err)
 	defer probe.Kill()
 	s.run(0, "snapshot create redis full --memory")
 	_, err = probe.Stop() // its one connection has lived through the snapshot
-	check(s.t, err)
+	harness.Check(s.t, err)
 	s.sh("redis", "redis-cli flushall; echo later >/data")
 	s.run(0, "migrate redis --to n2")
 	s.run(0, "snapshot restore redis full")
@@ -99,9 +100,9 @@ func testDamagedSnapshots(s site) {
 	flip := func(name string) {
 		file := filepath.Join(s.path("n1", "/vz/snapshots"), ctid, name)
 		b, err := os.ReadFile(file)
-		check(s.t, err)
+		harness.Check(s.t, err)
 		b[len(b)/2] ^= 1
-		check(s.t, os.WriteFile(file, b, 0o600))
+		harness.Check(s.t, os.WriteFile(file, b, 0o600))
 	}
 	s.run(0, "snapshot create web a --memory")
 	s.sh("web", "echo two >/data; echo two >/dev/shm/data")
@@ -136,8 +137,8 @@ func testFailover(s site) {
 	s.sh("web", "echo two >/data")
 	trap := s.trap("n1", failpoint.HostArchive.Before(), failpoint.Hold)
 	suspend := s.start("suspend web")
-	check(s.t, trap.Wait(s.ctx))
-	check(s.t, s.Lab.Poweroff("n1"))
+	harness.Check(s.t, trap.Wait(s.ctx))
+	harness.Check(s.t, s.Lab.Poweroff("n1"))
 	s.contains(suspend(4), "n1 died")
 	s.awaitRecord("web", "the failover", func(c cluster.Container) bool { return c.Node == "n2" && c.State == cluster.ContainerRunning })
 	s.holds("web", "two", "none")
@@ -150,7 +151,7 @@ func testFailover(s site) {
 func (s site) oneCopy(ctid string) {
 	s.t.Helper()
 	_, err := s.OneCopy(s.ctx, ctid, 3*time.Minute)
-	check(s.t, err)
+	harness.Check(s.t, err)
 }
 
 // A process that depends on an inode number can be suspended, but neither moved then nor saved in a snapshot.

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
@@ -73,7 +74,7 @@ func testVolumeSnapshots(s site) {
 	s.run(0, "snapshot create web stopped")
 	s.run(0, "snapshot delete web stopped")
 	s.awaitFiles("n2", "/vz/snapshots/"+ctid+"/*.tree", 2)
-	check(s.t, s.Lab.Poweroff("n2"))
+	harness.Check(s.t, s.Lab.Poweroff("n2"))
 	s.revive("n2")
 	for _, node := range []string{"n2", "n1"} {
 		if node != s.record("web").Node {
@@ -92,7 +93,7 @@ func testVolumeSnapshots(s site) {
 	s.run(0, "set web --volume later,mp=/later,size=16M")
 	s.sh("web", "echo kept >/later/f; echo two >/dev/shm/data")
 	s.run(0, "suspend web")
-	check(s.t, s.Lab.Poweroff("n1"))
+	harness.Check(s.t, s.Lab.Poweroff("n1"))
 	s.revive("n1")
 	s.run(0, "resume web")
 	s.volumesHold("web", "two two two two")

@@ -22,21 +22,12 @@ func TestMain(m *testing.M) {
 	}.Main(m, &c)
 }
 
-func must(t *testing.T, ctx context.Context, args ...string) string {
-	t.Helper()
-	out, err := c.Must(ctx, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
 // TestPlacementByRules: a batch goes where its rules say, and what they leave no room for is refused with the reasons.
 func TestPlacementByRules(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	for node, labels := range map[string][]string{"n1": {"rack=r1", "disk=ssd"}, "n2": {"rack=r1"}, "n3": {"rack=r2"}} {
-		must(t, ctx, append([]string{"node", "label", node}, labels...)...)
+		c.Run(t, ctx, append([]string{"node", "label", node}, labels...)...)
 	}
 	small := []string{"--ostemplate", "busybox", "--cpus", "0.01", "--ram", "16M", "--diskspace", "64M"}
 	var made struct{ Containers []cluster.Container }
@@ -75,15 +66,15 @@ func TestPlacementByRules(t *testing.T) {
 func TestHotNode(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
 	defer cancel()
-	must(t, ctx, "rebalance", "set", "mode=advise", "threshold=30")
+	c.Run(t, ctx, "rebalance", "set", "mode=advise", "threshold=30")
 	for _, node := range []string{"n2", "n3"} {
 		// All nodes have promised the same: what is wrong is only that n1's containers take it.
-		must(t, ctx, "create", "idle-"+node, "--count", "3", "--ostemplate", "busybox", "--cpus", "0.3", "--ram", "256M", "--on", node)
+		c.Run(t, ctx, "create", "idle-"+node, "--count", "3", "--ostemplate", "busybox", "--cpus", "0.3", "--ram", "256M", "--on", node)
 	}
 	clients := map[string]*harness.Probe{}
 	for i := range 3 {
 		name, addr := fmt.Sprintf("hot%d", i+1), fmt.Sprintf("10.77.1.%d", 60+i)
-		must(t, ctx, "create", name, "--ostemplate", "debian-redis", "--cpus", "0.3", "--ram", "256M", "--ipadd", addr+"/16", "--on", "n1", "--start")
+		c.Run(t, ctx, "create", name, "--ostemplate", "debian-redis", "--cpus", "0.3", "--ram", "256M", "--ipadd", addr+"/16", "--on", "n1", "--start")
 		r := c.RedisAt(addr)
 		if err := r.Fill(ctx, 1); err != nil {
 			t.Fatal(err)
@@ -94,10 +85,10 @@ func TestHotNode(t *testing.T) {
 		}
 		t.Cleanup(p.Kill)
 		clients[name] = p
-		must(t, ctx, "exec", name, "--", "sh", "-c", "setsid sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 &")
+		c.Run(t, ctx, "exec", name, "--", "sh", "-c", "setsid sh -c 'while :; do :; done' </dev/null >/dev/null 2>&1 &")
 	}
 	var st cluster.RebalanceStatus
-	wait(t, ctx, "a recommendation", func() error {
+	harness.Await(t, ctx, "a recommendation", func() error {
 		if err := c.JSON(ctx, &st, "rebalance", "status"); err != nil {
 			return err
 		}
@@ -113,8 +104,8 @@ func TestHotNode(t *testing.T) {
 	if err := c.JSON(ctx, &moves, "history"); err != nil || len(moves) != 0 {
 		t.Fatalf("asked for advice only, it moved %+v (%v)", moves, err)
 	}
-	must(t, ctx, "rebalance", "set", "mode=auto")
-	wait(t, ctx, "the end of a plan", func() error {
+	c.Run(t, ctx, "rebalance", "set", "mode=auto")
+	harness.Await(t, ctx, "the end of a plan", func() error {
 		var plans []cluster.Plan
 		if err := c.JSON(ctx, &plans, "rebalance", "history"); err != nil {
 			return err
@@ -150,12 +141,12 @@ func TestHotNode(t *testing.T) {
 func TestAutomaticMoveKeepsTheGoal(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
-	must(t, ctx, "create", "crowd", "--ostemplate", "busybox", "--cpus", "0.3", "--ram", "256M", "--on", "n1", "--start")
-	must(t, ctx, "exec", "crowd", "--", "sh", "-c", "for i in $(seq 400); do setsid sleep 1000 </dev/null >/dev/null 2>&1 & done")
-	must(t, ctx, "node", "label", "n2", "room=large")
-	must(t, ctx, "set", "crowd", "--constraint", "room=large")
-	must(t, ctx, "rebalance", "set", "mode=auto")
-	wait(t, ctx, "the reason", func() error {
+	c.Run(t, ctx, "create", "crowd", "--ostemplate", "busybox", "--cpus", "0.3", "--ram", "256M", "--on", "n1", "--start")
+	c.Run(t, ctx, "exec", "crowd", "--", "sh", "-c", "for i in $(seq 400); do setsid sleep 1000 </dev/null >/dev/null 2>&1 & done")
+	c.Run(t, ctx, "node", "label", "n2", "room=large")
+	c.Run(t, ctx, "set", "crowd", "--constraint", "room=large")
+	c.Run(t, ctx, "rebalance", "set", "mode=auto")
+	harness.Await(t, ctx, "the reason", func() error {
 		var st cluster.RebalanceStatus
 		err := c.JSON(ctx, &st, "rebalance", "status")
 		for _, w := range st.Waiting {
@@ -175,21 +166,5 @@ func TestAutomaticMoveKeepsTheGoal(t *testing.T) {
 	}
 	if node, err := c.OneCopy(ctx, "crowd", 10*time.Second); err != nil || node != "n1" {
 		t.Errorf("it runs on %s: %v", node, err)
-	}
-}
-
-// wait asks until f is content. The pause spares the machine, whose CPUs the test is about.
-func wait(t *testing.T, ctx context.Context, what string, f func() error) {
-	t.Helper()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
-			t.Fatalf("%s: %v", what, err)
-		}
 	}
 }

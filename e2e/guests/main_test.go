@@ -56,11 +56,7 @@ func createWith(t *testing.T, template, node, address string, args ...string) *g
 
 func must(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := c.Must(t.Context(), args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return strings.TrimSpace(out)
+	return strings.TrimSpace(c.Run(t, t.Context(), args...))
 }
 
 // fails runs a command that must fail with all of the given texts in its message.

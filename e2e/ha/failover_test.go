@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/node/guard"
 )
@@ -92,7 +93,7 @@ func TestNodesDie(t *testing.T) {
 }
 
 func die(t *testing.T, lost []*victim, left string) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	for i, v := range lost {
 		v.led = newLedger(t, ctx, "led-"+v.node, v.node, true, "--ha-priority", fmt.Sprint(i))

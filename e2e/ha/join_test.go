@@ -23,7 +23,7 @@ const cutOffWithin = 5 * time.Second
 // A node and a master are removed, cut off in time, and come back with a join token each. All that they know of the cluster then is the address
 // of a node, and so does an operator. At last the node is started with an address where no master is any more.
 func TestJoinByNode(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	online(t, ctx)
 	known := hostOf(t, "n1").IP + ":7710"
 	node, master := hostOf(t, "n4"), hostOf(t, "m3")
@@ -31,8 +31,8 @@ func TestJoinByNode(t *testing.T) {
 	seen := len(readFile(t, log))
 
 	begin := time.Now()
-	must(t, ctx, "node", "remove", "n4", "--yes")
-	poll(t, ctx, "the removed node is cut off", func() error {
+	c.Run(t, ctx, "node", "remove", "n4", "--yes")
+	harness.Await(t, ctx, "the removed node is cut off", func() error {
 		if !strings.Contains(readFile(t, log)[seen:], "was removed from the cluster") {
 			return errors.New("its agent was told nothing")
 		}
@@ -51,7 +51,7 @@ func TestJoinByNode(t *testing.T) {
 	if err := c.Lab.Poweroff("m3"); err != nil {
 		t.Fatal(err)
 	}
-	must(t, ctx, "master", "remove", "m3", "--force", "--yes")
+	c.Run(t, ctx, "master", "remove", "m3", "--force", "--yes")
 	if err := errors.Join(os.RemoveAll(c.Lab.DiskPath("m3", "master")), os.RemoveAll(c.Lab.DiskPath("m3", "identity"))); err != nil {
 		t.Fatal(err)
 	}
@@ -91,13 +91,13 @@ func afterRemoval(t *testing.T, ctx context.Context) {
 	if len(safe) < 2 {
 		t.Fatalf("verify does not say that a removed host knows the key of the gossip: %q", safe)
 	}
-	must(t, ctx, safe[1:]...)
+	c.Run(t, ctx, safe[1:]...)
 	if again := verify(t, ctx)[finding]; again != "" {
 		t.Errorf("after %q verify still says to do %s", safe, again)
 	}
 
-	must(t, ctx, "ca", "rotate")
-	poll(t, ctx, "all hosts have a certificate of the new authority", func() error {
+	c.Run(t, ctx, "ca", "rotate")
+	harness.Await(t, ctx, "all hosts have a certificate of the new authority", func() error {
 		var all []cluster.AuthorityInfo
 		if err := c.JSON(ctx, &all, "ca", "status"); err != nil {
 			return err
@@ -113,7 +113,7 @@ func afterRemoval(t *testing.T, ctx context.Context) {
 // letIn puts a new join token onto a host's disk.
 func letIn(t *testing.T, ctx context.Context, kind, host string) {
 	t.Helper()
-	token := must(t, ctx, kind, "token", "--duration", "5m")
+	token := c.Run(t, ctx, kind, "token", "--duration", "5m")
 	if err := os.WriteFile(c.Lab.DiskPath(host, "join.token"), []byte(token), 0o600); err != nil {
 		t.Fatal(err)
 	}

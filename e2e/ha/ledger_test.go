@@ -44,7 +44,7 @@ func newLedger(t *testing.T, ctx context.Context, name, on string, ha bool, args
 	if ha {
 		cmd = append(cmd, "--storage", "shared", "--ha", "yes")
 	}
-	must(t, ctx, cmd...)
+	c.Run(t, ctx, cmd...)
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 		defer cancel()
@@ -72,7 +72,7 @@ func newLedger(t *testing.T, ctx context.Context, name, on string, ha bool, args
 			t.Fatal(err)
 		}
 	}
-	must(t, ctx, "start", name)
+	c.Run(t, ctx, "start", name)
 	l.await(t, ctx, "the first line", func(all []line) bool { return len(all) > 0 })
 	return l
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
@@ -22,44 +21,10 @@ func TestMain(m *testing.M) {
 	}.Main(m, &c)
 }
 
-// testContext ends a test's commands before the package's time-out does.
-func testContext(t *testing.T, limit time.Duration) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// must is for steps that are not what the test is about.
-func must(t *testing.T, ctx context.Context, args ...string) string {
-	t.Helper()
-	out, err := c.Must(ctx, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
-// poll waits until f has no objection.
-func poll(t *testing.T, ctx context.Context, what string, f func() error) {
-	t.Helper()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-ctx.Done():
-			t.Fatalf("%s: %v: %v", what, err, ctx.Err())
-		}
-	}
-}
-
 // online waits until all nodes are, and none is parked.
 func online(t *testing.T, ctx context.Context) {
 	t.Helper()
-	poll(t, ctx, "all nodes are back", func() error {
+	harness.Await(t, ctx, "all nodes are back", func() error {
 		nodes, err := c.Nodes(ctx)
 		for _, n := range nodes {
 			if n.State != "online" || n.Parked {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -18,9 +19,9 @@ var masters = []string{"m1", "m2", "m3"}
 
 // Each master is cut off once: the others write, it does not, and after the healing all agree.
 func TestMasterPartitions(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
-	must(t, ctx, "create", "register", "--ostemplate", "busybox", "--ram", "32M", "--diskspace", "64M")
-	t.Cleanup(func() { must(t, testContext(t, time.Minute), "destroy", "register", "--yes") })
+	ctx := harness.Context(t, 2*time.Minute)
+	c.Run(t, ctx, "create", "register", "--ostemplate", "busybox", "--ram", "32M", "--diskspace", "64M")
+	t.Cleanup(func() { c.Run(t, harness.Context(t, time.Minute), "destroy", "register", "--yes") })
 	addrs, err := c.Lab.Masters()
 	if err != nil {
 		t.Fatal(err)
@@ -31,7 +32,7 @@ func TestMasterPartitions(t *testing.T) {
 		}
 		others := strings.Join(slices.Delete(slices.Clone(addrs), i, i+1), ",")
 		units := fmt.Sprint(2000 + i)
-		must(t, ctx, "--masters", others, "set", "register", "--cpuunits", units)
+		c.Run(t, ctx, "--masters", others, "set", "register", "--cpuunits", units)
 		r, err := c.CLI(ctx, "--masters", addrs[i], "--timeout", "3s", "set", "register", "--cpuunits", "666")
 		if err != nil || r.Code == 0 {
 			t.Errorf("%s alone took a write: exit %d, %v", m, r.Code, err)
@@ -40,7 +41,7 @@ func TestMasterPartitions(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, a := range addrs {
-			poll(t, ctx, "every master shows the majority's write", func() error {
+			harness.Await(t, ctx, "every master shows the majority's write", func() error {
 				got, err := c.Must(ctx, "--masters", a, "--timeout", "2s", "show", "register", "-j")
 				if err == nil && !strings.Contains(got, `"cpuunits": `+units) {
 					err = fmt.Errorf("it has %s", got)
@@ -73,7 +74,7 @@ func outage(t *testing.T, ctx context.Context, d time.Duration) {
 // Without any master for a minute a container without high availability does not miss a beat. One with it stops, since its node can't know that
 // nobody else starts it, and goes on where it was.
 func TestNoMasters(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	online(t, ctx)
 	plain := newLedger(t, ctx, "plain", "n1", false)
 	ha := newLedger(t, ctx, "ha", "n1", true)
@@ -100,12 +101,12 @@ func TestNoMasters(t *testing.T) {
 
 // Disarmed, a container with high availability lives through the same.
 func TestDisarmed(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	ha := newLedger(t, ctx, "disarmed", "n2", true)
-	must(t, ctx, "ha", "disarm", "-m", "masters are worked on")
+	c.Run(t, ctx, "ha", "disarm", "-m", "masters are worked on")
 	outage(t, ctx, 25*time.Second)
-	must(t, ctx, "ha", "arm")
+	c.Run(t, ctx, "ha", "arm")
 	online(t, ctx)
 	ha.goesOn(t, ctx)
 	all := ha.check(t)

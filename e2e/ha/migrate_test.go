@@ -6,15 +6,17 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // A container on shared storage moves live: its files stay where they are, and its processes do not notice.
 func TestMigrate(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	l := newLedger(t, ctx, "mover", "n1", true)
 	for _, to := range []string{"n2", "n1"} {
-		must(t, ctx, "migrate", l.name, "--to", to)
+		c.Run(t, ctx, "migrate", l.name, "--to", to)
 		if at, err := c.OneCopy(ctx, l.name, 30*time.Second); err != nil || at != to {
 			t.Fatalf("it runs on %s, want %s: %v", at, to, err)
 		}

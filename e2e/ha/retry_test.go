@@ -35,7 +35,7 @@ func trapped(t *testing.T, node string) (traps failpoint.Dir, undo func() error)
 
 // The node that is to start a dead node's container can't. Another one does.
 func TestStartFails(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	l := newLedger(t, ctx, "unlucky", "n1", true)
 	traps, undo := trapped(t, "n2")
@@ -44,12 +44,12 @@ func TestStartFails(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, n := range []string{"n3", "n4"} { // so that only n2 is left
-		must(t, ctx, "node", "cordon", n)
+		c.Run(t, ctx, "node", "cordon", n)
 	}
 	if err := c.Lab.Poweroff("n1"); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, ctx, "the start on n2 fails", func() error {
+	harness.Await(t, ctx, "the start on n2 fails", func() error {
 		r, err := c.Container(ctx, l.name)
 		if err == nil && !strings.Contains(r.Reason, "could not be started on n2") {
 			err = fmt.Errorf("it is at %s: %s", r.Node, r.Reason)
@@ -58,7 +58,7 @@ func TestStartFails(t *testing.T) {
 	})
 	failed := uptime()
 	for _, n := range []string{"n3", "n4"} {
-		must(t, ctx, "node", "uncordon", n)
+		c.Run(t, ctx, "node", "uncordon", n)
 	}
 	all := l.await(t, ctx, "another one starts it", func(all []line) bool { return all[len(all)-1].epoch > 1 })
 	first := all[len(all)-1]

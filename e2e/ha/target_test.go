@@ -6,13 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
 // The target of a live migration loses its power after the commit, before it has let the container run: that is started elsewhere like any other
 // container of a dead node, and what the source and the target still held of it goes.
 func TestTargetDiesAfterCommit(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	l := newLedger(t, ctx, "handed", "n1", true)
 	traps, undo := trapped(t, "n2")
@@ -21,7 +22,7 @@ func TestTargetDiesAfterCommit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	must(t, ctx, "migrate", l.name, "--to", "n2", "--detach")
+	c.Run(t, ctx, "migrate", l.name, "--to", "n2", "--detach")
 	if err := trap.Wait(ctx); err != nil {
 		t.Fatal(err)
 	}
@@ -39,7 +40,7 @@ func TestTargetDiesAfterCommit(t *testing.T) {
 		t.Fatal(err)
 	}
 	online(t, ctx)
-	poll(t, ctx, "one copy is left", func() error {
+	harness.Await(t, ctx, "one copy is left", func() error {
 		copies, err := c.KernelCopies(l.ctid)
 		if err == nil && (len(copies) != 1 || copies[0].Host != first.node || copies[0].Frozen) {
 			err = fmt.Errorf("there are %+v", copies)

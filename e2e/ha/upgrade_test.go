@@ -19,7 +19,7 @@ import (
 
 // An agent is replaced by another binary and killed, its guard is killed, and no container notices.
 func TestUpgrade(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	ledgers := []*ledger{newLedger(t, ctx, "local", "n3", false), newLedger(t, ctx, "shared", "n3", true)}
 	host := hostOf(t, "n3")
@@ -47,7 +47,7 @@ func TestUpgrade(t *testing.T) {
 	if out, err := c.Lab.Exec(ctx, "n3", "kill", "-9", strconv.Itoa(was)); err != nil {
 		t.Fatalf("kill the guard: %v %s", err, out)
 	}
-	poll(t, ctx, "another guard", func() error {
+	harness.Await(t, ctx, "another guard", func() error {
 		if now := guardPid(t, ctx, "n3"); now == 0 || now == was {
 			return fmt.Errorf("there is %d", now)
 		}

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -30,10 +31,10 @@ func verify(t *testing.T, ctx context.Context) map[string]string {
 
 // A copy of a container that no record explains is found and left alone.
 func TestOrphan(t *testing.T) {
-	ctx := testContext(t, time.Minute)
+	ctx := harness.Context(t, time.Minute)
 	online(t, ctx)
-	must(t, ctx, "create", "model", "--ostemplate", "busybox", "--on", "n1", "--ram", "32M", "--diskspace", "64M")
-	t.Cleanup(func() { must(t, testContext(t, time.Minute), "destroy", "model", "--yes") })
+	c.Run(t, ctx, "create", "model", "--ostemplate", "busybox", "--on", "n1", "--ram", "32M", "--diskspace", "64M")
+	t.Cleanup(func() { c.Run(t, harness.Context(t, time.Minute), "destroy", "model", "--yes") })
 	r, err := c.Container(ctx, "model")
 	if err != nil {
 		t.Fatal(err)
@@ -44,7 +45,7 @@ func TestOrphan(t *testing.T) {
 	if err := errors.Join(os.WriteFile(conf, []byte(record), 0o600), os.Mkdir(root, 0o755), os.WriteFile(root+"/precious", nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, ctx, "the orphan is found", func() error {
+	harness.Await(t, ctx, "the orphan is found", func() error {
 		if do := verify(t, ctx)["orphan container "+orphan]; !strings.Contains(do, "/vz/private/"+orphan) {
 			return fmt.Errorf("to do about it: %q", do)
 		}
@@ -56,7 +57,7 @@ func TestOrphan(t *testing.T) {
 	if err := errors.Join(os.RemoveAll(root), os.Remove(conf)); err != nil {
 		t.Fatal(err)
 	}
-	poll(t, ctx, "it is no finding any more", func() error {
+	harness.Await(t, ctx, "it is no finding any more", func() error {
 		if do, found := verify(t, ctx)["orphan container "+orphan]; found {
 			return errors.New(do)
 		}

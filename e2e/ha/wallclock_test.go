@@ -20,6 +20,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -247,7 +248,7 @@ func answerClock(listener int, offset string) {
 
 // The wall clock of a host is set an hour forth and two back, each for longer than a lease, and nothing happens but that verify says so.
 func TestWallClock(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	online(t, ctx)
 	l := newLedger(t, ctx, "clock", "n4", true)
 	host := hostOf(t, "n4")
@@ -273,8 +274,8 @@ func TestWallClock(t *testing.T) {
 	run(d)
 	for _, off := range []time.Duration{time.Hour, -time.Hour} {
 		set(off)
-		must(t, ctx, "set", l.name, "--cpuunits", strconv.Itoa(2000+int(off.Minutes())))
-		poll(t, ctx, "the agent lives in another hour", func() error { return logged(c.Lab.LogPath("n4", lab.RoleNode), l.ctid, time.Now().Add(off)) })
+		c.Run(t, ctx, "set", l.name, "--cpuunits", strconv.Itoa(2000+int(off.Minutes())))
+		harness.Await(t, ctx, "the agent lives in another hour", func() error { return logged(c.Lab.LogPath("n4", lab.RoleNode), l.ctid, time.Now().Add(off)) })
 		for end := uptime() + 17*time.Second; uptime() < end; time.Sleep(200 * time.Millisecond) {
 			copies, err := c.KernelCopies(l.ctid)
 			if err != nil || len(copies) != 1 || copies[0].Frozen || copies[0].Host != "n4" {

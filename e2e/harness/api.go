@@ -137,18 +137,18 @@ func (a *API) Findings(ctx context.Context, objects ...string) error {
 // Pause waits for d, or until ctx ends.
 func Pause(ctx context.Context, d time.Duration) error { return wait.Sleep(ctx, d) }
 
-// Poll asks f again and again until it has no objection, for at most limit.
+// Poll asks f again and again until it has no objection, for at most limit. It asks less often as time passes, since most f start a program.
 func Poll(ctx context.Context, what string, limit time.Duration, f func() error) error {
-	for deadline := time.Now().Add(limit); ; {
+	for begin := time.Now(); ; {
 		err := f()
 		if err == nil {
 			return nil
 		}
-		if time.Now().After(deadline) || ctx.Err() != nil {
+		if time.Since(begin) > limit || ctx.Err() != nil {
 			return fmt.Errorf("%s: %w", what, err)
 		}
-		if err := Pause(ctx, 50*time.Millisecond); err != nil {
-			return fmt.Errorf("%s: %w", what, err)
+		if ended := Pause(ctx, min(20*time.Millisecond+time.Since(begin)/10, 300*time.Millisecond)); ended != nil {
+			return fmt.Errorf("%s: %w: %w", what, err, ended)
 		}
 	}
 }

@@ -4,6 +4,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -22,9 +23,10 @@ import (
 
 // Cluster is a running lab with the CLI that talks to it.
 type Cluster struct {
-	Lab *lab.Lab
-	bin string
-	env []string
+	Lab    *lab.Lab
+	bin    string
+	cliDir string // empty: bin
+	env    []string
 	// Echo, if set, gets each command line and what it printed: the tour that the demo shows.
 	Echo io.Writer
 }
@@ -55,12 +57,26 @@ func BinDir() (string, error) {
 	return bin, nil
 }
 
-// TemplateDir is where `make deps` keeps the templates.
-func TemplateDir() string {
-	if d := os.Getenv("VZ_CACHE"); d != "" {
-		return filepath.Join(d, "templates")
+// Cache is a path in the directory where scripts/deps.sh keeps what it has made.
+func Cache(name ...string) string {
+	return filepath.Join(cmp.Or(os.Getenv("VZ_CACHE"), "/var/cache/vzcluster"), filepath.Join(name...))
+}
+
+// TemplateDir is where scripts/deps.sh keeps the templates.
+func TemplateDir() string { return Cache("templates") }
+
+// ImportTemplates gives the cluster templates of scripts/deps.sh.
+func (c *Cluster) ImportTemplates(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		tar := filepath.Join(TemplateDir(), name+".tar")
+		if _, err := os.Stat(tar); err != nil {
+			return fmt.Errorf("%w: run 'make deps NEEDS=%s'", err, name)
+		}
+		if _, err := c.Must(ctx, "template", "import", name, tar); err != nil {
+			return err
+		}
 	}
-	return "/var/cache/vzcluster/templates"
+	return nil
 }
 
 // Up builds the lab and waits until its cluster is ready. Whoever calls it takes it down with Close.
@@ -85,7 +101,10 @@ func Boot(ctx context.Context, cfg lab.Config) (*Cluster, error) {
 		return nil, err
 	}
 	if cfg.BinDir == "" {
-		cfg.BinDir = bin
+		cfg.BinDir = filepath.Join(bin, os.Getenv(daemonsEnv))
+	}
+	if cfg.KeeperArgv == nil {
+		cfg.KeeperArgv = []string{filepath.Join(bin, "vzlab"), "host-init"}
 	}
 	if testing.Testing() { // not in benchmarks and the demo, which show the downtime
 		cfg.Env = append([]string{"VZCLUSTER_AUDIT=1"}, cfg.Env...)
@@ -101,11 +120,12 @@ func Boot(ctx context.Context, cfg lab.Config) (*Cluster, error) {
 	return c, nil
 }
 
-// Close takes the lab down and tells what it left behind, which must be nothing.
+// Close takes the lab down and tells what it left behind, which must be nothing, and the data races that its daemons have reported.
 func (c *Cluster) Close(keepLogs bool) error {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	if err := c.Lab.Down(ctx, keepLogs); err != nil {
+	races := c.races()
+	if err := errors.Join(races, c.Lab.Down(ctx, keepLogs || races != nil)); err != nil {
 		return err
 	}
 	left, err := lab.Leftovers(c.Lab.Name(), c.Lab.Dir())
@@ -116,6 +136,13 @@ func (c *Cluster) Close(keepLogs bool) error {
 		return fmt.Errorf("the lab left behind: %s", strings.Join(left, "; "))
 	}
 	return nil
+}
+
+// WithCLI returns the same cluster, driven by the vzctl-cluster of another directory.
+func (c *Cluster) WithCLI(dir string) *Cluster {
+	other := *c
+	other.cliDir = dir
+	return &other
 }
 
 // Result is how one run of the CLI ended.
@@ -131,7 +158,7 @@ func (c *Cluster) CLI(ctx context.Context, args ...string) (Result, error) {
 
 // CLIInput is CLI with something on standard input.
 func (c *Cluster) CLIInput(ctx context.Context, in io.Reader, args ...string) (Result, error) {
-	cmd := exec.CommandContext(ctx, filepath.Join(c.bin, "vzctl-cluster"), args...)
+	cmd := exec.CommandContext(ctx, c.Program(), args...)
 	var out, errOut bytes.Buffer
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = in, &out, &errOut
 	cmd.Env = append(os.Environ(), c.env...)

@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -26,7 +27,7 @@ type Redis struct {
 const CounterKey = "vzprobe"
 
 // Program is the path of the CLI.
-func (c *Cluster) Program() string { return filepath.Join(c.bin, "vzctl-cluster") }
+func (c *Cluster) Program() string { return filepath.Join(cmp.Or(c.cliDir, c.bin), "vzctl-cluster") }
 
 // Redis creates a container from the Debian template with an address, starts it, and fills it with mib MiB of data. With an empty
 // node the scheduler places it. args are more parameters of `create`.

@@ -1,6 +1,7 @@
 package harness
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,12 +15,17 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
 
-// Suite is the lab that the tests of one package share.
+// ShortLeases are flags of vzmaster with which a dead node is noticed after 6 s, and not after 15.
+var ShortLeases = []string{"--lease", "6s", "--report-period", "500ms", "--fence-grace", "1s"}
+
+// Suite is a lab for tests: for all of a package, or for one.
 type Suite struct {
 	Lab       lab.Config
 	Traps     string   // if set, the daemons have failpoints, and look for them in this directory below /run
-	Templates []string // of make deps
+	Templates []string // of scripts/deps.sh
 	Built     string   // a further template, which the package's testdata/template.sh makes from busybox
+	// Up replaces [Up].
+	Up func(context.Context, lab.Config) (*Cluster, error)
 	// Run replaces [testing.M.Run].
 	Run func() (code int, err error)
 }
@@ -35,35 +41,55 @@ func (s Suite) Main(m *testing.M, c **Cluster) {
 }
 
 func (s Suite) run(m *testing.M, into **Cluster) (code int, err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	bin, err := BinDir()
-	if err != nil {
-		return 1, err
-	}
-	s.Lab.Ephemeral, s.Lab.KeeperArgv = true, []string{filepath.Join(bin, "vzlab"), "host-init"}
-	if s.Traps != "" {
-		s.Lab.BinDir, s.Lab.Env = filepath.Join(bin, "failpoints"), append(s.Lab.Env, failpoint.Env+"=/run/"+s.Traps)
-	}
-	c, err := Up(ctx, s.Lab)
+	c, err := s.up()
 	if err != nil {
 		return 1, err
 	}
 	defer func() { err = errors.Join(err, c.Close(code != 0 || err != nil)) }()
-	for _, name := range s.Templates {
-		if _, err := c.Must(ctx, "template", "import", name, filepath.Join(TemplateDir(), name+".tar")); err != nil {
-			return 1, err
-		}
-	}
-	if s.Built != "" {
-		if err := c.buildTemplate(ctx, s.Built); err != nil {
-			return 1, err
-		}
-	}
 	if *into = c; s.Run != nil {
 		return s.Run()
 	}
 	return m.Run(), nil
+}
+
+// Start brings the lab up for one test, which fails if the lab leaves anything behind.
+func (s Suite) Start(t testing.TB) *Cluster {
+	t.Helper()
+	c, err := s.up()
+	Check(t, err)
+	t.Cleanup(func() {
+		if err := c.Close(t.Failed()); err != nil {
+			t.Error(err)
+		}
+	})
+	return c
+}
+
+func (s Suite) up() (*Cluster, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
+	defer cancel()
+	bin, err := BinDir()
+	if err != nil {
+		return nil, err
+	}
+	s.Lab.Ephemeral = true
+	if s.Traps != "" {
+		s.Lab.BinDir, s.Lab.Env = filepath.Join(bin, cmp.Or(os.Getenv(daemonsEnv), "failpoints")), append(s.Lab.Env, failpoint.Env+"=/run/"+s.Traps)
+	}
+	if s.Up == nil {
+		s.Up = Up
+	}
+	c, err := s.Up(ctx, s.Lab)
+	if err != nil {
+		return nil, err
+	}
+	if err = c.ImportTemplates(ctx, s.Templates...); err == nil && s.Built != "" {
+		err = c.buildTemplate(ctx, s.Built)
+	}
+	if err != nil {
+		return nil, errors.Join(err, c.Close(true))
+	}
+	return c, nil
 }
 
 func (c *Cluster) buildTemplate(ctx context.Context, name string) error {

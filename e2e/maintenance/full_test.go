@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -35,11 +36,11 @@ func (s *site) full(t *testing.T) {
 	} {
 		args := append(strings.Fields(c.rules), "--cpus", "0.1", "--ram", fmt.Sprint(c.parts*part, "M"))
 		_, client, err := s.Work(s.ctx, s.ctx, c.name, fmt.Sprint("10.77.2.", i+1), c.on, args...)
-		check(t, err)
+		harness.Check(t, err)
 		s.clients = append(s.clients, client)
 	}
 	before, dump := s.places(t), filepath.Join(t.TempDir(), "cluster.txt")
-	check(t, os.WriteFile(dump, []byte(s.run(t, 0, "dump")), 0o600))
+	harness.Check(t, os.WriteFile(dump, []byte(s.run(t, 0, "dump")), 0o600))
 
 	contains(t, s.run(t, 4, "capacity --lose n1"), "1 of 5 containers find no room", "anti-affinity")
 	contains(t, s.run(t, 0, "simulate -f "+dump+" evacuate n1"), "104 stays on n1", "anti-affinity")
@@ -50,7 +51,7 @@ func (s *site) full(t *testing.T) {
 	contains(t, s.run(t, 0, "evacuate --apply 1"), "6 moved, 0 fell back, 0 failed", "1 container(s) break a placement rule", "safe to power off")
 	on := func(name string) string {
 		var c cluster.Container
-		check(t, s.JSON(s.ctx, &c, "show", name))
+		harness.Check(t, s.JSON(s.ctx, &c, "show", name))
 		return c.Node
 	}
 	if on("app") != on("cache") || on("web1") == on("web2") || on("kept") != "n2" {
@@ -66,7 +67,7 @@ func (s *site) full(t *testing.T) {
 // bridge: no command sends a container to a node that lacks its bridge.
 func (s *site) bridge(t *testing.T) {
 	_, err := s.Lab.Exec(s.ctx, "n3", "sh", "-ec", "ip link add br9 type bridge; ip link set br9 up")
-	check(t, err)
+	harness.Check(t, err)
 	const create = "create br --ostemplate busybox --cpus 0.1 --ram 32M --diskspace 64M --bridge br9 --ipadd 10.99.0.2/24 --start"
 	s.await(t, "the report of br9", func() bool { _, err := s.Must(s.ctx, strings.Fields(create+" --dry-run")...); return err == nil })
 	contains(t, s.run(t, 0, create), "n3")

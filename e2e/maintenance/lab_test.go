@@ -28,31 +28,15 @@ type site struct {
 	probes  []*harness.Probe
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 func newSite(t *testing.T, name string) *site {
 	ctx, cancel := context.WithTimeout(t.Context(), 8*time.Minute)
 	t.Cleanup(cancel)
-	c, err := harness.Up(ctx, lab.Config{Name: name, Masters: 1, Nodes: 3, Unlike: true, Ephemeral: true})
-	check(t, err)
-	t.Cleanup(func() { check(t, c.Close(t.Failed())) })
-	s := &site{Cluster: c, ctx: ctx}
-	s.importTemplate(t, "busybox")
-	return s
-}
-
-func (s *site) importTemplate(t *testing.T, name string) {
-	s.run(t, 0, "template import", name, filepath.Join(harness.TemplateDir(), name+".tar"))
+	return &site{Cluster: harness.Suite{Lab: lab.Config{Name: name, Masters: 1, Nodes: 3, Unlike: true}, Templates: []string{"busybox"}}.Start(t), ctx: ctx}
 }
 
 func (s *site) addMasters(t *testing.T, on ...string) {
 	hosts, err := s.Lab.Hosts()
-	check(t, err)
+	harness.Check(t, err)
 	first := hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Kind == lab.RoleMaster })]
 	boots := map[string]string{}
 	for _, h := range hosts {
@@ -60,17 +44,17 @@ func (s *site) addMasters(t *testing.T, on ...string) {
 			continue
 		}
 		token, err := s.Must(s.ctx, "master", "token")
-		check(t, err)
-		check(t, os.WriteFile(s.Lab.DiskPath(h.Name, "master.token"), []byte(token), 0o600))
+		harness.Check(t, err)
+		harness.Check(t, os.WriteFile(s.Lab.DiskPath(h.Name, "master.token"), []byte(token), 0o600))
 		_, err = s.Lab.Exec(s.ctx, h.Name, "sync", "-f", "/vz")
-		check(t, err)
+		harness.Check(t, err)
 		argv := []string{s.program("vzmaster"), "--id", "m-" + h.Name, "--data-dir", "/vz/master", "--identity-dir", "/vz/master-identity",
 			"--token-file", "/vz/master.token", "--join", fmt.Sprint(first.IP, ":", lab.MasterAPIPort),
 			"--listen", fmt.Sprint(h.IP, ":", lab.MasterAPIPort), "--raft-listen", fmt.Sprint(h.IP, ":", lab.MasterRaftPort)}
 		boots[h.Name] = s.node(t, h.Name).BootID
-		check(t, s.Lab.Poweroff(h.Name))
-		check(t, s.Lab.SetDaemons(h.Name, append(h.Daemons, lab.Daemon{Role: lab.RoleMaster, Argv: argv})...))
-		check(t, s.Lab.Start(h.Name))
+		harness.Check(t, s.Lab.Poweroff(h.Name))
+		harness.Check(t, s.Lab.SetDaemons(h.Name, append(h.Daemons, lab.Daemon{Role: lab.RoleMaster, Argv: argv})...))
+		harness.Check(t, s.Lab.Start(h.Name))
 	}
 	s.awaitMasters(t)
 	for name, boot := range boots {
@@ -103,13 +87,13 @@ func (s *site) populate(t *testing.T) {
 	const small = " --on n1 --cpus 0.1 --ram 32M --diskspace 64M --ostemplate busybox"
 	for i := 1; i <= 2; i++ {
 		r, err := s.RedisFrom(s.ctx, "debian-12-systemd", fmt.Sprint("redis", i), fmt.Sprint("10.77.1.", i), "n1", 8, "--diskspace", "1G")
-		check(t, err)
+		harness.Check(t, err)
 		s.systemdRuns(t, r.Name)
 		p, err := r.Probe(s.ctx)
-		check(t, err)
+		harness.Check(t, err)
 		t.Cleanup(p.Kill)
 		_, client, err := s.Work(s.ctx, s.ctx, fmt.Sprint("app", i), fmt.Sprint("10.77.1.", 10+i), "n1")
-		check(t, err)
+		harness.Check(t, err)
 		s.probes, s.clients = append(s.probes, p), append(s.clients, client)
 	}
 	s.run(t, 0, "create idle --count 7 --start"+small)
@@ -125,7 +109,7 @@ func (s *site) run(t *testing.T, exit int, line string, args ...string) string {
 	t.Helper()
 	args = append(strings.Fields(line), args...)
 	r, err := s.CLI(s.ctx, args...)
-	check(t, err)
+	harness.Check(t, err)
 	t.Logf("$ vzctl-cluster %s\n%s%s", strings.Join(args, " "), r.Stderr, r.Stdout)
 	if r.Code != exit {
 		t.Fatalf("exit code %d, want %d", r.Code, exit)
@@ -136,14 +120,14 @@ func (s *site) run(t *testing.T, exit int, line string, args ...string) string {
 // background starts the CLI with its input held open, and returns when it has printed marker. wait returns the rest of its output.
 func (s *site) background(t *testing.T, marker string, args ...string) (cmd *exec.Cmd, wait func() string) {
 	env, err := s.Lab.Environ()
-	check(t, err)
+	harness.Check(t, err)
 	cmd = exec.CommandContext(s.ctx, s.Program(), args...)
 	_, err = cmd.StdinPipe()
-	check(t, err)
+	harness.Check(t, err)
 	pipe, err := cmd.StdoutPipe()
-	check(t, err)
+	harness.Check(t, err)
 	cmd.Env, cmd.Stderr = append(os.Environ(), env...), cmd.Stdout
-	check(t, cmd.Start())
+	harness.Check(t, cmd.Start())
 	out := bufio.NewReader(pipe)
 	for seen := ""; !strings.Contains(seen, marker); {
 		b, err := out.ReadByte()
@@ -153,7 +137,7 @@ func (s *site) background(t *testing.T, marker string, args ...string) (cmd *exe
 	}
 	return cmd, func() string {
 		rest, err := io.ReadAll(out)
-		check(t, err)
+		harness.Check(t, err)
 		_ = cmd.Wait() // the caller checks the exit code
 		return string(rest)
 	}
@@ -161,7 +145,7 @@ func (s *site) background(t *testing.T, marker string, args ...string) (cmd *exe
 
 func (s *site) await(t *testing.T, what string, reached func() bool) {
 	t.Helper()
-	check(t, harness.Poll(s.ctx, what, 2*time.Minute, func() error {
+	harness.Check(t, harness.Poll(s.ctx, what, 2*time.Minute, func() error {
 		if !reached() {
 			return errors.New("not reached")
 		}
@@ -170,13 +154,13 @@ func (s *site) await(t *testing.T, what string, reached func() bool) {
 }
 
 func (s *site) node(t *testing.T, name string) (n cluster.Node) {
-	check(t, s.JSON(s.ctx, &n, "node", "show", name))
+	harness.Check(t, s.JSON(s.ctx, &n, "node", "show", name))
 	return n
 }
 
 func (s *site) leader(t *testing.T) string {
 	var st cluster.Status
-	check(t, s.JSON(s.ctx, &st, "status"))
+	harness.Check(t, s.JSON(s.ctx, &st, "status"))
 	return st.Leader
 }
 

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -14,7 +15,7 @@ import (
 func TestMaintenance(t *testing.T) {
 	s := newSite(t, "maintenance")
 	s.addMasters(t, "n1", "n2")
-	s.importTemplate(t, "debian-12-systemd")
+	harness.Check(t, s.ImportTemplates(s.ctx, "debian-12-systemd"))
 	s.populate(t)
 	_ = t.Run("evacuate", s.evacuate) && t.Run("restore", s.restore) && t.Run("fallback", s.fallback) &&
 		t.Run("close-sessions", s.closeSessions) && t.Run("rolling", s.rolling) && t.Run("unharmed", s.unharmed)
@@ -31,7 +32,7 @@ func (s *site) evacuate(t *testing.T) {
 	contains(t, s.run(t, 0, "evacuate n1 --plan -m", "new kernel"), "12 of 12", "will be warned and closed", "--apply 1")
 
 	cmd, output := s.background(t, "running", "evacuate", "--apply", "1")
-	check(t, cmd.Process.Signal(os.Interrupt))
+	harness.Check(t, cmd.Process.Signal(os.Interrupt))
 	contains(t, output(), "detached", "evacuate n1 --monitor")
 	s.run(t, 0, "evacuate n1 --pause")
 	contains(t, s.run(t, 0, "node list"), "draining")
@@ -42,16 +43,16 @@ func (s *site) evacuate(t *testing.T) {
 
 func (s *site) restore(t *testing.T) {
 	boot := s.node(t, "n1").BootID
-	check(t, s.Lab.Poweroff("n1"))
+	harness.Check(t, s.Lab.Poweroff("n1"))
 	s.run(t, 0, "evacuate n1")
-	check(t, s.Lab.Start("n1"))
+	harness.Check(t, s.Lab.Start("n1"))
 	s.awaitBoot(t, "n1", boot)
 	contains(t, s.run(t, 0, "node list -o name,status,running,maintenance"), "drained")
 	s.run(t, 4, "node uncordon n1")
 	contains(t, s.run(t, 0, "restore n1 --to-origin"), "12 moved", "n1 is in service")
 	s.run(t, 4, "evacuate n1 --monitor") // exit code 0 would say that n1 is empty
 	var all []cluster.Container
-	check(t, s.JSON(s.ctx, &all, "list", "-a"))
+	harness.Check(t, s.JSON(s.ctx, &all, "list", "-a"))
 	for _, c := range all {
 		if c.Node != "n1" || (c.State == cluster.ContainerStopped) != (c.Name == "archive") {
 			t.Errorf("%s is %s on %s", c.Name, c.State, c.Node)
@@ -86,15 +87,15 @@ func (s *site) rolling(t *testing.T) {
 
 func (s *site) unharmed(t *testing.T) {
 	for _, client := range s.clients {
-		check(t, client.Answer(s.ctx))
-		check(t, client.Err())
+		harness.Check(t, client.Answer(s.ctx))
+		harness.Check(t, client.Err())
 		if seen := client.Mark(); seen.Connections != 1 {
 			t.Errorf("a client needed %d connections", seen.Connections)
 		}
 	}
 	for i, p := range s.probes {
 		sum, err := p.Stop()
-		check(t, err)
+		harness.Check(t, err)
 		if sum.Reconnects > 0 || sum.Count == 0 {
 			t.Errorf("Redis client: %+v", sum)
 		}
@@ -102,6 +103,6 @@ func (s *site) unharmed(t *testing.T) {
 	}
 	for ctid := range strings.FieldsSeq(s.run(t, 0, "list -1")) {
 		_, err := s.OneCopy(s.ctx, ctid, time.Minute)
-		check(t, err)
+		harness.Check(t, err)
 	}
 }

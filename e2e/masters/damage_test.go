@@ -94,7 +94,7 @@ func resync(t *testing.T, ctx context.Context, r *rig, victim string) {
 	r.answers(t, ctx, victim)
 	limit, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	poll(t, limit, victim+" votes again", func() error { return votes(limit, r, victim) })
+	harness.Await(t, limit, victim+" votes again", func() error { return votes(limit, r, victim) })
 }
 
 // votes tells whether the master of a host has a vote, answers, and is not behind.

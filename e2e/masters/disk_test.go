@@ -115,7 +115,7 @@ func TestLeaderDiskFails(t *testing.T) {
 		test.fail(all[victim])
 		limit, stop := context.WithTimeout(ctx, test.limit+5*time.Second)
 		next := ""
-		poll(t, limit, "the disk of "+victim+" "+test.name+": another leader", func() error {
+		harness.Await(t, limit, "the disk of "+victim+" "+test.name+": another leader", func() error {
 			st, err := r.statusBut(limit, victim)
 			if err == nil && (st.Leader == victim || st.Leader == "") {
 				err = fmt.Errorf("%q leads", st.Leader)
@@ -125,7 +125,7 @@ func TestLeaderDiskFails(t *testing.T) {
 		})
 		led := time.Now()
 		var first time.Time
-		poll(t, limit, "a write through "+next, func() (err error) {
+		harness.Await(t, limit, "a write through "+next, func() (err error) {
 			var ok bool
 			if first, ok = r.history.FirstAfter(led); !ok {
 				err = errNoWrite
@@ -141,7 +141,7 @@ func TestLeaderDiskFails(t *testing.T) {
 		if !test.stuck {
 			ends(t, ctx, c, victim)
 		}
-		poll(t, ctx, victim+" says why", func() error {
+		harness.Await(t, ctx, victim+" says why", func() error {
 			if got := logOf(t, c, victim)[said:]; !strings.Contains(got, "error: ") || !strings.Contains(got, test.says) {
 				return fmt.Errorf("its log: ...%s", got[max(0, len(got)-500):])
 			}
@@ -163,7 +163,7 @@ func ends(t *testing.T, ctx context.Context, c *harness.Cluster, host string) {
 	t.Helper()
 	limit, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	poll(t, limit, "the master of "+host+" ends", func() error {
+	harness.Await(t, limit, "the master of "+host+" ends", func() error {
 		if p := process(t, c, host); p.Running {
 			return fmt.Errorf("it runs as process %d", p.Pid)
 		} else if p.Exit != "exit 1" {

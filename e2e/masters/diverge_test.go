@@ -14,6 +14,7 @@ import (
 	wal "github.com/hashicorp/raft-wal"
 	"github.com/hashicorp/raft-wal/metadb"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -46,7 +47,7 @@ func TestDivergedMaster(t *testing.T) {
 	inQuarantine()
 	limit, stop := context.WithTimeout(ctx, 30*time.Second)
 	defer stop()
-	poll(t, limit, "an alarm about "+victim, func() error {
+	harness.Await(t, limit, "an alarm about "+victim, func() error {
 		st, err := r.statusBut(limit, victim)
 		if err == nil && !strings.Contains(strings.Join(st.Alarms, "\n"), victim) {
 			err = fmt.Errorf("alarms: %q", st.Alarms)

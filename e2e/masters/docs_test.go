@@ -58,7 +58,7 @@ func TestDocs(t *testing.T) {
 	if len(commands) < 20 {
 		t.Fatalf("only %d commands found", len(commands))
 	}
-	c := bring(t, lab.Config{Name: "masters-docs", Masters: 5, Daemons: func(lab.Host) []lab.Daemon { return nil }}, harness.Boot)
+	c := harness.Suite{Up: harness.Boot, Lab: lab.Config{Name: "masters-docs", Masters: 5, Daemons: func(lab.Host) []lab.Daemon { return nil }}}.Start(t)
 	for _, cmd := range commands {
 		limit, stop := context.WithTimeout(ctx, 2*time.Minute)
 		out, err := runDoc(limit, c, cmd)

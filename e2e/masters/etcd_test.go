@@ -41,7 +41,7 @@ func TestEtcdMembersKilled(t *testing.T) {
 			t.Fatal(err)
 		}
 		gone := time.Now()
-		poll(t, ctx, "writes without the etcd of "+h, func() error {
+		harness.Await(t, ctx, "writes without the etcd of "+h, func() error {
 			first, ok := r.history.FirstAfter(gone)
 			if !ok {
 				return errNoWrite

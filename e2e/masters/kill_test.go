@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -39,7 +40,7 @@ func killLeaders(t *testing.T, cfg lab.Config) {
 		gone := time.Now()
 		var first time.Time
 		limit, stop := context.WithTimeout(ctx, failoverLimit)
-		poll(t, limit, "kill of "+victim+": a write through the others", func() (err error) {
+		harness.Await(t, limit, "kill of "+victim+": a write through the others", func() (err error) {
 			var ok bool
 			if first, ok = r.history.FirstAfter(gone); !ok {
 				_, err = r.status(limit)

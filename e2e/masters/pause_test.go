@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -72,7 +73,7 @@ func pauseLeader(t *testing.T, cfg lab.Config) {
 	if err := readers.Wait(); err != nil {
 		t.Errorf("a read of the paused master: %v", err)
 	}
-	poll(t, ctx, victim+" follows", func() error {
+	harness.Await(t, ctx, victim+" follows", func() error {
 		st, err := r.statusOf(ctx, r.addr(victim))
 		if err == nil && st.Leader == "" {
 			err = fmt.Errorf("it knows no leader")

@@ -25,6 +25,7 @@ func TestUpgradeFromRelease(t *testing.T) {
 	for commit, format := range map[string]int{
 		"496292b3493cfeeed7fc21543758366676f7cdb4": cluster.Format3,
 		"6a452d4605ab39952a8f27efc523d701a4698d79": cluster.Format4,
+		"8d99bff060eb9b035ea805ee5f46cf6d720c8793": cluster.Format5,
 	} {
 		t.Run(commit[:7], func(t *testing.T) { upgradeFrom(t, commit, format) })
 	}
@@ -33,14 +34,13 @@ func TestUpgradeFromRelease(t *testing.T) {
 func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	ctx, cancel := context.WithTimeout(context.Background(), 15*time.Minute)
 	defer cancel()
-	old := buildRelease(t, ctx, commit)
+	old := releasedPrograms(t, commit)
 	bin, err := harness.BinDir()
 	if err != nil {
 		t.Fatal(err)
 	}
 	stock := "--criu=" + criutest.Stock(t)
-	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, NodeArgs: []string{stock}, Unlike: true, SharedStorage: true,
-		BinDir: old, KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}})
+	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, NodeArgs: []string{stock}, Unlike: true, SharedStorage: true, BinDir: old})
 	ok := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -49,9 +49,7 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	}
 	must := func(args ...string) string {
 		t.Helper()
-		out, err := c.Must(ctx, args...)
-		ok(err)
-		return out
+		return c.Run(t, ctx, args...)
 	}
 	eventually := func(what string, f func() error) {
 		t.Helper()
@@ -84,7 +82,13 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 		})
 	}
 
-	// n2 has Docker's firewall, which the released agents do not open.
+	ok(c.ImportTemplates(ctx, "busybox"))
+	var kept []madeByRelease
+	if oldFormat >= cluster.Format5 { // first, since n2 loses its power
+		kept = append(kept, useFormat5(t, ctx, c, old), useProvider(t, ctx, c, commit))
+	}
+
+	// n2 has Docker's firewall, which the agents before format 5 do not open.
 	forwardPolicy := func(policy string) {
 		t.Helper()
 		_, err := c.Lab.Exec(ctx, "n2", "iptables", "-w", "-P", "FORWARD", policy)
@@ -92,15 +96,18 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	}
 	forwardPolicy("ACCEPT")
 
-	must("template", "import", "busybox", filepath.Join(harness.TemplateDir(), "busybox.tar"))
 	must("create", "ct", "--count", "2", "--start", "--ostemplate", "busybox", "--on", "n1", "--ram", "64M", "--postcopy", "allow")
 	must("set", "ct-2", "--ipadd", "10.77.1.9/16", "--spread", "g")
 	must("exec", "ct-2", "--", "sh", "-c", "echo kept >/note")
 	must("stop", "ct-2", "--force")
 	must("migrate", "ct-2", "--to", "n2")
-	sideBySide, afterwards := func() {}, func() {}
 	if oldFormat >= cluster.Format4 {
-		sideBySide, afterwards = useFormat4(t, ctx, c, must)
+		kept = append(kept, useFormat4(t, ctx, c, must))
+	}
+	sideBySide := func() {
+		for _, k := range kept {
+			k.sideBySide()
+		}
 	}
 	snapshot := filepath.Join(t.TempDir(), "cluster.snap")
 	must("store", "snapshot", "save", snapshot)
@@ -129,14 +136,14 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	eventually("beside the release", unchanged)
 	format(oldFormat)
 	ok(c.Exposed(ctx, "n1"))
-	if c.Exposed(ctx, "n2") == nil {
+	if oldFormat < cluster.Format5 && c.Exposed(ctx, "n2") == nil {
 		t.Error("the released agent has left no file open to the host's users, so this test cannot tell whether an upgrade closes them")
 	}
 	sideBySide()
 	upgrade("m2", "m3")
 	format(store.Format)
-	if r, err := c.CLI(ctx, "verify", "-j"); err != nil || !strings.Contains(r.Stdout, "firewall-untested") {
-		t.Errorf("verify does not say that the firewall of n2 is untested: %+v %v", r, err)
+	if r, err := c.CLI(ctx, "verify", "-j"); err != nil || strings.Contains(r.Stdout, "firewall-untested") != (oldFormat < cluster.Format5) {
+		t.Errorf("verify must call the firewall of n2 untested only if its agent cannot test it: %+v %v", r, err)
 	}
 	sideBySide()
 	forwardPolicy("DROP")
@@ -149,7 +156,10 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	eventually("after the restore", unchanged)
 	format(store.Format)
 
-	afterwards()
+	for _, k := range kept {
+		k.afterwards()
+	}
+	useReleasedCLI(t, ctx, c.WithCLI(old), oldFormat)
 	must("start", "ct-2")
 	if got := must("exec", "ct-2", "--", "cat", "/note"); got != "kept\n" {
 		t.Errorf("the container's file has %q", got)
@@ -162,7 +172,11 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 		ok(err)
 		released := hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Name == "n1" })].Daemons[0]
 		ok(errors.Join(c.Lab.Kill("n1", released.Role, syscall.SIGTERM), c.Lab.SetDaemons("n1", released), c.Lab.Start("n1")))
-		_, err = c.AwaitReplica(ctx, "ct-1", time.Minute, func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaOldAgent })
+		if oldFormat < cluster.Format5 {
+			_, err = c.AwaitReplica(ctx, "ct-1", time.Minute, func(s cluster.ReplicaStatus) bool { return s.Fault == cluster.ReplicaOldAgent })
+		} else {
+			_, err = c.Replicated(ctx, "ct-1", time.Minute)
+		}
 		ok(err)
 		must("exec", "ct-1", "--", "touch", "/meanwhile")
 		upgrade("n1")
@@ -174,9 +188,15 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	}
 }
 
+// madeByRelease checks something that a release has made.
+type madeByRelease struct {
+	sideBySide func() // after each step of the upgrade, of which the first is that of m1 and n1
+	afterwards func() // when all is upgraded, and the masters are restored from the release's snapshot
+}
+
 // useFormat4 has the release make what came with format 4: an image, a snapshot, saved memory and a backup. sideBySide migrates live from the upgraded n1
 // to n2 and back. afterwards opens what was made.
-func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func(...string) string) (sideBySide, afterwards func()) {
+func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func(...string) string) madeByRelease {
 	const write = "echo $0 | tee /data >/dev/shm/data"
 	holds := func(name, want string) {
 		t.Helper()
@@ -205,7 +225,7 @@ func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func
 	must("exec", "image", "--", "sh", "-c", write, "later")
 
 	moveSystemd := systemdGuest(t, ctx, c, must)
-	sideBySide = func() {
+	sideBySide := func() {
 		moveSystemd()
 		for _, to := range []string{"n2", "n1"} {
 			must("migrate", "server", "--to", to, "--mode", "precopy")
@@ -219,7 +239,7 @@ func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func
 			holds("image", "later later")
 		}
 	}
-	return sideBySide, func() {
+	return madeByRelease{sideBySide, func() {
 		holds("shared", "old old")
 		must("resume", "suspended")
 		holds("suspended", "old old")
@@ -227,7 +247,7 @@ func useFormat4(t *testing.T, ctx context.Context, c *harness.Cluster, must func
 		holds("image", "old old")
 		must("restore-backup", backup, "--as", "restored", "--on", "n2", "--start")
 		holds("restored", "old")
-	}
+	}}
 }
 
 // systemdGuest has the release start Debian on n1. move takes it live to n2 and back; the second call first has the upgraded agent start it anew.
@@ -263,22 +283,12 @@ func systemdGuest(t *testing.T, ctx context.Context, c *harness.Cluster, must fu
 	}
 }
 
-// buildRelease returns a directory with the released daemons.
-func buildRelease(t *testing.T, ctx context.Context, released string) string {
+// releasedPrograms returns a directory with a release's daemons and CLI. also may be "provider".
+func releasedPrograms(t *testing.T, commit string, also ...string) string {
 	t.Helper()
-	if out, err := exec.CommandContext(ctx, "git", "cat-file", "-e", released).CombinedOutput(); err != nil {
-		t.Fatalf("commit %.7s is not in this checkout (git fetch --unshallow gets it): %v %s", released, err, out)
-	}
-	dir := t.TempDir()
-	archive := filepath.Join(dir, "source.tar")
-	for _, argv := range [][]string{
-		{"git", "-C", "../..", "archive", "-o", archive, released},
-		{"tar", "-C", dir, "-xf", archive},
-		{"go", "-C", dir, "build", "-trimpath", "-buildvcs=false", "-tags", "runc_nocriu,seccomp", "-o", "bin/", "./cmd/vzmaster", "./cmd/vznode"},
-	} {
-		if out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v: %s", argv, err, out)
-		}
-	}
-	return filepath.Join(dir, "bin")
+	cmd := exec.CommandContext(t.Context(), "../../scripts/release.sh", append([]string{commit}, also...)...)
+	cmd.Stderr = t.Output()
+	dir, err := cmd.Output()
+	harness.Check(t, err)
+	return filepath.Join(strings.TrimSpace(string(dir)), "bin")
 }

@@ -38,24 +38,7 @@ type rig struct {
 // up brings a lab up, with a cluster that is ready, that is taken down with the test.
 func up(t *testing.T, cfg lab.Config) *harness.Cluster {
 	t.Helper()
-	return bring(t, cfg, harness.Up)
-}
-
-func bring(t *testing.T, cfg lab.Config, how func(context.Context, lab.Config) (*harness.Cluster, error)) *harness.Cluster {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
-	defer cancel()
-	cfg.Ephemeral = true
-	c, err := how(ctx, cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		if err := c.Close(t.Failed()); err != nil {
-			t.Error(err)
-		}
-	})
-	return c
+	return harness.Suite{Lab: cfg}.Start(t)
 }
 
 // drive puts c's masters under load until [rig.end] or the end of the test.
@@ -138,30 +121,12 @@ func (r *rig) end(t *testing.T, ctx context.Context) {
 func (r *rig) progress(t *testing.T, ctx context.Context, n int) {
 	t.Helper()
 	_, before, _ := r.history.Counts()
-	poll(t, ctx, fmt.Sprintf("%d more writes", n), func() error {
+	harness.Await(t, ctx, fmt.Sprintf("%d more writes", n), func() error {
 		if _, now, _ := r.history.Counts(); now < before+n {
 			return fmt.Errorf("%d so far", now-before)
 		}
 		return nil
 	})
-}
-
-// poll waits until f has no objection.
-func poll(t *testing.T, ctx context.Context, what string, f func() error) {
-	t.Helper()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		err := f()
-		if err == nil {
-			return
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			t.Fatalf("%s: %v: %v", what, err, ctx.Err())
-		}
-	}
 }
 
 // status asks one master after the other how the cluster is.
@@ -197,7 +162,7 @@ func (r *rig) statusOf(ctx context.Context, addr string) (cluster.Status, error)
 func (r *rig) leader(t *testing.T, ctx context.Context) string {
 	t.Helper()
 	var host string
-	poll(t, ctx, "a leader", func() error {
+	harness.Await(t, ctx, "a leader", func() error {
 		st, err := r.status(ctx)
 		if err == nil && st.Leader == "" {
 			err = fmt.Errorf("nobody leads")
@@ -211,7 +176,7 @@ func (r *rig) leader(t *testing.T, ctx context.Context) string {
 // answers waits until a host's own master answers a read: it runs and has found the leader.
 func (r *rig) answers(t *testing.T, ctx context.Context, host string) {
 	t.Helper()
-	poll(t, ctx, host+" answers", func() error {
+	harness.Await(t, ctx, host+" answers", func() error {
 		_, err := r.statusOf(ctx, r.addr(host))
 		return err
 	})

@@ -44,12 +44,12 @@ func TestGrowAndShrink(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 	defer cancel()
 	first := masterDaemon(t, "m1")
-	c := bring(t, lab.Config{Name: "masters-size", Masters: 5, Found: true, Daemons: func(h lab.Host) []lab.Daemon {
+	c := harness.Suite{Up: harness.Boot, Lab: lab.Config{Name: "masters-size", Masters: 5, Found: true, Daemons: func(h lab.Host) []lab.Daemon {
 		if h.Name == "m1" {
 			return []lab.Daemon{first}
 		}
 		return nil
-	}}, harness.Boot)
+	}}}.Start(t)
 	r := drive(t, c)
 	r.progress(t, ctx, 50)
 	r.voters(t, ctx, "m1")
@@ -136,7 +136,7 @@ func (r *rig) voters(t *testing.T, ctx context.Context, want ...string) {
 	t.Helper()
 	limit, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	poll(t, limit, "votes of "+strings.Join(want, ", "), func() error {
+	harness.Await(t, limit, "votes of "+strings.Join(want, ", "), func() error {
 		infos, err := r.list(limit)
 		if err != nil {
 			return err

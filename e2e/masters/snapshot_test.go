@@ -76,7 +76,7 @@ func TestSnapshotRestore(t *testing.T) {
 	for name, want := range map[string]string{"stays": "n1", "moves": "n2"} {
 		var rec cluster.Container
 		limit, cancel := context.WithTimeout(ctx, time.Minute)
-		poll(t, limit, name+" is found again", func() (err error) {
+		harness.Await(t, limit, name+" is found again", func() (err error) {
 			rec, err = c.Container(limit, name)
 			if err == nil && (rec.Adopt || rec.State != cluster.ContainerRunning) {
 				err = fmt.Errorf("%s, %q", rec.State, rec.Reason)

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -42,7 +43,7 @@ func TestRollingUpgrade(t *testing.T) {
 	}
 	limit, stop := context.WithTimeout(ctx, 30*time.Second)
 	defer stop()
-	poll(t, limit, "the next format", func() error {
+	harness.Await(t, limit, "the next format", func() error {
 		st, err := r.status(limit)
 		if err == nil && st.Format != store.Format+1 {
 			err = fmt.Errorf("format %d", st.Format)

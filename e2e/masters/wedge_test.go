@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // TestFollowerWedged: a follower whose disk stalls goes on answering heartbeats, and takes no entry. With its watchdog nearly off, so
@@ -29,7 +31,7 @@ func TestFollowerWedged(t *testing.T) {
 	}
 	limit, stop := context.WithTimeout(ctx, 40*time.Second)
 	defer stop()
-	poll(t, limit, "an alarm", func() error {
+	harness.Await(t, limit, "an alarm", func() error {
 		got, err := alarms(limit)
 		if err == nil && !strings.Contains(got, "master "+victim+" answers but takes no entries") {
 			err = fmt.Errorf("alarms: %q", got)
@@ -43,7 +45,7 @@ func TestFollowerWedged(t *testing.T) {
 	all[victim].Heal()
 	limit, stop = context.WithTimeout(ctx, 40*time.Second)
 	defer stop()
-	poll(t, limit, "the end of the alarm", func() error {
+	harness.Await(t, limit, "the end of the alarm", func() error {
 		got, err := alarms(limit)
 		if err == nil && strings.Contains(got, victim) {
 			err = fmt.Errorf("alarms: %q", got)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 )
@@ -24,8 +25,8 @@ func TestDrivers(t *testing.T) {
 		t.Run(driver, func(t *testing.T) {
 			if driver == "vxlan" {
 				undo, err := l.Separate(t.Context())
-				defer func() { check(t, undo()) }()
-				check(t, err)
+				defer func() { harness.Check(t, undo()) }()
+				harness.Check(t, err)
 			}
 			sh(t, "lan", "ip link set lan0 type bridge fdb_flush") // a former container has had the same MAC address
 			g := start(t, driver, "n1", "--network "+driver+" --ipadd auto")
@@ -97,7 +98,7 @@ func migrateUnderPings(t *testing.T, g Guest, from, to string) int {
 		r, _ := l.CLI(ctx, "migrate", g.CTID, "--to", to)
 		exit <- r.Code
 	}()
-	check(t, frozen.Wait(ctx))
+	harness.Check(t, frozen.Wait(ctx))
 	has(t, sh(t, from, "ip neigh show proxy"), "!"+g.Addresses[0].String(), "!"+g.Addresses[1].String())
 	var all []*pinger
 	for _, ip := range g.Addresses {
@@ -107,7 +108,7 @@ func migrateUnderPings(t *testing.T, g Guest, from, to string) int {
 		}
 		all = append(all, p)
 	}
-	check(t, frozen.Release())
+	harness.Check(t, frozen.Release())
 	code := <-exit
 	for _, p := range all {
 		if err := p.await(count, 30*time.Second); err != nil {
@@ -131,12 +132,12 @@ func ping(t *testing.T, to netip.Addr, count int) *pinger {
 	if to.Is6() {
 		network, request, p.reply = "ip6:58", 128, 129
 	}
-	check(t, l.HostNet(lab.ClientHost).Do(func() (err error) { p.conn, err = net.ListenPacket(network, ""); return err }))
+	harness.Check(t, l.HostNet(lab.ClientHost).Do(func() (err error) { p.conn, err = net.ListenPacket(network, ""); return err }))
 	t.Cleanup(func() { p.conn.Close() })
 	for seq := range byte(count) {
 		echo := []byte{request, 0, ^request, ^seq, 0, 0, 0, seq} // the kernel replaces IPv6's checksum
 		_, err := p.conn.WriteTo(echo, &net.IPAddr{IP: to.AsSlice()})
-		check(t, err)
+		harness.Check(t, err)
 	}
 	return p
 }
@@ -156,12 +157,12 @@ func (p *pinger) await(count int, limit time.Duration) error {
 // arrive before genuine ones do.
 func spoof(t *testing.T, g Guest) (arrived string) {
 	var listener *net.UDPConn
-	check(t, l.HostNet(lab.ClientHost).Do(func() (err error) { listener, err = net.ListenUDP("udp", &net.UDPAddr{}); return err }))
+	harness.Check(t, l.HostNet(lab.ClientHost).Do(func() (err error) { listener, err = net.ListenUDP("udp", &net.UDPAddr{}); return err }))
 	defer listener.Close()
 	ns := guestNet(t, g)
 	send := func(text string, from []netip.Addr) {
 		for i, to := range []string{Client4, Client6} {
-			check(t, ns.Do(func() error {
+			harness.Check(t, ns.Do(func() error {
 				dialer := net.Dialer{LocalAddr: &net.UDPAddr{IP: from[i].AsSlice()}, Control: func(_, _ string, c syscall.RawConn) error {
 					return c.Control(func(fd uintptr) { _ = syscall.SetsockoptInt(int(fd), syscall.SOL_IP, syscall.IP_TRANSPARENT, 1) }) // any source
 				}}
@@ -179,7 +180,7 @@ func spoof(t *testing.T, g Guest) (arrived string) {
 	genuine := func(word string) {
 		eventually(t, "genuine datagrams arrive", func() bool {
 			send(word, g.Addresses)
-			check(t, listener.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
+			harness.Check(t, listener.SetReadDeadline(time.Now().Add(100*time.Millisecond)))
 			for buf := make([]byte, 100); ; {
 				n, err := listener.Read(buf)
 				if err != nil {
@@ -200,7 +201,7 @@ func spoof(t *testing.T, g Guest) (arrived string) {
 
 // setMAC changes eth0's address and keeps its neighbours, so that it can send without asking for them.
 func setMAC(t *testing.T, ns Namespace, text string) {
-	check(t, ns.Do(func() error {
+	harness.Check(t, ns.Do(func() error {
 		mac, _ := net.ParseMAC(text)
 		eth, err := netlink.LinkByName("eth0")
 		if err != nil {
@@ -221,15 +222,15 @@ func setMAC(t *testing.T, ns Namespace, text string) {
 func exchange(t *testing.T, from, to Namespace, ip netip.Addr, size int) (source string, took [2]time.Duration) {
 	t.Helper()
 	a, b, err := Pair(timely(t), from, to, ip)
-	check(t, err)
+	harness.Check(t, err)
 	defer a.Close()
 	defer b.Close()
 	for i, ends := range [][2]net.Conn{{a, b}, {b, a}} {
 		begin, data := time.Now(), make([]byte, size)
 		go func() { _, _ = ends[0].Write(data) }() // the reader notices a failure
-		check(t, ends[1].SetReadDeadline(begin.Add(patience)))
+		harness.Check(t, ends[1].SetReadDeadline(begin.Add(patience)))
 		_, err := io.CopyN(io.Discard, ends[1], int64(size))
-		check(t, err)
+		harness.Check(t, err)
 		took[i] = time.Since(begin)
 	}
 	source, _, _ = net.SplitHostPort(b.RemoteAddr().String())

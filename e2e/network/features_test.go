@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -51,7 +52,7 @@ func TestPoolAndPlacement(t *testing.T) {
 	ctl(t, "migrate few-1 --to n1")
 
 	var few cluster.NetworkStatus
-	check(t, l.JSON(timely(t), &few, "network", "show", "few"))
+	harness.Check(t, l.JSON(timely(t), &few, "network", "show", "few"))
 	for _, lease := range few.Leases {
 		ctl(t, "destroy --yes --force "+lease.CTID)
 	}
@@ -62,7 +63,7 @@ func TestPoolAndPlacement(t *testing.T) {
 	}
 
 	r, err := l.CLI(timely(t), "network", "create", "lost", "--driver", "bridged", "--bridge", "br9")
-	check(t, err)
+	harness.Check(t, err)
 	has(t, r.Stderr, "node n1 does not have it", "br9")
 	refused(t, "create x --network lost"+small, 4, "no network lost")
 	ctl(t, "network remove lost")
@@ -172,10 +173,10 @@ func TestGuardWithdrawsRoutes(t *testing.T) {
 	sh(t, "n1", "ip neigh del proxy "+g.Addresses[0].String()+" dev vzbr0") // as a loss of the carrier does
 	eventually(t, "the proxy entry is repaired", func() bool { return strings.Contains(sh(t, "n1", "ip neigh show proxy"), g.Addresses[0].String()) })
 
-	check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGKILL))
+	harness.Check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGKILL))
 	defer func() {
-		check(t, l.Lab.Start("n1"))
-		check(t, l.Lab.WaitReady(timely(t)))
+		harness.Check(t, l.Lab.Start("n1"))
+		harness.Check(t, l.Lab.WaitReady(timely(t)))
 	}()
 	runsOn(t, g, "n2")
 	has(t, sh(t, "n1", "ip route show proto 118; ip -6 route show proto 118; ip neigh show proxy"), "!"+g.Addresses[0].String(), "!"+g.Addresses[1].String())

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -29,7 +30,7 @@ func TestHostFirewall(t *testing.T) {
 		text := problem(t, true)
 		has(t, text, "firewall drops packets on bridge vzbr0")
 		r, err := l.CLI(timely(t), "verify")
-		check(t, err)
+		harness.Check(t, err)
 		has(t, r.Stdout, "node n2", "nft 'insert rule inet admin forward")
 		refused(t, "migrate walled --to n2", 4, "firewall drops")
 		for _, command := range regexp.MustCompile(`\(run: (.*)\)`).FindAllStringSubmatch(text, -1) {

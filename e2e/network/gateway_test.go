@@ -47,7 +47,7 @@ func (p pipe) works() error {
 func open(t *testing.T, from, to Namespace, ip netip.Addr, port, listenOn uint16) pipe {
 	t.Helper()
 	var listener net.Listener
-	check(t, to.Do(func() (err error) {
+	harness.Check(t, to.Do(func() (err error) {
 		var cfg net.ListenConfig
 		cfg.SetMultipathTCP(false)
 		cfg.KeepAlive = -1
@@ -59,13 +59,13 @@ func open(t *testing.T, from, to Namespace, ip netip.Addr, port, listenOn uint16
 		port = uint16(listener.Addr().(*net.TCPAddr).Port)
 	}
 	p := pipe{name: netip.AddrPortFrom(ip, port).String()}
-	check(t, from.Do(func() (err error) {
+	harness.Check(t, from.Do(func() (err error) {
 		p.a, err = (&net.Dialer{KeepAlive: -1, Timeout: patience / 6}).DialContext(t.Context(), "tcp", p.name)
 		return err
 	}))
 	var err error
 	p.b, err = listener.Accept()
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { _ = errors.Join(p.a.Close(), p.b.Close()) })
 	return p
 }
@@ -106,23 +106,23 @@ func datagrams(t *testing.T, from, to Namespace, ip netip.Addr, port, listenOn i
 	t.Helper()
 	p := pipe{name: fmt.Sprint("udp ", ip, " ", port)}
 	var server *net.UDPConn
-	check(t, to.Do(func() (err error) { server, err = net.ListenUDP("udp", &net.UDPAddr{Port: listenOn}); return err }))
-	check(t, from.Do(func() (err error) {
+	harness.Check(t, to.Do(func() (err error) { server, err = net.ListenUDP("udp", &net.UDPAddr{Port: listenOn}); return err }))
+	harness.Check(t, from.Do(func() (err error) {
 		p.a, err = net.DialUDP("udp", nil, &net.UDPAddr{IP: ip.AsSlice(), Port: port})
 		return err
 	}))
 	_, err := p.a.Write([]byte("hello"))
-	check(t, errors.Join(err, server.SetReadDeadline(time.Now().Add(patience/6))))
+	harness.Check(t, errors.Join(err, server.SetReadDeadline(time.Now().Add(patience/6))))
 	_, peer, err := server.ReadFromUDP(make([]byte, 8))
-	check(t, errors.Join(err, server.Close()))
-	check(t, to.Do(func() (err error) { p.b, err = net.DialUDP("udp", &net.UDPAddr{Port: listenOn}, peer); return err }))
+	harness.Check(t, errors.Join(err, server.Close()))
+	harness.Check(t, to.Do(func() (err error) { p.b, err = net.DialUDP("udp", &net.UDPAddr{Port: listenOn}, peer); return err }))
 	t.Cleanup(func() { _ = errors.Join(p.a.Close(), p.b.Close()) })
 	return p
 }
 
 func edge(t *testing.T) (n cluster.NetworkStatus) {
 	t.Helper()
-	check(t, l.JSON(timely(t), &n, "network", "show", "edge"))
+	harness.Check(t, l.JSON(timely(t), &n, "network", "show", "edge"))
 	return n
 }
 
@@ -142,7 +142,7 @@ func TestGateway(t *testing.T) {
 		open(t, guest, client, client4, 0, 0)
 		open(t, guest, client, client6, 0, 0)
 		r, err := l.CLI(timely(t), "evacuate", "n1", "--dry-run")
-		check(t, err)
+		harness.Check(t, err)
 		has(t, r.Stdout+r.Stderr, "gateway of network edge: moves from n1 to n2", "2 connections through its NAT break")
 		refused(t, "network forward add edge 80 inner", 4, "no NAT address")
 		refused(t, "node remove n1", 4, "gateway of network edge")
@@ -207,33 +207,33 @@ func TestGateway(t *testing.T) {
 		return
 	}
 	t.Run("a restart of its agent is not noticed", func(t *testing.T) {
-		check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGTERM))
+		harness.Check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGTERM))
 		eventually(t, "the gateway is pinned", func() bool { return edge(t).Role.Pinned == "its agent was stopped" })
 		allWork(t)
 		eventually(t, "the agent has ended", func() bool { return l.Lab.Kill("n1", lab.RoleNode, 0) != nil })
-		check(t, l.Lab.Start("n1"))
+		harness.Check(t, l.Lab.Start("n1"))
 		eventually(t, "the gateway has witnesses again", func() bool { r := edge(t).Role; return len(r.Witnesses) == 2 && len(r.Former) == 0 })
 		allWork(t)
 	})
 	for _, p := range idle {
-		check(t, errors.Join(p.a.Close(), p.b.Close()))
+		harness.Check(t, errors.Join(p.a.Close(), p.b.Close()))
 	}
 
 	ask := func(t *testing.T) clients {
 		c := workload.RunShared(t.Context(), func(ctx context.Context) (net.Conn, error) {
 			return l.Lab.DialFrom(ctx, lab.ClientHost, netip.AddrPortFrom(nat4, 80).String())
 		})
-		check(t, c.Answer(timely(t)))
+		harness.Check(t, c.Answer(timely(t)))
 		return clients{c}
 	}
 	t.Run("a gateway whose agent is killed falls silent and is replaced", func(t *testing.T) {
-		check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGKILL))
+		harness.Check(t, l.Lab.Kill("n1", lab.RoleNode, syscall.SIGKILL))
 		defer func() {
-			check(t, errors.Join(l.Lab.Start("n1"), l.Lab.WaitReady(timely(t))))
+			harness.Check(t, errors.Join(l.Lab.Start("n1"), l.Lab.WaitReady(timely(t))))
 			eventually(t, "n1 has resigned", func() bool { return !strings.Contains(sh(t, "n1", "ip -br addr; ip neigh show proxy"), nat4.String()) })
 		}()
 		killed := time.Now()
-		check(t, harness.Poll(t.Context(), "another gateway", 30*time.Second, func() error {
+		harness.Check(t, harness.Poll(t.Context(), "another gateway", 30*time.Second, func() error {
 			if n := edge(t); n.GatewayNode == "n1" || n.GatewayProblem != "" {
 				return errors.New(n.GatewayProblem)
 			}
@@ -241,7 +241,7 @@ func TestGateway(t *testing.T) {
 		}))
 		t.Logf("replaced after %v", time.Since(killed).Round(100*time.Millisecond))
 		ask(t).unbroken(t)
-		check(t, open(t, guest, client, client6, 0, 0).works())
+		harness.Check(t, open(t, guest, client, client6, 0, 0).works())
 
 		// n1 still has the addresses. Whoever asks it alone gets no answer.
 		has(t, sh(t, "n1", "ip -br addr; ip neigh show proxy"), "10.51.0.1/", nat4.String())

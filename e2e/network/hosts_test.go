@@ -14,6 +14,7 @@ import (
 
 	"github.com/vishvananda/netlink"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
 
@@ -21,7 +22,7 @@ import (
 func sendsAs(t *testing.T, g Guest, address string) (arrived bool) {
 	t.Helper()
 	var listener *net.UDPConn
-	check(t, l.HostNet(lab.ClientHost).Do(func() (err error) { listener, err = net.ListenUDP("udp4", nil); return err }))
+	harness.Check(t, l.HostNet(lab.ClientHost).Do(func() (err error) { listener, err = net.ListenUDP("udp4", nil); return err }))
 	defer listener.Close()
 	to := &net.UDPAddr{IP: net.IPv4(10, 77, 0, 5), Port: listener.LocalAddr().(*net.UDPAddr).Port}
 	ns, foreign := guestNet(t, g), netip.MustParseAddr(address)
@@ -35,17 +36,17 @@ func sendsAs(t *testing.T, g Guest, address string) (arrived bool) {
 		return err
 	}
 	genuine := func() {
-		check(t, ns.Do(func() error { return send(g.Addresses[0]) }))
-		check(t, listener.SetReadDeadline(time.Now().Add(patience)))
+		harness.Check(t, ns.Do(func() error { return send(g.Addresses[0]) }))
+		harness.Check(t, listener.SetReadDeadline(time.Now().Add(patience)))
 		for buf, text := make([]byte, 100), ""; text != g.Addresses[0].String(); {
 			n, from, err := listener.ReadFromUDP(buf)
-			check(t, err)
+			harness.Check(t, err)
 			text = string(buf[:n])
 			arrived = arrived || from.IP.String() == address
 		}
 	}
 	genuine() // from now on the guest knows the client
-	check(t, ns.Do(func() error {
+	harness.Check(t, ns.Do(func() error {
 		eth, err := netlink.LinkByName("eth0")
 		if err != nil {
 			return err
@@ -99,9 +100,9 @@ func TestHostAddressesAreReserved(t *testing.T) {
 	t.Run("a new agent protects a port that has no filter", func(t *testing.T) {
 		sh(t, "n2", fmt.Sprintf("tc qdisc del dev vz%s clsact; rm /run/vzcluster/net/%[1]s.json", g.CTID))
 		canUse(t, g, "10.77.0.12")
-		check(t, l.Lab.Kill("n2", lab.RoleNode, syscall.SIGKILL))
-		check(t, l.Lab.Start("n2"))
-		check(t, l.Lab.WaitReady(timely(t)))
+		harness.Check(t, l.Lab.Kill("n2", lab.RoleNode, syscall.SIGKILL))
+		harness.Check(t, l.Lab.Start("n2"))
+		harness.Check(t, l.Lab.WaitReady(timely(t)))
 		eventually(t, "the guest cannot use a master's address", func() bool { return !sendsAs(t, g, "10.77.0.12") })
 	})
 }

@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -72,8 +71,7 @@ func (l Lab) prepare(ctx context.Context) error {
 			return errors.Join(err, fmt.Errorf("%s: exit %d: %s", line, r.Code, r.Stderr))
 		}
 	}
-	_, err := l.Must(ctx, "template", "import", "busybox", filepath.Join(harness.TemplateDir(), "busybox.tar"))
-	return err
+	return l.ImportTemplates(ctx, "busybox")
 }
 
 // Sh runs a script on a host, or in the network of "lan".

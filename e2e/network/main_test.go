@@ -5,9 +5,6 @@ package network
 import (
 	"context"
 	"errors"
-	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -24,55 +21,27 @@ var l Lab
 const patience = 90 * time.Second
 
 func TestMain(m *testing.M) {
-	code, err := run(m)
-	if err != nil {
-		fmt.Fprintln(os.Stderr, "e2e/network:", err)
-		code = max(code, 1)
+	up := func(ctx context.Context, cfg lab.Config) (_ *harness.Cluster, err error) {
+		l, err = Up(ctx, cfg)
+		return l.Cluster, err
 	}
-	os.Exit(code)
+	harness.Suite{Lab: lab.Config{Name: "e2enet", Masters: 3, Unlike: true, SharedStorage: true}, Traps: "failpoints", Up: up}.Main(m, &l.Cluster)
 }
 
-func run(m *testing.M) (int, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
-	defer cancel()
-	bin, err := harness.BinDir()
-	if err != nil {
-		return 1, err
-	}
-	l, err = Up(ctx, lab.Config{Name: "e2enet", Masters: 3, Unlike: true, SharedStorage: true, BinDir: filepath.Join(bin, "failpoints"),
-		KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}, Env: []string{failpoint.Env + "=/run/failpoints"}})
-	if err != nil {
-		return 1, err
-	}
-	code := m.Run()
-	return code, l.Close(code != 0)
-}
-
-func timely(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+func timely(t *testing.T) context.Context { return harness.Context(t, patience) }
 
 // ctl runs a command line, which is split at blanks.
 func ctl(t *testing.T, line string, more ...string) string {
 	t.Helper()
 	out, err := l.Must(timely(t), append(strings.Fields(line), more...)...)
-	check(t, err)
+	harness.Check(t, err)
 	return out
 }
 
 func refused(t *testing.T, line string, code int, text string) {
 	t.Helper()
 	r, err := l.CLI(timely(t), strings.Fields(line)...)
-	check(t, err)
+	harness.Check(t, err)
 	if r.Code != code || !strings.Contains(r.Stderr, text) {
 		t.Errorf("%s: exit %d, %q; want exit %d and %q", line, r.Code, r.Stderr, code, text)
 	}
@@ -81,7 +50,7 @@ func refused(t *testing.T, line string, code int, text string) {
 func sh(t *testing.T, host, script string) string {
 	t.Helper()
 	out, err := l.Sh(timely(t), host, script)
-	check(t, err)
+	harness.Check(t, err)
 	return out
 }
 
@@ -102,7 +71,7 @@ func has(t *testing.T, text string, parts ...string) {
 
 func eventually(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	check(t, harness.Poll(context.Background(), what, patience, func() error {
+	harness.Check(t, harness.Poll(context.Background(), what, patience, func() error {
 		if ok() {
 			return nil
 		}
@@ -117,14 +86,14 @@ func start(t *testing.T, name, on, args string) Guest {
 	if g.CTID != "" {
 		t.Cleanup(func() { ctl(t, "destroy --yes --force "+name) })
 	}
-	check(t, err)
+	harness.Check(t, err)
 	return g
 }
 
 func guestNet(t *testing.T, g Guest) Namespace {
 	t.Helper()
 	ns, err := l.GuestNet(timely(t), g.CTID)
-	check(t, err)
+	harness.Check(t, err)
 	return ns
 }
 
@@ -135,7 +104,7 @@ func connect(t *testing.T, g Guest) (all clients) {
 	t.Helper()
 	for _, ip := range g.Addresses {
 		c, err := l.Connect(timely(t), t.Context(), ip)
-		check(t, err)
+		harness.Check(t, err)
 		all = append(all, c)
 	}
 	return all
@@ -145,7 +114,7 @@ func connect(t *testing.T, g Guest) (all clients) {
 func (all clients) unbroken(t *testing.T) {
 	t.Helper()
 	for i, c := range all {
-		check(t, errors.Join(c.Answer(timely(t)), c.Answer(timely(t)), c.Err()))
+		harness.Check(t, errors.Join(c.Answer(timely(t)), c.Answer(timely(t)), c.Err()))
 		if n := c.Mark().Connections; n != 1 {
 			t.Errorf("client %d has needed %d connections", i, n)
 		}
@@ -155,9 +124,9 @@ func (all clients) unbroken(t *testing.T) {
 func arm(t *testing.T, host string, p failpoint.Point, g Guest, action string) *failpoint.Trap {
 	t.Helper()
 	dir, err := l.Lab.RunPath(host, "failpoints")
-	check(t, err)
+	harness.Check(t, err)
 	trap, err := failpoint.Dir(dir).Arm(p, g.CTID, 1, action)
-	check(t, err)
+	harness.Check(t, err)
 	t.Cleanup(func() { _ = trap.Release() })
 	return trap
 }

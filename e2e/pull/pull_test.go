@@ -98,9 +98,7 @@ func (s *shell) boots(template, script string) {
 const systemdRuns = `test "$(systemctl is-system-running)" = running && grep -q ^13 /etc/debian_version`
 
 func TestRealImageServers(t *testing.T) {
-	c := must(harness.Up(t.Context(), lab.Config{Name: "pull", Masters: 1, Nodes: 1, Ephemeral: true,
-		KeeperArgv: []string{filepath.Join(must(harness.BinDir()), "vzlab"), "host-init"}}))
-	defer func() { check(c.Close(t.Failed())) }()
+	c := harness.Suite{Lab: lab.Config{Name: "pull", Masters: 1, Nodes: 1}}.Start(t)
 	debian, busybox := filepath.Join(harness.TemplateDir(), "debian-13-systemd.tar"), filepath.Join(harness.TemplateDir(), "busybox.tar")
 
 	t.Run("simplestreams", func(t *testing.T) {

@@ -42,7 +42,7 @@ func check(err error) {
 	}
 }
 
-func programs() string { return filepath.Join(filepath.Dir(harness.TemplateDir()), "image-servers") }
+func programs() string { return harness.Cache("image-servers") }
 
 // front is a TLS server before a real one. It counts the bytes of its answers, and can hold one of them.
 type front struct {

@@ -7,18 +7,19 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // TestLife is the life of a small container, as an operator sees it.
 func TestLife(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
-	must(t, ctx, "create", "300", "--ostemplate", "busybox", "--on", "n2", "--ram", "64M", "--numproc", "100", "--hostname", "tiny", "--ipadd", "10.77.1.40/16")
-	if got := must(t, ctx, "list", "-a", "-H", "-o", "ctid,node,status"); strings.Join(strings.Fields(got), " ") != "300 n2 stopped" {
+	ctx := harness.Context(t, 2*time.Minute)
+	c.Run(t, ctx, "create", "300", "--ostemplate", "busybox", "--on", "n2", "--ram", "64M", "--numproc", "100", "--hostname", "tiny", "--ipadd", "10.77.1.40/16")
+	if got := c.Run(t, ctx, "list", "-a", "-H", "-o", "ctid,node,status"); strings.Join(strings.Fields(got), " ") != "300 n2 stopped" {
 		t.Errorf("list after create: %q", got)
 	}
-	must(t, ctx, "start", "300")
+	c.Run(t, ctx, "start", "300")
 	for cmd, want := range map[string]string{
 		"hostname": "tiny\n",
 		"id -u":    "0\n",
@@ -26,7 +27,7 @@ func TestLife(t *testing.T) {
 		"cat /sys/fs/cgroup/memory/memory.limit_in_bytes 2>/dev/null; true": "",
 		"wget -q -O /dev/null http://10.77.1.40/ && echo served":            "served\n",
 	} {
-		if got := must(t, ctx, "exec", "300", "--", "sh", "-c", cmd); want != "" && got != want {
+		if got := c.Run(t, ctx, "exec", "300", "--", "sh", "-c", cmd); want != "" && got != want {
 			t.Errorf("%s: %q, want %q", cmd, got, want)
 		}
 	}
@@ -40,19 +41,19 @@ func TestLife(t *testing.T) {
 		t.Errorf("exec cat: %q, %v", r.Stdout, err)
 	}
 	// Its root is not the host's root.
-	uid := must(t, ctx, "exec", "300", "--", "cat", "/proc/self/uid_map")
+	uid := c.Run(t, ctx, "exec", "300", "--", "cat", "/proc/self/uid_map")
 	if f := strings.Fields(uid); len(f) != 3 || f[1] == "0" || f[2] != "65536" {
 		t.Errorf("uid map %q: want a range of its own", uid)
 	}
 	if out, err := c.Lab.Exec(ctx, lab.ClientHost, "busybox", "ping", "-c1", "-W2", "10.77.1.40"); err != nil {
 		t.Errorf("ping from the client: %v %s", err, out)
 	}
-	must(t, ctx, "stop", "300")
+	c.Run(t, ctx, "stop", "300")
 	rec, err := c.Container(ctx, "300")
 	if err != nil || rec.State != cluster.ContainerStopped {
 		t.Errorf("after stop: %s, %v", rec.State, err)
 	}
-	must(t, ctx, "destroy", "300", "--yes")
+	c.Run(t, ctx, "destroy", "300", "--yes")
 	if r, err := c.CLI(ctx, "show", "300"); err != nil || r.Code != 3 {
 		t.Errorf("show after destroy: exit %d, %v", r.Code, err)
 	}
@@ -63,7 +64,7 @@ func TestTerminal(t *testing.T) {
 	if _, err := exec.LookPath("script"); err != nil {
 		t.Fatalf("script(1) gives the CLI a terminal: %v", err)
 	}
-	ctx := testContext(t, time.Minute)
+	ctx := harness.Context(t, time.Minute)
 	redis(t, ctx, "tty", "10.77.1.41", "", 0)
 	env, err := c.Lab.Environ()
 	if err != nil {
@@ -79,9 +80,9 @@ func TestTerminal(t *testing.T) {
 
 // TestExitByItself: a container that halts inside is stopped for the cluster too, and stays so.
 func TestExitByItself(t *testing.T) {
-	ctx := testContext(t, time.Minute)
+	ctx := harness.Context(t, time.Minute)
 	redis(t, ctx, "halts", "10.77.1.42", "", 0)
-	must(t, ctx, "exec", "halts", "--", "sh", "-c", "(sleep 0.2; kill -PWR 1) </dev/null >/dev/null 2>&1 &")
+	c.Run(t, ctx, "exec", "halts", "--", "sh", "-c", "(sleep 0.2; kill -PWR 1) </dev/null >/dev/null 2>&1 &")
 	poll(t, ctx, "stopped", func() bool {
 		r, err := c.Container(ctx, "halts")
 		return err == nil && r.State == cluster.ContainerStopped && r.Want == cluster.WantStopped
@@ -90,7 +91,7 @@ func TestExitByItself(t *testing.T) {
 
 // TestMastersRestart: all masters die at once; the containers never notice, and the state is there again.
 func TestMastersRestart(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	r := redis(t, ctx, "masters", "10.77.1.43", "", 1)
 	p := watch(t, ctx, r)
 	before := snapshot(t, ctx)

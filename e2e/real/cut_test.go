@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -20,17 +21,17 @@ func TestCutInSwitch(t *testing.T) {
 		{"target from masters", []string{"n2"}, []string{"m1", "m2", "m3"}, true},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			ctx := testContext(t, 3*time.Minute)
+			ctx := harness.Context(t, 3*time.Minute)
 			r := redis(t, ctx, "cut", "10.77.1.50", "n1", 256)
 			p := watch(t, ctx, r)
 			id := detach(t, ctx, "cut", "n2")
 			waitPhase(t, ctx, id, cluster.PhaseSwitch)
 			t.Cleanup(func() {
-				if err := c.Lab.Heal(testContext(t, time.Minute)); err != nil {
+				if err := c.Lab.Heal(harness.Context(t, time.Minute)); err != nil {
 					t.Error(err)
 				}
-				waitOnline(t, testContext(t, time.Minute), "n1")
-				waitOnline(t, testContext(t, time.Minute), "n2")
+				waitOnline(t, harness.Context(t, time.Minute), "n1")
+				waitOnline(t, harness.Context(t, time.Minute), "n2")
 			})
 			if err := c.Lab.Cut(ctx, tt.a, tt.b); err != nil {
 				t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -25,7 +26,7 @@ func initOf(t *testing.T, ctx context.Context, name string) string {
 
 // TestAgentKilled: containers do not need their agent. The restarted one manages them on, and they can move.
 func TestAgentKilled(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	r := redis(t, ctx, "agent", "10.77.1.20", "n1", 16)
 	p := watch(t, ctx, r)
 	before, starts := initOf(t, ctx, "agent"), agentStarts(t, ctx, "n1")
@@ -39,14 +40,14 @@ func TestAgentKilled(t *testing.T) {
 	if after := initOf(t, ctx, "agent"); after != before {
 		t.Errorf("init started at %q before and at %q after the agent's restart", before, after)
 	}
-	must(t, ctx, "migrate", "agent", "--to", "n2")
+	c.Run(t, ctx, "migrate", "agent", "--to", "n2")
 	oneCopy(t, ctx, "agent", 10*time.Second)
 	alive(t, p)
 }
 
 // TestLeaderKilled kills the leader at different moments of a migration: it still ends one way or the other, with one copy.
 func TestLeaderKilled(t *testing.T) {
-	ctx := testContext(t, 6*time.Minute)
+	ctx := harness.Context(t, 6*time.Minute)
 	r := redis(t, ctx, "leader", "10.77.1.21", "n1", 64)
 	p := watch(t, ctx, r)
 	for _, phase := range []cluster.Phase{cluster.PhaseCopy, cluster.PhaseSwitch, cluster.PhaseCommitted} {
@@ -72,7 +73,7 @@ func TestLeaderKilled(t *testing.T) {
 
 // TestTargetPoweroff: the target's power goes while it receives; the source runs on under the same connection.
 func TestTargetPoweroff(t *testing.T) {
-	ctx := testContext(t, 4*time.Minute)
+	ctx := harness.Context(t, 4*time.Minute)
 	r := redis(t, ctx, "target", "10.77.1.23", "n1", 256)
 	p := watch(t, ctx, r)
 	for _, phase := range []cluster.Phase{cluster.PhaseCopy, cluster.PhaseSwitch} {
@@ -96,7 +97,7 @@ func TestTargetPoweroff(t *testing.T) {
 // TestSourceAgentKilledFrozen kills the source's agent while the container is frozen and nothing is committed: within a minute there
 // is one copy again, and the connection has survived, whichever way it ended.
 func TestSourceAgentKilledFrozen(t *testing.T) {
-	ctx := testContext(t, 4*time.Minute)
+	ctx := harness.Context(t, 4*time.Minute)
 	r := redis(t, ctx, "source", "10.77.1.24", "n1", 256)
 	p := watch(t, ctx, r)
 	id := detach(t, ctx, "source", "n2")
@@ -117,23 +118,23 @@ func TestSourceAgentKilledFrozen(t *testing.T) {
 	node := oneCopy(t, ctx, "source", 60*time.Second)
 	m := migration(t, ctx, id)
 	t.Logf("ended %s on %s (%s)", m.Phase, node, m.Reason)
-	must(t, ctx, "migrate", "source", "--to", other(node, 0)) // a second try works
+	c.Run(t, ctx, "migrate", "source", "--to", other(node, 0)) // a second try works
 	oneCopy(t, ctx, "source", 10*time.Second)
 	alive(t, p)
 }
 
 // TestNodeReboot: a host that loses power starts its containers again when it is back, from their disks, once.
 func TestNodeReboot(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	redis(t, ctx, "reboot", "10.77.1.25", "n3", 1)
-	must(t, ctx, "exec", "reboot", "--", "sh", "-c", "echo kept >/root/kept; sync")
+	c.Run(t, ctx, "exec", "reboot", "--", "sh", "-c", "echo kept >/root/kept; sync")
 	before, err := c.Container(ctx, "reboot")
 	if err != nil {
 		t.Fatal(err)
 	}
 	poweroff(t, "n3")
 	poll(t, ctx, "the list to say that nobody knows", func() bool {
-		return strings.TrimSpace(must(t, ctx, "list", "reboot", "-H", "-o", "status")) == "unknown"
+		return strings.TrimSpace(c.Run(t, ctx, "list", "reboot", "-H", "-o", "status")) == "unknown"
 	})
 	if err := c.Lab.Start("n3"); err != nil {
 		t.Fatal(err)
@@ -145,7 +146,7 @@ func TestNodeReboot(t *testing.T) {
 		return err == nil && now.Epoch > before.Epoch
 	})
 	oneCopy(t, ctx, "reboot", 60*time.Second)
-	if got := must(t, ctx, "exec", "reboot", "--", "cat", "/root/kept"); got != "kept\n" {
+	if got := c.Run(t, ctx, "exec", "reboot", "--", "cat", "/root/kept"); got != "kept\n" {
 		t.Errorf("file after the boot: %q", got)
 	}
 	after, err := c.Container(ctx, "reboot")
@@ -164,7 +165,7 @@ func poweroff(t *testing.T, host string) {
 		if err := c.Lab.Start(host); err != nil {
 			t.Error(err)
 		}
-		waitOnline(t, testContext(t, time.Minute), host)
+		waitOnline(t, harness.Context(t, time.Minute), host)
 	})
 	if err := c.Lab.Poweroff(host); err != nil {
 		t.Fatal(err)

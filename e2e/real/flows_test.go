@@ -7,13 +7,14 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/e2e/redisprobe"
 )
 
 // TestThousandConnections: a thousand clients talk to a container when it moves. None loses its connection, or an answer.
 func TestThousandConnections(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	r := redis(t, ctx, "flows", "10.77.1.60", "n1", 1)
 	var clients errgroup.Group
 	stop := make(chan struct{})
@@ -40,7 +41,7 @@ func TestThousandConnections(t *testing.T) {
 			}
 		})
 	}
-	out := must(t, ctx, "migrate", "flows", "--to", "n2")
+	out := c.Run(t, ctx, "migrate", "flows", "--to", "n2")
 	time.Sleep(time.Second) // each asks once more
 	close(stop)
 	if err := clients.Wait(); err != nil {

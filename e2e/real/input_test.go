@@ -9,15 +9,16 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // TestBadInput: each mistake has its exit code and one clear line, and changes nothing.
 func TestBadInput(t *testing.T) {
-	ctx := testContext(t, 4*time.Minute)
+	ctx := harness.Context(t, 4*time.Minute)
 	redis(t, ctx, "input", "10.77.1.30", "n1", 64)
-	must(t, ctx, "node", "cordon", "n3", "--yes")
-	t.Cleanup(func() { must(t, context.Background(), "node", "uncordon", "n3", "--yes") })
+	c.Run(t, ctx, "node", "cordon", "n3", "--yes")
+	t.Cleanup(func() { c.Run(t, context.Background(), "node", "uncordon", "n3", "--yes") })
 	notTar := filepath.Join(t.TempDir(), "not-a-tar")
 	if err := os.WriteFile(notTar, []byte(strings.Repeat("this is no archive\n", 1000)), 0o600); err != nil {
 		t.Fatal(err)
@@ -79,7 +80,7 @@ func TestBadInput(t *testing.T) {
 
 // TestSecondMigration: one migration of a container at a time; the second is refused by name and disturbs nothing.
 func TestSecondMigration(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	r := redis(t, ctx, "second", "10.77.1.31", "n1", 128)
 	p := watch(t, ctx, r)
 	id := detach(t, ctx, "second", "n2")

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -25,7 +26,7 @@ func slowLinks(t *testing.T, rate string) {
 
 // TestHeavyWriter: without any flag, a Redis that dirties twice what the link carries is slowed down until little is left for the freeze.
 func TestHeavyWriter(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	const mib, link = 32, 200_000_000 / 8
 	r := redis(t, ctx, "heavy", "10.77.1.183", "n1", mib)
 	p := watch(t, ctx, r)
@@ -56,7 +57,7 @@ const hasty = `setsid sh -c 'i=0; while :; do dd if=/dev/urandom of=/dev/shm/dat
 // TestThrottled moves a container that writes faster than its memory goes over, and may be slowed down for that: it is, in its cgroup, then stands still
 // for as long as allowed, and has all its CPU time again afterwards.
 func TestThrottled(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	const quota, limit = 100_000, 700 * time.Millisecond
 	r := redis(t, ctx, "hasty", "10.77.1.83", "n1", 1, "--cpulimit", "100")
 	rec, err := c.Container(ctx, "hasty")
@@ -64,8 +65,8 @@ func TestThrottled(t *testing.T) {
 		t.Fatal(err)
 	}
 	p := watch(t, ctx, r)
-	must(t, ctx, "migrate", "hasty", "--to", "n2") // so that the cluster knows how long that takes
-	must(t, ctx, "exec", "hasty", "--", "sh", "-c", hasty)
+	c.Run(t, ctx, "migrate", "hasty", "--to", "n2") // so that the cluster knows how long that takes
+	c.Run(t, ctx, "exec", "hasty", "--", "sh", "-c", hasty)
 	slowLinks(t, "100mbit")
 	id := detach(t, ctx, "hasty", "n1", "--max-downtime", limit.String())
 	poll(t, ctx, "less CPU time", func() bool {
@@ -98,7 +99,7 @@ func TestThrottled(t *testing.T) {
 
 // TestLadderTakesPostCopy: nobody orders a post-copy, but the container allows it, and writes too fast for anything else.
 func TestLadderTakesPostCopy(t *testing.T) {
-	ctx := testContext(t, 90*time.Second)
+	ctx := harness.Context(t, 90*time.Second)
 	const mib = 32
 	r := redis(t, ctx, "allows", "10.77.1.84", "n1", mib, "--postcopy", "allow")
 	p := watch(t, ctx, r)

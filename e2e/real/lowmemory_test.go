@@ -4,12 +4,14 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // TestLowMemoryTarget: a target that cannot hold a container's memory twice takes it all the same.
 func TestLowMemoryTarget(t *testing.T) {
 	const mib = 400
-	ctx := testContext(t, 5*time.Minute)
+	ctx := harness.Context(t, 5*time.Minute)
 	with := func(available int, f func()) {
 		undo, err := c.LimitAvailable(ctx, "n2", available)
 		if err != nil {

@@ -21,29 +21,11 @@ func TestMain(m *testing.M) {
 	}.Main(m, &c)
 }
 
-// testContext ends a test's commands before the package's time-out does.
-func testContext(t *testing.T, limit time.Duration) context.Context {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-// must is for steps that are not what the test is about.
-func must(t *testing.T, ctx context.Context, args ...string) string {
-	t.Helper()
-	out, err := c.Must(ctx, args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
 // says compares what shell commands print in a container; before comes before each.
 func says(t *testing.T, ctx context.Context, name, before string, want map[string]string) {
 	t.Helper()
 	for cmd, want := range want {
-		if got := must(t, ctx, "exec", name, "--", "sh", "-c", before+cmd); got != want {
+		if got := c.Run(t, ctx, "exec", name, "--", "sh", "-c", before+cmd); got != want {
 			t.Errorf("%s: %q, want %q", cmd, got, want)
 		}
 	}

@@ -8,13 +8,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // TestMigrateThereAndBack is the demo's promise: placed by the scheduler, moved live to another node and back, one connection, no
 // increment lost or repeated, the same data.
 func TestMigrateThereAndBack(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
+	ctx := harness.Context(t, 3*time.Minute)
 	r := redis(t, ctx, "back", "10.77.1.10", "", 100)
 	before, err := r.Digest(ctx)
 	if err != nil {
@@ -51,13 +52,13 @@ func TestMigrateThereAndBack(t *testing.T) {
 // TestMigrateRound moves a container thirty times around three nodes under one connection: what one migration leaves behind meets the
 // next that comes to the same node, and what each of them leaves behind adds up.
 func TestMigrateRound(t *testing.T) {
-	ctx := testContext(t, 8*time.Minute)
+	ctx := harness.Context(t, 8*time.Minute)
 	r := redis(t, ctx, "round", "10.77.1.11", "n1", 16)
 	p := watch(t, ctx, r)
 	var early map[string]int
 	for i := range 30 {
 		to := []string{"n2", "n3", "n1"}[i%3]
-		must(t, ctx, "migrate", "round", "--to", to)
+		c.Run(t, ctx, "migrate", "round", "--to", to)
 		if node := oneCopy(t, ctx, "round", 10*time.Second); node != to {
 			t.Fatalf("move %d: it runs on %s, not on %s", i+1, node, to)
 		}
@@ -66,7 +67,7 @@ func TestMigrateRound(t *testing.T) {
 		}
 	}
 	alive(t, p)
-	if got := must(t, ctx, "exec", "round", "--", "cat", "/proc/1/comm"); got != "init\n" {
+	if got := c.Run(t, ctx, "exec", "round", "--", "cat", "/proc/1/comm"); got != "init\n" {
 		t.Errorf("pid 1 after thirty moves: %q", got)
 	}
 	allowed := map[string]int{"MiB": 40, "descriptors": 10} // of the agents: their memory comes and goes, and so do connections
@@ -128,12 +129,12 @@ func inUse(t *testing.T, ctx context.Context) map[string]int {
 // TestOwnTmpfsTravels: large files in a tmpfs that the container mounted itself are copied while it runs, and arrive as they were: with a change at the last
 // moment, a hole, several names, or mapped. So do small ones, a program that runs, and one that was deleted and is open.
 func TestOwnTmpfsTravels(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	redis(t, ctx, "tmpfs", "10.77.1.15", "n1", 1)
 	if err := c.InstallMemcheck(ctx, "tmpfs"); err != nil {
 		t.Fatal(err)
 	}
-	must(t, ctx, "exec", "tmpfs", "--", "sh", "-c", `set -e; mkdir /srv/t; mount -t tmpfs -o size=200m none /srv/t; cd /srv/t; mkdir "a b"
+	c.Run(t, ctx, "exec", "tmpfs", "--", "sh", "-c", `set -e; mkdir /srv/t; mount -t tmpfs -o size=200m none /srv/t; cd /srv/t; mkdir "a b"
 		head -c 50000000 /dev/urandom >"a b/big"; truncate -s 60000001 "a b/big"; echo end >>"a b/big"; chmod 604 "a b/big"; ln "a b/big" name; touch -d 2001-02-03 "a b/big"
 		head -c 3000000 /dev/urandom >late; echo small >small; cp /bin/ls program; cp /bin/sleep sleep; truncate -s 100000 sleep; chown daemon late
 		head -c 90000 /dev/urandom >gone; md5sum <gone >gone.sum; md5sum "a b/big" late small program >sum
@@ -142,7 +143,7 @@ func TestOwnTmpfsTravels(t *testing.T) {
 		setsid /memcheck run /srv/t/mapped 8 </dev/null >/dev/null 2>&1 &
 		/memcheck ask mapped; truncate -s 200000 mapped
 		(sleep 0.5; echo 1 | dd of=late bs=1 seek=5000 conv=notrunc; md5sum "a b/big" late small program >sum) </dev/null >/dev/null 2>&1 &`)
-	if out := must(t, ctx, "migrate", "tmpfs", "--to", "n2"); !regexp.MustCompile(`images +[0-9.]+K`).MatchString(out) {
+	if out := c.Run(t, ctx, "migrate", "tmpfs", "--to", "n2"); !regexp.MustCompile(`images +[0-9.]+K`).MatchString(out) {
 		t.Errorf("the images have the files: %s", out)
 	}
 	oneCopy(t, ctx, "tmpfs", 10*time.Second)
@@ -154,20 +155,20 @@ func TestOwnTmpfsTravels(t *testing.T) {
 		"touch moved; while [ ! -s gone.now ]; do sleep 0.1; done; cmp gone.now gone.sum": "",
 		"pidof ./sleep >/dev/null && echo runs":                                           "runs\n",
 	})
-	must(t, ctx, "exec", "tmpfs", "--", "/memcheck", "ask", "/srv/t/mapped")
+	c.Run(t, ctx, "exec", "tmpfs", "--", "/memcheck", "ask", "/srv/t/mapped")
 }
 
 // TestStateTravels: what is in /dev/shm, in files written a moment before, and on the console arrives, and the container is as
 // manageable as before.
 func TestStateTravels(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	redis(t, ctx, "state", "10.77.1.12", "n1", 1)
-	must(t, ctx, "exec", "state", "--", "sh", "-c",
+	c.Run(t, ctx, "exec", "state", "--", "sh", "-c",
 		"echo in-shm >/dev/shm/a; echo on-console >/dev/console; ln /etc/hostname /root/hard; setsid sh -c 'i=0; while :; do i=$((i+1)); echo $i >/root/new; mv /root/new /root/count; sleep 0.01; done' </dev/null >/dev/null 2>&1 &")
 	// One that is copied beforehand, with a hole, and with a change that nobody is told of.
-	must(t, ctx, "exec", "state", "--", "sh", "-c", "cd /dev/shm; head -c 3000000 /dev/urandom >big; truncate -s 9000001 big; echo end >>big; chmod 604 big; md5sum big >sum; "+
+	c.Run(t, ctx, "exec", "state", "--", "sh", "-c", "cd /dev/shm; head -c 3000000 /dev/urandom >big; truncate -s 9000001 big; echo end >>big; chmod 604 big; md5sum big >sum; "+
 		"(sleep 0.5; echo 1 | dd of=big bs=1 seek=5000 conv=notrunc; md5sum big >sum) </dev/null >/dev/null 2>&1 &")
-	if out := must(t, ctx, "migrate", "state", "--to", "n2"); !regexp.MustCompile(`images +[0-9.]+K`).MatchString(out) {
+	if out := c.Run(t, ctx, "migrate", "state", "--to", "n2"); !regexp.MustCompile(`images +[0-9.]+K`).MatchString(out) {
 		t.Errorf("the images have the file: %s", out)
 	}
 	oneCopy(t, ctx, "state", 10*time.Second)
@@ -178,14 +179,14 @@ func TestStateTravels(t *testing.T) {
 		"stat -c %h /root/hard":         "2\n",
 		"cat /proc/sys/kernel/hostname": "state\n",
 	})
-	if got := must(t, ctx, "exec", "state", "--", "sh", "-c", "a=$(cat /root/count); sleep 0.3; b=$(cat /root/count); [ $b -gt $a ] && [ $a -gt 0 ] && echo counts"); got != "counts\n" {
+	if got := c.Run(t, ctx, "exec", "state", "--", "sh", "-c", "a=$(cat /root/count); sleep 0.3; b=$(cat /root/count); [ $b -gt $a ] && [ $a -gt 0 ] && echo counts"); got != "counts\n" {
 		t.Errorf("the writer stands still after the move: %q", got)
 	}
-	if log := must(t, ctx, "console", "state"); !contains(log, "on-console") {
+	if log := c.Run(t, ctx, "console", "state"); !contains(log, "on-console") {
 		t.Errorf("the console log did not travel: %q", log)
 	}
-	must(t, ctx, "set", "state", "--ram", "300M")
-	must(t, ctx, "stop", "state")
-	must(t, ctx, "start", "state")
+	c.Run(t, ctx, "set", "state", "--ram", "300M")
+	c.Run(t, ctx, "stop", "state")
+	c.Run(t, ctx, "start", "state")
 	oneCopy(t, ctx, "state", 10*time.Second)
 }

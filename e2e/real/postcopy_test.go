@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -13,7 +14,7 @@ import (
 // TestPostCopy moves a Redis whose data changes faster than the link carries. It runs at the target while part of its memory is still at the source, the
 // source's agent may die meanwhile, and nothing that was written is lost.
 func TestPostCopy(t *testing.T) {
-	ctx := testContext(t, 90*time.Second)
+	ctx := harness.Context(t, 90*time.Second)
 	const mib = 48
 	r := redis(t, ctx, "late", "10.77.1.80", "n1", mib)
 	p := watch(t, ctx, r)
@@ -55,7 +56,7 @@ func TestPostCopy(t *testing.T) {
 
 // TestSmallPostCopy: the target was about to restore all memory at once, since there is little of it, and then some of that comes late.
 func TestSmallPostCopy(t *testing.T) {
-	ctx := testContext(t, 90*time.Second)
+	ctx := harness.Context(t, 90*time.Second)
 	r := redis(t, ctx, "small", "10.77.1.82", "n1", 0)
 	p := watch(t, ctx, r)
 	for _, to := range []string{"n2", "n1"} {
@@ -72,7 +73,7 @@ func TestSmallPostCopy(t *testing.T) {
 
 // TestPostCopySourceLost: the old node dies while part of the container's memory is there. What was in memory is lost; the container is not.
 func TestPostCopySourceLost(t *testing.T) {
-	ctx := testContext(t, 90*time.Second)
+	ctx := harness.Context(t, 90*time.Second)
 	const mib = 48
 	r := redis(t, ctx, "torn", "10.77.1.81", "n1", mib)
 	w, err := r.Write(ctx, mib, 20000)

@@ -6,20 +6,22 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // PostgreSQL has its buffers in memory that its processes share. It moves twice while pgbench works on it: no transaction fails, and the books balance.
 func TestPostgres(t *testing.T) {
-	ctx := testContext(t, 4*time.Minute)
+	ctx := harness.Context(t, 4*time.Minute)
 	const ip = "10.77.1.71"
 	for name, args := range map[string][]string{"db": {"--on", "n1", "--ram", "768M", "--ipadd", ip + "/16"}, "pgbench": {"--on", "n3", "--ipadd", "10.77.1.72/16"}} {
-		must(t, ctx, append([]string{"create", name, "--ostemplate", "debian-postgres"}, args...)...)
+		c.Run(t, ctx, append([]string{"create", name, "--ostemplate", "debian-postgres"}, args...)...)
 		t.Cleanup(func() {
 			ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 			defer cancel()
-			must(t, ctx, "destroy", name, "--force", "--yes")
+			c.Run(t, ctx, "destroy", name, "--force", "--yes")
 		})
-		must(t, ctx, "start", name)
+		c.Run(t, ctx, "start", name)
 	}
 	client := func(ctx context.Context, command string) (string, error) {
 		return c.Must(ctx, "exec", "pgbench", "--", "sh", "-c", "PATH=$(echo /usr/lib/postgresql/*/bin):$PATH PGHOST="+ip+" PGUSER=postgres; export PATH PGHOST PGUSER; "+command)
@@ -48,7 +50,7 @@ func TestPostgres(t *testing.T) {
 	}()
 	poll(t, ctx, "the load has begun", func() bool { return sql("select count(*) from pgbench_history") != "0" })
 	for _, to := range []string{"n2", "n1"} {
-		t.Log(must(t, ctx, "migrate", "db", "--to", to))
+		t.Log(c.Run(t, ctx, "migrate", "db", "--to", to))
 	}
 	r := <-done
 	if r.err != nil || !regexp.MustCompile(`number of failed transactions: 0 `).MatchString(r.out) {

@@ -4,14 +4,16 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // It is what the only admin does after a leak: the old context ends, but never before the new one is written.
 func TestRenewOwnContext(t *testing.T) {
-	ctx, dir := testContext(t, time.Minute), t.TempDir()
+	ctx, dir := harness.Context(t, time.Minute), t.TempDir()
 	old, renewed := filepath.Join(dir, "old"), filepath.Join(dir, "new")
-	must(t, ctx, "user", "add", "e2e-leaked", "--role", "admin", "--file", old)
-	t.Cleanup(func() { must(t, testContext(t, time.Minute), "user", "remove", "e2e-leaked", "--yes") })
+	c.Run(t, ctx, "user", "add", "e2e-leaked", "--role", "admin", "--file", old)
+	t.Cleanup(func() { c.Run(t, harness.Context(t, time.Minute), "user", "remove", "e2e-leaked", "--yes") })
 	exits := func(want int, context string, args ...string) {
 		t.Helper()
 		res, err := c.CLI(ctx, append([]string{"--config", context}, args...)...)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -16,17 +17,17 @@ import (
 // Who lacks the role for a command gets exit code 6 and is told which role it needs; nothing is changed, and the audit log has it. With that role the
 // same command works. What is said on a command line that is nobody else's business, such as a join token's secret, is in no master's log.
 func TestRoles(t *testing.T) {
-	ctx := testContext(t, 3*time.Minute)
-	must(t, ctx, "create", "roles", "--ostemplate", "busybox", "--on", "n1", "--ram", "32M", "--diskspace", "64M", "--start")
-	t.Cleanup(func() { must(t, testContext(t, time.Minute), "destroy", "roles", "--force", "--yes") })
-	must(t, ctx, "create", "roles-3", "--ostemplate", "busybox", "--ram", "32M", "--diskspace", "64M", "--privileged")
-	t.Cleanup(func() { must(t, testContext(t, time.Minute), "destroy", "roles-4", "--yes") })
+	ctx := harness.Context(t, 3*time.Minute)
+	c.Run(t, ctx, "create", "roles", "--ostemplate", "busybox", "--on", "n1", "--ram", "32M", "--diskspace", "64M", "--start")
+	t.Cleanup(func() { c.Run(t, harness.Context(t, time.Minute), "destroy", "roles", "--force", "--yes") })
+	c.Run(t, ctx, "create", "roles-3", "--ostemplate", "busybox", "--ram", "32M", "--diskspace", "64M", "--privileged")
+	t.Cleanup(func() { c.Run(t, harness.Context(t, time.Minute), "destroy", "roles-4", "--yes") })
 	contexts := map[cluster.Role]string{}
 	for _, r := range cluster.Roles() {
 		name := "e2e-" + string(r)
 		contexts[r] = filepath.Join(t.TempDir(), name)
-		must(t, ctx, "user", "add", name, "--role", string(r), "--file", contexts[r])
-		t.Cleanup(func() { must(t, testContext(t, time.Minute), "user", "remove", name, "--yes") })
+		c.Run(t, ctx, "user", "add", name, "--role", string(r), "--file", contexts[r])
+		t.Cleanup(func() { c.Run(t, harness.Context(t, time.Minute), "user", "remove", name, "--yes") })
 	}
 	const secret = "correct-horse-battery-staple"
 	commands := []struct {

@@ -4,16 +4,18 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // A running container can be moved by stopping it, and a stopped one as it is. Its files go along.
 func TestMoveWithoutProcesses(t *testing.T) {
-	ctx := testContext(t, 2*time.Minute)
+	ctx := harness.Context(t, 2*time.Minute)
 	r := redis(t, ctx, "still", "10.77.1.70", "n1", 1)
-	must(t, ctx, "exec", "still", "--", "sh", "-c", "echo kept >/root/note")
+	c.Run(t, ctx, "exec", "still", "--", "sh", "-c", "echo kept >/root/note")
 	before := initOf(t, ctx, "still")
 
-	out := must(t, ctx, "migrate", "still", "--to", "n2", "--mode", "restart")
+	out := c.Run(t, ctx, "migrate", "still", "--to", "n2", "--mode", "restart")
 	if node := oneCopy(t, ctx, "still", 10*time.Second); node != "n2" {
 		t.Errorf("it runs on %s:\n%s", node, out)
 	}
@@ -27,15 +29,15 @@ func TestMoveWithoutProcesses(t *testing.T) {
 	if refused, err := c.CLI(ctx, "migrate", "still", "--to", "n3", "--mode", "cold"); err != nil || refused.Code != 4 {
 		t.Errorf("cold, while it runs: %+v, %v", refused, err)
 	}
-	must(t, ctx, "stop", "still")
-	if out := must(t, ctx, "migrate", "still", "--to", "n3"); !strings.Contains(out, "is on n3, stopped") {
+	c.Run(t, ctx, "stop", "still")
+	if out := c.Run(t, ctx, "migrate", "still", "--to", "n3"); !strings.Contains(out, "is on n3, stopped") {
 		t.Errorf("moved while stopped:\n%s", out)
 	}
-	must(t, ctx, "start", "still")
+	c.Run(t, ctx, "start", "still")
 	if node := oneCopy(t, ctx, "still", 10*time.Second); node != "n3" {
 		t.Errorf("it runs on %s", node)
 	}
-	if got := must(t, ctx, "exec", "still", "--", "cat", "/root/note"); got != "kept\n" {
+	if got := c.Run(t, ctx, "exec", "still", "--", "cat", "/root/note"); got != "kept\n" {
 		t.Errorf("its file says %q", got)
 	}
 }

@@ -26,8 +26,7 @@ const patience = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	harness.Suite{
-		Lab: lab.Config{Name: "e2ereplica", Masters: 3, Nodes: len(nodes), Unlike: true, DiskSize: 3 << 30,
-			MasterArgs: []string{"--lease", "6s", "--report-period", "500ms", "--fence-grace", "1s"}},
+		Lab:   lab.Config{Name: "e2ereplica", Masters: 3, Nodes: len(nodes), Unlike: true, DiskSize: 3 << 30, MasterArgs: harness.ShortLeases},
 		Traps: "failpoints", Templates: []string{"busybox"},
 	}.Main(m, &c)
 }

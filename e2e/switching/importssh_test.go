@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"os/exec"
-	"path/filepath"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
@@ -18,7 +17,7 @@ func oldHost(t *testing.T, kind string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	var log bytes.Buffer
-	cmd, err := c.Lab.Command(context.Background(), "n2", "unshare", "-m", "testdata/oldhost.sh", kind, filepath.Dir(harness.TemplateDir()), keys)
+	cmd, err := c.Lab.Command(context.Background(), "n2", "unshare", "-m", "testdata/oldhost.sh", kind, harness.Cache(), keys)
 	if err == nil {
 		cmd.Stdout, cmd.Stderr = &log, &log
 		err = cmd.Start()

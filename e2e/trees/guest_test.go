@@ -13,7 +13,7 @@ import (
 // leavesNothing waits until a node has no copy of a container's files.
 func leavesNothing(t *testing.T, node, ctid string) {
 	t.Helper()
-	must(t, harness.Poll(t.Context(), "the removal on "+node, time.Minute, func() error {
+	harness.Check(t, harness.Poll(t.Context(), "the removal on "+node, time.Minute, func() error {
 		if left := onNode(t, node, `find /vz/private -maxdepth 2 \( -name $1 -o -name "$1.*" \)`, ctid); left != "" {
 			return fmt.Errorf("left: %s", left)
 		}
@@ -35,7 +35,7 @@ func TestSubvolumes(t *testing.T) {
 	}
 
 	inGuest(t, "sub", "dd if=/dev/urandom of=/data/inner/big bs=1M count=40 2>/dev/null; sync")
-	must(t, harness.Poll(t.Context(), "the usage", 2*time.Minute, func() error {
+	harness.Check(t, harness.Poll(t.Context(), "the usage", 2*time.Minute, func() error {
 		if out := try(t, "verify").Stdout; !strings.Contains(out, "over-quota") {
 			return fmt.Errorf("verify says: %s", out)
 		}
@@ -94,7 +94,7 @@ func TestRefusedFiles(t *testing.T) {
 	// Nor does the end of a container reach into a mount.
 	onNode(t, ext4, "mkdir /vz/host; echo host >/vz/host/file; mount --bind /vz/host /vz/private/$1/mounted", ct.CTID)
 	cli(t, "destroy", "odd", "--force", "--detach")
-	must(t, harness.Poll(t.Context(), "the reason", time.Minute, func() error {
+	harness.Check(t, harness.Poll(t.Context(), "the reason", time.Minute, func() error {
 		if why := record(t, "odd").Reason; !strings.Contains(why, `"/mounted"`) {
 			return fmt.Errorf("it is %q", why)
 		}

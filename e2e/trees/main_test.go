@@ -28,20 +28,13 @@ func TestMain(m *testing.M) {
 	harness.Suite{Lab: lab.Config{Name: "e2etrees", Masters: 1, Nodes: 3, Unlike: true}, Templates: []string{"busybox"}}.Main(m, &c)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
 // try runs the command line. One that hangs fails the test.
 func try(t *testing.T, args ...string) harness.Result {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
 	r, err := c.CLI(ctx, args...)
-	must(t, errors.Join(err, ctx.Err()))
+	harness.Check(t, errors.Join(err, ctx.Err()))
 	return r
 }
 
@@ -82,7 +75,7 @@ func temporary(t *testing.T, name string) {
 func record(t *testing.T, name string) cluster.Container {
 	t.Helper()
 	ct, err := c.Container(t.Context(), name)
-	must(t, err)
+	harness.Check(t, err)
 	return ct
 }
 
@@ -95,7 +88,7 @@ func inGuest(t *testing.T, name, script string) string {
 func hostRoot(t *testing.T, node string) string {
 	t.Helper()
 	hosts, err := c.Lab.Hosts()
-	must(t, err)
+	harness.Check(t, err)
 	return fmt.Sprintf("/proc/%d/root", hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Name == node })].Pid)
 }
 

@@ -42,29 +42,29 @@ echo data | dd of=sparse bs=1 seek=20000000 status=none; truncate -s 30M sparse`
 func grow(t *testing.T, r *rand.Rand) tree {
 	tr := tree{root: unpacked(t)}
 	at, err := os.Open(tr.root)
-	must(t, err)
+	harness.Check(t, err)
 	long := func() string { return strings.Repeat(strings.Repeat("w", 200+r.IntN(56))+"/", 14) }
 	for i, way := range []string{"", strings.Repeat("d/", 260), long(), long()} {
 		part := filepath.Join(tr.root, "part")
-		must(t, os.Mkdir(part, 0o755))
-		must(t, treetest.Grow(r, part, 60))
+		harness.Check(t, os.Mkdir(part, 0o755))
+		harness.Check(t, treetest.Grow(r, part, 60))
 		sh(t, `chown -hR --from=100000 7 "$0"; chown -hR --from=:100000 :7 "$0"; find "$0" -type f -size +2M -exec truncate -s 2M {} +`, part)
 		sh(t, everyKind, part)
-		must(t, unix.Mknod(part+"/all/socket", unix.S_IFSOCK|0o600, 0))
+		harness.Check(t, unix.Mknod(part+"/all/socket", unix.S_IFSOCK|0o600, 0))
 		if i > 0 {
-			must(t, os.Link(tr.root+"/way/joint/all/past", part+"/all/first"))
+			harness.Check(t, os.Link(tr.root+"/way/joint/all/past", part+"/all/first"))
 		}
 		way = "way/" + way
 		for name := range strings.SplitSeq(way, "/") {
 			if name != "" {
-				must(t, unix.Mkdirat(int(at.Fd()), name, 0o755))
+				harness.Check(t, unix.Mkdirat(int(at.Fd()), name, 0o755))
 				at = descend(t, at, name)
 			}
 		}
-		must(t, unix.Renameat(unix.AT_FDCWD, part, int(at.Fd()), joint))
+		harness.Check(t, unix.Renameat(unix.AT_FDCWD, part, int(at.Fd()), joint))
 		at, tr.ways = descend(t, at, joint), append(tr.ways, way+joint)
 	}
-	must(t, at.Close())
+	harness.Check(t, at.Close())
 	return tr
 }
 
@@ -100,7 +100,7 @@ func (tr tree) same(t *testing.T, name, after string) {
 		ids := []syscall.SysProcIDMap{{HostID: int(ct.IDBase), Size: cluster.IDRange}}
 		holder := exec.Command("sleep", "600")
 		holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: unix.CLONE_NEWUSER, UidMappings: ids, GidMappings: ids, GidMappingsEnableSetgroups: true}
-		must(t, holder.Start())
+		harness.Check(t, holder.Start())
 		defer func() { _, _ = holder.Process.Kill(), holder.Wait() }()
 		shell, filter = fmt.Sprintf(`sh -c 'exec nsenter -U -t %d "$@"'`, holder.Process.Pid), "-x trusted.*" // which it cannot see
 	}
@@ -130,7 +130,7 @@ func TestRandomTrees(t *testing.T) {
 			}
 
 			conf := filepath.Join(t.TempDir(), "ve.conf")
-			must(t, os.WriteFile(conf, []byte("ONBOOT=no\n"), 0o600))
+			harness.Check(t, os.WriteFile(conf, []byte("ONBOOT=no\n"), 0o600))
 			cli(t, append([]string{"import-openvz", "--private", tr.root, "--conf", conf, "--as", imported, "--on", second, "--no-start"}, flags...)...)
 			tr.same(t, imported, "import-openvz")
 			cli(t, "template", "import", ct, tr.root)
@@ -179,9 +179,9 @@ func usageIsDu(t *testing.T, name string) {
 		cli(t, "start", name)
 	}
 	cli(t, "stop", name, "--force")
-	must(t, harness.Poll(t.Context(), "the usage of "+name, time.Minute, func() error {
+	harness.Check(t, harness.Poll(t.Context(), "the usage of "+name, time.Minute, func() error {
 		var doc usage
-		must(t, c.JSON(t.Context(), &doc, "show", name))
+		harness.Check(t, c.JSON(t.Context(), &doc, "show", name))
 		if du := onNode(t, ct.Node, `du -sB1 /vz/private/$1/ | cut -f1`, ct.CTID); du != fmt.Sprint(doc.Usage.DiskBytes) {
 			return fmt.Errorf("%d bytes, du says %s", doc.Usage.DiskBytes, du)
 		}

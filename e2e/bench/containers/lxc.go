@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"path/filepath"
 	"strconv"
 	"time"
 
@@ -27,7 +26,7 @@ sync -f /vz/lxc
 echo $(($(date +%s%N) - begin))`
 
 func (b bench) lxc(ctx context.Context, count int) (took time.Duration, err error) {
-	programs := filepath.Join(filepath.Dir(harness.TemplateDir()), "lxc/usr/bin")
+	programs := harness.Cache("lxc/usr/bin")
 	out, err := b.Lab.Exec(ctx, "n2", "sh", "-ec", lxcScript, programs, b.template, strconv.Itoa(count))
 	if err == nil {
 		_, err = fmt.Sscan(string(out), &took)

@@ -79,7 +79,7 @@ func (c *byHand) command(ctx context.Context, host string, wrap []string, args .
 	}
 	cmd.Dir = "/"
 	cmd.Env = append(cmd.Env, "CLASSIC_CGROUP="+c.lab.CgroupParent(host), "CLASSIC_TEMPLATE="+c.template,
-		"CLASSIC_CRIU_DIR="+filepath.Join(harness.TemplateDir(), "../criu/stock"))
+		"CLASSIC_CRIU_DIR="+harness.Cache("criu/stock"))
 	return cmd, nil
 }
 

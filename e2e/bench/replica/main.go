@@ -52,11 +52,7 @@ func main() {
 }
 
 func (b *bench) run(rate string, parts []string) (err error) {
-	bin, err := harness.BinDir()
-	if err != nil {
-		return err
-	}
-	cfg := lab.Config{Name: "benchreplica", Masters: 1, Nodes: 2, Ephemeral: true, KeeperArgv: []string{filepath.Join(bin, "vzlab"), "host-init"}}
+	cfg := lab.Config{Name: "benchreplica", Masters: 1, Nodes: 2, Ephemeral: true}
 	if b.Cluster, err = harness.Up(b.ctx, cfg); err != nil {
 		return err
 	}
