@@ -3,15 +3,14 @@
 set -uo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit
 tags=${GOTAGS:?run it by: make check}
-provider=terraform-provider-vzcluster
 failed=()
 
 # check NAME COMMAND...: a check fails by its exit code.
 check() {
-	local name=$1 out
+	local name=$1 out begin=$SECONDS
 	shift
 	if out=$("$@" 2>&1); then
-		printf 'ok    %s\n' "$name"
+		printf 'ok    %-50s %3d s\n' "$name" $((SECONDS - begin))
 	else
 		printf 'FAIL  %s\n%s\n' "$name" "$out"
 		failed+=("$name")
@@ -49,13 +48,20 @@ generated() {
 	return $rc
 }
 
-provider_staticcheck() {
+# lint MODULE [FLAG...]: one of the other modules.
+lint() {
 	local tool
-	tool=$(go tool -modfile=tools/go.mod -n staticcheck) && (cd "$provider" && "$tool" ./...)
+	tool=$(go tool -modfile=tools/go.mod -n staticcheck) && (cd "$1" && go vet "${@:2}" ./... && "$tool" "${@:2}" ./... && go mod tidy -diff)
+}
+
+# Only files for builds without failpoints are left out by the tags of the tests.
+vet() {
+	local without
+	mapfile -t without < <(git grep -l --untracked '^//go:build .*!failpoints' -- '*.go' | sed 's|^|./|; s|/[^/]*$||' | sort -u)
+	go vet -tags "$tags,failpoints" ./... && go vet -tags "$tags" "${without[@]}"
 }
 
 shell() {
-	command -v shellcheck >/dev/null || return 0
 	git ls-files -co --exclude-standard '*.sh' .ci/run | xargs -r shellcheck -x -P SCRIPTDIR -e SC2016,SC2119,SC2120
 }
 
@@ -74,23 +80,23 @@ vulnerabilities() {
 	fi
 }
 
-check 'go vet' go vet -tags "$tags" ./...
-check 'go vet with failpoints' go vet -tags "$tags,failpoints" ./...
+check 'go vet' vet
 check staticcheck go tool -modfile=tools/go.mod staticcheck -tags "$tags,failpoints" ./... # what only tests with failpoints use is used
 check gofmt formatted
 check 'no connection without an identity' secured
 check 'generated code is fresh' generated
 check 'every method says who may call it' go run ./pkg/auth/methods
 check 'go.mod is tidy' go mod tidy -diff
-check 'tools/go.mod is tidy' go -C tools mod tidy -diff
-check 'provider: go vet' go -C "$provider" vet ./...
-check 'provider: staticcheck' provider_staticcheck
-check 'provider: go.mod is tidy' go -C "$provider" mod tidy -diff
+check 'tools: go vet, staticcheck, go.mod' lint tools
+check 'provider: go vet, staticcheck, go.mod' lint terraform-provider-vzcluster -tags "$tags,failpoints"
 check shellcheck shell
 check 'OpenAPI document' scripts/openapi.sh
 check 'web page: linter' scripts/web.sh lint
 check 'web page: types' scripts/web.sh types
 check 'alert rules and dashboard' scripts/monitoring.sh
+for part in api protos openapi flags; do
+	check "compatible with the last release: $part" scripts/compat.sh "$part"
+done
 vulnerabilities
 
 if ((${#failed[@]})); then

@@ -1,0 +1,32 @@
+#!/bin/bash
+# compat.sh api|protos|openapi|flags [RELEASE]: fails if this tree breaks what the last release has promised in docs/compatibility.md.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+# shellcheck source=common.sh
+. scripts/common.sh
+: "${GOTAGS:?run it by: make check}"
+
+last_release=8d99bff0
+release=$(scripts/release.sh "${2:-$last_release}")
+work=$(mktemp -d)
+trap 'rm -rf "$work"' EXIT
+
+compat() { go -C tools run ./internal/compat "$@"; }
+
+case ${1-} in
+api) compat api "$release/src" "$PWD" ;;
+protos)
+	(cd tools && npm_packages)
+	BUF_CACHE_DIR=$work tools/node_modules/.bin/buf breaking proto --against "$release/src/proto" --config '{"version": "v2", "breaking": {"use": ["PACKAGE"]}}'
+	;;
+openapi)
+	go -C "$release/src" run ./pkg/master/internal/rest/openapi >"$work/old.json"
+	go run ./pkg/master/internal/rest/openapi >"$work/now.json"
+	go tool -modfile=tools/go.mod oasdiff breaking --fail-on WARN --severity-levels tools/openapi/levels.txt "$work/old.json" "$work/now.json"
+	;;
+flags)
+	scripts/build.sh vzmaster vznode vzctl-cluster >/dev/null
+	compat flags "$release" "$PWD/bin"
+	;;
+*) die "usage: $0 api|protos|openapi|flags [RELEASE]" ;;
+esac
