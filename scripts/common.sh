@@ -33,19 +33,31 @@ quiet() {
 	fi
 }
 
+# locked NAME COMMAND...: runs COMMAND while nobody else runs one under that name.
+locked() {
+	mkdir -p "$VZ_CACHE"/{locks,log}
+	(
+		flock 8
+		"${@:2}" 8>&-
+	) 8>"$VZ_CACHE/locks/$1"
+}
+
 # apt_lists: the host's package lists are there and no older than a day.
-apt_lists() {
+apt_lists() { locked apt-lists update_lists; }
+
+update_lists() {
 	local stamp=$VZ_CACHE/apt-lists.stamp
 	if [[ -n $(find "$stamp" -mmin -1440 2>/dev/null) && -n $(debian_mirror 2>/dev/null) ]]; then
 		return
 	fi
-	mkdir -p "$VZ_CACHE/log"
 	quiet "$VZ_CACHE/log/apt-update.log" apt-get -q update
 	touch "$stamp"
 }
 
 # apt_install PACKAGE...: from the host's own suite. Lists that are too old name packages that are gone: once more, fresh.
-apt_install() {
+apt_install() { locked apt-install install_packages "$@"; }
+
+install_packages() {
 	apt_lists
 	local try
 	for try in 1 2; do
@@ -79,6 +91,17 @@ debian_keyring() {
 		fi
 	done
 	return 1
+}
+
+# npm_packages: installs the locked packages of the current directory, unless they are there.
+npm_packages() {
+	! cmp -s package-lock.json node_modules/.installed || return 0
+	(
+		flock 8
+		! cmp -s package-lock.json node_modules/.installed || exit 0
+		npm ci --no-audit --no-fund --loglevel=error >/dev/null
+		cp package-lock.json node_modules/.installed
+	) 8<package.json
 }
 
 # recipe_hash FILE...: a stamp that changes when the way a thing is made changes.

@@ -1,6 +1,6 @@
 #!/bin/bash
-# Builds CRIU from Debian's source archive with the patches in third_party/criu, into a prefix of its own, and tries it. Tests of a stock CRIU
-# get a build without the patches, in $VZ_CACHE/criu/stock.
+# criu.sh [stock]: builds CRIU from Debian's source archive with the patches in third_party/criu, into a prefix of its own, and tries it.
+# With "stock", tests also get a build without the patches, in $VZ_CACHE/criu/stock.
 #
 #   VZ_CRIU_SOURCE   a file or URL of the archive (default: the Debian mirror of this host)
 set -euo pipefail
@@ -13,6 +13,7 @@ here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 prefix=$VZ_CRIU_PREFIX
 stock=$VZ_CACHE/criu/stock
 log=$VZ_CACHE/log
+also=${1-}
 
 version_of() { "$1" --version 2>/dev/null | sed -n 's/^Version: //p'; }
 
@@ -59,6 +60,8 @@ report() {
 # current DIR STAMP
 current() { [[ $(cat "$1/stamp" 2>/dev/null) == "$2" ]]; }
 
+stock_is_due() { [[ $also == stock ]] && ! current "$stock" "$stock_stamp"; }
+
 # put DIR PROGRAM STAMP: replaces DIR by one with the CRIU that was just built. One that runs keeps its file.
 put() {
 	rm -rf "$1.new" "$1.old"
@@ -76,7 +79,7 @@ build() {
 	work=$(mktemp -d "${TMPDIR:-/tmp}/vz-criu.XXXXXX")
 	trap 'rm -rf "$work"' EXIT
 	tar -xf "$archive" -C "$work" --strip-components=1
-	if ! current "$stock" "$stock_stamp"; then
+	if stock_is_due; then
 		quiet "$log/criu-build.log" criu_make "$work"
 		put "$stock" criu "$stock_stamp"
 	fi
@@ -93,7 +96,7 @@ mkdir -p "$log"
 stock_stamp=$(recipe_hash "$here/criu-source.sh" "$criu_patches/../pkg-config.sh")
 stamp=$stock_stamp-$(recipe_hash "$criu_patches"/*)
 [[ -x $prefix/bin/criu ]] || rm -f "$prefix/stamp"
-if ! current "$stock" "$stock_stamp" || ! current "$prefix" "$stamp"; then
+if stock_is_due || ! current "$prefix" "$stamp"; then
 	rm -f "$VZ_CACHE/criu/checked"
 	build
 elif [[ $(cat "$VZ_CACHE/criu/checked" 2>/dev/null) == "$prefix/bin/criu $criu_version $(uname -r)" ]]; then

@@ -1,65 +1,139 @@
 #!/bin/bash
-# Installs what the machine lacks to build, test and run vzcluster, and says for each thing what it found or did.
-# Nothing is done twice: a second run takes no time.
+# deps.sh NEED...: installs and builds what is named, and nothing else. What is there already takes no time. A need is a row of the table below,
+# bin/PROGRAM (see build.sh), or release-COMMIT.
 #
 #   VZ_CACHE         templates, packages and logs         (/var/cache/vzcluster)
 #   VZ_CRIU_PREFIX   where our build of CRIU goes         (/opt/vz/criu)
 #   VZ_CRIU_SOURCE   a file or URL of its source archive  (the Debian mirror of this host)
 set -euo pipefail
-here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # shellcheck source=common.sh
-. "$here/common.sh"
+. scripts/common.sh
+
+compiler='gcc libc6-dev pkg-config libseccomp-dev git make'
+protoc='protobuf-compiler libprotobuf-dev'
+criu="$compiler $protoc patch xz-utils libprotobuf-c-dev protobuf-c-compiler libnl-3-dev libnet1-dev libcap-dev uuid-dev"
+node='node=nodejs npm=npm'
+bootstrap='mmdebstrap debian-archive-keyring'
+qemu='qemu-system-x86 openssh-client e2fsprogs cpio zstd kmod busybox-static'
+archives='lzop squashfs-tools-ng libarchive-tools zstd acl attr'
+
+# Each need has Debian packages, and a script of this folder. PROGRAM=PACKAGE is for what often comes from elsewhere.
+# The scripts run side by side.
+table="
+compiler                   | $compiler |
+page                       | $node |
+protoc                     | $protoc |
+checks                     | $compiler $protoc $node shellcheck jq=jq | promtool.sh
+runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs |
+criu                       | $criu | criu.sh
+criu-stock                 | $criu | criu.sh stock
+test-tools                 | $bootstrap $archives iptables ipset btrfs-progs xfsprogs busybox-static redis-tools openssh-client dropbear-bin runc libsqlite3-dev kmod curl=curl jq=jq | bridge-filter.sh
+browser                    | $node chromium=chromium fonts-dejavu-core |
+ansible                    | ansible-core |
+tofu                       | | tofu.sh
+restic                     | $bootstrap restic | restic.sh
+lxc                        | liblxc1 liblxc-common | lxc.sh
+incus                      | $bootstrap | incus.sh
+image-servers              | $bootstrap | image-servers.sh
+podman                     | podman=podman |
+ganeti                     | ganeti-htools |
+busybox                    | busybox-static | template-busybox.sh
+debian-redis               | $bootstrap | template-debian.sh
+debian-postgres            | $bootstrap | template-postgres.sh
+debian-samba               | $bootstrap | template-samba.sh
+debian-12-systemd          | $bootstrap | template-systemd.sh debian-12-systemd
+debian-13-systemd          | $bootstrap | template-systemd.sh debian-13-systemd
+debian-12-systemd-postgres | $bootstrap | template-systemd.sh debian-12-systemd-postgres
+debian-12-systemd-nesting  | $bootstrap | template-systemd.sh debian-12-systemd-nesting
+vm-debian-12               | $bootstrap $qemu | vm-images.sh debian-12
+vm-debian-13               | $bootstrap $qemu | vm-images.sh debian-13
+storage-servers            | $bootstrap | storage-servers.sh
+"
 
 # The Go toolchain is the one thing that Debian 12 cannot give.
-want_go=$(sed -n 's/^go \([0-9]*\.[0-9]*\).*/\1/p' "$here/../go.mod" 2>/dev/null || true)
-want_go=${want_go:-1.26}
+check_go() {
+	local want have
+	want=$(sed -n 's/^go \([0-9]*\.[0-9]*\).*/\1/p' go.mod)
+	command -v go >/dev/null || die "no go in PATH: install Go $want or newer"
+	have=$(go env GOVERSION)
+	printf '%s\n' "$want" "${have#go}" | sort -CV || die "go is $have, needs $want or newer"
+}
 
-build_packages=(gcc libc6-dev pkg-config libseccomp-dev protobuf-compiler libprotobuf-dev git make)
-build_packages+=(patch libprotobuf-c-dev protobuf-c-compiler libnl-3-dev libnet1-dev libcap-dev uuid-dev) # for CRIU
-run_packages=(iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod)
-test_packages=(iptables ipset shellcheck mmdebstrap busybox-static redis-tools openssh-client runc debian-archive-keyring btrfs-progs xfsprogs)
-test_packages+=(lzop squashfs-tools-ng libarchive-tools acl attr dropbear-bin) # template formats, and what is in them
-run_packages+=(e2fsprogs lxcfs)
-test_packages+=(libsqlite3-dev)
-test_packages+=(restic zstd) # backups
-test_packages+=(ansible-core)
+# add_packages WORD...
+add_packages() {
+	local word
+	for word; do
+		[[ $word == *=* ]] && command -v "${word%=*}" >/dev/null || packages+=("${word#*=}")
+	done
+}
 
-[[ $EUID == 0 ]] || die 'make deps needs root: it installs packages and CRIU. Run it as root once; `make build` and `make test-unit` need none.'
-for tool in apt-get dpkg-query; do
-	command -v "$tool" >/dev/null || die "no $tool: this set-up step is for Debian and its relatives. Install by hand: ${build_packages[*]} ${run_packages[*]} criu (>= 4.2)"
-done
-mkdir -p "$VZ_CACHE/log"
-
-# Two runs at once wait for each other.
-exec 9>"$VZ_CACHE/lock"
-flock 9
-
-go=$(command -v go || true)
-[[ -n $go ]] || die "no go in PATH: install Go $want_go or newer"
-have_go=$(go env GOVERSION)
-dpkg --compare-versions "${have_go#go}" ge "$want_go" || die "go is $have_go, needs $want_go or newer"
-say go "$go ${have_go#go}"
-
-mapfile -t todo < <(missing "${build_packages[@]}" "${run_packages[@]}" "${test_packages[@]}")
-if ((${#todo[@]})); then
+# install_missing: without root or apt, it names what is missing and lets the build try.
+install_missing() {
+	local todo
+	((${#packages[@]})) || return 0
+	command -v apt-get >/dev/null || {
+		warn packages "this is no Debian, so they are left to you: $(printf '%s\n' "${packages[@]}" | sort -u | xargs)"
+		return
+	}
+	mapfile -t todo < <(missing "${packages[@]}" | sort -u)
+	((${#todo[@]})) || return 0
+	if [[ $EUID != 0 ]]; then
+		warn packages "only root can install ${todo[*]}"
+		return
+	fi
 	apt_install "${todo[@]}"
 	say packages "installed ${todo[*]}"
-else
-	say packages 'all there'
-fi
+}
 
-# For the lab's host with Docker's firewall. Loading the module makes the machine's own bridges filter too, so that is undone.
-if [[ ! -e /proc/sys/net/bridge ]] && modprobe br_netfilter; then
-	sysctl -q net.bridge.bridge-nf-call-{ip,ip6,arp}tables=0
-	say br_netfilter loaded
-fi
+# programs: the page comes first, since vzmaster embeds it.
+programs() {
+	[[ -z $page ]] || scripts/web.sh build
+	((${#programs[@]} == 0)) || scripts/build.sh "${programs[@]}"
+	local commit dir
+	for commit in "${releases[@]}"; do
+		dir=$(scripts/release.sh "$commit")
+		say "release $commit" "$dir"
+	done
+}
 
-"$here/criu.sh"
-"$here/restic.sh"
-"$here/lxc.sh"
-"$here/template-debian.sh"
-"$here/template-postgres.sh"
-"$here/template-busybox.sh"
-"$here/template-systemd.sh"
-"$here/web-deps.sh"
-"$here/tofu.sh"
+packages=() steps=() programs=() releases=() page=
+# shellcheck disable=SC2086 # lists of words
+for need; do
+	case $need in
+	bin/*) programs+=("${need#bin/}") && add_packages $compiler && continue ;;
+	release-*) releases+=("${need#release-}") && add_packages $compiler && continue ;;
+	page) page=yes ;;
+	esac
+	row=$(awk -v need="$need" '$1 == need' <<<"$table")
+	[[ -n $row ]] || die "unknown need '$need': scripts/deps.sh lists them"
+	IFS='|' read -r _ words step <<<"$row"
+	add_packages $words
+	[[ -z $step ]] || steps+=("${step# }")
+done
+
+check_go
+if [[ $EUID != 0 && ${#steps[@]} -gt 0 ]]; then
+	[[ $* == checks ]] || die "only root can set up $*"
+	steps=()
+fi
+install_missing
+
+pids=()
+for step in "${steps[@]}"; do
+	lock=${step%% *}
+	case $lock in
+	template-systemd.sh) lock=${step##* } ;;
+	template-*) lock=template ;; # they share downloads
+	esac
+	# shellcheck disable=SC2086 # a script and its argument
+	locked "$lock" scripts/$step &
+	pids+=($!)
+done
+programs &
+pids+=($!)
+failed=0
+for pid in "${pids[@]}"; do
+	wait "$pid" || failed=1
+done
+exit $failed

@@ -10,7 +10,7 @@ while IFS=: read -r file _ line; do
 	name=${name%%(*}
 	[[ $# == 0 || " $* " == *" $name "* ]] || continue
 	package=./$(dirname "$file")
-	if out=$(go test -vet=off -tags "$tags" -run '^$' -fuzz "^$name\$" -fuzztime "${FUZZTIME:-30s}" "$package" 2>&1); then
+	if out=$(go -C "$package" test -vet=off -tags "$tags,failpoints" -run '^$' -fuzz "^$name\$" -fuzztime "${FUZZTIME:-30s}" 2>&1); then
 		printf 'ok    %-32s %-18s %s\n' "$package" "$name" "$(grep -o 'execs: [0-9]*' <<<"$out" | tail -1)"
 	else
 		printf 'FAIL  %-32s %s\n%s\n' "$package" "$name" "$out"

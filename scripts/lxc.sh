@@ -10,7 +10,7 @@ if [[ -x $dir/usr/bin/lxc-start ]]; then
 	say lxc "$dir: already there"
 	exit
 fi
-apt_install liblxc1 liblxc-common
+apt_lists
 mkdir -p "$dir"
 cd "$dir"
 quiet "$VZ_CACHE/log/lxc.log" apt-get download lxc

@@ -5,7 +5,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../packaging/monitoring"
 # shellcheck source=common.sh
 . ../../scripts/common.sh
 PATH=$PATH:$VZ_CACHE/bin
-command -v promtool >/dev/null || die "no promtool: run 'make deps'"
+command -v promtool >/dev/null || die "no promtool: run 'make check' as root once"
 
 promtool check rules alerts.yml
 promtool test rules alerts_test.yml

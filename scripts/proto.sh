@@ -4,7 +4,7 @@ set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 out=${1:-proto/vzpb}
 command -v protoc >/dev/null || {
-	echo 'error: no protoc: run `make deps`' >&2
+	echo 'error: no protoc: install protobuf-compiler and libprotobuf-dev' >&2
 	exit 1
 }
 bin=$PWD/bin/tools

@@ -8,6 +8,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 (($# > 0)) || die "usage: $0 COMMIT [provider]"
 commit=$(git rev-parse --verify --quiet "$1^{commit}") || die "the git history lacks the release $1: fetch all of it, with 'git fetch --unshallow'"
+[[ $EUID == 0 ]] || VZ_CACHE=${XDG_CACHE_HOME:-$HOME/.cache}/vzcluster
 dir=$VZ_CACHE/releases/$commit
 mkdir -p "$dir/bin"
 exec 9>"$dir/lock"

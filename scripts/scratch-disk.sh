@@ -33,9 +33,15 @@ mount -o loop,noatime,nobarrier,nodiscard "$image" /var/tmp
 rm "/proc/self/fd/$outside/${image##*/}" # its space is freed with the namespace
 chmod 1777 /var/tmp
 
+trap : INT TERM # they end the command, and this script still cleans up
 rc=0
 TMPDIR=/var/tmp "$@" {outside}<&- || rc=$?
-if ((rc != 0)); then # keep the logs where docs/testing.md says they are
+if ((rc != 0)); then
+	# Keep the logs where docs/testing.md says they are.
 	(cd /var/tmp && find vzlab vzvm -maxdepth 3 -name '*.log' -exec cp --parents -t "/proc/self/fd/$outside/" {} +) 2>/dev/null || true
+	# A test that was ended has left its lab, whose cgroups and frozen processes would outlast this file system.
+	for state in /var/tmp/vzlab/*/state.json; do
+		[[ ! -e $state ]] || "$(dirname "$0")/../bin/vzlab" down --name "$(basename "${state%/*}")" >&2 || true
+	done
 fi
 exit "$rc"

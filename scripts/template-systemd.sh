@@ -1,6 +1,6 @@
 #!/bin/bash
-# Makes debian-12-systemd.tar and debian-13-systemd.tar: Debian as mmdebstrap leaves it, with systemd, dbus, cron, sshd and Redis.
-# debian-12-systemd-postgres.tar has PostgreSQL in place of Redis, and debian-12-systemd-nesting.tar has Docker, podman, OpenVPN and sshfs.
+# template-systemd.sh NAME: makes NAME.tar. debian-12-systemd and debian-13-systemd are Debian as mmdebstrap leaves it, with systemd, dbus, cron, sshd and Redis.
+# debian-12-systemd-postgres has PostgreSQL in place of Redis, and debian-12-systemd-nesting has Docker, podman, OpenVPN and sshfs.
 # No unit is edited or masked. Only the database is configured, so that a client on another host may connect.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
@@ -13,7 +13,7 @@ build() {
 	local root=$1 uri
 	apt_lists
 	uri=$(debian_mirror) || die 'no Debian archive among this host'\''s apt sources'
-	TMPDIR=$work quiet "$VZ_CACHE/log/template-$suite.log" \
+	TMPDIR=$work quiet "$VZ_CACHE/log/template-$name.log" \
 		mmdebstrap --mode=root --variant=minbase --format=directory --aptopt='APT::Sandbox::User "root"' \
 		--include=systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server,"$packages",iproute2,procps \
 		--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
@@ -50,8 +50,12 @@ configure_docker() {
 	tar --create --file="$1/root/busybox.tar" --directory="$work/image" .
 }
 
-for recipe in debian-12-systemd:bookworm:redis-server debian-13-systemd:trixie:redis-server debian-12-systemd-postgres:bookworm:postgresql \
-	debian-12-systemd-nesting:bookworm:docker.io,podman,openvpn,sshfs,fuse3,busybox-static; do
-	IFS=: read -r name suite packages <<<"$recipe"
-	(template "$name" "${BASH_SOURCE[0]}" "$here/template.sh")
-done
+name=${1-}
+case $name in
+debian-12-systemd) suite=bookworm packages=redis-server ;;
+debian-13-systemd) suite=trixie packages=redis-server ;;
+debian-12-systemd-postgres) suite=bookworm packages=postgresql ;;
+debian-12-systemd-nesting) suite=bookworm packages=docker.io,podman,openvpn,sshfs,fuse3,busybox-static ;;
+*) die "there is no template '$name'" ;;
+esac
+template "$name" "${BASH_SOURCE[0]}" "$here/template.sh"

@@ -1,5 +1,5 @@
 #!/bin/bash
-# vm-images.sh RELEASE...: installs QEMU and builds what e2e/vm boots, for debian-12 and debian-13. In $VZ_CACHE/vm/RELEASE:
+# vm-images.sh RELEASE...: builds what e2e/vm boots, for debian-12 and debian-13. In $VZ_CACHE/vm/RELEASE:
 #
 #   root/      a host with systemd, udev, sshd and AppArmor's stock profiles
 #   vmlinux    the release's stock kernel, decompressed here because that is slow under emulation
@@ -75,8 +75,6 @@ build_kernel() {
 mkdir -p "$VZ_CACHE"/{vm,log}
 exec 9>"$VZ_CACHE/vm/lock"
 flock 9
-mapfile -t todo < <(missing qemu-system-x86 openssh-client e2fsprogs cpio zstd)
-((${#todo[@]} == 0)) || apt_install "${todo[@]}"
 
 declare -A suites=([debian-12]=bookworm [debian-13]=trixie)
 stamp=$(recipe_hash "${BASH_SOURCE[0]}")

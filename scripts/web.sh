@@ -6,13 +6,10 @@ cd "$(dirname "${BASH_SOURCE[0]}")/../web"
 . ../scripts/common.sh
 
 if ! command -v npm >/dev/null; then
-	[[ $1 == build ]] || die "no npm: run 'make deps'"
-	warn web "no npm, so vzmaster is built without its web page; 'make deps' installs it"
+	[[ $1 == build ]] || die "no npm: install Node.js 18 or newer"
+	warn web "no npm, so vzmaster is built without its web page; run make as root, or install Node.js"
 	exit
 fi
-if ! cmp -s package-lock.json node_modules/.installed; then
-	npm ci --no-audit --no-fund --loglevel=error >/dev/null
-	cp package-lock.json node_modules/.installed
-fi
+npm_packages
 [[ $1 != build ]] || rm -rf ../pkg/master/internal/webui/static/assets
 npm run --silent "$1"

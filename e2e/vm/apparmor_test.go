@@ -33,7 +33,6 @@ func (g *guest) refusedBeforeFreeze(t *testing.T, text string) {
 }
 
 func TestAppArmor(t *testing.T) {
-	skipIfShort(t)
 	for _, release := range []string{debian13, debian12} {
 		t.Run(release, func(t *testing.T) { appArmor(t, release) })
 	}

@@ -29,7 +29,6 @@ func environmentFiles(n int) []string {
 
 // TestConfiguration compares what 'vznode check' makes of a file with what the systemd of each release does.
 func TestConfiguration(t *testing.T) {
-	skipIfShort(t)
 	l := newLab(t)
 	defer l.finish()
 	files := environmentFiles(300)

@@ -15,7 +15,6 @@ sed -i s/--bridge=vzbr0/--vni=77/ $conf`
 
 // TestConversion extends an installation with the multicast network, and converts it as docs/upgrading.md says.
 func TestConversion(t *testing.T) {
-	skipIfShort(t)
 	l := newLab(t)
 	defer l.finish()
 	n1, n2 := l.addPackagedHost(debian13, cmp.Or(*oldDist, repo+"/dist")), l.addPackagedHost(debian13, repo+"/dist")

@@ -59,7 +59,6 @@ func (g *guest) systemState(h *host) string {
 
 // TestHundredGuests fills a Debian 13 host that has nothing but the package to raise the kernel's limits.
 func TestHundredGuests(t *testing.T) {
-	skipIfShort(t)
 	l, n1, _ := newCluster(t, debian13)
 	l.hosts, n1.memory = l.hosts[:1], "6144"
 	defer l.finish()

@@ -8,7 +8,6 @@ import (
 
 // TestFileIdentity moves an image between hosts with loop devices of their own, while programs depend on its device number and its order.
 func TestFileIdentity(t *testing.T) {
-	skipIfShort(t)
 	l, n1, _ := newCluster(t, debian13)
 	defer l.finish()
 	var g *guest

@@ -15,8 +15,6 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"golang.org/x/sync/errgroup"
 )
 
 var (
@@ -44,30 +42,16 @@ func TestMain(m *testing.M) {
 	if !*enabled || os.Getenv(netnsEnv) != "" {
 		os.Exit(m.Run())
 	}
-	rounds := [][][]string{{nil}}
-	if !testing.Short() && flag.Lookup("test.run").Value.String() == "" && flag.Lookup("test.skip").Value.String() == "" {
-		// A lab mostly keeps one core busy, so two run at a time. Masters in VMs, and a full host, need both cores, or their handshakes time out.
-		const half, alone = "TestSystemdGuest|TestKernelUpgrade|TestAppArmor", "TestPackages|TestConversion|TestHundredGuests|TestSharedStorage"
-		rounds = [][][]string{{{"-test.run", half}, {"-test.skip", half + "|" + alone}}, {{"-test.run", alone}}}
-	}
-	var failure error
-	for _, lanes := range rounds {
-		var g errgroup.Group
-		for _, args := range lanes {
-			g.Go(func() error { return rerun(args) })
-		}
-		failure = cmp.Or(failure, g.Wait())
-	}
-	if failure != nil {
-		fmt.Fprintln(os.Stderr, "VM lab:", failure)
+	if err := rerun(); err != nil {
+		fmt.Fprintln(os.Stderr, "VM lab:", err)
 		os.Exit(1)
 	}
 }
 
-func rerun(args []string) error {
+func rerun() error {
 	runtime.LockOSThread() // Pdeathsig follows the thread
 	const script = `read -r pid _ </proc/self/stat && mount --make-rprivate / && mount -t proc proc /proc && ` + netnsEnv + `=/proc/$pid/ns/net exec "$@"`
-	cmd := exec.Command("sh", slices.Concat([]string{"-c", script, "sh"}, os.Args, args)...)
+	cmd := exec.Command("sh", slices.Concat([]string{"-c", script, "sh"}, os.Args)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWPID | syscall.CLONE_NEWNS, Pdeathsig: syscall.SIGKILL}
 	return cmd.Run()
@@ -216,10 +200,4 @@ func (p *process) exited() bool {
 func (p *process) output() string {
 	b, _ := os.ReadFile(p.log)
 	return string(b)
-}
-
-func skipIfShort(t *testing.T) {
-	if testing.Short() {
-		t.Skip("not in the short suite")
-	}
 }

@@ -4,7 +4,6 @@ import "testing"
 
 // TestNesting runs Docker and podman in a stock guest on a host with cgroup v2.
 func TestNesting(t *testing.T) {
-	skipIfShort(t)
 	l, _, _ := newCluster(t, debian13)
 	l.hosts = l.hosts[:1]
 	defer l.finish()

@@ -7,7 +7,6 @@ import (
 
 // TestNetworks has what the build machine's kernel may lack: VLANs, and the tc filters as modules.
 func TestNetworks(t *testing.T) {
-	skipIfShort(t)
 	l, n1, n2 := newCluster(t, debian13)
 	defer l.finish()
 	var server, peer *guest

@@ -57,7 +57,6 @@ func (g *guest) dialOut(t *testing.T) (c *client, from string) {
 
 // TestPackages does what docs/install.md and docs/maintenance.md say, on a bare Debian 12 host and two with Debian 13.
 func TestPackages(t *testing.T) {
-	skipIfShort(t)
 	l := newLab(t)
 	defer l.finish()
 	n1, n2, n3 := l.addPackagedHost(debian12, repo+"/dist"), l.addPackagedHost(debian13, repo+"/dist"), l.addPackagedHost(debian13, repo+"/dist")

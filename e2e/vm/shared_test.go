@@ -37,7 +37,6 @@ func (l *lab) importLedger() {
 
 // TestSharedStorage runs containers on NFS 3, NFS 4.2 and CephFS, with the kernel's clients. They share the hosts, and so each failure.
 func TestSharedStorage(t *testing.T) {
-	skipIfShort(t)
 	l, _, _ := newCluster(t, debian13)
 	defer l.finish()
 	l.startServers()

@@ -11,7 +11,6 @@ import (
 
 // TestQuotasAndLimits keeps the containers of n1 on ext4 and those of n2 on XFS, both with project quotas.
 func TestQuotasAndLimits(t *testing.T) {
-	skipIfShort(t)
 	l, n1, n2 := newCluster(t, debian13)
 	defer l.finish()
 	l.seed(func() {}, "busybox")

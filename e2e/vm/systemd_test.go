@@ -37,7 +37,6 @@ func serviceLimits(t *testing.T, g *guest) {
 
 // TestSystemdGuest moves a Debian 13 guest between Debian 13 hosts.
 func TestSystemdGuest(t *testing.T) {
-	skipIfShort(t)
 	l, n1, _ := newCluster(t, debian13)
 	defer l.finish()
 	var g *guest

@@ -8,7 +8,6 @@ import (
 
 // TestKernelUpgrade takes two Debian 12 hosts from Linux 6.1 to 6.12 under a Debian 12 guest.
 func TestKernelUpgrade(t *testing.T) {
-	skipIfShort(t)
 	l, _, n2 := newCluster(t, debian12)
 	defer l.finish()
 	var g *guest
