@@ -4,4 +4,4 @@ package store
 const MigrationCounter = "migration"
 
 // CounterKey is the key of a [Counter].
-func CounterKey(name string) string { return counterKind.key(name) }
+func CounterKey(name string) string { return keyOf(counterKind.name, name) }

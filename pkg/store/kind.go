@@ -105,21 +105,25 @@ var (
 	deliveryKind    = kind[cluster.Delivery]{"delivery", (*cluster.Delivery).ID, same[cluster.Delivery]}
 )
 
-// key is the key of the record with id.
-func (k *kind[T]) key(id string) string { return k.name + "/" + id }
+// keyOf is the key of a kind's record with id.
+func keyOf(kind, id string) string { return kind + "/" + id }
 
-// guard is the key whose revision moves with every write to the kind.
-func (k *kind[T]) guard() string { return guardKind + "/" + k.name }
+// guardOf is the key whose revision moves with every write to a kind.
+func guardOf(kind string) string { return guardKind + "/" + kind }
 
-func (k *kind[T]) decode(id string, value []byte) (T, error) {
-	var v T
-	if err := json.Unmarshal(value, &v); err != nil {
-		return v, fmt.Errorf("decode %s: %w", k.key(id), err)
+func decode[T any](k *kind[T], id string, kv KV) (*row[any], error) {
+	r := &struct { // side by side in memory, for scans
+		head   row[any]
+		record T
+	}{}
+	if err := json.Unmarshal(kv.Value, &r.record); err != nil {
+		return nil, fmt.Errorf("decode %s: %w", keyOf(k.name, id), err)
 	}
-	if got := k.id(&v); got != id {
-		return v, fmt.Errorf("decode %s: the record says that its id is %q", k.key(id), got)
+	if got := k.id(&r.record); got != id {
+		return nil, fmt.Errorf("decode %s: the record says that its id is %q", keyOf(k.name, id), got)
 	}
-	return v, nil
+	r.head = row[any]{id, kv.Rev, &r.record}
+	return &r.head, nil
 }
 
 // MasterAddr reads the API address out of the stored value of a cluster.Master, for a [Log] that tells where the leader is.
@@ -132,7 +136,7 @@ func MasterAddr(value []byte) (string, bool) {
 }
 
 // MasterKey is the key of the cluster.Master record of the raft server id.
-func MasterKey(id string) string { return masterKind.key(id) }
+func MasterKey(id string) string { return keyOf(masterKind.name, id) }
 
 // splitKey takes a key apart; an id may contain slashes, a kind may not.
 func splitKey(key string) (kind, id string) {

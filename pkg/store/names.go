@@ -29,8 +29,8 @@ func (x nameIndex) find(name string) (ctid string, ok bool) {
 func indexNames(t Table[cluster.Container]) nameIndex {
 	var x nameIndex
 	for r := range t.rows.all() {
-		if r.value.Name != "" {
-			x = append(x, nameRef{r.value.Name, r.id})
+		if name := r.value.(*cluster.Container).Name; name != "" {
+			x = append(x, nameRef{name, r.id})
 		}
 	}
 	slices.SortFunc(x, nameRef.compare)
@@ -43,8 +43,8 @@ func (x nameIndex) update(c *change, old, next Table[cluster.Container]) nameInd
 		return x
 	}
 	nameOf := func(t Table[cluster.Container], id string) string {
-		if r := t.find(id); r != nil {
-			return r.value.Name
+		if c := peek(t, id); c != nil {
+			return c.Name
 		}
 		return ""
 	}

@@ -51,7 +51,7 @@ func nodeAddresses(n *cluster.Node) []string { return n.Info.Net.Addresses.List(
 func indexPlaces[T any](t Table[T], places func(*T) []string) placeIndex {
 	var all []*row[struct{}]
 	for r := range t.rows.all() {
-		for _, node := range places(&r.value) {
+		for _, node := range places(r.value.(*T)) {
 			all = append(all, &row[struct{}]{id: placeKey(node, r.id)})
 		}
 	}
@@ -66,8 +66,8 @@ func updatePlaces[T any](x placeIndex, c *change, old, next Table[T], places fun
 		return x
 	}
 	of := func(t Table[T], id string) []string {
-		if r := t.find(id); r != nil {
-			return places(&r.value)
+		if v := peek(t, id); v != nil {
+			return places(v)
 		}
 		return nil
 	}

@@ -61,6 +61,14 @@ func (r rows[T]) find(id string) *row[T] {
 	return nil
 }
 
+// rev returns the revision of the row with id; 0: there is none.
+func (r rows[T]) rev(id string) Rev {
+	if x := r.find(id); x != nil {
+		return x.rev
+	}
+	return 0
+}
+
 // put returns the rows with x in them, in the place of the one with its id if there is one.
 func (r rows[T]) put(x *row[T]) rows[T] {
 	c, p, found := r.search(x.id)
@@ -95,6 +103,27 @@ func (r rows[T]) del(id string) rows[T] {
 	}
 	chunks[c] = slices.Delete(slices.Clone(chunks[c]), p, p+1)
 	return rows[T]{chunks, r.n - 1}
+}
+
+// since lists the rows that old does not have, and the ids that only old has.
+func (r rows[T]) since(old rows[T]) (written []*row[T], gone []string) {
+	stale := old.unshared(r)
+	was := make(map[string]*row[T], len(stale))
+	for _, x := range stale {
+		was[x.id] = x
+	}
+	for _, x := range r.unshared(old) {
+		if was[x.id] != x {
+			written = append(written, x)
+		}
+		delete(was, x.id)
+	}
+	for _, x := range stale {
+		if was[x.id] != nil {
+			gone = append(gone, x.id)
+		}
+	}
+	return written, gone
 }
 
 // unshared lists the rows of the chunks that r does not have in common with o.

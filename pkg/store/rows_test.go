@@ -75,10 +75,10 @@ func TestSinceIsTheDifference(t *testing.T) {
 	k := &kind[int]{name: "x", clone: same[int]}
 	rapid.Check(t, func(t *rapid.T) {
 		was := make(map[string]int)
-		var sorted []*row[int]
+		var sorted []*row[any]
 		for i := range rapid.IntRange(0, 3*chunkRows).Draw(t, "at first") {
 			id := fmt.Sprintf("%05d", 2*i)
-			sorted, was[id] = append(sorted, &row[int]{id, 1, -1}), -1
+			sorted, was[id] = append(sorted, &row[any]{id, 1, new(-1)}), -1
 		}
 		old := Table[int]{k, newRows(sorted)}
 		now := old
@@ -92,7 +92,7 @@ func TestSinceIsTheDifference(t *testing.T) {
 				if deletes {
 					now.rows = now.rows.del(id)
 				} else {
-					now.rows = now.rows.put(&row[int]{id, 2, n})
+					now.rows = now.rows.put(&row[any]{id, 2, &n})
 				}
 			}
 		}

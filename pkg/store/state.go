@@ -229,11 +229,11 @@ func (s *State) apply(b Batch) (*State, error) {
 }
 
 func applyTable[T any](t *Table[T], c *change, reset bool) (err error) {
+	step := applyChange
 	if reset {
-		*t, err = t.replace(c)
-	} else {
-		*t, err = t.apply(c)
+		step = replaceRows
 	}
+	t.rows, err = step(t.rows, c, func(id string, kv KV) (*row[any], error) { return decode(t.kind, id, kv) })
 	return err
 }
 

@@ -87,7 +87,7 @@ func testHandOut[T any](t *testing.T, k *kind[T], table func(*State) Table[T], t
 		if err != nil {
 			t.Fatal(err)
 		}
-		s, err := newState().apply(Batch{Rev: 1, Reset: true, Put: map[string]KV{k.key(id): {value, 1}}})
+		s, err := newState().apply(Batch{Rev: 1, Reset: true, Put: map[string]KV{keyOf(k.name, id): {value, 1}}})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -148,7 +148,7 @@ func TestStateFollowsBatches(t *testing.T) {
 			before, old := s, render(s)
 			b := Batch{Rev: rev, Put: make(map[string]KV)}
 			for _, id := range rapid.SliceOfNDistinct(rapid.IntRange(1, 6), 0, 4, rapid.ID).Draw(rt, "ids") {
-				key := containerKind.key(fmt.Sprint(id))
+				key := keyOf(containerKind.name, fmt.Sprint(id))
 				if _, ok := model[key]; ok && rapid.Bool().Draw(rt, "delete") {
 					b.Del = append(b.Del, key)
 					delete(model, key)
@@ -171,7 +171,7 @@ func TestStateFollowsBatches(t *testing.T) {
 			}
 			compare(rt, s, model)
 			for r := range s.containers.rows.all() {
-				if was := before.containers.find(r.id); was != nil && was.rev == r.rev && was != r {
+				if was := before.containers.rows.find(r.id); was != nil && was.rev == r.rev && was != r {
 					rt.Fatalf("%s was decoded again at revision %d", r.id, rev)
 				}
 			}

@@ -15,26 +15,22 @@ type row[T any] struct {
 
 // Table is the records of one kind in a snapshot, ordered by id. The records that it hands out are copies.
 type Table[T any] struct {
+	// Each package that names a State compiles all methods of Table and TxTable anew for every kind, with the methods of their fields. So those
+	// are few and short, and the work is done in functions, or on rows[any].
 	kind *kind[T]
-	rows rows[T]
+	rows rows[any] // of *T
 }
 
 // Get returns the record with id, and whether there is one.
-func (t Table[T]) Get(id string) (T, bool) {
-	if r := t.find(id); r != nil {
-		return t.kind.clone(r.value), true
+func (t Table[T]) Get(id string) (none T, ok bool) {
+	if r := t.rows.find(id); r != nil {
+		return t.kind.clone(*r.value.(*T)), true
 	}
-	var none T
 	return none, false
 }
 
 // Rev returns the revision at which the record was last written, 0 if there is none.
-func (t Table[T]) Rev(id string) Rev {
-	if r := t.find(id); r != nil {
-		return r.rev
-	}
-	return 0
-}
+func (t Table[T]) Rev(id string) Rev { return t.rows.rev(id) }
 
 // Len returns how many records there are.
 func (t Table[T]) Len() int { return t.rows.n }
@@ -42,9 +38,11 @@ func (t Table[T]) Len() int { return t.rows.n }
 // All iterates over the records and their revisions in the order of their ids (as strings: "100" before "99").
 func (t Table[T]) All() iter.Seq2[T, Rev] {
 	return func(yield func(T, Rev) bool) {
-		for r := range t.rows.all() {
-			if !yield(t.kind.clone(r.value), r.rev) {
-				return
+		for _, chunk := range t.rows.chunks {
+			for _, r := range chunk {
+				if !yield(t.kind.clone(*r.value.(*T)), r.rev) {
+					return
+				}
 			}
 		}
 	}
@@ -54,26 +52,36 @@ func (t Table[T]) All() iter.Seq2[T, Rev] {
 // costs no copy.
 func (t Table[T]) Where(keep func(*T) bool) iter.Seq[T] {
 	return func(yield func(T) bool) {
-		for r := range t.rows.all() {
-			if keep(&r.value) && !yield(t.kind.clone(r.value)) {
-				return
+		for _, chunk := range t.rows.chunks {
+			for _, r := range chunk {
+				if v := r.value.(*T); (keep == nil || keep(v)) && !yield(t.kind.clone(*v)) {
+					return
+				}
 			}
 		}
 	}
 }
 
 // Values is All without the revisions.
-func (t Table[T]) Values() iter.Seq[T] {
-	return func(yield func(T) bool) {
-		for v := range t.All() {
-			if !yield(v) {
-				return
-			}
-		}
+func (t Table[T]) Values() iter.Seq[T] { return t.Where(nil) }
+
+// Since tells what has changed from the snapshot old to t: the records that are new or written anew, and the ids of those that are gone.
+// It looks only at what the two do not share, so that a follower of a large state pays for the changes and not for the state.
+func (t Table[T]) Since(old Table[T]) (put []T, gone []string) {
+	written, gone := t.rows.since(old.rows)
+	for _, r := range written {
+		put = append(put, t.kind.clone(*r.value.(*T)))
 	}
+	return put, gone
 }
 
-func (t Table[T]) find(id string) *row[T] { return t.rows.find(id) }
+// peek returns the record with id itself; nil: there is none.
+func peek[T any](t Table[T], id string) *T {
+	if r := t.rows.find(id); r != nil {
+		return r.value.(*T)
+	}
+	return nil
+}
 
 // change is what a batch does to one kind, by id.
 type change struct {
@@ -81,66 +89,43 @@ type change struct {
 	del []string
 }
 
-// apply returns the table after c.
-func (t Table[T]) apply(c *change) (Table[T], error) {
+// decoder makes the row of a stored record.
+type decoder func(id string, kv KV) (*row[any], error)
+
+// applyChange returns the rows after c.
+func applyChange(old rows[any], c *change, decode decoder) (rows[any], error) {
 	if c == nil {
-		return t, nil
+		return old, nil
 	}
-	next := t
+	next := old
 	for _, id := range c.del {
-		next.rows = next.rows.del(id)
+		next = next.del(id)
 	}
 	for id, kv := range c.put {
-		value, err := t.kind.decode(id, kv.Value)
+		r, err := decode(id, kv)
 		if err != nil {
-			return t, err
+			return old, err
 		}
-		next.rows = next.rows.put(&row[T]{id, kv.Rev, value})
+		next = next.put(r)
 	}
 	return next, nil
 }
 
-// replace returns the table that holds exactly c.put; rows that t has at the same revision are kept.
-func (t Table[T]) replace(c *change) (Table[T], error) {
-	next := Table[T]{kind: t.kind}
+// replaceRows returns the rows of exactly c.put; those that old has at the same revision are kept.
+func replaceRows(old rows[any], c *change, decode decoder) (next rows[any], err error) {
 	if c == nil {
 		return next, nil
 	}
-	all := make([]*row[T], 0, len(c.put))
+	all := make([]*row[any], 0, len(c.put))
 	for id, kv := range c.put {
-		r := t.find(id)
+		r := old.find(id)
 		if r == nil || r.rev != kv.Rev {
-			value, err := t.kind.decode(id, kv.Value)
-			if err != nil {
-				return t, err
+			if r, err = decode(id, kv); err != nil {
+				return old, err
 			}
-			r = &row[T]{id, kv.Rev, value}
 		}
 		all = append(all, r)
 	}
-	slices.SortFunc(all, func(a, b *row[T]) int { return strings.Compare(a.id, b.id) })
-	next.rows = newRows(all)
-	return next, nil
-}
-
-// Since tells what has changed from the snapshot old to t: the records that are new or written anew, and the ids of those that are gone.
-// It looks only at what the two do not share, so that a follower of a large state pays for the changes and not for the state.
-func (t Table[T]) Since(old Table[T]) (put []T, gone []string) {
-	fresh, stale := t.rows.unshared(old.rows), old.rows.unshared(t.rows)
-	was := make(map[string]*row[T], len(stale))
-	for _, r := range stale {
-		was[r.id] = r
-	}
-	for _, r := range fresh {
-		if was[r.id] != r {
-			put = append(put, t.kind.clone(r.value))
-		}
-		delete(was, r.id)
-	}
-	for _, r := range stale {
-		if was[r.id] != nil {
-			gone = append(gone, r.id)
-		}
-	}
-	return put, gone
+	slices.SortFunc(all, func(a, b *row[any]) int { return strings.Compare(a.id, b.id) })
+	return newRows(all), nil
 }

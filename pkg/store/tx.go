@@ -1,14 +1,9 @@
 package store
 
 import (
-	"bytes"
 	"encoding/json"
 	"errors"
-	"fmt"
-	"iter"
 	"maps"
-	"slices"
-	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -28,6 +23,7 @@ type Tx struct {
 	reads       map[string]Rev
 	err         error // the first that a Put met
 	meta        *Meta
+	tables      []*writes // of all below
 	containers  TxTable[cluster.Container]
 	nodes       TxTable[cluster.Node]
 	migrations  TxTable[cluster.Migration]
@@ -55,31 +51,31 @@ type Tx struct {
 }
 
 func newTx(s *State) *Tx {
-	tx := &Tx{base: s, reads: make(map[string]Rev)}
-	tx.containers = TxTable[cluster.Container]{tx: tx, base: s.containers}
-	tx.nodes = TxTable[cluster.Node]{tx: tx, base: s.nodes}
-	tx.migrations = TxTable[cluster.Migration]{tx: tx, base: s.migrations}
-	tx.templates = TxTable[cluster.Template]{tx: tx, base: s.templates}
-	tx.operations = TxTable[cluster.Operation]{tx: tx, base: s.operations}
-	tx.masters = TxTable[cluster.Master]{tx: tx, base: s.masters}
-	tx.users = TxTable[cluster.User]{tx: tx, base: s.users}
-	tx.authorities = TxTable[cluster.Authority]{tx: tx, base: s.authorities}
-	tx.tokens = TxTable[cluster.Token]{tx: tx, base: s.tokens}
-	tx.revocations = TxTable[cluster.Revocation]{tx: tx, base: s.revocations}
-	tx.keyrings = TxTable[cluster.Keyring]{tx: tx, base: s.keyrings}
-	tx.counters = TxTable[Counter]{tx: tx, base: s.counters}
-	tx.gone = TxTable[cluster.Gone]{tx: tx, base: s.gone}
-	tx.networks = TxTable[cluster.NetworkDef]{tx: tx, base: s.networks}
-	tx.repos = TxTable[cluster.Repository]{tx: tx, base: s.repos}
-	tx.expiries = TxTable[cluster.Expiry]{tx: tx, base: s.expiries}
-	tx.policies = TxTable[cluster.BackupPolicy]{tx: tx, base: s.policies}
-	tx.targets = TxTable[cluster.NotifyTarget]{tx: tx, base: s.targets}
-	tx.deliveries = TxTable[cluster.Delivery]{tx: tx, base: s.deliveries}
-	tx.plans = TxTable[cluster.Plan]{tx: tx, base: s.plans}
-	tx.settings = TxTable[cluster.Setting]{tx: tx, base: s.settings}
-	tx.batches = TxTable[cluster.Batch]{tx: tx, base: s.batches}
-	tx.maintenance = TxTable[cluster.Maintenance]{tx: tx, base: s.maintenance}
-	tx.rollings = TxTable[cluster.Rolling]{tx: tx, base: s.rollings}
+	tx := &Tx{base: s, reads: make(map[string]Rev), tables: make([]*writes, 0, 32)}
+	begin(tx, &tx.containers, s.containers)
+	begin(tx, &tx.nodes, s.nodes)
+	begin(tx, &tx.migrations, s.migrations)
+	begin(tx, &tx.templates, s.templates)
+	begin(tx, &tx.operations, s.operations)
+	begin(tx, &tx.masters, s.masters)
+	begin(tx, &tx.users, s.users)
+	begin(tx, &tx.authorities, s.authorities)
+	begin(tx, &tx.tokens, s.tokens)
+	begin(tx, &tx.revocations, s.revocations)
+	begin(tx, &tx.keyrings, s.keyrings)
+	begin(tx, &tx.counters, s.counters)
+	begin(tx, &tx.gone, s.gone)
+	begin(tx, &tx.networks, s.networks)
+	begin(tx, &tx.repos, s.repos)
+	begin(tx, &tx.expiries, s.expiries)
+	begin(tx, &tx.policies, s.policies)
+	begin(tx, &tx.targets, s.targets)
+	begin(tx, &tx.deliveries, s.deliveries)
+	begin(tx, &tx.plans, s.plans)
+	begin(tx, &tx.settings, s.settings)
+	begin(tx, &tx.batches, s.batches)
+	begin(tx, &tx.maintenance, s.maintenance)
+	begin(tx, &tx.rollings, s.rollings)
 	return tx
 }
 
@@ -188,17 +184,17 @@ func (tx *Tx) Raise(name string, value uint64) {
 
 // ContainerByName returns the container with a name, and whether there is one.
 func (tx *Tx) ContainerByName(name string) (cluster.Container, bool) {
-	for ctid, c := range tx.containers.pending {
-		if c != nil && c.Name == name && name != "" {
+	for ctid, v := range tx.containers.writes.pending {
+		if c, ok := v.(*cluster.Container); ok && c.Name == name && name != "" {
 			return tx.containers.Get(ctid)
 		}
 	}
 	if ctid, ok := tx.base.names.find(name); ok {
-		if _, written := tx.containers.pending[ctid]; !written {
+		if _, written := tx.containers.writes.pending[ctid]; !written {
 			return tx.containers.Get(ctid)
 		}
 	}
-	tx.containers.readAll()
+	tx.containers.Watch()
 	return cluster.Container{}, false
 }
 
@@ -213,10 +209,7 @@ func (tx *Tx) FindContainer(ref string) (cluster.Container, bool) {
 // txn makes the transaction, and tells whether it changes anything. A record put back as it was is no change.
 func (tx *Tx) txn() (t Txn, changed bool, err error) {
 	t = Txn{If: maps.Clone(tx.reads), Put: make(map[string][]byte)}
-	tables := []interface{ collect(t *Txn) error }{&tx.containers, &tx.nodes, &tx.migrations, &tx.templates, &tx.operations, &tx.masters, &tx.counters, &tx.gone,
-		&tx.networks, &tx.repos, &tx.expiries, &tx.policies, &tx.targets, &tx.deliveries,
-		&tx.users, &tx.authorities, &tx.tokens, &tx.revocations, &tx.keyrings, &tx.plans, &tx.settings, &tx.batches, &tx.maintenance, &tx.rollings}
-	for _, table := range tables {
+	for _, table := range tx.tables {
 		tx.err = errors.Join(tx.err, table.collect(&t))
 	}
 	if tx.meta != nil && *tx.meta != tx.base.meta {
@@ -231,132 +224,4 @@ func (tx *Tx) txn() (t Txn, changed bool, err error) {
 		return t, false, nil
 	}
 	return t, true, t.Check()
-}
-
-// TxTable is the records of one kind as a transaction sees them.
-type TxTable[T any] struct {
-	tx      *Tx
-	base    Table[T]
-	pending map[string]*T // nil: deleted
-}
-
-// Get returns the record with id, and whether there is one.
-func (t *TxTable[T]) Get(id string) (T, bool) {
-	t.read(id)
-	if v, ok := t.pending[id]; ok {
-		if v == nil {
-			var none T
-			return none, false
-		}
-		return t.base.kind.clone(*v), true
-	}
-	return t.base.Get(id)
-}
-
-// All iterates over the records in the order of their ids. The closure may write while it iterates; it goes on over what was there
-// when the loop began.
-func (t *TxTable[T]) All() iter.Seq[T] {
-	return func(yield func(T) bool) {
-		t.readAll()
-		var now []T
-		var ids []string
-		for r := range t.base.rows.all() {
-			if _, ok := t.pending[r.id]; !ok {
-				ids = append(ids, r.id)
-			}
-		}
-		for id, v := range t.pending {
-			if v != nil {
-				ids = append(ids, id)
-			}
-		}
-		slices.Sort(ids)
-		for _, id := range ids {
-			if v, ok := t.pending[id]; ok {
-				now = append(now, t.base.kind.clone(*v))
-			} else {
-				v, _ := t.base.Get(id)
-				now = append(now, v)
-			}
-		}
-		for _, v := range now {
-			if !yield(v) {
-				return
-			}
-		}
-	}
-}
-
-// Put writes v under its id, over what was there. A bad id makes the transaction fail with ErrInvalid.
-func (t *TxTable[T]) Put(v T) {
-	id := t.base.kind.id(&v)
-	if err := checkKey(t.base.kind.key(id)); err != nil || id == "" {
-		t.tx.err = errors.Join(t.tx.err, fmt.Errorf("%w: %s with the id %.40q", ErrInvalid, t.base.kind.name, id))
-		return
-	}
-	t.read(id)
-	v = t.base.kind.clone(v)
-	t.set(id, &v)
-}
-
-// Delete removes the record with id, if there is one.
-func (t *TxTable[T]) Delete(id string) {
-	t.read(id)
-	t.set(id, nil)
-}
-
-func (t *TxTable[T]) set(id string, v *T) {
-	if t.pending == nil {
-		t.pending = make(map[string]*T)
-	}
-	t.pending[id] = v
-}
-
-func (t *TxTable[T]) read(id string) { t.tx.reads[t.base.kind.key(id)] = t.base.Rev(id) }
-
-// Watch makes every record of the kind a precondition without reading any: for a closure that knows by other means what is in them.
-func (t *TxTable[T]) Watch() { t.readAll() }
-
-func (t *TxTable[T]) readAll() {
-	guard := t.base.kind.guard()
-	t.tx.reads[guard] = t.tx.base.guards[guard]
-}
-
-// collect adds to txn what was written here.
-func (t *TxTable[T]) collect(txn *Txn) error {
-	k, wrote := t.base.kind, false
-	for id, v := range t.pending {
-		was := t.base.find(id)
-		switch {
-		case v == nil && was == nil:
-		case v == nil:
-			txn.Del = append(txn.Del, k.key(id))
-			wrote = true
-		default:
-			value, err := json.Marshal(v)
-			if err != nil {
-				return fmt.Errorf("encode %s: %w", k.key(id), err)
-			}
-			if was != nil {
-				if old, err := json.Marshal(was.value); err == nil && bytes.Equal(old, value) {
-					continue
-				}
-			}
-			txn.Put[k.key(id)] = value
-			wrote = true
-		}
-	}
-	slices.Sort(txn.Del)
-	if wrote {
-		if err := t.tx.base.writable(k.name); err != nil {
-			return err
-		}
-		txn.Put[k.guard()] = []byte(guardValue)
-	}
-	if _, all := txn.If[k.guard()]; all {
-		// The guard moves with every record of the kind, so it stands for each of them.
-		prefix := k.name + "/"
-		maps.DeleteFunc(txn.If, func(key string, _ Rev) bool { return strings.HasPrefix(key, prefix) })
-	}
-	return nil
 }
