@@ -27,7 +27,7 @@ needs:
     uses: [./cmd/..., ./e2e/lab/vzlab, ./e2e/redisprobe/vzprobe, ./e2e/workload/vzwork, ./e2e/memcheck]
     guards: [scripts/build.sh]
   failpoints: {setup: [bin/failpoints/vzmaster, bin/failpoints/vznode], minutes: 1, needs: [lab]}
-  race: {setup: [bin/race/vzmaster, bin/race/vznode], minutes: 5, needs: [lab]}
+  race: {setup: [bin/race/vzmaster, bin/race/vznode], minutes: 7, needs: [lab]}
   etcd: {setup: [bin/vzetcd, bin/vzdemo], minutes: 1.5, needs: [lab], uses: [./e2e/lab/vzetcd, ./e2e/demo]}
   provider: {setup: [bin/terraform-provider-vzcluster], minutes: 1.5, uses: [./terraform-provider-vzcluster]}
   soak: {setup: [bin/vzsoak], minutes: 0.5, needs: [lab]}
@@ -38,96 +38,610 @@ needs:
   vm-13: {setup: [vm-debian-13], minutes: 3, needs: [failpoints, debian-redis], guards: [packaging, scripts/vm-images.sh, scripts/install.sh]}
 
 suites:
-  # Without a lab.
+  # make test: without a lab.
   - name: others
     groups: [test, unit]
-    minutes: 4
+    minutes: 5
     load: computes
     packages: [./...]
-    skips: {TestVictim: started by the other tests} # the process that the tests of failpoints start and kill
+    skips: {TestVictim: started by the other tests}
     guards: [cmd, internal, pkg, proto, docs, packaging]
   - name: master
     groups: [test, unit]
-    minutes: 3
+    minutes: 4
     load: computes
     packages: [./pkg/master/...]
+    uses: [./cmd/...]
     guards: [pkg/master, docs/architecture.md, docs/cli.md, docs/routes.md]
-    uses: [./cmd/...] # their imports are checked
-  - name: migrate
-    groups: [test, unit]
-    minutes: 2
-    load: computes
-    packages: [./pkg/migrate/...]
-    guards: [pkg/migrate]
   - name: node
     groups: [test, unit]
-    minutes: 3
+    minutes: 3.5
     load: computes
     packages: [./pkg/node/...]
     needs: [restic]
     guards: [pkg/node, docs/fidelity.md]
+  - name: migrate
+    groups: [test, unit]
+    minutes: 2.7
+    load: computes
+    packages: [./pkg/migrate/...]
+    guards: [pkg/migrate]
   - name: movetest
     groups: [test, unit]
-    minutes: 2.5
+    minutes: 3.5
     load: waits
     packages: [./pkg/node/container/movetest]
     needs: [debian-redis]
     guards: [pkg/node]
-  - name: provider
-    groups: [test, unit]
-    minutes: 0.5
-    load: computes
-    packages: [./terraform-provider-vzcluster/...]
-    guards: [terraform-provider-vzcluster, docs/opentofu.md]
   - name: models
     groups: [test, unit]
-    minutes: 2
+    minutes: 0.8
     load: computes
     packages: [./model/...]
     guards: [model, pkg/migrate, pkg/failover]
-  - name: simulator
+  - name: simulator-core
     groups: [test, unit]
-    minutes: 8
+    minutes: 1.5
+    load: computes
+    packages: [./e2e/sim]
+    tests: [TestScenarios, TestRecoveryTable, TestReplicasInMaintenance, TestRemovalOfANodeWithCopies, TestRollingStopsAndResumes]
+    guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
+  - name: provider
+    groups: [test, unit]
+    minutes: 0.2
+    load: computes
+    packages: [./terraform-provider-vzcluster/...]
+    guards: [terraform-provider-vzcluster, docs/opentofu.md]
+  - name: tools
+    groups: [test, unit]
+    minutes: 0.5
+    load: computes
+    packages: [./tools/...]
+    guards: [tools]
+
+  # make test: with real hosts, containers and CRIU.
+  - name: real-core
+    groups: [test]
+    minutes: 2.5
+    load: waits
+    packages: [./e2e/real]
+    tests: [TestLife, TestTerminal, TestAgentKilled, TestMigrateThereAndBack, TestStateTravels, TestPostCopy, TestRoles, TestStopAndCopy]
+    needs: [lab, debian-redis, debian-postgres]
+    guards: [pkg/migrate, pkg/node/internal/move, pkg/node/internal/checkpoint]
+  - name: masters-core
+    groups: [test]
+    minutes: 1.3
+    load: waits
+    packages: [./e2e/masters]
+    tests: [TestDamagedLog, TestGrowAndShrink, TestSnapshotRestore]
+    needs: [lab]
+    guards: [pkg/store, pkg/master/internal/peers, docs/masters.md]
+  - name: ha
+    groups: [test]
+    minutes: 3.6
+    load: waits
+    packages: [./e2e/ha]
+    needs: [lab]
+    guards: [pkg/failover, pkg/node/guard, pkg/master/internal/control/ha]
+  - name: fidelity-core
+    groups: [test]
+    minutes: 2.7
+    load: waits
+    packages: [./e2e/fidelity]
+    tests: [TestCarried]
+    needs: [failpoints]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: guests-core
+    groups: [test]
+    minutes: 1.5
+    load: waits
+    packages: [./e2e/guests]
+    tests: [TestSystemdMigrates/debian-13-systemd]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
+  - name: storage
+    groups: [test]
+    minutes: 5.5
+    load: waits
+    packages: [./e2e/storage]
+    needs: [failpoints]
+    guards: [pkg/node/internal/storage, pkg/node/internal/cglimit, pkg/node/internal/account, pkg/node/internal/usage]
+  - name: trees
+    groups: [test]
+    minutes: 2.2
+    load: waits
+    packages: [./e2e/trees]
+    needs: [lab]
+    guards: [internal/fstree, internal/tarfile, pkg/migrate/rootsync]
+  - name: volumes
+    groups: [test]
+    minutes: 2.5
+    load: waits
+    packages: [./e2e/volumes]
+    needs: [lab, debian-postgres, debian-12-systemd]
+    guards: [pkg/node/internal/storage, pkg/node/internal/copies]
+  - name: replica
+    groups: [test]
+    minutes: 3.3
+    load: waits
+    packages: [./e2e/replica]
+    needs: [failpoints]
+    guards: [pkg/node/internal/standby, pkg/node/internal/replicate, pkg/master/internal/control/replica]
+  - name: backup-core
+    groups: [test]
+    minutes: 2
+    load: waits
+    packages: [./e2e/backup]
+    tests: [TestOwnDisks/Snapshots/dir, TestOwnDisks/Archive/image]
+    needs: [failpoints, restic, debian-redis]
+    guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule]
+  - name: network
+    groups: [test]
+    minutes: 4
+    load: waits
+    packages: [./e2e/network]
+    needs: [failpoints]
+    guards: [pkg/node/network, pkg/node/internal/hostnet, pkg/master/internal/control/networks]
+  - name: maintenance-core
+    groups: [test]
+    minutes: 1.2
+    load: waits
+    packages: [./e2e/maintenance]
+    tests: [TestFullCluster]
+    needs: [lab]
+    guards: [pkg/master/internal/control/maintenance]
+  - name: balance
+    groups: [test]
+    minutes: 0.7
+    load: waits
+    packages: [./e2e/balance]
+    needs: [lab, debian-redis]
+    guards: [pkg/balance, pkg/scheduler, pkg/master/internal/control/rebalance]
+  - name: switching
+    groups: [test]
+    minutes: 2.6
+    load: waits
+    packages: [./e2e/switching]
+    needs: [lab, lxc, debian-12-systemd]
+    guards: [internal/importer, internal/foreign, internal/openvz, cmd/vzctl-cluster/internal/origin, docs/switching.md]
+  - name: web-core
+    groups: [test]
+    minutes: 0.7
+    load: waits
+    packages: [./e2e/web]
+    tests: [TestManual, TestFormatting]
+    needs: [lab]
+    guards: [web, pkg/master/internal/rest, docs/api.md, scripts/web.sh]
+  - name: client
+    groups: [test]
+    minutes: 1.4
+    load: waits
+    packages: [./e2e/client]
+    needs: [lab, ansible]
+    guards: [pkg/client, docs/client.md, docs/ansible.md]
+  - name: manual
+    groups: [test]
+    minutes: 3
+    load: waits
+    packages: [./e2e/manual]
+    needs: [lab, restic]
+    guards: [docs, README.md, cmd/vzctl-cluster]
+  - name: lab
+    groups: [test]
+    minutes: 0.6
+    load: waits
+    packages: [./e2e/lab, ./e2e/demo, ./e2e/faultfs, ./e2e/bench/migrate]
+    needs: [lab]
+    guards: [e2e/lab, e2e/harness]
+  - name: gossip
+    groups: [test]
+    minutes: 0.2
+    load: alone
+    packages: [./e2e/gossip]
+    guards: [pkg/member]
+
+  # The rest of those areas, and the others.
+  - name: faults
+    minutes: 4.4
+    load: computes
+    packages: [./e2e/faults]
+    needs: [failpoints, debian-redis]
+    guards: [pkg/migrate, pkg/failpoint, pkg/master/internal/control/migration]
+  - name: tofu
+    minutes: 2.5
+    load: waits
+    packages: [./e2e/tofu]
+    needs: [lab, provider, tofu]
+    guards: [terraform-provider-vzcluster, pkg/client, docs/opentofu.md]
+  - name: generated
+    minutes: 4
+    load: waits
+    packages: [./e2e/generated]
+    needs: [failpoints, debian-12-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: fidelity
+    minutes: 3.6
+    load: waits
+    packages: [./e2e/fidelity]
+    needs: [failpoints]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: maintenance
+    minutes: 3.8
+    load: computes
+    packages: [./e2e/maintenance]
+    needs: [lab, debian-12-systemd]
+    guards: [pkg/master/internal/control/maintenance]
+  - name: nesting
+    minutes: 2.8
+    load: waits
+    packages: [./e2e/nesting]
+    needs: [lab, debian-12-systemd-nesting]
+    guards: [pkg/node/internal/sandbox]
+  - name: guests
+    minutes: 5.8
+    load: waits
+    packages: [./e2e/guests]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
+  - name: writers
+    minutes: 1
+    load: alone
+    packages: [./e2e/real]
+    tests: [TestHeavyWriter, TestThrottled, TestLadderTakesPostCopy]
+    needs: [lab, debian-redis, debian-postgres]
+    guards: [pkg/migrate, pkg/node/memtrack, pkg/node/memcopy]
+  - name: real
+    minutes: 11.5
+    load: waits
+    packages: [./e2e/real]
+    needs: [lab, debian-redis, debian-postgres]
+    guards: [pkg/migrate, pkg/node/internal/move, pkg/node/internal/checkpoint]
+  - name: masters
+    minutes: 8.3
+    load: waits
+    packages: [./e2e/masters]
+    needs: [etcd, debian-redis, debian-12-systemd]
+    guards: [pkg/store, pkg/master/internal/peers, docs/masters.md]
+  - name: backup
+    minutes: 10.5
+    load: computes
+    packages: [./e2e/backup]
+    needs: [failpoints, restic, debian-redis, debian-postgres, debian-12-systemd]
+    guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule]
+  - name: web
+    minutes: 9
+    load: computes
+    packages: [./e2e/web]
+    needs: [lab, browser, restic]
+    guards: [web, pkg/master/internal/rest, docs/api.md, scripts/web.sh]
+  - name: simulator
+    minutes: 15
     load: computes
     packages: [./e2e/sim]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
+  - name: upgrade
+    minutes: 15
+    load: waits
+    packages: [./e2e/masters]
+    tests: [TestUpgradeFromRelease]
+    needs: [released-provider, tofu, debian-13-systemd]
+    guards: [pkg/store, pkg/cluster, proto]
 
-  # With real hosts and containers.
-  - {name: lab, groups: [test], minutes: 1, load: waits, packages: [./e2e/lab, ./e2e/demo, ./e2e/faultfs, ./e2e/bench/migrate], needs: [lab], guards: [e2e/lab]}
-  - {name: real, groups: [test], minutes: 9, load: waits, packages: [./e2e/real], needs: [lab, debian-redis, debian-postgres], guards: [pkg/migrate, pkg/node]}
-  - {name: masters, groups: [test], minutes: 10, load: waits, packages: [./e2e/masters], needs: [etcd, debian-redis, debian-12-systemd], guards: [pkg/store, docs/masters.md]}
-  - {name: upgrade, minutes: 6, load: waits, packages: [./e2e/masters], tests: [TestUpgradeFromRelease], needs: [released-provider, tofu, debian-13-systemd], guards: [pkg/store, proto]}
-  - {name: ha, groups: [test], minutes: 6, load: waits, packages: [./e2e/ha], needs: [lab], guards: [pkg/failover]}
-  - {name: guests, groups: [test], minutes: 6, load: waits, packages: [./e2e/guests], needs: [lab, debian-12-systemd, debian-13-systemd], guards: [pkg/node/internal/guest]}
-  - {name: nesting, groups: [test], minutes: 3, load: waits, packages: [./e2e/nesting], needs: [lab, debian-12-systemd-nesting], guards: [pkg/node/internal/sandbox]}
-  - {name: storage, groups: [test], minutes: 3, load: waits, packages: [./e2e/storage], needs: [failpoints], guards: [pkg/node/internal/storage]}
-  - {name: trees, groups: [test], minutes: 3, load: waits, packages: [./e2e/trees], needs: [lab], guards: [internal/fstree]}
-  - {name: volumes, groups: [test], minutes: 3, load: waits, packages: [./e2e/volumes], needs: [lab, debian-postgres, debian-12-systemd], guards: [pkg/node/internal/storage]}
-  - {name: replica, groups: [test], minutes: 3, load: waits, packages: [./e2e/replica], needs: [failpoints], guards: [pkg/node/internal/standby]}
-  - {name: faults, groups: [test], minutes: 4, load: waits, packages: [./e2e/faults], needs: [failpoints, debian-redis], guards: [pkg/migrate]}
-  - {name: backup, groups: [test], minutes: 11, load: computes, packages: [./e2e/backup], needs: [failpoints, restic, debian-redis, debian-postgres, debian-12-systemd], guards: [pkg/backup]}
-  - {name: manual, groups: [test], minutes: 3, load: waits, packages: [./e2e/manual], needs: [lab, restic], guards: [docs, README.md]}
-  - {name: fidelity, groups: [test], minutes: 3, load: waits, packages: [./e2e/fidelity], needs: [failpoints], guards: [pkg/node/internal/carry]}
-  - {name: generated, groups: [test], minutes: 3, load: waits, packages: [./e2e/generated], needs: [failpoints, debian-12-systemd], guards: [pkg/node/internal/carry]}
-  - {name: maintenance, groups: [test], minutes: 3, load: waits, packages: [./e2e/maintenance], needs: [lab, debian-12-systemd], guards: [pkg/master/internal/control/maintenance]}
-  - {name: web, groups: [test], minutes: 9, load: waits, packages: [./e2e/web], needs: [lab, browser, restic], guards: [web, docs/api.md]}
-  - {name: network, groups: [test], minutes: 3, load: waits, packages: [./e2e/network], needs: [failpoints], guards: [pkg/node/network]}
-  - {name: balance, groups: [test], minutes: 2, load: waits, packages: [./e2e/balance], needs: [lab, debian-redis], guards: [pkg/balance]}
-  - {name: switching, groups: [test], minutes: 3, load: waits, packages: [./e2e/switching], needs: [lab, lxc, debian-12-systemd], guards: [internal/importer, docs/switching.md]}
-  - {name: client, groups: [test], minutes: 1, load: waits, packages: [./e2e/client], needs: [lab, ansible], guards: [pkg/client, docs/client.md, docs/ansible.md]}
-  - {name: tofu, groups: [test], minutes: 1.5, load: waits, packages: [./e2e/tofu], needs: [lab, provider, tofu], guards: [terraform-provider-vzcluster, docs/opentofu.md]}
-  - {name: writers, groups: [test], minutes: 2, load: alone, packages: [./e2e/real], tests: [TestHeavyWriter, TestThrottled, TestLadderTakesPostCopy], needs: [lab, debian-redis, debian-postgres], guards: [pkg/migrate]}
-  - {name: gossip, groups: [test], minutes: 1, load: alone, packages: [./e2e/gossip], guards: [pkg/member]}
+  # The race detector.
+  - name: race-master
+    groups: [race]
+    minutes: 15
+    load: computes
+    packages: [./pkg/master/...]
+    again: true
+    flags: [-race]
+    guards: [pkg/master]
+  - name: race-node
+    groups: [race]
+    minutes: 15
+    load: computes
+    packages: [./pkg/node/...]
+    again: true
+    flags: [-race]
+    needs: [restic, debian-redis]
+    guards: [pkg/node]
+  - name: race-migrate
+    groups: [race]
+    minutes: 12
+    load: computes
+    packages: [./pkg/migrate/...]
+    again: true
+    flags: [-race]
+    guards: [pkg/migrate]
+  - name: race-simulator
+    groups: [race]
+    minutes: 30
+    load: computes
+    packages: [./e2e/sim]
+    args: [-short]
+    again: true
+    flags: [-race]
+    guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
+  - name: race-daemons
+    groups: [race]
+    minutes: 12
+    load: computes
+    packages: [./e2e/real]
+    again: true
+    env: [VZ_DAEMONS=race]
+    tests: [TestLife, TestTerminal, TestAgentKilled, TestLeaderKilled, TestMigrateThereAndBack, TestPostCopy, TestStopAndCopy]
+    needs: [race, debian-redis, debian-postgres]
+    guards: [pkg/master, pkg/node, pkg/migrate]
 
-  - {name: real-long, groups: [long], minutes: 3, load: waits, packages: [./e2e/real], tests: [TestMigrateRound], needs: [lab, debian-redis, debian-postgres], guards: [pkg/migrate]}
-  - {name: ha-long, groups: [long], minutes: 5, load: waits, packages: [./e2e/ha], tests: [TestNoMasters, TestWallClock, TestTargetDiesAfterCommit], needs: [lab], guards: [pkg/failover]}
-  - {name: masters-long, groups: [long], minutes: 5, load: waits, packages: [./e2e/masters], tests: [TestLeaderKilledEtcd, TestEtcdMemberHangs, TestRollingUpgrade], needs: [etcd], guards: [pkg/store]}
-  - {name: replica-long, groups: [long], minutes: 10, load: waits, packages: [./e2e/replica], tests: [TestPowerCutAtEveryStep, TestRolesChangeAfterCrashes, TestTargetDiesAfterCommit, TestRemovedNode], needs: [failpoints, debian-postgres], guards: [pkg/node/internal/standby]}
-  - {name: balance-long, groups: [long], minutes: 3, load: computes, packages: [./e2e/balance], tests: [TestHotNode], needs: [lab, debian-redis], guards: [pkg/balance]}
-  - {name: disasters, groups: [long], minutes: 6, load: waits, packages: [./e2e/backup], tests: [TestDisasters], needs: [failpoints, restic], guards: [pkg/backup]}
-  - {name: pull, groups: [long], minutes: 2, load: waits, packages: [./e2e/pull], needs: [lab, image-servers, debian-13-systemd], guards: [cmd/vzctl-cluster/internal/imageserver]}
-  - {name: guests-long, groups: [long], minutes: 6, load: computes, packages: [./e2e/guests], tests: [TestCorpus, TestThousandProcesses, TestPostgresAcrossFileSystems], needs: [lab, debian-12-systemd, debian-13-systemd, debian-12-systemd-postgres], guards: [pkg/node/internal/carry]}
-  - {name: switching-long, groups: [long], minutes: 6, load: waits, packages: [./e2e/switching], tests: [TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection], needs: [lab, lxc, incus, debian-12-systemd, debian-postgres], guards: [internal/importer]}
-  - {name: published, minutes: 20, load: waits, packages: [./e2e/guests], tests: [TestPublishedCloudInit, TestPublishedWithoutRunlevel], args: [-published], needs: [lab], guards: [pkg/node/internal/guest]}
-  - {name: vm, minutes: 20, load: emulates, packages: [./e2e/vm], args: [-vm], needs: [vm-12], guards: [pkg/node]}
-  - {name: compat, minutes: 1, load: computes, packages: [./tools/...], guards: [tools]}
+  # Tests of a minute or more.
+  - name: real-long
+    groups: [long]
+    minutes: 10
+    load: waits
+    packages: [./e2e/real]
+    tests: [TestMigrateRound]
+    needs: [lab, debian-redis, debian-postgres]
+    guards: [pkg/migrate, pkg/node/internal/move, pkg/node/internal/checkpoint]
+  - name: ha-long
+    groups: [long]
+    minutes: 10
+    load: waits
+    packages: [./e2e/ha]
+    tests: [TestNoMasters, TestWallClock, TestTargetDiesAfterCommit]
+    needs: [lab]
+    guards: [pkg/failover, pkg/node/guard, pkg/master/internal/control/ha]
+  - name: masters-long
+    groups: [long]
+    minutes: 10
+    load: waits
+    packages: [./e2e/masters]
+    tests: [TestLeaderKilledEtcd, TestEtcdMemberHangs, TestRollingUpgrade]
+    needs: [etcd]
+    guards: [pkg/store, pkg/master/internal/peers, docs/masters.md]
+  - name: replica-long
+    groups: [long]
+    minutes: 15
+    load: waits
+    packages: [./e2e/replica]
+    tests: [TestPowerCutAtEveryStep, TestRolesChangeAfterCrashes, TestTargetDiesAfterCommit, TestRemovedNode]
+    needs: [failpoints, debian-postgres]
+    guards: [pkg/node/internal/standby, pkg/node/internal/replicate, pkg/master/internal/control/replica]
+  - name: balance-long
+    groups: [long]
+    minutes: 10
+    load: computes
+    packages: [./e2e/balance]
+    tests: [TestHotNode]
+    needs: [lab, debian-redis]
+    guards: [pkg/balance, pkg/scheduler, pkg/master/internal/control/rebalance]
+  - name: disasters
+    groups: [long]
+    minutes: 10
+    load: waits
+    packages: [./e2e/backup]
+    tests: [TestDisasters]
+    needs: [failpoints, restic]
+    guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule, pkg/master/internal/control/recovery, pkg/master/internal/control/notify]
+  - name: pull
+    groups: [long]
+    minutes: 10
+    load: waits
+    packages: [./e2e/pull]
+    needs: [lab, image-servers, debian-13-systemd]
+    guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh]
+  - name: guests-long
+    groups: [long]
+    minutes: 12
+    load: computes
+    packages: [./e2e/guests]
+    tests: [TestCorpus, TestThousandProcesses, TestPostgresAcrossFileSystems]
+    needs: [lab, debian-12-systemd, debian-13-systemd, debian-12-systemd-postgres]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: switching-long
+    groups: [long]
+    minutes: 10
+    load: waits
+    packages: [./e2e/switching]
+    tests: [TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
+    needs: [lab, lxc, incus, debian-12-systemd, debian-postgres]
+    guards: [internal/importer, internal/foreign, internal/openvz, cmd/vzctl-cluster/internal/origin, docs/switching.md, scripts/incus.sh]
+
+  # Many cases.
+  - name: corpus
+    minutes: 20
+    load: computes
+    packages: [./e2e/guests]
+    again: true
+    tests: [TestCorpus]
+    args: [-services, all]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: churn
+    minutes: 25
+    load: computes
+    packages: [./e2e/guests]
+    again: true
+    tests: [TestCorpus, TestConstantForking]
+    args: [-services, nginx, -churn, "100"]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: published
+    minutes: 30
+    load: computes
+    packages: [./e2e/guests]
+    again: true
+    tests: [TestPublished]
+    args: [-published]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
+  - name: published-more
+    minutes: 10
+    load: waits
+    packages: [./e2e/guests]
+    tests: [TestPublishedCloudInit, TestPublishedWithoutRunlevel]
+    args: [-published]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
+  - name: programs
+    minutes: 40
+    load: computes
+    packages: [./e2e/generated]
+    again: true
+    args: [-seeds, "500", -without, all]
+    needs: [failpoints, debian-12-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: sim
+    minutes: 40
+    load: computes
+    packages: [./e2e/sim]
+    again: true
+    tests: [TestRandom, TestRandomReplicas, TestRandomEvacuations, TestPlannerIsComplete]
+    args: [-seeds, "2000", -fleets, "1000"]
+    guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
+  - name: soak
+    minutes: 32
+    load: alone
+    command: [bin/vzsoak]
+    uses: [./e2e/soak]
+    needs: [soak]
+    guards: [e2e/soak, pkg/migrate, pkg/failover]
+  - name: mutants
+    minutes: 20
+    load: computes
+    command: [scripts/mutants.sh]
+    uses: [./e2e/sim, ./model/...]
+    guards: [model, scripts/mutants.sh, pkg/migrate, pkg/master, pkg/node, e2e/sim]
+  - name: fuzz
+    minutes: 50
+    load: alone
+    command: [scripts/fuzz.sh]
+    uses: [./...]
+    guards: [cmd, internal, pkg, model, tools, e2e/internal, scripts/fuzz.sh]
+
+  # Debian's kernels in QEMU.
+  - name: vm-short
+    minutes: 10
+    load: emulates
+    packages: [./e2e/vm]
+    again: true
+    tests: [TestCgroupV2]
+    args: [-vm, -short]
+    needs: [vm-13]
+    guards: [pkg/node/internal/cgroup]
+  - name: vm-cgroup2
+    groups: [vm]
+    minutes: 20
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestCgroupV2]
+    args: [-vm]
+    needs: [vm-13]
+    guards: [pkg/node/internal/cgroup]
+  - name: vm-limits
+    groups: [vm]
+    minutes: 12
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestQuotasAndLimits]
+    args: [-vm]
+    needs: [vm-13]
+    guards: [pkg/node/internal/storage, pkg/node/internal/cglimit]
+  - name: vm-systemd
+    groups: [vm]
+    minutes: 15
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestSystemdGuest]
+    args: [-vm]
+    needs: [vm-13, debian-13-systemd]
+    guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
+  - name: vm-kernel
+    groups: [vm]
+    minutes: 15
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestKernelUpgrade]
+    args: [-vm]
+    needs: [vm-12, debian-12-systemd]
+    guards: [pkg/master/internal/control/maintenance]
+  - name: vm-networks
+    groups: [vm]
+    minutes: 10
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestNetworks]
+    args: [-vm]
+    needs: [vm-13]
+    guards: [pkg/node/network]
+  - name: vm-apparmor
+    groups: [vm]
+    minutes: 15
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestAppArmor]
+    args: [-vm]
+    needs: [vm-12]
+    guards: [internal/apparmor]
+  - name: vm-config
+    groups: [vm]
+    minutes: 10
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestConfiguration]
+    args: [-vm]
+    needs: [vm-12]
+    guards: [internal/envfile]
+  - name: vm-nesting
+    groups: [vm]
+    minutes: 12
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestNesting]
+    args: [-vm]
+    needs: [vm-13, debian-12-systemd-nesting]
+    guards: [pkg/node/internal/sandbox]
+  - name: vm-identity
+    groups: [vm]
+    minutes: 12
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestFileIdentity]
+    args: [-vm]
+    needs: [vm-13, debian-samba]
+    guards: [pkg/node/internal/storage]
+  - name: vm-packages
+    groups: [vm]
+    minutes: 29
+    load: alone
+    packages: [./e2e/vm]
+    tests: [TestPackages]
+    args: [-vm]
+    needs: [vm-12, packages]
+    guards: [packaging]
+  - name: vm-conversion
+    groups: [vm]
+    minutes: 20
+    load: alone
+    packages: [./e2e/vm]
+    tests: [TestConversion]
+    args: [-vm]
+    needs: [vm-13, packages]
+    guards: [packaging]
+  - name: vm-density
+    groups: [vm]
+    minutes: 20
+    load: alone
+    packages: [./e2e/vm]
+    tests: [TestHundredGuests]
+    args: [-vm]
+    needs: [vm-13, packages, debian-13-systemd]
+    guards: [packaging/sysctl]
+  - name: vm-shared
+    groups: [vm]
+    minutes: 25
+    load: alone
+    packages: [./e2e/vm]
+    tests: [TestSharedStorage]
+    args: [-vm]
+    needs: [vm-13, storage-servers]
+    guards: [pkg/node/internal/storage, scripts/storage-servers.sh]

@@ -17,12 +17,13 @@ case ${1-} in
 api) compat api "$release/src" "$PWD" ;;
 protos)
 	(cd tools && npm_packages)
-	BUF_CACHE_DIR=$work tools/node_modules/.bin/buf breaking proto --against "$release/src/proto" --config '{"version": "v2", "breaking": {"use": ["PACKAGE"]}}'
+	cd proto
+	BUF_CACHE_DIR=$work ../tools/node_modules/.bin/buf breaking --against "$release/src/proto" --config '{"version": "v2", "breaking": {"use": ["PACKAGE"]}}'
 	;;
 openapi)
 	go -C "$release/src" run ./pkg/master/internal/rest/openapi >"$work/old.json"
 	go run ./pkg/master/internal/rest/openapi >"$work/now.json"
-	go tool -modfile=tools/go.mod oasdiff breaking --fail-on WARN --severity-levels tools/openapi/levels.txt "$work/old.json" "$work/now.json"
+	go tool -modfile=tools/go.mod oasdiff breaking --fail-on WARN "$work/old.json" "$work/now.json"
 	;;
 flags)
 	scripts/build.sh vzmaster vznode vzctl-cluster >/dev/null

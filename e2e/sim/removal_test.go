@@ -39,7 +39,7 @@ func TestRemovalOfANodeWithCopies(t *testing.T) {
 			o.copies("web", runs+":runs")
 		},
 		"the node is off": func(o operator, runs string) {
-			o.do("outage n1 60s")
+			o.do("power-off n1")
 			removed(o, "db", "web")
 			o.copies("web", "n1:replica "+runs+":runs")
 		},
@@ -63,6 +63,8 @@ func TestRemovalOfANodeWithCopies(t *testing.T) {
 				o.do("run db on n1 ha replica; replicate db to n3; run web on n1")
 				o.succeeds(o.evacuate("n1", nil))
 				test(o, o.container("web").Node)
+				o.do("power-off n1") // for good
+				o.machines = o.machines[1:]
 			})
 		})
 	}

@@ -48,7 +48,7 @@ func newProject(t *testing.T) *project {
 		t.Fatalf("run `make provider` first: %v", err)
 	}
 	if _, err := p.try("command -v tofu"); err != nil {
-		t.Fatal("there is no tofu: run `make deps` first")
+		t.Fatal("there is no tofu: run `make deps NEEDS=tofu` first")
 	}
 	p.must(os.Symlink(bin, filepath.Join(p.dir, "bin")))
 	p.sh(printed(t, "sh")[0])

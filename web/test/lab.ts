@@ -45,7 +45,7 @@ export function launch(): Promise<Browser> {
   const executablePath = process.env.PATH?.split(delimiter)
     .map((dir) => join(dir, "chromium"))
     .find((file) => existsSync(file));
-  if (!executablePath) throw new Error("no chromium in PATH: run 'make deps'");
+  if (!executablePath) throw new Error("no chromium in PATH: run 'make deps NEEDS=browser'");
   return chromium.launch({ executablePath, args: ["--disable-gpu", "--disable-quic"] });
 }
 

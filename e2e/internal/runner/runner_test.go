@@ -316,7 +316,7 @@ func TestTheList(t *testing.T) {
 			minutes[s.Load] += s.Minutes
 		}
 	}
-	if wall := minutes[waits]/4 + minutes[computes]/2 + minutes[emulates] + minutes[alone]; wall > 25 {
+	if wall := (minutes[waits]+2*minutes[computes])/4 + minutes[emulates] + minutes[alone]; wall > 25 {
 		t.Errorf("by its minutes, make test takes %.0f on two cores", wall)
 	}
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// deletePatience is how long a removal waits for the node to delete copies. Clients wait 20 s for an answer.
-const deletePatience = 15 * time.Second
+// deletePatience is how long a removal waits for the node to delete copies. It outlasts the 5 s after which a silent node is no longer online.
+const deletePatience = 8 * time.Second
 
 var errStillDeleting = errors.New("the node is still deleting")
 
