@@ -21,7 +21,9 @@ protos)
 	BUF_CACHE_DIR=$work ../tools/node_modules/.bin/buf breaking --against "$release/src/proto" --config '{"version": "v2", "breaking": {"use": ["PACKAGE"]}}'
 	;;
 openapi)
-	go -C "$release/src" run ./pkg/master/internal/rest/openapi >"$work/old.json"
+	# 8d99bff0 lists one parameter twice, which oasdiff takes for one that was removed.
+	go -C "$release/src" run ./pkg/master/internal/rest/openapi |
+		jq '(.paths[][].parameters | arrays) |= unique_by(.in, .name)' >"$work/old.json"
 	go run ./pkg/master/internal/rest/openapi >"$work/now.json"
 	go tool -modfile=tools/go.mod oasdiff breaking --fail-on WARN "$work/old.json" "$work/now.json"
 	;;

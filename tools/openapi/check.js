@@ -20,6 +20,11 @@ async function faultOf(doc) {
   for (const schema of schemasIn(doc)) {
     if (!ajv.validateSchema(schema)) return `${ajv.errorsText()} in ${JSON.stringify(schema).slice(0, 200)}`;
   }
+  for (const [path, item] of Object.entries(doc.paths)) {
+    for (const { parameters = [] } of Object.values(item)) {
+      if (new Set(parameters.map((p) => `${p.in} ${p.name}`)).size < parameters.length) return `${path} has a parameter twice`;
+    }
+  }
   return "";
 }
 

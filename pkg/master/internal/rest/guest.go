@@ -25,7 +25,6 @@ type RestartOptions struct {
 // restart answers when the container has stopped and its start is stored. It goes on if the client leaves, or the container would stay down.
 var restart = composite(func(s *schemas, r *route, op *huma.Operation) {
 	jsonBody[RestartOptions](s, r, op)
-	op.Parameters = append(op.Parameters, keyParam())
 	jsonAnswer[cluster.Container](s, op)
 }, func(c *call) error {
 	o, err := bodyOf[RestartOptions](c)
