@@ -27,7 +27,7 @@ needs:
     uses: [./cmd/..., ./e2e/lab/vzlab, ./e2e/redisprobe/vzprobe, ./e2e/workload/vzwork, ./e2e/memcheck]
     guards: [scripts/build.sh]
   failpoints: {setup: [bin/failpoints/vzmaster, bin/failpoints/vznode], minutes: 1, needs: [lab]}
-  race: {setup: [bin/race/vzmaster, bin/race/vznode], minutes: 7, needs: [lab]}
+  race: {setup: [bin/race/vzmaster, bin/race/vznode], minutes: 7, guards: [scripts/build.sh]} # also compiles, once for all, what the race suites share
   etcd: {setup: [bin/vzetcd, bin/vzdemo], minutes: 1.5, needs: [lab], uses: [./e2e/lab/vzetcd, ./e2e/demo]}
   provider: {setup: [bin/terraform-provider-vzcluster], minutes: 1.5, uses: [./terraform-provider-vzcluster]}
   soak: {setup: [bin/vzsoak], minutes: 0.5, needs: [lab]}
@@ -335,6 +335,7 @@ suites:
     packages: [./pkg/master/...]
     again: true
     flags: [-race]
+    needs: [race]
     guards: [pkg/master]
   - name: race-node
     groups: [race]
@@ -343,7 +344,7 @@ suites:
     packages: [./pkg/node/...]
     again: true
     flags: [-race]
-    needs: [restic, debian-redis]
+    needs: [race, restic, debian-redis]
     guards: [pkg/node]
   - name: race-migrate
     groups: [race]
@@ -352,6 +353,7 @@ suites:
     packages: [./pkg/migrate/...]
     again: true
     flags: [-race]
+    needs: [race]
     guards: [pkg/migrate]
   - name: race-simulator
     groups: [race]
@@ -361,6 +363,7 @@ suites:
     args: [-short]
     again: true
     flags: [-race]
+    needs: [race]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: race-daemons
     groups: [race]
@@ -370,7 +373,7 @@ suites:
     again: true
     env: [VZ_DAEMONS=race]
     tests: [TestLife, TestTerminal, TestAgentKilled, TestLeaderKilled, TestMigrateThereAndBack, TestPostCopy, TestStopAndCopy]
-    needs: [race, debian-redis, debian-postgres]
+    needs: [lab, race, debian-redis, debian-postgres]
     guards: [pkg/master, pkg/node, pkg/migrate]
 
   # Tests of a minute or more.
