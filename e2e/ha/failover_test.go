@@ -30,6 +30,7 @@ type victim struct {
 
 	led    *ledger
 	frozen time.Duration // when it was first seen to stand still, 0: never
+	given  time.Duration // when its container was first seen to be another node's
 	twice  string        // what was seen of two running copies
 }
 
@@ -114,11 +115,20 @@ func die(t *testing.T, lost []*victim, left string) {
 			v.watch(watching)
 		}()
 	}
-	at, wall := uptime(), time.Now()
+	at := uptime() // the wall clock may be set meanwhile
 	for _, v := range lost {
 		if err := v.do(ctx); err != nil {
 			t.Fatal(err)
 		}
+	}
+	for _, v := range lost {
+		harness.Await(t, ctx, "the fail-over", func() error {
+			r, err := c.Container(ctx, v.led.name)
+			if v.given = uptime(); err == nil && r.Node == v.node {
+				err = fmt.Errorf("%s is still on %s", v.led.name, r.Node)
+			}
+			return err
+		})
 	}
 	for _, v := range lost {
 		v.led.await(t, ctx, "served by another node", func(all []line) bool { return all[len(all)-1].node != v.node })
@@ -147,7 +157,7 @@ func die(t *testing.T, lost []*victim, left string) {
 		<-done
 	}
 	for _, v := range lost {
-		v.judge(t, ctx, at, wall)
+		v.judge(t, ctx, at)
 	}
 	if stays != nil {
 		if last := stays.check(t); last[len(last)-1].epoch != 1 {
@@ -156,8 +166,8 @@ func die(t *testing.T, lost []*victim, left string) {
 	}
 }
 
-// judge compares what was seen with what is promised. at and wall are when the node was lost.
-func (v *victim) judge(t *testing.T, ctx context.Context, at time.Duration, wall time.Time) {
+// judge compares what was seen with what is promised. at is when the node was lost.
+func (v *victim) judge(t *testing.T, ctx context.Context, at time.Duration) {
 	t.Helper()
 	all := v.led.check(t)
 	r, err := c.Container(ctx, v.led.name)
@@ -172,7 +182,7 @@ func (v *victim) judge(t *testing.T, ctx context.Context, at time.Duration, wall
 			first = e
 		}
 	}
-	decided := r.Failover.At.Sub(wall)
+	decided := v.given - at
 	t.Logf("%s %s: last line there after %.1f s, given to %s after %.1f s (promised: %v), first line here after %.1f s",
 		v.node, v.how, (last.at - at).Seconds(), r.Failover.From+"->"+first.node, decided.Seconds(), promised, (first.at - at).Seconds())
 	if decided > promised {

@@ -12,13 +12,14 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// script is the ledger's init. The time is that since boot, which all hosts of the lab have in common.
+// script is the ledger's init. A container's uptime less its offset is the time since the boot that all hosts of the lab have in common.
 const script = `#!/bin/sh
 n=0
 while :; do
 	n=$((n + 1))
 	read up idle </proc/uptime
-	echo "$VZ_NODE $VZ_EPOCH $n $up" | dd of=/ledger oflag=append conv=notrunc,fsync 2>/dev/null
+	{ read monotonic; read boottime seconds nanoseconds; } </proc/self/timens_offsets
+	echo "$VZ_NODE $VZ_EPOCH $n $up $seconds $nanoseconds" | dd of=/ledger oflag=append conv=notrunc,fsync 2>/dev/null
 	usleep 20000
 done
 `
@@ -72,8 +73,12 @@ func newLedger(t *testing.T, ctx context.Context, name, on string, ha bool, args
 			t.Fatal(err)
 		}
 	}
+	before := uptime()
 	c.Run(t, ctx, "start", name)
-	l.await(t, ctx, "the first line", func(all []line) bool { return len(all) > 0 })
+	first := l.await(t, ctx, "the first line", func(all []line) bool { return len(all) > 0 })[0]
+	if after := uptime(); first.at < before || first.at > after {
+		t.Fatalf("%s has another clock than the test: its first line is of %v, and was written between %v and %v", name, first.at, before, after)
+	}
 	return l
 }
 
@@ -86,11 +91,11 @@ func (l *ledger) read(t *testing.T) []line {
 	var all []line
 	for s := range strings.Lines(string(b)) {
 		var e line
-		var up float64
-		if _, err := fmt.Sscanf(s, "%s %d %d %f\n", &e.node, &e.epoch, &e.n, &up); err != nil {
+		var up, seconds, nanoseconds float64
+		if _, err := fmt.Sscanf(s, "%s %d %d %f %f %f\n", &e.node, &e.epoch, &e.n, &up, &seconds, &nanoseconds); err != nil {
 			t.Fatalf("%s: a torn line %q: %v", l.name, s, err)
 		}
-		e.at = time.Duration(up * float64(time.Second))
+		e.at = time.Duration((up-seconds)*float64(time.Second) - nanoseconds)
 		all = append(all, e)
 	}
 	return all
