@@ -40,7 +40,7 @@ func mountPoints(t *testing.T, namespace string) (points []string) {
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	defer ns.Close()
+	t.Cleanup(func() { ns.Close() }) // the kernel would give its name to the next new one
 	defer proc.Close()
 	inNamespace(t, ns, func() error {
 		text, err := proc.ReadFile("thread-self/mountinfo")
