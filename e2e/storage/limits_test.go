@@ -68,9 +68,10 @@ const hog = "dd if=/dev/zero of=/dev/null bs=80M count=1 2>/dev/null && echo fit
 func TestMemoryProcessAndCPULimits(t *testing.T) {
 	g := newGuest(t, "--ram=48M", "--numproc=30", "--cpus=0.5")
 	forkBomb := func() string {
-		// The shell has to do without new processes until the sleepers are gone.
-		return g.sh(`(for i in $(seq 40); do sleep 600 & done) >/dev/null 2>&1 && echo all || echo refused
-			for p in /proc/[0-9]*; do read -r name <$p/comm || continue; [ $name != sleep ] || kill ${p#/proc/}; done`)
+		// The shell has to do without new processes until the sleepers are gone, also those that have not got as far as sleep.
+		return g.sh(`(for i in $(seq 40); do sleep 600 & echo $! >&3; done) 3>/sleepers >/dev/null 2>&1 && echo all || echo refused
+			while read -r pid; do kill -9 $pid; done </sleepers
+			while read -r pid; do while [ -e /proc/$pid ]; do :; done; done </sleepers`)
 	}
 	kills := uint64(0)
 	bites := func() {

@@ -195,3 +195,19 @@ func TestExecTTY(t *testing.T) {
 		t.Errorf("nosuch: %d %v", code, err)
 	}
 }
+
+func TestExecAtTheProcessLimit(t *testing.T) {
+	h := newHost(t)
+	c := h.container("101")
+	h.started(c)
+	c.Spec.NumProc, c.SpecGen = 1, 2
+	h.must(h.r.Apply(t.Context(), c))
+	if _, err := h.r.Exec(t.Context(), "101", node.ExecSpec{Argv: []string{"true"}}); err == nil || !strings.Contains(err.Error(), "'set 101 --numproc'") {
+		t.Errorf("got %v", err)
+	}
+	c.Spec.NumProc, c.SpecGen = 50, 3
+	h.must(h.r.Apply(t.Context(), c))
+	if code, err := h.r.Exec(t.Context(), "101", node.ExecSpec{Argv: []string{"true"}}); code != 0 || err != nil {
+		t.Errorf("with a higher limit: code %d, %v", code, err)
+	}
+}
