@@ -2,8 +2,11 @@ package balance
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -137,10 +140,31 @@ func TestHotNode(t *testing.T) {
 	}
 }
 
+// restartMaster gives the master further arguments for the rest of the test.
+func restartMaster(t *testing.T, ctx context.Context, args ...string) {
+	t.Helper()
+	hosts, err := c.Lab.Hosts()
+	harness.Check(t, err)
+	usual := hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Name == "m1" })].Daemons[0]
+	restart := func(ctx context.Context, d lab.Daemon) {
+		harness.Check(t, errors.Join(c.Lab.SetDaemons("m1", d), c.Lab.Kill("m1", lab.RoleMaster, syscall.SIGTERM), c.Lab.Start("m1"), c.Lab.WaitReady(ctx)))
+	}
+	changed := usual
+	changed.Argv = slices.Concat(usual.Argv, args)
+	t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+		defer cancel()
+		restart(ctx, usual)
+	})
+	restart(ctx, changed)
+}
+
 // TestAutomaticMoveKeepsTheGoal: a misplaced container with too many processes for the goal is neither copied nor frozen, and then left alone.
 func TestAutomaticMoveKeepsTheGoal(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
+	const goal = "20ms" // no machine moves 400 processes in that time
+	restartMaster(t, ctx, "--migration-downtime", goal)
 	c.Run(t, ctx, "create", "crowd", "--ostemplate", "busybox", "--cpus", "0.3", "--ram", "256M", "--on", "n1", "--start")
 	c.Run(t, ctx, "exec", "crowd", "--", "sh", "-c", "for i in $(seq 400); do setsid sleep 1000 </dev/null >/dev/null 2>&1 & done")
 	c.Run(t, ctx, "node", "label", "n2", "room=large")
@@ -150,7 +174,7 @@ func TestAutomaticMoveKeepsTheGoal(t *testing.T) {
 		var st cluster.RebalanceStatus
 		err := c.JSON(ctx, &st, "rebalance", "status")
 		for _, w := range st.Waiting {
-			if w.Name == "crowd" && strings.Contains(w.Why, "exceeds the goal of 500ms") {
+			if w.Name == "crowd" && strings.Contains(w.Why, "exceeds the goal of "+goal) {
 				t.Log(w.Why)
 				return nil
 			}
