@@ -18,7 +18,7 @@ import (
 
 var allPublished = flag.Bool("published", false, "run every row of TestPublished, not only the sample")
 
-// A template is one of make deps, or with a suite one that is built when a test first needs it. Those have iproute2, procps and busybox too.
+// A template is one of scripts/deps.sh, or with a suite one that is built when a test first needs it. Those have iproute2, procps and busybox too.
 type template struct{ name, suite, packages string }
 
 const systemdPackages = "systemd,systemd-sysv,libpam-systemd,dbus,cron,openssh-server"

@@ -16,7 +16,7 @@ var unusedFiles = regexp.MustCompile(`^\./(usr/share/(doc|perl5?|bash-completion
 // perl is the interpreter without its modules, for TestFileIdentity.
 var perl = regexp.MustCompile(`^\./usr/bin/perl`)
 
-// trimmedTemplate copies a template of `make deps` without unusedFiles, and returns the copy's path.
+// trimmedTemplate copies a template of scripts/deps.sh without unusedFiles, and returns the copy's path.
 func (l *lab) trimmedTemplate(name string) string {
 	in, err := os.Open(filepath.Join(cacheDir, "templates", name+".tar"))
 	must(l.t, err)

@@ -112,7 +112,7 @@ func (o options) parts() ([]part, error) {
 func run(ctx context.Context, o options) (err error) {
 	template := templateFile(templateName)
 	if _, err := os.Stat(template); err != nil {
-		return fmt.Errorf("no template: run `make deps` first: %w", err)
+		return fmt.Errorf("no template: run it by `make bench-migrate`: %w", err)
 	}
 	parts, err := o.parts()
 	if err != nil {

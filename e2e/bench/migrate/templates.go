@@ -13,7 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
-// Templates that `make deps` caches.
+// Templates that scripts/deps.sh caches.
 const (
 	templateName     = "debian-redis"
 	systemdTemplate  = "debian-12-systemd"

@@ -29,7 +29,7 @@ func Stock(t testing.TB) string {
 func usable(t testing.TB, path string) string {
 	t.Helper()
 	if _, err := os.Stat(path); err != nil || os.Geteuid() != 0 {
-		t.Skipf("needs root and %s (make deps)", path)
+		t.Skipf("needs root and %s (make deps NEEDS=criu-stock)", path)
 	}
 	return path
 }

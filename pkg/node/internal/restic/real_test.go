@@ -33,7 +33,7 @@ type bench struct {
 	dir, program string
 }
 
-// eachVersion runs f with the host's restic and with Debian 13's, which `make deps` provides.
+// eachVersion runs f with the host's restic and with Debian 13's, which scripts/deps.sh provides.
 func eachVersion(t *testing.T, f func(bench)) {
 	t.Parallel()
 	trixie := filepath.Join(cmp.Or(os.Getenv("VZ_CACHE"), "/var/cache/vzcluster"), "restic", "trixie", "restic")
@@ -41,7 +41,7 @@ func eachVersion(t *testing.T, f func(bench)) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			if _, err := exec.LookPath(program); err != nil {
-				t.Skip("needs restic: make deps")
+				t.Skip("needs restic: make deps NEEDS=restic")
 			}
 			f(bench{t, t.TempDir(), program})
 		})
