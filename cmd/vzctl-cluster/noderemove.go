@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,7 @@ type removedDoc struct {
 	Name      string   `json:"name"`
 	Forgotten []string `json:"forgotten,omitempty"` // CTIDs
 	Left      []string `json:"copies_left,omitempty"`
+	Unknown   bool     `json:"copies_unknown,omitempty"`
 	Op        string   `json:"op"`
 }
 
@@ -46,10 +48,13 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			doc := removedDoc{args[0], resp.GetForgotten(), resp.GetCopiesLeft(), o.key()}
-			if len(doc.Left) > 0 {
+			doc := removedDoc{args[0], resp.GetForgotten(), resp.GetCopiesLeft(), resp.GetCopiesUnknown(), o.key()}
+			if copies := doc.Left; len(copies) > 0 || doc.Unknown {
+				if doc.Unknown {
+					copies = append(slices.Clone(copies), "containers that the masters cannot name")
+				}
 				a.warn("the disk of %s may still have copies of %s, below private/ in its data directory (/vz); take what you need from them, and delete them there",
-					args[0], strings.Join(doc.Left, ", "))
+					args[0], strings.Join(copies, ", "))
 			}
 			if len(doc.Forgotten) > 0 {
 				return a.result(doc, "node %s is removed; forgotten with it: %s", args[0], strings.Join(doc.Forgotten, ", "))

@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,24 +13,31 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// removeNode returns the containers of which the node is said to keep a copy.
-func (o operator) removeNode(node string) (left string, err error) {
-	out, err := o.call(func(ctx context.Context, api vzpb.ClusterClient, key string) (any, error) {
-		return api.RemoveNode(ctx, &vzpb.RemoveNodeRequest{OpKey: key, Name: node})
+// removeNode returns the containers of which the node is said to keep a copy, and "..." if there may be more. An empty key is made up.
+func (o operator) removeNode(node, key string) (left string, err error) {
+	out, err := o.call(func(ctx context.Context, api vzpb.ClusterClient, madeUp string) (any, error) {
+		return api.RemoveNode(ctx, &vzpb.RemoveNodeRequest{OpKey: cmp.Or(key, madeUp), Name: node})
 	})
 	r, _ := out.(*vzpb.RemoveNodeResponse)
-	return fmt.Sprint(r.GetCopiesLeft()), err
+	named := r.GetCopiesLeft()
+	if r.GetCopiesUnknown() {
+		named = append(named, "...")
+	}
+	return fmt.Sprint(named), err
 }
 
 // After the evacuation n1 has the replica of db, and a retained copy of web.
 func TestRemovalOfANodeWithCopies(t *testing.T) {
 	removed := func(o operator, left ...string) {
 		o.t.Helper()
-		got, err := o.removeNode("n1")
+		got, err := o.removeNode("n1", "the-key")
 		o.ok(err)
 		ctids := []string{}
 		for _, name := range left {
-			ctids = append(ctids, o.container(name).CTID)
+			if name != "..." {
+				name = o.container(name).CTID
+			}
+			ctids = append(ctids, name)
 		}
 		o.equal("copies left", got, fmt.Sprint(ctids))
 	}
@@ -50,12 +58,27 @@ func TestRemovalOfANodeWithCopies(t *testing.T) {
 		},
 		"the deletion fails": func(o operator, runs string) {
 			o.breaks("n1", "drop", errors.New("input/output error"))
-			_, err := o.removeNode("n1")
-			o.says(fmt.Sprint(err), "has not yet deleted its copies of "+o.container("web").CTID)
-			o.breaks("n1", "", nil)
-			o.do("wait 60s")
+			removed(o, "db", "web")
+			o.copies("web", "n1:replica "+runs+":runs")
+		},
+		"the leader is new": func(o operator, runs string) {
+			o.do("depose")
 			removed(o, "db")
 			o.copies("web", runs+":runs")
+		},
+		"the leader has never heard of the disk": func(o operator, _ string) {
+			o.do("power-off n1; wait 30s; stop web; wait 10s; destroy web; wait 10s; depose; wait 60s")
+			removed(o, "db", "...")
+		},
+		"the leader changes during the call": func(o operator, _ string) {
+			o.do("power-off n1")
+			o.do("after 2s: depose")
+			removed(o, "db", "...")
+		},
+		"the answer was lost": func(o operator, _ string) {
+			o.do("power-off n1")
+			removed(o, "db", "web")
+			removed(o, "...")
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -76,7 +99,7 @@ func TestRefusedRemovalDeletesNothing(t *testing.T) {
 		o.label("n1", map[string]string{"only": "here"})
 		o.run("pinned", "n1", 1, cluster.Spec{Rules: cluster.Rules{Constraints: []string{"only=here"}}})
 		o.ended(o.evacuate("n1", &vzpb.MaintenanceOptions{Fallback: "stop"}))
-		o.refusal("has 1 containers")(o.removeNode("n1"))
+		o.refusal("has 1 containers")(o.removeNode("n1", ""))
 		o.do("wait 10s")
 		o.copies("web", "n1:replica "+o.container("web").Node+":runs")
 	})

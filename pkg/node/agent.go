@@ -355,7 +355,7 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	r.Host = a.host
+	r.Host, r.ListsRemains = a.host, true
 	if r.Tasks, err = a.taskReports(); err != nil {
 		return nil, err
 	}

@@ -2755,7 +2755,7 @@ type MigrateRequest struct {
 	Bwlimit       uint64                 `protobuf:"varint,6,opt,name=bwlimit,proto3" json:"bwlimit,omitempty"`                                    // bytes per second; 0: no limit
 	MaxDowntimeNs int64                  `protobuf:"varint,7,opt,name=max_downtime_ns,json=maxDowntimeNs,proto3" json:"max_downtime_ns,omitempty"` // the container stays where it is if it is expected to stand still for longer; 0: no limit
 	// It gets less CPU time while its memory is copied, if it would miss the downtime goal. Always set it: earlier releases send false as
-	// unset, so unset is true only from store format 5 on, and only without a mode or from pkg/client.
+	// unset. So unset is false before store format 5, and in what looks like their CLI's request: one with a mode and a UUID as its key.
 	Throttle      *bool    `protobuf:"varint,8,opt,name=throttle,proto3,oneof" json:"throttle,omitempty"`
 	CloseSessions bool     `protobuf:"varint,9,opt,name=close_sessions,json=closeSessions,proto3" json:"close_sessions,omitempty"` // warn and close open exec sessions, which otherwise block the migration
 	With          []string `protobuf:"bytes,10,rep,name=with,proto3" json:"with,omitempty"`                                        // containers that the caller moves too, each by its own request: so an affinity group can leave its node
@@ -4153,8 +4153,9 @@ func (x *RemoveNodeRequest) GetForce() bool {
 
 type RemoveNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Forgotten     []string               `protobuf:"bytes,1,rep,name=forgotten,proto3" json:"forgotten,omitempty"`                     // CTIDs
-	CopiesLeft    []string               `protobuf:"bytes,2,rep,name=copies_left,json=copiesLeft,proto3" json:"copies_left,omitempty"` // CTIDs of other containers, of which its disk may still have a copy
+	Forgotten     []string               `protobuf:"bytes,1,rep,name=forgotten,proto3" json:"forgotten,omitempty"`                               // CTIDs
+	CopiesLeft    []string               `protobuf:"bytes,2,rep,name=copies_left,json=copiesLeft,proto3" json:"copies_left,omitempty"`           // CTIDs of other containers, of which its disk may still have a copy
+	CopiesUnknown bool                   `protobuf:"varint,3,opt,name=copies_unknown,json=copiesUnknown,proto3" json:"copies_unknown,omitempty"` // there may be more: the leader has no report of its disk, or the request was a repetition
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4201,6 +4202,13 @@ func (x *RemoveNodeResponse) GetCopiesLeft() []string {
 		return x.CopiesLeft
 	}
 	return nil
+}
+
+func (x *RemoveNodeResponse) GetCopiesUnknown() bool {
+	if x != nil {
+		return x.CopiesUnknown
+	}
+	return false
 }
 
 type ListAuthoritiesRequest struct {
@@ -5804,11 +5812,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\x11RemoveNodeRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"S\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"z\n" +
 	"\x12RemoveNodeResponse\x12\x1c\n" +
 	"\tforgotten\x18\x01 \x03(\tR\tforgotten\x12\x1f\n" +
 	"\vcopies_left\x18\x02 \x03(\tR\n" +
-	"copiesLeft\"\x18\n" +
+	"copiesLeft\x12%\n" +
+	"\x0ecopies_unknown\x18\x03 \x01(\bR\rcopiesUnknown\"\x18\n" +
 	"\x16ListAuthoritiesRequest\"-\n" +
 	"\x17ListAuthoritiesResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"/\n" +

@@ -28,8 +28,8 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 	if err != nil {
 		return nil, err
 	}
-	out := &vzpb.RemoveNodeResponse{}
 	_, done := st.Operations().Get(r.OpKey)
+	out := &vzpb.RemoveNodeResponse{CopiesUnknown: done} // the first answer is not stored
 	if !done && r.Force {
 		n, known := st.Nodes().Get(r.Name)
 		switch {
@@ -67,11 +67,12 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		}); err != nil && !errors.Is(err, record.ErrDryRun) {
 			return nil, err
 		}
-		left, err := s.deleteRetained(ctx, r.Name)
+		left, unknown, err := s.deleteRetained(ctx, r.Name)
 		if err != nil {
 			return nil, err
 		}
 		out.CopiesLeft = slices.DeleteFunc(left, func(ctid string) bool { return slices.Contains(out.Forgotten, ctid) })
+		out.CopiesUnknown = unknown
 	}
 	_, name, _, err := s.mutate(ctx, "RemoveNode", r, func(tx *store.Tx, now time.Time) (string, error) {
 		if err := removable(tx, r); err != nil {
@@ -87,7 +88,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 	if t := s.term.Load(); t != nil {
 		t.Registry.Forget(name)
 	}
-	slog.Info("node removed", "node", name, "forgotten", out.Forgotten, "copies_left", out.CopiesLeft)
+	slog.Info("node removed", "node", name, "forgotten", out.Forgotten, "copies_left", out.CopiesLeft, "copies_unknown", out.CopiesUnknown)
 	return out, nil
 }
 

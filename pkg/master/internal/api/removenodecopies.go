@@ -2,10 +2,10 @@ package api
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -17,45 +17,36 @@ import (
 // deletePatience is how long a removal waits for the node to delete copies. It outlasts the 5 s after which a silent node is no longer online.
 const deletePatience = 8 * time.Second
 
-var errStillDeleting = errors.New("the node is still deleting")
-
 // deleteRetained has a node that is about to be removed delete the copies that it has retained, and waits until it has deleted all that
-// it was told to. Afterwards it could no longer be told. left names the containers of which it may still have files.
-func (s *Server) deleteRetained(ctx context.Context, node string) (left []string, err error) {
-	waiting, cancel := context.WithTimeoutCause(ctx, deletePatience, errStillDeleting)
-	defer cancel()
-	var before, deleting []string // before: the records forget a retained copy sooner than the node does
+// it was told to. Afterwards it could no longer be told, but it finishes what it has been. left names the containers of which it may
+// still have files; unknown says that only the records tell of them.
+func (s *Server) deleteRetained(ctx context.Context, node string) (left []string, unknown bool, err error) {
+	deadline := time.Now().Add(deletePatience)
 	for {
 		st, seen, err := s.fresh(ctx)
 		if err != nil {
-			return nil, err
+			return nil, false, err
 		}
 		n, _ := st.Nodes().Get(node)
-		if n.State != cluster.NodeOnline {
-			return sortedSet(before, copiesOn(st, seen, node)), nil
+		report := seen.Nodes[node]
+		if report != nil && report.ListsRemains {
+			left = nil
 		}
-		left, before = copiesOn(st, seen, node), sortedSet(before, copiesOn(st, seen, node))
-		spare := spareRetained(st, seen, node)
-		if err := s.releaseRetained(ctx, spare, node); err != nil {
-			return nil, err
+		left, unknown = sortedSet(left, copiesOn(st, seen, node)), report == nil && n.BootID != ""
+		if n.State != cluster.NodeOnline || time.Now().After(deadline) {
+			return left, unknown, nil
 		}
-		if deleting = sortedSet(spare, session.Dropping(st, node, seen)); seen.Nodes[node] == nil {
-			deleting = before // this leader has yet to hear what it has
-		}
-		if len(deleting) == 0 && (len(left) == 0 || allHeard(st, seen, left)) {
-			return left, nil
-		}
-		select {
-		case <-time.After(100 * time.Millisecond):
-		case <-waiting.Done():
-			switch {
-			case ctx.Err() != nil:
-				return nil, rpcerr.ToStatus(ctx.Err())
-			case len(deleting) == 0:
-				return left, nil
+		if report != nil {
+			spare := spareRetained(st, seen, node)
+			if len(spare)+len(session.Dropping(st, node, seen)) == 0 && allHeard(st, seen, left) {
+				return left, false, nil
 			}
-			return nil, rpcerr.Refuse("node %s has not yet deleted its copies of %s, and stays in the cluster: remove it again later. "+
-				"To leave them on its disk, stop its agent first", node, some(deleting))
+			if err := s.releaseRetained(ctx, spare, node); err != nil {
+				return nil, false, err
+			}
+		}
+		if err := wait.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return nil, false, rpcerr.ToStatus(err)
 		}
 	}
 }

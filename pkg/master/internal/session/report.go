@@ -74,6 +74,8 @@ type Report struct {
 	Parked     bool               // it is parked, or asks to be
 	Released   bool               // it is
 	Used       *cluster.HostUsage // nil: not measured
+	// ListsRemains: a replica that it no longer reports is gone. Earlier agents stop when they begin to delete it.
+	ListsRemains bool
 
 	ByCTID  map[string][]int // indexes into Copies
 	essence string           // equal for two reports that differ only in usage and progress
@@ -88,7 +90,7 @@ const (
 // decode checks and decodes what an agent sent.
 func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 	out := &Report{At: now, Seq: r.Seq, BootID: r.BootId, Starts: r.AgentStarts, MaxTerm: r.MaxTerm, Parked: r.Parked, Released: r.Released,
-		Migrations: map[string]SideReport{}, Templates: map[string]bool{}}
+		ListsRemains: r.ListsRemains, Migrations: map[string]SideReport{}, Templates: map[string]bool{}}
 	if r.BootId == "" || len(r.BootId) > 128 {
 		return nil, fmt.Errorf("boot_id: 1 to 128 bytes, not %d", len(r.BootId))
 	}

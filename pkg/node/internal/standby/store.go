@@ -56,7 +56,7 @@ type replica struct {
 	// Changed with the store's mu held too.
 	state    *state // nil: there is none
 	failure  string
-	dropping cluster.Epoch      // of one that is being deleted: it is reported until its files are gone
+	dropping *cluster.CopyName  // one that is being deleted: it is reported until its files are gone
 	waiting  int                // for the turn
 	preempt  context.CancelFunc // has a stream give up the turn
 }
@@ -180,7 +180,7 @@ func (s *Store) acquire(ctid string) *replica {
 
 func (r *replica) release() {
 	r.mu.Lock()
-	if r.preempt = nil; r.waiting == 0 && r.state == nil && r.dropping == 0 && r.session == nil && r.lent == nil {
+	if r.preempt = nil; r.waiting == 0 && r.state == nil && r.dropping == nil && r.session == nil && r.lent == nil {
 		delete(r.replicas, r.ctid)
 	}
 	r.mu.Unlock()
@@ -191,7 +191,7 @@ func (r *replica) set(st *state, failure error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if st != nil {
-		r.dropping = 0
+		r.dropping = nil
 	}
 	if r.state, r.failure = st, ""; failure != nil {
 		r.failure = failure.Error()
@@ -255,25 +255,25 @@ var errLent = errors.New("a migration is using the replica")
 func (s *Store) Drop(name cluster.CopyName) error {
 	r := s.acquire(name.CTID)
 	defer r.release()
-	if r.state == nil && r.dropping == 0 || r.state != nil && r.state.Container.Epoch != name.Epoch {
+	if r.state == nil && r.dropping == nil || r.state != nil && r.state.Container.Epoch != name.Epoch {
 		return nil
 	}
 	if s.copies.Borrows(name.CTID) {
 		return errLent
 	}
-	r.setDropping(name.Epoch)
+	r.setDropping(&name)
 	if err := r.remove(); err != nil {
 		return err
 	}
-	r.setDropping(0)
+	r.setDropping(nil)
 	s.log.Info("replica removed", "ctid", name.CTID)
 	return s.ForgetHashes(name.CTID)
 }
 
-func (r *replica) setDropping(epoch cluster.Epoch) {
+func (r *replica) setDropping(name *cluster.CopyName) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.dropping = epoch
+	r.dropping = name
 }
 
 // Has tells whether there is a replica, complete or not.
@@ -293,8 +293,8 @@ func (s *Store) List() (held []cluster.HeldReplica, kept []cluster.KeptReport) {
 				CopyName: cluster.CopyName{CTID: ctid, Epoch: st.Container.Epoch}, Complete: st.Complete, Age: s.age(st.Instant), Error: r.failure,
 				Volumes: slices.DeleteFunc(slices.Sorted(maps.Keys(st.Trees)), func(name string) bool { return name == "" }),
 			})
-		} else if r.dropping != 0 {
-			held = append(held, cluster.HeldReplica{CopyName: cluster.CopyName{CTID: ctid, Epoch: r.dropping}, Age: -1})
+		} else if r.dropping != nil {
+			held = append(held, cluster.HeldReplica{CopyName: *r.dropping, Age: -1})
 		}
 	}
 	slices.SortFunc(held, func(a, b cluster.HeldReplica) int { return cmp.Compare(a.CTID, b.CTID) })
