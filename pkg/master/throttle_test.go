@@ -44,6 +44,7 @@ func TestThrottleIsTheDefault(t *testing.T) {
 
 // The CLIs before format 5 send --throttle=false as an unset field, which their successors send for the default.
 func TestUnsetThrottleByClient(t *testing.T) {
+	const uuid = "5f0c2a52-3d0e-4c3b-9c57-0d1b6a7e8f90"
 	withClient(t, 3, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {
 		w.running(c, "web", "n1")
 		for i := range 3 { // two of them forward
@@ -54,11 +55,11 @@ func TestUnsetThrottleByClient(t *testing.T) {
 				ctx             context.Context
 				want            bool
 			}{
-				{"an old CLI", "5f0c2a52-3d0e-4c3b-9c57-0d1b6a7e8f90", cluster.ModeAuto, w.ctx, false},
-				{"an old CLI with --op-key", "mine", cluster.ModePreCopy, w.ctx, false},
-				{"the first pkg/client", "mine", "", w.ctx, true},
+				{"an old CLI", uuid, cluster.ModeAuto, w.ctx, false},
+				{"the first pkg/client with a mode and its caller's key", "mine", cluster.ModePreCopy, w.ctx, true},
+				{"the first pkg/client", uuid, "", w.ctx, true},
 				{"the first pkg/client with a mode", rand.Text(), cluster.ModeAuto, w.ctx, true},
-				{"pkg/client and REST", "mine", cluster.ModeAuto, release.Announce(w.ctx), true},
+				{"pkg/client and REST", uuid, cluster.ModeAuto, release.Announce(w.ctx), true},
 			} {
 				r := must(c.Migrate(client.ctx, &vzpb.MigrateRequest{OpKey: client.key, Name: "web", Mode: client.mode, DryRun: true}))
 				if got := decodeJSON[cluster.Migration](w.t, r.Json).Throttle; got != client.want {

@@ -18,11 +18,11 @@ func throttles(ctx context.Context, st *store.State, r *vzpb.MigrateRequest) boo
 	return st.FormatInForce() >= cluster.Format5 && !beforeFormat5(ctx, r)
 }
 
-// clientKey matches the operation keys that pkg/client makes up. Those of the CLI are UUIDs.
-var clientKey = regexp.MustCompile(`^[A-Z2-7]{26}$`)
+// cliKey matches the operation keys that the CLI makes up.
+var cliKey = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
-// beforeFormat5 tells whether a request may be from the CLI of an earlier format, which always names a mode. The first pkg/client does not
-// announce itself either, but its keys give it away.
+// beforeFormat5 tells whether a request looks like one from the CLI of an earlier format, which always names a mode. The first pkg/client does
+// not announce itself either, but it makes up other keys.
 func beforeFormat5(ctx context.Context, r *vzpb.MigrateRequest) bool {
-	return r.Mode != "" && !release.Announced(ctx) && !clientKey.MatchString(r.OpKey)
+	return r.Mode != "" && !release.Announced(ctx) && cliKey.MatchString(r.OpKey)
 }
