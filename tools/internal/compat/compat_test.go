@@ -67,6 +67,7 @@ Aliases:
 Flags:
   -t, --to NODE        the target
       --throttle       slow it down (default true)
+      --mode hot|cold  how (default: the safest); see the manual
 HELP
 ;;
 *) cat <<HELP
@@ -86,6 +87,9 @@ func TestFlags(t *testing.T) {
 		{"-t, --to", "    --to", "p move -t: removed"},
 		{"--to NODE", "--to     ", "p move --to: whether it takes a value has changed"},
 		{" (default true)", "", `p move --throttle: default changed from "true" to ""`},
+		{"hot|cold", "hot|warm|cold", ""},
+		{"hot|cold", "hot", "p move --mode cold: removed"},
+		{"the safest", "the fastest", `p move --mode: default changed from "the safest" to "the fastest"`},
 		{"move, mv", "move", "p move: its alias mv is removed"},
 		{"move*)", "gone*)", "p move: removed"},
 		{"*--save) ;;", "", "p --save: removed|p move --save: removed"},

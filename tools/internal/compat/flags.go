@@ -23,12 +23,12 @@ type help struct {
 
 type flag struct {
 	short, preset string
-	takesValue    bool
+	value         string // such as NODE or dir|image; empty if it takes none
 }
 
 var (
 	flagLine   = regexp.MustCompile(`^ +(?:(-\w), )?(--[\w-]+)( \S.*?)?(?:\[=.*?\])?  +(.*)$`)
-	presetText = regexp.MustCompile(`\(default ([^:()][^()]*)\)$`)
+	presetText = regexp.MustCompile(`\(default:? ([^()]*)\)`)
 	optionWord = regexp.MustCompile(`\B--?\w[\w-]*`)
 	markHidden = regexp.MustCompile(`MarkHidden\("([\w-]+)"\)`)
 )
@@ -96,8 +96,10 @@ func (c *comparison) walk(command []string, parent help) error {
 		case !shown:
 		case was.short != "" && is.short != was.short:
 			note(" %s: removed", was.short)
-		case is.takesValue != was.takesValue:
+		case (is.value == "") != (was.value == ""):
 			note(" %s: whether it takes a value has changed", name)
+		case lostChoice(was.value, is.value) != "":
+			note(" %s %s: removed", name, lostChoice(was.value, is.value))
 		case is.preset != was.preset:
 			note(" %s: default changed from %q to %q", name, was.preset, is.preset)
 		}
@@ -115,6 +117,16 @@ func (c *comparison) walk(command []string, parent help) error {
 	return nil
 }
 
+// lostChoice returns a word of a list such as dir|image that a flag no longer takes.
+func lostChoice(was, is string) string {
+	for choice := range strings.SplitSeq(was, "|") {
+		if choice != was && !slices.Contains(strings.Split(is, "|"), choice) {
+			return choice
+		}
+	}
+	return ""
+}
+
 // parseHelp reads the help of cobra and pflag.
 func parseHelp(text string) help {
 	h, heading := help{text: text, flags: map[string]flag{}}, ""
@@ -124,7 +136,7 @@ func parseHelp(text string) help {
 		case !strings.HasPrefix(line, " ") || len(words) == 0:
 			heading = strings.ToLower(line)
 		case m != nil && strings.HasSuffix(heading, "flags:"):
-			f := flag{short: m[1], takesValue: strings.TrimSpace(m[3]) != ""}
+			f := flag{short: m[1], value: strings.TrimSpace(m[3])}
 			if preset := presetText.FindStringSubmatch(m[4]); preset != nil {
 				f.preset = preset[1]
 			}
