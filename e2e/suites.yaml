@@ -20,7 +20,7 @@ needs:
     setup: [compiler, page, runtime, test-tools, criu-stock, busybox]
     minutes: 3
     guards: [Makefile, third_party/criu/patches, third_party/criu/pkg-config.sh, scripts/common.sh, scripts/criu.sh, scripts/criu-source.sh,
-      scripts/debian.sh, scripts/deps.sh, scripts/scratch-disk.sh, scripts/template*.sh]
+      scripts/bridge-filter.sh, scripts/debian.sh, scripts/deps.sh, scripts/scratch-disk.sh, scripts/template*.sh]
   lab:
     setup: [bin/vzmaster, bin/vznode, bin/vzctl-cluster, bin/vzlab, bin/vzprobe, bin/vzwork, bin/vzmemcheck]
     minutes: 4
@@ -34,6 +34,9 @@ needs:
   releases: {setup: [release-496292b, release-6a452d4, release-8d99bff0], minutes: 3, needs: [lab], guards: [scripts/release.sh]}
   released-provider: {command: [scripts/release.sh, 8d99bff0, provider], minutes: 1, needs: [releases, provider]}
   packages: {command: [scripts/package.sh], minutes: 3, needs: [lab], guards: [packaging, scripts/package.sh, scripts/install.sh]}
+  restic: {setup: [restic], minutes: 0.5, guards: [scripts/restic.sh]}
+  lxc: {setup: [lxc], minutes: 0.5, guards: [scripts/lxc.sh]}
+  tofu: {setup: [tofu], minutes: 0.5, guards: [scripts/tofu.sh]}
   vm-12: {setup: [vm-debian-12], minutes: 3, needs: [vm-13]}
   vm-13: {setup: [vm-debian-13], minutes: 3, needs: [failpoints, debian-redis], guards: [packaging, scripts/vm-images.sh, scripts/install.sh]}
 
@@ -498,7 +501,7 @@ suites:
     load: computes
     packages: [./e2e/sim]
     again: true
-    tests: [TestRandom, TestRandomReplicas, TestRandomEvacuations, TestPlannerIsComplete]
+    tests: [TestRandom, TestRandomReplicas, TestRandomEvacuations, TestRandomGateways, TestPlannerIsComplete, TestRoomHints, TestPlansFromDisorder]
     args: [-seeds, "2000", -fleets, "1000"]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: soak

@@ -248,8 +248,11 @@ func (l *list) hash(s *suite, t *tree) hashes {
 			t.addImports(used, p.testImports)
 		}
 	}
+	var setup []any
 	for _, name := range l.allNeeds(append([]string{baseNeed}, s.Needs...)) {
-		add(used, l.need(name).Guards, l.need(name).Uses)
+		n := l.need(name)
+		add(used, n.Guards, n.Uses)
+		setup = append(setup, n.Setup, n.Command)
 	}
-	return hashes{t.sum(fmt.Sprintf("%q", []any{s.dirs, s.Tests, s.others, s.Flags, s.Args, s.Env, s.Command, s.Skips}), own), t.sum("", used)}
+	return hashes{t.sum(fmt.Sprintf("%q", []any{s.dirs, s.Tests, s.others, s.Flags, s.Args, s.Env, s.Command, s.Skips}), own), t.sum(fmt.Sprintf("%q", setup), used)}
 }

@@ -352,3 +352,22 @@ func FuzzTableAndEvents(f *testing.F) {
 		}
 	})
 }
+
+// The sources are the same before and after, but the second suite has run a program that was built from others.
+func TestAnotherBuildIsNotRecorded(t *testing.T) {
+	c := newCheckout(t)
+	c.write(listFile, `
+needs:
+  base: {setup: [everything]}
+  tool: {setup: [bin/tool], uses: [./tool]}
+suites:
+  - {name: rest, minutes: 0.01, load: alone, packages: [./...], guards: [doc]}
+  - {name: first, minutes: 0.03, load: alone, command: [sh, -c, echo mended >bin/tool], needs: [tool], guards: [doc]}
+  - {name: second, minutes: 0.02, load: alone, command: [grep, mended, bin/tool], needs: [tool], guards: [doc]}
+`)
+	c.write("bin/tool", "broken")
+	if _, out, err := c.runDue(t.Context(), "first", "second"); err != nil || !strings.Contains(out, "bin/tool was built anew") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	c.due("rest", "first", "second")
+}

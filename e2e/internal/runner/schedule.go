@@ -26,6 +26,7 @@ type runner struct {
 
 	mu     sync.Mutex
 	setups map[string]func() error // by need; each runs once
+	builds map[string]string       // of each program that a need has built, by its path
 }
 
 // longestFirst orders suites so that the cores stay busy. Those that share the machine with few or none come last.
@@ -117,6 +118,9 @@ func (r *runner) unrecorded(o *outcome) string {
 	case !r.root:
 		return "it ran without root"
 	}
+	if program := r.replaced(o.suite); program != "" {
+		return program + " was built anew meanwhile"
+	}
 	now, err := openProject()
 	if err != nil {
 		return err.Error()
@@ -128,7 +132,7 @@ func (r *runner) unrecorded(o *outcome) string {
 }
 
 // overriding are the variables that have the tests run other programs, or less than the list says.
-var overriding = []string{"VZ_BIN", "VZ_DAEMONS", "VZ_CRIU", "VZCLUSTER_CRIU", "VZ_TEMPLATES", "FUZZTIME", "RAPID_CHECKS"}
+var overriding = []string{"VZ_BIN", "VZ_DAEMONS", "VZ_CRIU", "VZCLUSTER_CRIU", "VZ_CRIU_PREFIX", "VZ_TEMPLATES", "FUZZTIME", "RAPID_CHECKS"}
 
 func overridden() bool {
 	choosesTests := func(flag string) bool {

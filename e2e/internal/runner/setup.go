@@ -4,8 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 )
 
@@ -17,7 +19,7 @@ func (r *runner) setUp(ctx context.Context, names []string) error {
 	for _, name := range names {
 		r.mu.Lock()
 		if r.setups == nil {
-			r.setups = map[string]func() error{}
+			r.setups, r.builds = map[string]func() error{}, map[string]string{}
 		}
 		once := r.setups[name]
 		if once == nil {
@@ -49,10 +51,42 @@ func (r *runner) provide(ctx context.Context, name string) error {
 			return fmt.Errorf("set up %s: %w\n%s", name, err, out)
 		}
 	}
+	r.mu.Lock()
+	for _, word := range n.Setup {
+		if strings.HasPrefix(word, "bin/") {
+			r.builds[word] = buildOf(word)
+		}
+	}
+	r.mu.Unlock()
 	if err := os.MkdirAll(filepath.Dir(stampOf(name)), 0o755); err != nil {
 		return err
 	}
 	return os.WriteFile(stampOf(name), nil, 0o644)
+}
+
+// buildOf tells the builds of a program apart by its beginning, where Go puts the build ID.
+func buildOf(program string) string {
+	f, err := os.Open(program)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	head, _ := io.ReadAll(io.LimitReader(f, 32<<10)) // what cannot be read differs too
+	return string(head)
+}
+
+// replaced names a program of a suite that is no longer the one that was set up; empty if there is none.
+func (r *runner) replaced(s *suite) string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, name := range r.allNeeds(s.Needs) {
+		for _, word := range r.need(name).Setup {
+			if was, built := r.builds[word]; built && was != buildOf(word) {
+				return word
+			}
+		}
+	}
+	return ""
 }
 
 // stampOf is a file that exists once a need was provided on this machine.
