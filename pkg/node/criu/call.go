@@ -83,7 +83,17 @@ const prepareLimit = 30 * time.Second
 
 // PrepareRestore does the same for [Worker.Restore]. CRIU begins to read images: one that is not there yet has to be a FIFO, whose reader waits.
 func (w *Worker) PrepareRestore(opts *rpc.CriuOpts) error {
-	return w.ask("restore", rpc.CriuReqType_RESTORE, opts)
+	err := w.ask("restore", rpc.CriuReqType_RESTORE, opts)
+	if errors.Is(err, unix.EPIPE) {
+		return w.notReady(errEnded)
+	}
+	return err
+}
+
+var errEnded = errors.New("it has ended")
+
+func (w *Worker) notReady(err error) error {
+	return &Error{Op: "restore", Text: w.logTail(logOf("restore")), Err: fmt.Errorf("it does not get ready: %w", err)}
 }
 
 // AwaitReading returns the writing end of a FIFO once a CRIU that was told of a restore has opened it, and so is ready for its images.
@@ -100,12 +110,12 @@ func (w *Worker) AwaitReading(ctx context.Context, fifo string) (*os.File, error
 			case <-time.After(time.Millisecond):
 				continue
 			case <-w.ended:
-				err = errors.New("it has ended")
+				err = errEnded
 			case <-ctx.Done():
 				err = ctx.Err()
 			}
 		}
-		return nil, &Error{Op: "restore", Text: w.logTail(logOf("restore")), Err: fmt.Errorf("it does not get ready: %w", err)}
+		return nil, w.notReady(err)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -39,5 +40,17 @@ func TestAnswerThatWaited(t *testing.T) {
 	w := &Worker{conn: conn.(*net.UnixConn)}
 	if r, err := w.converse(context.Background(), nil); err != nil || !r.GetSuccess() {
 		t.Errorf("got %v, %v", r, err)
+	}
+}
+
+// Whether CRIU ends before or after it is told of a restore, the error is the same.
+func TestEndedBeforeARestore(t *testing.T) {
+	w, _ := startStandIn(t)
+	if err := unix.Kill(w.Pid(), unix.SIGKILL); err != nil {
+		t.Fatal(err)
+	}
+	<-w.ended
+	if err := w.PrepareRestore(script("ok")); err == nil || !strings.Contains(err.Error(), "does not get ready: it has ended") {
+		t.Errorf("got %v", err)
 	}
 }
