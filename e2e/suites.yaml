@@ -330,14 +330,15 @@ suites:
     needs: [released-provider, tofu, debian-13-systemd]
     guards: [pkg/store, pkg/cluster, proto]
 
-  # The race detector.
+  # The race detector. With one CPU, since Go 1.26 gives all timers of a synctest bubble one context of the detector, and crashes when two
+  # threads run them at once. What it finds does not depend on that.
   - name: race-master
     groups: [race]
     minutes: 15
     load: computes
     packages: [./pkg/master/...]
     again: true
-    flags: [-race]
+    flags: [-race, -cpu=1]
     needs: [race]
     guards: [pkg/master]
   - name: race-node
@@ -346,7 +347,7 @@ suites:
     load: computes
     packages: [./pkg/node/...]
     again: true
-    flags: [-race]
+    flags: [-race, -cpu=1]
     needs: [race, restic, debian-redis]
     guards: [pkg/node]
   - name: race-migrate
@@ -355,7 +356,7 @@ suites:
     load: computes
     packages: [./pkg/migrate/...]
     again: true
-    flags: [-race]
+    flags: [-race, -cpu=1]
     needs: [race]
     guards: [pkg/migrate]
   - name: race-simulator
@@ -365,7 +366,7 @@ suites:
     packages: [./e2e/sim]
     args: [-short]
     again: true
-    flags: [-race]
+    flags: [-race, -cpu=1]
     needs: [race]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: race-daemons

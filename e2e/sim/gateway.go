@@ -37,7 +37,7 @@ type gate struct {
 
 // answering lists the machines that answer at this instant. Called with mu held.
 func (o *overlay) answering() (names []string) {
-	for _, m := range o.w.machines {
+	for _, m := range o.w.allMachines() {
 		if g := o.gates[m]; g != nil && m.bootClock() < g.until {
 			names = append(names, m.name)
 		}
@@ -158,7 +158,7 @@ var _ interface {
 } = (*overlayEngine)(nil)
 
 func (e *overlayEngine) underlay() netip.Addr {
-	return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(e.m.w.machines, e.m))})
+	return netip.AddrFrom4([4]byte{192, 0, 2, byte(1 + slices.Index(e.m.w.allMachines(), e.m))})
 }
 
 // Info implements [node.Runtime].

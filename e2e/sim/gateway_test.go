@@ -281,8 +281,6 @@ func TestMaintenanceMovesTheGateway(t *testing.T) {
 		o.do("terminate n1; power-off n1; wait 20s")
 		o.accepted(o.remove("n1", true))
 		o.replaced(5 * time.Second)
-		o.overlay.mu.Lock()
 		o.machines = o.machines[1:]
-		o.overlay.mu.Unlock()
 	})
 }

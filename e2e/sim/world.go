@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -53,7 +54,8 @@ type World struct {
 	illusion time.Duration // for how long a deposed leader takes itself for one
 
 	masters  []*masterHost
-	machines []*machine
+	machines []*machine                 // without those that the test has given up; only for its goroutine
+	built    atomic.Pointer[[]*machine] // all, for any goroutine
 
 	ctx    context.Context
 	cancel context.CancelFunc
@@ -126,7 +128,15 @@ func (w *World) addMachine(name string) *machine {
 	templates := filepath.Join(m.dir, "vz", "template")
 	w.must(os.MkdirAll(templates, 0o755), os.MkdirAll(filepath.Join(m.dir, "nothing"), 0o755), os.WriteFile(filepath.Join(templates, templateDigest+".tar"), templateTar, 0o600))
 	w.machines = append(w.machines, m)
+	w.built.Store(new(append(w.allMachines(), m)))
 	return m
+}
+
+func (w *World) allMachines() []*machine {
+	if all := w.built.Load(); all != nil {
+		return slices.Clip(*all)
+	}
+	return nil
 }
 
 // plant puts into the records what every scenario begins with.
@@ -314,11 +324,11 @@ func (w *World) cut(from, to string, yes bool) {
 
 // host finds a process by its host's name.
 func (w *World) machine(name string) *machine {
-	i := slices.IndexFunc(w.machines, func(m *machine) bool { return m.name == name })
+	i := slices.IndexFunc(w.allMachines(), func(m *machine) bool { return m.name == name })
 	if i < 0 {
 		return nil
 	}
-	return w.machines[i]
+	return w.allMachines()[i]
 }
 
 func (w *World) master(name string) *masterHost {
@@ -335,7 +345,7 @@ func (w *World) hosts() []string {
 	for _, h := range w.masters {
 		out = append(out, h.name)
 	}
-	for _, m := range w.machines {
+	for _, m := range w.allMachines() {
 		out = append(out, m.name)
 	}
 	return out

@@ -203,7 +203,7 @@ func TestAborts(t *testing.T) {
 				c, done := w.client(0)
 				defer done()
 				ctid := w.running(c, "web", "n1")
-				w.agents["n1"].stuck["source/copy"] = true
+				w.agents["n1"].do(func() { w.agents["n1"].stuck["source/copy"] = true })
 				m, err := w.migrate(c, "web", "n2")
 				if err != nil {
 					t.Fatal(err)
@@ -218,8 +218,10 @@ func TestAborts(t *testing.T) {
 				if got.Phase != cluster.PhaseFailed || !got.Closed || !strings.Contains(got.Reason, tc.says) {
 					t.Fatalf("got %s, closed %v, reason %q; want it failed because of %q", got.Phase, got.Closed, got.Reason, tc.says)
 				}
-				delete(w.agents["n1"].stuck, "source/copy")
-				delete(w.agents["n1"].stuck, "source/switch")
+				w.agents["n1"].do(func() {
+					delete(w.agents["n1"].stuck, "source/copy")
+					delete(w.agents["n1"].stuck, "source/switch")
+				})
 				w.settle(2 * time.Second)
 				if _, err := w.migrate(c, ctid, "n3"); err != nil {
 					t.Fatalf("second try: %v", err)
@@ -246,7 +248,7 @@ func TestLeaderChangesDuringMigration(t *testing.T) {
 				defer done()
 				ctid := w.running(c, "web", "n1")
 				for _, a := range w.agents {
-					a.stuck[stop] = true
+					a.do(func() { a.stuck[stop] = true })
 				}
 				m, err := w.migrate(c, "web", "n2")
 				if err != nil {
@@ -281,7 +283,7 @@ func TestSourceDiesAfterItsVote(t *testing.T) {
 		ctid := w.running(c, "web", "n1")
 		other := w.running(c, "db", "n1")
 		n1 := w.agents["n1"]
-		n1.stuck["source/done"] = true
+		n1.do(func() { n1.stuck["source/done"] = true })
 		m, err := w.migrate(c, "web", "n2")
 		if err != nil {
 			t.Fatal(err)
@@ -313,7 +315,7 @@ func TestTargetDiesAfterTheCommit(t *testing.T) {
 		defer done()
 		ctid := w.running(c, "web", "n1")
 		n2 := w.agents["n2"]
-		n2.stuck["target/committed"] = true
+		n2.do(func() { n2.stuck["target/committed"] = true })
 		m, err := w.migrate(c, "web", "n2")
 		if err != nil {
 			t.Fatal(err)

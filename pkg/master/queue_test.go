@@ -35,8 +35,10 @@ func (w *world) stall(node, at string) (resume func()) {
 	a := w.agents[node]
 	a.do(func() { a.stuck[at] = true })
 	return func() {
-		a.do(func() { delete(a.stuck, at) })
-		a.again()
+		a.do(func() {
+			delete(a.stuck, at)
+			a.again()
+		})
 		w.settle(10 * time.Second)
 	}
 }

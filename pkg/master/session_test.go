@@ -185,7 +185,7 @@ func TestStartFails(t *testing.T) {
 		c, done := w.client(0)
 		defer done()
 		n1 := w.agents["n1"]
-		n1.stuck["start"] = true
+		n1.do(func() { n1.stuck["start"] = true })
 		r, err := c.CreateContainer(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: "web", SpecJson: spec()})
 		if err != nil {
 			t.Fatal(err)

@@ -244,12 +244,11 @@ func (r *Runtime) Discard(ctx context.Context, a migrate.Attempt) error {
 	return os.RemoveAll(r.stage(a))
 }
 
+type withoutHook struct{}
+
 // Again carries a call out once more, without hook and with a context that lasts: as if its effect came after its caller's death.
 func (r *Runtime) Again(call string, a migrate.Attempt) {
-	hook := r.Hook
-	r.Hook = nil
-	defer func() { r.Hook = hook }()
-	ctx := context.Background()
+	ctx := context.WithValue(context.Background(), withoutHook{}, true)
 	switch call {
 	case "Freeze":
 		_ = r.Freeze(ctx, a)

@@ -89,7 +89,7 @@ func (r *Runtime) stage(a migrate.Attempt) string {
 
 // call notes the call, runs the hook, and locks.
 func (r *Runtime) call(ctx context.Context, name, ctid string) (unlock func(), err error) {
-	if r.Hook != nil {
+	if r.Hook != nil && ctx.Value(withoutHook{}) == nil {
 		if err := r.Hook(ctx, name, ctid); err != nil {
 			return nil, err
 		}
