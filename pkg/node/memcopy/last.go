@@ -186,6 +186,7 @@ func (c *Copier) sendLast(ctx context.Context, l *last, work []piece) (memory.Se
 
 // Hidden implements [criu.PageTaker].
 func (c *Copier) Hidden(shared bool, id uint64) iter.Seq2[uint64, uint64] {
+	<-c.last.looked
 	if p := c.last.hidden[memory.Space{Shared: shared, ID: id}]; p != nil {
 		return p.Runs()
 	}
