@@ -56,6 +56,11 @@ func TestRemovalOfANodeWithCopies(t *testing.T) {
 			removed(o, "db", "web")
 			o.copies("web", "n1:replica "+runs+":stopped")
 		},
+		"its owner has just died": func(o operator, runs string) {
+			o.do("outage " + runs + " 120s; wait 1s")
+			removed(o, "db", "web")
+			o.copies("web", "n1:replica "+runs+":stopped")
+		},
 		"the deletion fails": func(o operator, runs string) {
 			o.breaks("n1", "drop", errors.New("input/output error"))
 			removed(o, "db", "web")

@@ -21,7 +21,7 @@ const deletePatience = 8 * time.Second
 // it was told to. Afterwards it could no longer be told, but it finishes what it has been. left names the containers of which it may
 // still have files; unknown says that only the records tell of them.
 func (s *Server) deleteRetained(ctx context.Context, node string) (left []string, unknown bool, err error) {
-	deadline := time.Now().Add(deletePatience)
+	begin := time.Now()
 	for {
 		st, seen, err := s.fresh(ctx)
 		if err != nil {
@@ -33,12 +33,12 @@ func (s *Server) deleteRetained(ctx context.Context, node string) (left []string
 			left = nil
 		}
 		left, unknown = sortedSet(left, copiesOn(st, seen, node)), report == nil && n.BootID != ""
-		if n.State != cluster.NodeOnline || time.Now().After(deadline) {
+		if n.State != cluster.NodeOnline || time.Since(begin) > deletePatience {
 			return left, unknown, nil
 		}
 		if report != nil {
-			spare := spareRetained(st, seen, node)
-			if len(spare)+len(session.Dropping(st, node, seen)) == 0 && allHeard(st, seen, left) {
+			spare := spareRetained(st, seen, node, begin)
+			if len(spare)+len(session.Dropping(st, node, seen)) == 0 && allHeard(st, seen, left, begin) {
 				return left, false, nil
 			}
 			if err := s.releaseRetained(ctx, spare, node); err != nil {
@@ -51,19 +51,25 @@ func (s *Server) deleteRetained(ctx context.Context, node string) (left []string
 	}
 }
 
-// allHeard tells whether this leader has a report from each online owner of the containers.
-func allHeard(st *store.State, seen session.Snapshot, ctids []string) bool {
+// allHeard tells whether this leader has had a report from each online owner of the containers since an instant.
+func allHeard(st *store.State, seen session.Snapshot, ctids []string, since time.Time) bool {
 	return !slices.ContainsFunc(ctids, func(ctid string) bool {
 		c, _ := st.Containers().Get(ctid)
 		owner, _ := st.Nodes().Get(c.Node)
-		return owner.State == cluster.NodeOnline && seen.Nodes[c.Node] == nil
+		return owner.State == cluster.NodeOnline && !reportedSince(seen, c.Node, since)
 	})
 }
 
-// spareRetained lists the containers whose retained copy is on the node, and which are known to be whole on their own.
-func spareRetained(st *store.State, seen session.Snapshot, node string) (ctids []string) {
+func reportedSince(seen session.Snapshot, node string, since time.Time) bool {
+	r := seen.Nodes[node]
+	return r != nil && r.At.After(since)
+}
+
+// spareRetained lists the containers whose retained copy is on the node, and which are known to be whole on their own. An earlier
+// report than since is no proof: a dead host counts as online for some seconds.
+func spareRetained(st *store.State, seen session.Snapshot, node string, since time.Time) (ctids []string) {
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Replica.Retained == node }) {
-		if session.Settled(st, c, seen.Nodes[c.Node]) {
+		if reportedSince(seen, c.Node, since) && session.Settled(st, c, seen.Nodes[c.Node]) {
 			ctids = append(ctids, c.CTID)
 		}
 	}
