@@ -57,6 +57,7 @@ func TestUnsetThrottleByClient(t *testing.T) {
 			}{
 				{"an old CLI", uuid, cluster.ModeAuto, w.ctx, false},
 				{"the first pkg/client with a mode and its caller's key", "mine", cluster.ModePreCopy, w.ctx, true},
+				{"an old CLI with a list", uuid + ".12", cluster.ModeAuto, w.ctx, false},
 				{"the first pkg/client", uuid, "", w.ctx, true},
 				{"the first pkg/client with a mode", rand.Text(), cluster.ModeAuto, w.ctx, true},
 				{"pkg/client and REST", uuid, cluster.ModeAuto, release.Announce(w.ctx), true},

@@ -18,8 +18,8 @@ func throttles(ctx context.Context, st *store.State, r *vzpb.MigrateRequest) boo
 	return st.FormatInForce() >= cluster.Format5 && !beforeFormat5(ctx, r)
 }
 
-// cliKey matches the operation keys that the CLI makes up.
-var cliKey = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
+// cliKey matches the operation keys that the CLI makes up. It numbers those of a list of containers.
+var cliKey = regexp.MustCompile(`^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}(\.[0-9]+)?$`)
 
 // beforeFormat5 tells whether a request looks like one from the CLI of an earlier format, which always names a mode. The first pkg/client does
 // not announce itself either, but it makes up other keys.
