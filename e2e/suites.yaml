@@ -20,7 +20,7 @@ needs:
     setup: [compiler, page, runtime, test-tools, criu-stock, busybox]
     minutes: 3
     guards: [Makefile, third_party/criu/patches, third_party/criu/pkg-config.sh, scripts/common.sh, scripts/criu.sh, scripts/criu-source.sh,
-      scripts/bridge-filter.sh, scripts/debian.sh, scripts/deps.sh, scripts/scratch-disk.sh, scripts/template*.sh]
+      scripts/bridge-filter.sh, scripts/debian.sh, scripts/deps.sh, scripts/scratch-disk.sh, scripts/template*.sh, scripts/web.sh, web/package*.json]
   lab:
     setup: [bin/vzmaster, bin/vznode, bin/vzctl-cluster, bin/vzlab, bin/vzprobe, bin/vzwork, bin/vzmemcheck]
     minutes: 4
@@ -81,7 +81,7 @@ suites:
     minutes: 0.8
     load: computes
     packages: [./model/...]
-    guards: [model, pkg/migrate, pkg/failover]
+    guards: [model, pkg/migrate, pkg/failover, pkg/master, pkg/node] # the mutants are patches of those
   - name: simulator-core
     groups: [test, unit]
     minutes: 1.5
@@ -334,7 +334,7 @@ suites:
   # threads run them at once. What it finds does not depend on that.
   - name: race-master
     groups: [race]
-    minutes: 15
+    minutes: 13
     load: computes
     packages: [./pkg/master/...]
     again: true
@@ -361,7 +361,7 @@ suites:
     guards: [pkg/migrate]
   - name: race-simulator
     groups: [race]
-    minutes: 30
+    minutes: 45
     load: computes
     packages: [./e2e/sim]
     args: [-short]

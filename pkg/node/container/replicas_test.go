@@ -16,6 +16,7 @@ func TestRemainsOfAReplicaAreReported(t *testing.T) {
 	h.must(exec.Command("chattr", "+i", file).Run())
 	t.Cleanup(func() { _ = exec.Command("chattr", "-i", file).Run() }) // it is gone unless the test has failed
 	h.restart()
+	h.must(h.r.standby.Recover(t.Context()))
 	for _, deletable := range []bool{false, false, true} {
 		held, _ := h.r.Replicas()
 		if len(held) != 1 || held[0].CTID != "101" || held[0].Complete {
