@@ -39,8 +39,11 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	stock := "--criu=" + criutest.Stock(t)
-	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, NodeArgs: []string{stock}, Unlike: true, SharedStorage: true, BinDir: old})
+	oldCRIU := "--criu=" + criutest.Stock(t)
+	if oldFormat >= cluster.Format5 { // its guests need our CRIU, which came with it
+		oldCRIU = "--criu=" + criutest.Own(t)
+	}
+	c := up(t, lab.Config{Name: "masters-release", Masters: 3, Nodes: 2, NodeArgs: []string{oldCRIU}, Unlike: true, SharedStorage: true, BinDir: old})
 	ok := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -63,8 +66,8 @@ func upgradeFrom(t *testing.T, commit string, oldFormat int) {
 			if slices.Contains(names, h.Name) {
 				d := h.Daemons[0]
 				d.Argv = append([]string{filepath.Join(bin, filepath.Base(d.Argv[0]))}, d.Argv[1:]...)
-				if h.Name == "n1" { // n2 keeps the stock CRIU
-					d.Argv = slices.DeleteFunc(d.Argv, func(arg string) bool { return arg == stock })
+				if h.Name == "n1" { // n2 keeps the release's CRIU
+					d.Argv = slices.DeleteFunc(d.Argv, func(arg string) bool { return arg == oldCRIU })
 				}
 				ok(errors.Join(c.Lab.Kill(h.Name, d.Role, syscall.SIGTERM), c.Lab.SetDaemons(h.Name, d), c.Lab.Start(h.Name)))
 				ok(c.Lab.WaitReady(ctx))
