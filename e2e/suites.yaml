@@ -323,7 +323,7 @@ suites:
     packages: [./e2e/sim]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: upgrade
-    minutes: 12
+    minutes: 6
     load: waits
     packages: [./e2e/masters]
     tests: [TestUpgradeFromRelease]
