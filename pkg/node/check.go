@@ -1,12 +1,15 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -19,7 +22,7 @@ type Checker interface {
 
 // Check implements the Node service.
 func (s *server) Check(ctx context.Context, r *vzpb.NodeCheckRequest) (*vzpb.NodeCheckResponse, error) {
-	if err := s.running(r.Ctid); err != nil {
+	if err := cmp.Or(s.a.awaitSpec(ctx, r.Ctid, r.SpecGen), s.running(r.Ctid)); err != nil {
 		return nil, err
 	}
 	checker, ok := s.a.cfg.Runtime.(Checker)
@@ -33,4 +36,22 @@ func (s *server) Check(ctx context.Context, r *vzpb.NodeCheckRequest) (*vzpb.Nod
 	const maxBlockers = 100
 	raw, err := json.Marshal(found[:min(len(found), maxBlockers)])
 	return &vzpb.NodeCheckResponse{Json: raw}, err
+}
+
+// awaitSpec waits for a change of parameters, which reaches the agent on another way than a request that follows it.
+func (a *Agent) awaitSpec(ctx context.Context, ctid string, gen uint64) error {
+	ctx, cancel := context.WithTimeout(ctx, 8*time.Second)
+	defer cancel()
+	for {
+		a.mu.Lock()
+		c, have := a.liveCopy(ctid)
+		pending := have && c.State == cluster.CopyRunning && c.SpecGen < gen && !a.failed(ctid, orderSpec, gen)
+		a.mu.Unlock()
+		if !pending {
+			return nil
+		}
+		if wait.Sleep(ctx, 20*time.Millisecond) != nil {
+			return status.Errorf(codes.Aborted, "the last change of container %s is not applied yet", ctid)
+		}
+	}
 }

@@ -26,6 +26,7 @@ const (
 type NodeCheckRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Ctid          string                 `protobuf:"bytes,1,opt,name=ctid,proto3" json:"ctid,omitempty"`
+	SpecGen       uint64                 `protobuf:"varint,2,opt,name=spec_gen,json=specGen,proto3" json:"spec_gen,omitempty"` // the answer waits until the node has applied these parameters, or has failed to
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -65,6 +66,13 @@ func (x *NodeCheckRequest) GetCtid() string {
 		return x.Ctid
 	}
 	return ""
+}
+
+func (x *NodeCheckRequest) GetSpecGen() uint64 {
+	if x != nil {
+		return x.SpecGen
+	}
+	return 0
 }
 
 type NodeCheckResponse struct {
@@ -256,9 +264,10 @@ var File_node_proto protoreflect.FileDescriptor
 const file_node_proto_rawDesc = "" +
 	"\n" +
 	"\n" +
-	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0erecovery.proto\x1a\x0etransfer.proto\"&\n" +
+	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0erecovery.proto\x1a\x0etransfer.proto\"A\n" +
 	"\x10NodeCheckRequest\x12\x12\n" +
-	"\x04ctid\x18\x01 \x01(\tR\x04ctid\"'\n" +
+	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x19\n" +
+	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"A\n" +
 	"\x13PutTemplateResponse\x12\x16\n" +

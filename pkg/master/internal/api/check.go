@@ -30,7 +30,7 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	} else if what := c.Transition(); what != "" {
 		found = cluster.Blockers{{Code: "unchecked", Reason: "it is " + what, Remedy: "try again", Transient: true}}
 	} else if c.State == cluster.ContainerRunning {
-		found, err = s.peers.Conns.Blockers(ctx, n, c.CTID)
+		found, err = s.peers.Conns.Blockers(ctx, n, c)
 	}
 	if status.Code(err) == codes.Unimplemented {
 		found = cluster.Blockers{{Code: "unchecked", Reason: "the agent of " + n.Name + " is too old to check it", Remedy: "upgrade the agent"}}
@@ -82,7 +82,7 @@ func (s *Server) refuseBlocked(ctx context.Context, m cluster.Migration) error {
 	if err != nil || !live && c.State != cluster.ContainerRunning {
 		return err
 	}
-	found, err := s.peers.Conns.Blockers(ctx, n, c.CTID)
+	found, err := s.peers.Conns.Blockers(ctx, n, c)
 	switch {
 	case len(found.InAnyMode()) > 0:
 		return rpcerr.Refuse("container %s cannot be moved: %v", record.Label(c), found.InAnyMode())

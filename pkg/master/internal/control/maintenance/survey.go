@@ -50,7 +50,7 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 			continue
 		}
 		g.Go(func() (err error) {
-			found[i], err = ctl.Blockers(ctx, n, c.CTID)
+			found[i], err = ctl.Blockers(ctx, n, c)
 			switch status.Code(err) {
 			case codes.OK:
 			case codes.Unimplemented:

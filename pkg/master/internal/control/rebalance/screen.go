@@ -131,8 +131,10 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s *Screening, q
 	for _, q := range questions {
 		g.Go(func() error {
 			n, _ := st.Nodes().Get(q.node)
+			c, _ := st.Containers().Get(q.ctid)
+			c.CTID = q.ctid // the plan may be older than st
 			var a answer
-			switch found, err := ctl.Blockers(ctx, n, q.ctid); {
+			switch found, err := ctl.Blockers(ctx, n, c); {
 			case err == nil:
 				a = answer{blockers: found.Error(), at: time.Now()}
 			case ctx.Err() != nil:
