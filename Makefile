@@ -3,11 +3,12 @@
 export GOTAGS := runc_nocriu,seccomp
 export CGO_ENABLED := 1
 # The same flags for programs, tests and checks: what is compiled with others is compiled once more.
-export GOFLAGS := $(strip $(shell go env GOFLAGS) -trimpath)
+# Debug information takes time to compile and link, and stack traces do not need it. DEBUG=1 keeps it for a debugger.
+export GOFLAGS := $(strip $(shell go env GOFLAGS) -trimpath $(if $(DEBUG),,-gcflags=all=-dwarf=false))
 # Property tests draw the same cases in every run. RAPID_SEED=0 draws new ones.
 export RAPID_SEED ?= 1
 VERSION := $(shell git describe --tags --always 2>/dev/null || echo unknown)$(shell git diff --quiet HEAD -- . ':!e2e/results.txt' 2>/dev/null; [ $$? != 1 ] || echo -dirty)
-export GO_LDFLAGS := -X github.com/vzcluster/vzcluster/pkg/cluster.Version=$(VERSION)
+export GO_LDFLAGS := $(if $(DEBUG),,-w )-X github.com/vzcluster/vzcluster/pkg/cluster.Version=$(VERSION)
 # Tests, and programs made for them, can have the code die, wait or fail at exact places: see pkg/failpoint.
 TESTTAGS := $(GOTAGS),failpoints
 

@@ -9,7 +9,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 # Programs that are named after their directory. They are built by one command, which compiles and links them side by side.
 declare -A together=([vzmaster]=cmd [vznode]=cmd [vzctl-cluster]=cmd [vzlab]=e2e/lab [vzetcd]=e2e/lab [vzprobe]=e2e/redisprobe)
 
-# build OUTPUT [FLAG...] PACKAGE...: the compiler needs a fifth less time if it collects its garbage less often.
+# build OUTPUT [FLAG...] PACKAGE...: the compiler is faster if it collects its garbage less often.
 build() { GOGC=400 GOMEMLIMIT=1GiB go build -tags "$GOTAGS" -ldflags "$GO_LDFLAGS" -o "$@"; }
 
 plain=() failpoints=() race=() others=()

@@ -43,5 +43,5 @@ criu_patch() {
 
 # criu_make TREE: builds TREE/criu/criu. It gets none of the optional libraries, whichever are installed: each restored process would begin with them mapped.
 criu_make() {
-	env -u MAKEFLAGS -u MAKELEVEL make -C "$1" -j"$(nproc)" criu PKG_CONFIG="$criu_patches/../pkg-config.sh" FEATURE_TEST_LIBBSD_DEV=none
+	env -u MAKEFLAGS -u MAKELEVEL make -C "$1" -j"$(nproc)" criu PKG_CONFIG="$criu_patches/../pkg-config.sh" FEATURE_TEST_LIBBSD_DEV=none USERCFLAGS=-g0
 }

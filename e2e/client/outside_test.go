@@ -28,7 +28,7 @@ func TestOutsideModule(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	bash(t, harness.Script{Dir: dir, Env: []string{"CHECKOUT=" + must(filepath.Abs("../..")), "GOFLAGS=-trimpath -mod=mod"},
+	bash(t, harness.Script{Dir: dir, Env: []string{"CHECKOUT=" + must(filepath.Abs("../..")), "GOFLAGS=-mod=mod " + os.Getenv("GOFLAGS")},
 		Text: "vzctl-cluster template import debian-13 $BUSYBOX\n" + must(harness.Examples("../../docs/client.md")) + `
 go run ./examples >examples.out
 go list -deps . >deps.out
