@@ -2,11 +2,9 @@ package balance
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -143,11 +141,10 @@ func TestHotNode(t *testing.T) {
 // restartMaster gives the master further arguments for the rest of the test.
 func restartMaster(t *testing.T, ctx context.Context, args ...string) {
 	t.Helper()
-	hosts, err := c.Lab.Hosts()
-	harness.Check(t, err)
-	usual := hosts[slices.IndexFunc(hosts, func(h lab.Host) bool { return h.Name == "m1" })].Daemons[0]
+	usual := c.Host(t, "m1").Daemons[0]
 	restart := func(ctx context.Context, d lab.Daemon) {
-		harness.Check(t, errors.Join(c.Lab.SetDaemons("m1", d), c.Lab.Kill("m1", lab.RoleMaster, syscall.SIGTERM), c.Lab.Start("m1"), c.Lab.WaitReady(ctx)))
+		c.Replace(t, "m1", d)
+		harness.Check(t, c.Lab.WaitReady(ctx))
 	}
 	changed := usual
 	changed.Argv = slices.Concat(usual.Argv, args)

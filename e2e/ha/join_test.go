@@ -8,7 +8,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -25,8 +24,8 @@ const cutOffWithin = 5 * time.Second
 func TestJoinByNode(t *testing.T) {
 	ctx := harness.Context(t, 3*time.Minute)
 	online(t, ctx)
-	known := hostOf(t, "n1").IP + ":7710"
-	node, master := hostOf(t, "n4"), hostOf(t, "m3")
+	known := c.Host(t, "n1").IP + ":7710"
+	node, master := c.Host(t, "n4"), c.Host(t, "m3")
 	log := c.Lab.LogPath("n4", lab.RoleNode)
 	seen := len(readFile(t, log))
 
@@ -45,7 +44,7 @@ func TestJoinByNode(t *testing.T) {
 	}
 
 	letIn(t, ctx, "node", "n4")
-	restart(t, "n4", lab.RoleNode, withFlag(node.Daemons[0], "--masters", "--join", known))
+	c.Replace(t, "n4", withFlag(node.Daemons[0], "--masters", "--join", known))
 	online(t, ctx)
 
 	if err := c.Lab.Poweroff("m3"); err != nil {
@@ -72,9 +71,9 @@ func TestJoinByNode(t *testing.T) {
 		t.Errorf("an operator who knows a node's address: %q, %v", out, err)
 	}
 
-	restart(t, "n4", lab.RoleNode, withFlag(node.Daemons[0], "--masters", "--masters", "10.77.0.9:7700"))
+	c.Replace(t, "n4", withFlag(node.Daemons[0], "--masters", "--masters", "10.77.0.9:7700"))
 	online(t, ctx)
-	restart(t, "n4", lab.RoleNode, node.Daemons[0])
+	c.Replace(t, "n4", node.Daemons[0])
 	online(t, ctx)
 	if err := c.Lab.SetDaemons("m3", master.Daemons[0]); err != nil {
 		t.Error(err)
@@ -115,14 +114,6 @@ func letIn(t *testing.T, ctx context.Context, kind, host string) {
 	t.Helper()
 	token := c.Run(t, ctx, kind, "token", "--duration", "5m")
 	if err := os.WriteFile(c.Lab.DiskPath(host, "join.token"), []byte(token), 0o600); err != nil {
-		t.Fatal(err)
-	}
-}
-
-// restart ends a host's daemon in order and starts another one.
-func restart(t *testing.T, host, role string, d lab.Daemon) {
-	t.Helper()
-	if err := errors.Join(c.Lab.SetDaemons(host, d), c.Lab.Kill(host, role, syscall.SIGTERM), c.Lab.Start(host)); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -22,14 +22,12 @@ func trapped(t *testing.T, node string) (traps failpoint.Dir, undo func() error)
 	if err != nil {
 		t.Fatal(err)
 	}
-	usual := hostOf(t, node).Daemons
+	usual := c.Host(t, node).Daemons
 	d := usual[0]
 	traps = failpoint.Dir(t.TempDir())
 	d.Argv = append([]string{filepath.Join(bin, "failpoints", "vznode")}, d.Argv[1:]...)
 	d.Env = append(d.Env[:len(d.Env):len(d.Env)], failpoint.Env+"="+string(traps))
-	if err := errors.Join(c.Lab.SetDaemons(node, d), c.Lab.Kill(node, lab.RoleNode, unix.SIGTERM), c.Lab.Start(node)); err != nil {
-		t.Fatal(err)
-	}
+	c.Replace(t, node, d)
 	return traps, func() error { return c.Lab.SetDaemons(node, usual...) }
 }
 

@@ -22,7 +22,7 @@ func TestUpgrade(t *testing.T) {
 	ctx := harness.Context(t, 2*time.Minute)
 	online(t, ctx)
 	ledgers := []*ledger{newLedger(t, ctx, "local", "n3", false), newLedger(t, ctx, "shared", "n3", true)}
-	host := hostOf(t, "n3")
+	host := c.Host(t, "n3")
 	bin, err := harness.BinDir()
 	if err != nil {
 		t.Fatal(err)
@@ -67,21 +67,6 @@ func TestUpgrade(t *testing.T) {
 		t.Fatal(err)
 	}
 	online(t, ctx)
-}
-
-func hostOf(t *testing.T, name string) lab.Host {
-	t.Helper()
-	hosts, err := c.Lab.Hosts()
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, h := range hosts {
-		if h.Name == name {
-			return h
-		}
-	}
-	t.Fatalf("no host %s", name)
-	return lab.Host{}
 }
 
 // guardPid finds the guard in a host's own process table; 0: there is none.

@@ -251,7 +251,7 @@ func TestWallClock(t *testing.T) {
 	ctx := harness.Context(t, 3*time.Minute)
 	online(t, ctx)
 	l := newLedger(t, ctx, "clock", "n4", true)
-	host := hostOf(t, "n4")
+	host := c.Host(t, "n4")
 	self, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
@@ -263,9 +263,7 @@ func TestWallClock(t *testing.T) {
 		}
 	}
 	run := func(d lab.Daemon) {
-		if err := errors.Join(c.Lab.SetDaemons("n4", d), c.Lab.Kill("n4", lab.RoleNode, unix.SIGTERM), c.Lab.Start("n4")); err != nil {
-			t.Fatal(err)
-		}
+		c.Replace(t, "n4", d)
 		online(t, ctx)
 	}
 	set(0)
