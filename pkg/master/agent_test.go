@@ -51,6 +51,8 @@ type agent struct {
 	refused    error             // how the last session ended
 	parked     bool              // as the leader wants it
 	slow       bool              // orders to start are not carried out yet
+	keeps      bool              // nor are orders to discard
+	remains    bool              // it lists what it has begun to delete, as agents after 8d99bff0 do
 	begun      int               // sessions
 	news       chan struct{}     // has one element when something is to be reported
 	// stuck holds back the step of a role in a phase: "source/switch".
@@ -173,7 +175,7 @@ func (a *agent) report(seq uint64) *vzpb.Report {
 	defer a.mu.Unlock()
 	info, _ := json.Marshal(a.info)
 	r := &vzpb.Report{Seq: seq, Node: a.name, BootId: a.boot, AgentStarts: a.starts, InfoJson: info, Templates: slices.Clone(a.templates),
-		Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks), Prunes: slices.Clone(a.prunes)}
+		ListsRemains: a.remains, Parked: a.parked, Released: a.parked, Tasks: slices.Clone(a.tasks), Prunes: slices.Clone(a.prunes)}
 	if a.gossip != nil {
 		r.HostJson, _ = json.Marshal(cluster.HostNow{Keyring: a.gossip.Generation()})
 	}
@@ -227,6 +229,9 @@ func (a *agent) handle(d *vzpb.Directive) (changed bool) {
 		a.migrate(m)
 	}
 	for _, dis := range d.Discards {
+		if a.keeps {
+			break
+		}
 		a.remove(dis.Ctid, dis.Epoch, dis.Epoch)
 		a.discarded = append(a.discarded, copyName(dis.Ctid, dis.Epoch))
 	}
