@@ -57,6 +57,8 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 				unchecked[i] = "the agent of " + n.Name + " is too old"
 			case codes.FailedPrecondition, codes.NotFound:
 				unchecked[i] = "it has just stopped or left"
+			case codes.Aborted:
+				unchecked[i] = "its last change is still being applied"
 			default:
 				found[i] = cluster.Blockers{{Code: "unchecked", Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
 				return rpcerr.RefuseForNow("node %s could not check container %s (%s); try again", n.Name, record.Label(c), rpcerr.Message(err))
