@@ -53,7 +53,8 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 				if doc.Unknown {
 					copies = append(slices.Clone(copies), "containers that the masters cannot name")
 				}
-				a.warn("the disk of %s may still have copies of %s, below private/ in its data directory (/vz); take what you need from them, and delete them there",
+				a.warn("the disk of %s may still have copies of %s, in its data directory (/vz). Links there may lead to running containers on shared storage, "+
+					"so unmount that before you delete anything",
 					args[0], strings.Join(copies, ", "))
 			}
 			if len(doc.Forgotten) > 0 {

@@ -14,8 +14,8 @@ func (f *fake) RemoveNode(_ context.Context, r *vzpb.RemoveNodeRequest) (*vzpb.R
 
 func TestNodeRemoveNamesWhatStays(t *testing.T) {
 	for want, answer := range map[string]*vzpb.RemoveNodeResponse{
-		"":                          {},
-		"copies of 101, 102, below": {CopiesLeft: []string{"101", "102"}},
+		"":                       {},
+		"copies of 101, 102, in": {CopiesLeft: []string{"101", "102"}},
 		"copies of containers that the masters cannot name,":      {CopiesUnknown: true},
 		"copies of 101, containers that the masters cannot name,": {CopiesLeft: []string{"101"}, CopiesUnknown: true},
 	} {

@@ -7,7 +7,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -48,7 +50,7 @@ func TestRemovalOfANodeWithCopies(t *testing.T) {
 		},
 		"the node is off": func(o operator, runs string) {
 			o.do("power-off n1")
-			removed(o, "db", "web")
+			removed(o, "db", "web", "...")
 			o.copies("web", "n1:replica "+runs+":runs")
 		},
 		"it may be the only copy": func(o operator, runs string) {
@@ -82,7 +84,7 @@ func TestRemovalOfANodeWithCopies(t *testing.T) {
 		},
 		"the answer was lost": func(o operator, _ string) {
 			o.do("power-off n1")
-			removed(o, "db", "web")
+			removed(o, "db", "web", "...")
 			removed(o, "...")
 		},
 	} {
@@ -107,5 +109,29 @@ func TestRefusedRemovalDeletesNothing(t *testing.T) {
 		o.refusal("has 1 containers")(o.removeNode("n1", ""))
 		o.do("wait 10s")
 		o.copies("web", "n1:replica "+o.container("web").Node+":runs")
+	})
+}
+
+// The lost node has only a link to the files, which are in use on another.
+func TestRemovalNamesNoContainerOnSharedStorage(t *testing.T) {
+	replicating(t, func(o operator) {
+		o.do("run web on n1 ha; power-off n1; wait 90s")
+		left, err := o.removeNode("n1", "")
+		o.ok(err)
+		o.machines = o.machines[1:]
+		o.equal("copies left", left, "[...]")
+	})
+}
+
+func TestLateRefusalOfARemovalSaysWhatIsDeleted(t *testing.T) {
+	replicating(t, func(o operator) {
+		o.do("run web on n1; run app on n1")
+		o.succeeds(o.evacuate("n1", nil))
+		o.later(2500*time.Millisecond, func() { o.accepted(o.restore("n1", "")) })
+		o.at("n1", "agent.drop-replica.before", func() error { time.Sleep(5 * time.Second); return nil })
+		if _, err := o.removeNode("n1", ""); err == nil || !strings.Contains(err.Error(), "already given up") {
+			t.Errorf("the removal: %v", err)
+		}
+		o.do("wait 60s")
 	})
 }

@@ -4155,7 +4155,7 @@ type RemoveNodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Forgotten     []string               `protobuf:"bytes,1,rep,name=forgotten,proto3" json:"forgotten,omitempty"`                               // CTIDs
 	CopiesLeft    []string               `protobuf:"bytes,2,rep,name=copies_left,json=copiesLeft,proto3" json:"copies_left,omitempty"`           // CTIDs of other containers, of which its disk may still have a copy
-	CopiesUnknown bool                   `protobuf:"varint,3,opt,name=copies_unknown,json=copiesUnknown,proto3" json:"copies_unknown,omitempty"` // there may be more: the leader has no report of its disk, or the request was a repetition
+	CopiesUnknown bool                   `protobuf:"varint,3,opt,name=copies_unknown,json=copiesUnknown,proto3" json:"copies_unknown,omitempty"` // there may be more: the node is not online or has not reported to this leader, or the request was a repetition
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -61,7 +61,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		}
 	}
 	if !done {
-		// A removal that is refused deletes nothing.
+		// Nothing is deleted for a removal that would be refused now.
 		if _, _, _, err := s.mutate(ctx, "RemoveNode", r, func(tx *store.Tx, _ time.Time) (string, error) {
 			return "", cmp.Or(removable(tx, r), record.ErrDryRun)
 		}); err != nil && !errors.Is(err, record.ErrDryRun) {
@@ -83,7 +83,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		return r.Name, nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, withReleased(err, st, s.store.View(), r.Name)
 	}
 	if t := s.term.Load(); t != nil {
 		t.Registry.Forget(name)

@@ -5,6 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
@@ -19,7 +22,7 @@ const deletePatience = 8 * time.Second
 
 // deleteRetained has a node that is about to be removed delete the copies that it has retained, and waits until it has deleted all that
 // it was told to. Afterwards it could no longer be told, but it finishes what it has been. left names the containers of which it may
-// still have files; unknown says that only the records tell of them.
+// still have files; unknown says that it has not told what it has now.
 func (s *Server) deleteRetained(ctx context.Context, node string) (left []string, unknown bool, err error) {
 	begin := time.Now()
 	for {
@@ -32,7 +35,7 @@ func (s *Server) deleteRetained(ctx context.Context, node string) (left []string
 		if report != nil && report.ListsRemains {
 			left = nil
 		}
-		left, unknown = sortedSet(left, copiesOn(st, seen, node)), report == nil && n.BootID != ""
+		left, unknown = sortedSet(left, copiesOn(st, seen, node)), n.BootID != "" && (report == nil || n.State != cluster.NodeOnline)
 		if n.State != cluster.NodeOnline || time.Since(begin) > deletePatience {
 			return left, unknown, nil
 		}
@@ -110,7 +113,9 @@ func copiesOn(st *store.State, seen session.Snapshot, node string) []string {
 			ctids = append(ctids, name.CTID)
 		}
 		for _, cp := range r.Copies {
-			if c, _ := st.Containers().Get(cp.CTID); c.Node != node {
+			c, _ := st.Containers().Get(cp.CTID)
+			onlyLinks := c.Spec.AllShared() && cp.State != cluster.CopyRetired && cp.State != cluster.CopyStaged
+			if c.Node != node && !onlyLinks {
 				ctids = append(ctids, cp.CTID)
 			}
 		}
@@ -120,4 +125,14 @@ func copiesOn(st *store.State, seen session.Snapshot, node string) []string {
 
 func sortedSet(lists ...[]string) []string {
 	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(lists...))))
+}
+
+// withReleased adds to the refusal of a removal that the node has lost retained copies since before.
+func withReleased(refusal error, before, now *store.State, node string) error {
+	for was := range before.Containers().Where(func(c *cluster.Container) bool { return c.Replica.Retained == node }) {
+		if c, _ := now.Containers().Get(was.CTID); c.Replica.Retained != node && status.Code(refusal) == codes.FailedPrecondition {
+			return rpcerr.Refuse("%s. Copies that the node had retained are already given up", rpcerr.Message(refusal))
+		}
+	}
+	return refusal
 }
