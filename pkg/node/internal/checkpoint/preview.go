@@ -28,7 +28,9 @@ func (e *Engine) Preview(c cluster.Container) ([]byte, error) {
 	for _, m := range b.External() {
 		keys[m.Destination] = m.Key
 	}
-	tables, err := mounts.Preview(e.guest(b, stableUnless(false)), keys)
+	g := e.guest(b, stableUnless(false))
+	defer g.Close()
+	tables, err := mounts.Preview(g, keys)
 	if err != nil || !prepared.Fits(tables) {
 		return nil, err
 	}
