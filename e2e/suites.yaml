@@ -456,7 +456,7 @@ suites:
   # Many cases.
   - name: corpus
     minutes: 20
-    load: computes
+    load: alone
     packages: [./e2e/guests]
     again: true
     tests: [TestCorpus]

@@ -78,7 +78,12 @@ func (g *guest) load(t *testing.T, ip string, s service) {
 	must(t, "exec", g.name, "--", "sh", "-c", `mkdir -p $0; printf 'IP=%s\n%s\n' "$1" "$2" >$0/request`, dir, ip, s.request)
 	g.sh(t, "IP="+ip+"\n"+clientSetup[s.name])
 	g.sh(t, "cd "+dir+"; for i in $(seq 30); do bash -e request && break; sleep 1; done") // it may still be starting
-	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run -u load-"+s.name+` --same-dir sh -c \
+	// A migration waits only 5 s for an ssh login to end. Beside the other loads the client would take longer to compute its keys.
+	nice := "10"
+	if s.name == "openssh" {
+		nice = "0"
+	}
+	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run --nice "+nice+" -u load-"+s.name+` --same-dir sh -c \
 		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; done'`)
 }
 
