@@ -245,37 +245,37 @@ suites:
 
   # The rest of those areas, and the others.
   - name: faults
-    minutes: 4.4
+    minutes: 5
     load: computes
     packages: [./e2e/faults]
     needs: [failpoints, debian-redis]
     guards: [pkg/migrate, pkg/failpoint, pkg/master/internal/control/migration]
   - name: tofu
-    minutes: 2.5
+    minutes: 5.4
     load: waits
     packages: [./e2e/tofu]
     needs: [lab, provider, tofu]
     guards: [terraform-provider-vzcluster, pkg/client, docs/opentofu.md]
   - name: generated
-    minutes: 4
+    minutes: 5.5
     load: waits
     packages: [./e2e/generated]
     needs: [failpoints, debian-12-systemd]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: fidelity
-    minutes: 3.6
+    minutes: 4.3
     load: waits
     packages: [./e2e/fidelity]
     needs: [failpoints]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: maintenance
-    minutes: 3.8
+    minutes: 4
     load: computes
     packages: [./e2e/maintenance]
     needs: [lab, debian-12-systemd]
     guards: [pkg/master/internal/control/maintenance]
   - name: nesting
-    minutes: 2.8
+    minutes: 4
     load: waits
     packages: [./e2e/nesting]
     needs: [lab, debian-12-systemd-nesting]
@@ -334,7 +334,7 @@ suites:
   # threads run them at once. What it finds does not depend on that.
   - name: race-master
     groups: [race]
-    minutes: 13
+    minutes: 22
     load: computes
     packages: [./pkg/master/...]
     again: true
@@ -343,7 +343,7 @@ suites:
     guards: [pkg/master]
   - name: race-node
     groups: [race]
-    minutes: 15
+    minutes: 12
     load: computes
     packages: [./pkg/node/...]
     again: true
@@ -352,7 +352,7 @@ suites:
     guards: [pkg/node]
   - name: race-migrate
     groups: [race]
-    minutes: 12
+    minutes: 8
     load: computes
     packages: [./pkg/migrate/...]
     again: true
@@ -383,7 +383,7 @@ suites:
   # Tests of a minute or more.
   - name: real-long
     groups: [long]
-    minutes: 10
+    minutes: 4
     load: waits
     packages: [./e2e/real]
     tests: [TestMigrateRound]
@@ -391,7 +391,7 @@ suites:
     guards: [pkg/migrate, pkg/node/internal/move, pkg/node/internal/checkpoint]
   - name: ha-long
     groups: [long]
-    minutes: 10
+    minutes: 2.6
     load: waits
     packages: [./e2e/ha]
     tests: [TestNoMasters, TestWallClock, TestTargetDiesAfterCommit]
@@ -399,7 +399,7 @@ suites:
     guards: [pkg/failover, pkg/node/guard, pkg/master/internal/control/ha]
   - name: masters-long
     groups: [long]
-    minutes: 10
+    minutes: 5.8
     load: waits
     packages: [./e2e/masters]
     tests: [TestLeaderKilledEtcd, TestEtcdMemberHangs, TestRollingUpgrade]
@@ -415,7 +415,7 @@ suites:
     guards: [pkg/node/internal/standby, pkg/node/internal/replicate, pkg/master/internal/control/replica]
   - name: balance-long
     groups: [long]
-    minutes: 10
+    minutes: 1.3
     load: computes
     packages: [./e2e/balance]
     tests: [TestHotNode]
@@ -423,7 +423,7 @@ suites:
     guards: [pkg/balance, pkg/scheduler, pkg/master/internal/control/rebalance]
   - name: disasters
     groups: [long]
-    minutes: 10
+    minutes: 3.6
     load: waits
     packages: [./e2e/backup]
     tests: [TestDisasters]
@@ -431,14 +431,14 @@ suites:
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule, pkg/master/internal/control/recovery, pkg/master/internal/control/notify]
   - name: pull
     groups: [long]
-    minutes: 10
+    minutes: 1.3
     load: waits
     packages: [./e2e/pull]
     needs: [lab, image-servers, debian-13-systemd]
     guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh]
   - name: guests-long
     groups: [long]
-    minutes: 12
+    minutes: 5
     load: computes
     packages: [./e2e/guests]
     tests: [TestCorpus, TestThousandProcesses, TestPostgresAcrossFileSystems]
@@ -446,7 +446,7 @@ suites:
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: switching-long
     groups: [long]
-    minutes: 10
+    minutes: 3.1
     load: waits
     packages: [./e2e/switching]
     tests: [TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
@@ -455,7 +455,7 @@ suites:
 
   # Many cases.
   - name: corpus
-    minutes: 20
+    minutes: 15
     load: alone
     packages: [./e2e/guests]
     again: true
@@ -473,7 +473,7 @@ suites:
     needs: [lab, debian-12-systemd, debian-13-systemd]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: published
-    minutes: 30
+    minutes: 33
     load: computes
     packages: [./e2e/guests]
     again: true
@@ -482,7 +482,7 @@ suites:
     needs: [lab, debian-12-systemd, debian-13-systemd]
     guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
   - name: published-more
-    minutes: 10
+    minutes: 2.5
     load: waits
     packages: [./e2e/guests]
     tests: [TestPublishedCloudInit, TestPublishedWithoutRunlevel]
