@@ -25,11 +25,12 @@ if [[ $kind == incus ]]; then
 	mount --make-rshared /
 else
 	mount -t overlay -o "lowerdir=/etc,upperdir=$dir/upper,workdir=$dir/work" overlay /etc
+	mount --mkdir --bind -o ro "$cache" $dir/cache # it may be below /root
 	mount -t tmpfs -o mode=700 tmpfs /root
 	mkdir -p /etc/lxc /etc/pve/lxc
 	echo "lxc.lxcpath = $dir/lxc" >/etc/lxc/lxc.conf
-	ln -s "$cache"/lxc/usr/bin/* $dir/bin
-	ln -s "$cache/templates" $dir/templates
+	ln -s $dir/cache/lxc/usr/bin/* $dir/bin
+	ln -s $dir/cache/templates $dir/templates
 fi
 echo root:900000:65536 | tee /etc/subuid >/etc/subgid
 install -d -m 700 /root/.ssh /etc/dropbear
