@@ -537,8 +537,8 @@ suites:
     guards: [pkg/node/internal/cgroup]
   - name: vm-cgroup2
     groups: [vm]
-    minutes: 20
-    load: emulates
+    minutes: 35
+    load: alone
     packages: [./e2e/vm]
     tests: [TestCgroupV2]
     args: [-vm]

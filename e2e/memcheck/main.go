@@ -1,7 +1,7 @@
 // Vzmemcheck runs in a container and finds out whether a migration has changed its memory: see package memtest.
 //
 //	vzmemcheck run FILE MIB [sysv]   write so much memory, then check, write, move and fork it for ever; sysv: with a segment of System V
-//	vzmemcheck ask FILE              have every page checked and say what was found so far; fails if any of it was wrong
+//	vzmemcheck ask FILE [LIMIT]      have every page checked, within LIMIT (1m), and say what was found so far; fails if any of it was wrong
 //
 // It must run in a container that has no libraries, so it uses nothing that needs some.
 package main
@@ -38,11 +38,17 @@ func run(args []string) error {
 		r.Churn.Store(1)
 		return memtest.Run(args[1])
 	case len(args) == 2 && args[0] == "ask":
+		return run(append(args, "1m"))
+	case len(args) == 3 && args[0] == "ask":
+		limit, err := time.ParseDuration(args[2])
+		if err != nil {
+			return err
+		}
 		r, err := memtest.Open(args[1])
 		if err != nil {
 			return err
 		}
-		if err := r.Ask(memtest.OrderAll, time.Minute); err != nil {
+		if err := r.Ask(memtest.OrderAll, limit); err != nil {
 			return err
 		}
 		fmt.Printf("%d pages checked\n", r.Checks.Load())
@@ -54,5 +60,5 @@ func run(args []string) error {
 		}
 		return nil
 	}
-	return fmt.Errorf("usage: vzmemcheck run FILE MIB [sysv], or ask FILE")
+	return fmt.Errorf("usage: vzmemcheck run FILE MIB [sysv], or ask FILE [LIMIT]")
 }

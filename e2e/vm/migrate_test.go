@@ -9,11 +9,18 @@ func liveMode(mode string) func(*testing.T, *guest) {
 	return func(t *testing.T, g *guest) { equal(t, "effective mode", g.move(t, "--mode", mode).Stats.Way, mode) }
 }
 
+// checkMemory has vzmemcheck check every page.
+func (g *guest) checkMemory(t *testing.T) {
+	t.Helper()
+	g.sh(t, "until [ -s /dev/shm/check ]; do sleep 1; done; vzmemcheck ask /dev/shm/check "+stepLimit.String())
+}
+
 func postCopy(t *testing.T, g *guest) {
 	g.background(t, "exec vzmemcheck run /dev/shm/check 16")
-	g.sh(t, "until [ -s /dev/shm/check ]; do sleep 1; done; vzmemcheck ask /dev/shm/check")
+	g.checkMemory(t)
 	liveMode("postcopy")(t, g)
-	g.sh(t, "vzmemcheck ask /dev/shm/check; killall -9 vzmemcheck; rm /dev/shm/check")
+	g.checkMemory(t)
+	g.sh(t, "killall -9 vzmemcheck; rm /dev/shm/check")
 }
 
 // largeSegment has a segment of 16 MiB, which the target's agent fills. Two other kinds of shared memory are as large.
@@ -21,13 +28,13 @@ func largeSegment(t *testing.T, g *guest) {
 	g.do(t, "set", "--ram=512M") // the CPU limit stays: at full speed it writes faster than the emulated link carries
 	eventually(t, "the limit is applied", func() bool { return g.cgroupFile(t, "memory.max") == "536870912" })
 	g.background(t, "exec vzmemcheck run /dev/shm/check 128 sysv")
-	g.sh(t, "until [ -s /dev/shm/check ]; do sleep 1; done; vzmemcheck ask /dev/shm/check")
+	g.checkMemory(t)
 	for range 2 {
 		g.move(t)
 		if charged := g.cgroupCount(t, "memory.stat", "shmem"); charged < 40<<20 {
 			t.Errorf("the container is charged for %d bytes of shared memory", charged)
 		}
-		g.sh(t, "vzmemcheck ask /dev/shm/check")
+		g.checkMemory(t)
 	}
 	g.sh(t, "killall -9 vzmemcheck; rm /dev/shm/check")
 }

@@ -103,8 +103,9 @@ func (r *Report) Give(o Order) { r.order.Store(uint64(o)) }
 func (r *Report) Ask(o Order, limit time.Duration) error {
 	before := r.Orders.Load()
 	r.Give(o)
-	for deadline := time.Now().Add(limit); r.Orders.Load() == before; time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
+	// The pauses grow: the caller may share the checker's CPU quota.
+	for begin := time.Now(); r.Orders.Load() == before; time.Sleep(max(time.Millisecond, time.Since(begin)/100)) {
+		if time.Since(begin) > limit {
 			return fmt.Errorf("order %d was not carried out within %v", o, limit)
 		}
 	}
