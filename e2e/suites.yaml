@@ -300,7 +300,7 @@ suites:
     needs: [lab, debian-redis, debian-postgres]
     guards: [pkg/migrate, pkg/node/internal/move, pkg/node/internal/checkpoint]
   - name: masters
-    minutes: 8.3
+    minutes: 7
     load: waits
     packages: [./e2e/masters]
     needs: [etcd, debian-redis, debian-12-systemd]
@@ -312,7 +312,7 @@ suites:
     needs: [failpoints, restic, debian-redis, debian-postgres, debian-12-systemd]
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule]
   - name: web
-    minutes: 9
+    minutes: 5.5
     load: computes
     packages: [./e2e/web]
     needs: [lab, browser, restic]
@@ -546,7 +546,7 @@ suites:
     guards: [pkg/node/internal/cgroup]
   - name: vm-limits
     groups: [vm]
-    minutes: 12
+    minutes: 6.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestQuotasAndLimits]
@@ -555,7 +555,7 @@ suites:
     guards: [pkg/node/internal/storage, pkg/node/internal/cglimit]
   - name: vm-systemd
     groups: [vm]
-    minutes: 15
+    minutes: 20
     load: emulates
     packages: [./e2e/vm]
     tests: [TestSystemdGuest]
@@ -564,7 +564,7 @@ suites:
     guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
   - name: vm-kernel
     groups: [vm]
-    minutes: 15
+    minutes: 12.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestKernelUpgrade]
@@ -573,7 +573,7 @@ suites:
     guards: [pkg/master/internal/control/maintenance]
   - name: vm-networks
     groups: [vm]
-    minutes: 10
+    minutes: 4.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestNetworks]
@@ -582,7 +582,7 @@ suites:
     guards: [pkg/node/network]
   - name: vm-apparmor
     groups: [vm]
-    minutes: 15
+    minutes: 9.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestAppArmor]
@@ -591,7 +591,7 @@ suites:
     guards: [internal/apparmor]
   - name: vm-config
     groups: [vm]
-    minutes: 10
+    minutes: 7.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestConfiguration]
@@ -600,7 +600,7 @@ suites:
     guards: [internal/envfile]
   - name: vm-nesting
     groups: [vm]
-    minutes: 12
+    minutes: 5.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestNesting]
@@ -609,7 +609,7 @@ suites:
     guards: [pkg/node/internal/sandbox]
   - name: vm-identity
     groups: [vm]
-    minutes: 12
+    minutes: 9.5
     load: emulates
     packages: [./e2e/vm]
     tests: [TestFileIdentity]
