@@ -19,8 +19,14 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
+// checking is the point at which an agent checks a container.
+const checking = "engine.check"
+
 // Blockers implements [node.Checker]: a container whose name begins with "device" cannot migrate live. The disk is measured anew.
-func (e *engine) Blockers(_ context.Context, ctid string) (cluster.Blockers, error) {
+func (e *engine) Blockers(ctx context.Context, ctid string) (cluster.Blockers, error) {
+	if err := e.m.w.reach(ctx, e.proc, checking); err != nil {
+		return nil, err
+	}
 	if strings.HasPrefix(e.m.w.nameOf(ctid), "device") {
 		return cluster.Blockers{{Code: "device", Reason: "it holds a device", Remedy: "close it"}}, nil
 	}

@@ -2,7 +2,6 @@ package vm
 
 import (
 	"os"
-	"strings"
 	"testing"
 )
 
@@ -23,10 +22,7 @@ func TestKernelUpgrade(t *testing.T) {
 		for _, h := range l.hosts {
 			eventually(t, h.name+" is drained", func() bool {
 				if rolling.exited() {
-					if !strings.Contains(rolling.output(), "could not check container") { // an emulated host can be too slow for that
-						t.Fatal(rolling.output())
-					}
-					rolling = spawn(t, rolling.log+".resumed", l.ctl, "rolling", "--resume", command)
+					t.Fatal(rolling.output())
 				}
 				_, err := os.Stat(l.path(h.name + ".ready"))
 				return err == nil

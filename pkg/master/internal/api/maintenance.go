@@ -64,7 +64,7 @@ func (s *Server) freshTerm(ctx context.Context) (*Term, *store.State, error) {
 
 // Evacuate implements the Cluster service.
 func (s *Server) Evacuate(ctx context.Context, r *vzpb.EvacuateRequest) (*vzpb.MaintenanceResponse, error) {
-	return s.evacuate(ctx, "Evacuate", r, (*maintenance.Controller).PlanEvacuation)
+	return s.evacuate(ctx, "Evacuate", r, (*maintenance.Controller).Survey, (*maintenance.Controller).PlanEvacuation)
 }
 
 // RehearseEvacuation implements the Cluster service.
@@ -72,12 +72,14 @@ func (s *Server) RehearseEvacuation(ctx context.Context, r *vzpb.EvacuateRequest
 	if r.Plan {
 		return nil, rpcerr.Invalid("plan", "yes", "a rehearsal is not stored for later", "store the evacuation's plan, and rehearse that with apply")
 	}
-	return s.evacuate(ctx, "RehearseEvacuation", r, (*maintenance.Controller).PlanRehearsal)
+	return s.evacuate(ctx, "RehearseEvacuation", r, (*maintenance.Controller).Survey, (*maintenance.Controller).PlanRehearsal)
 }
+
+type surveyor func(*maintenance.Controller, context.Context, *store.State, []cluster.Container) (maintenance.Survey, error)
 
 type evacuationPlanner func(*maintenance.Controller, *placement.Txn, cluster.Maintenance, maintenance.Survey, time.Time) (cluster.Maintenance, error)
 
-func (s *Server) evacuate(ctx context.Context, method string, r *vzpb.EvacuateRequest, planner evacuationPlanner) (*vzpb.MaintenanceResponse, error) {
+func (s *Server) evacuate(ctx context.Context, method string, r *vzpb.EvacuateRequest, ask surveyor, planner evacuationPlanner) (*vzpb.MaintenanceResponse, error) {
 	t, st, err := s.freshTerm(ctx)
 	if err != nil {
 		return nil, err
@@ -86,7 +88,7 @@ func (s *Server) evacuate(ctx context.Context, method string, r *vzpb.EvacuateRe
 	var survey maintenance.Survey
 	req, refusal := evacuation(st, r)
 	if refusal == nil {
-		survey, refusal = t.Maintenance.Survey(ctx, st, maintenance.ContainersOn(st, req.Nodes))
+		survey, refusal = ask(t.Maintenance, ctx, st, maintenance.ContainersOn(st, req.Nodes))
 	}
 	plan := func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
 		if refusal != nil {

@@ -28,8 +28,9 @@ func (s *shutdown) EvacuateSelf(ctx context.Context, r *vzpb.EvacuateSelfRequest
 	if job, err := maintenance.Find(st, "", r.Node); err == nil && job.Kind == cluster.Evacuation && job.State.Open() {
 		return maintenanceResponse(st, seen, job)
 	}
-	return s.api.Evacuate(ctx, &vzpb.EvacuateRequest{OpKey: r.OpKey, Nodes: []string{r.Node},
-		Options: &vzpb.MaintenanceOptions{Fallback: r.Fallback, DeadlineNs: r.DeadlineNs, Reason: "host shutdown"}})
+	request := &vzpb.EvacuateRequest{OpKey: r.OpKey, Nodes: []string{r.Node},
+		Options: &vzpb.MaintenanceOptions{Fallback: r.Fallback, DeadlineNs: r.DeadlineNs, Reason: "host shutdown"}}
+	return s.api.evacuate(ctx, "Evacuate", request, (*maintenance.Controller).SurveyBestEffort, (*maintenance.Controller).PlanEvacuation)
 }
 
 // GetEvacuation returns one of the node's jobs.

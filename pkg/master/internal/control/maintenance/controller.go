@@ -45,6 +45,8 @@ type Controller struct {
 	// Used by Jobs only.
 	nextHandover time.Time
 	nextReplan   map[string]time.Time // by job
+	// Used by Rollings only: since when the survey of a job's next batch has been failing.
+	unsurveyed map[string]time.Time
 }
 
 // tick is how often open jobs are checked for backoffs and deadlines.

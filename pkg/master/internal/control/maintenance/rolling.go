@@ -21,6 +21,7 @@ var inBatch = []cluster.RollingStage{cluster.RollingEvacuating, cluster.RollingR
 
 // Rollings is the reconciler of rolling maintenance. It asks masters and agents, so it runs by the clock and not after each change.
 func (ctl *Controller) Rollings(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
+	unsurveyed := map[string]time.Time{}
 	for job := range st.Rollings().Where(rolling) {
 		p := rollingPass{ctl: ctl, seen: seen, now: now.UTC()}
 		p.survey.Masters = ctl.Masters.List(ctl.Context, st)
@@ -31,11 +32,16 @@ func (ctl *Controller) Rollings(st *store.State, seen session.Snapshot, now time
 				})
 			}
 		}
+		if since := cmp.Or(ctl.unsurveyed[job.ID], now); rpcerr.Retryable(p.surveyErr) && now.Sub(since) < refusalTimeout {
+			unsurveyed[job.ID] = since
+			p.batch, p.waiting = nil, "waiting for the check of the containers on "+brief(p.batch)
+		}
 		p.even = ctl.proposeEvening(st, job)
 		steps = append(steps, reconcile.Step{What: "rolling " + job.ID, Reserve: func(tx *placement.Txn) (func(), error) {
 			return nil, p.advance(tx, job.ID)
 		}})
 	}
+	ctl.unsurveyed = unsurveyed
 	return steps, now.Add(tick)
 }
 

@@ -39,6 +39,23 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 	return s, ctl.ask(ctx, st, s, containers)
 }
 
+// SurveyBestEffort is [Controller.Survey] for a host that goes down anyway. A container whose check has not ended counts as unchecked, and
+// its migration finds the blockers.
+func (ctl *Controller) SurveyBestEffort(ctx context.Context, st *store.State, containers []cluster.Container) (Survey, error) {
+	s, err := ctl.Survey(ctx, st, containers)
+	if !rpcerr.Retryable(err) {
+		return s, err
+	}
+	for ctid, found := range s.Blockers {
+		if len(found) > 0 && found[0].Code == blockerUnchecked {
+			s.Blockers[ctid], s.Unchecked[ctid] = nil, found[0].Reason
+		}
+	}
+	return s, nil
+}
+
+const blockerUnchecked = "unchecked"
+
 // ask adds the containers' blockers to s. One whose agent does not answer gets a blocker, and the error names the first.
 func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, containers []cluster.Container) error {
 	found, unchecked := make([]cluster.Blockers, len(containers)), make([]string, len(containers))
@@ -60,7 +77,7 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 			case codes.Aborted:
 				unchecked[i] = "its last change is still being applied"
 			default:
-				found[i] = cluster.Blockers{{Code: "unchecked", Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
+				found[i] = cluster.Blockers{{Code: blockerUnchecked, Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
 				return rpcerr.RefuseForNow("node %s could not check container %s (%s); try again", n.Name, record.Label(c), rpcerr.Message(err))
 			}
 			return nil
