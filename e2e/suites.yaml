@@ -537,7 +537,7 @@ suites:
     guards: [pkg/node/internal/cgroup]
   - name: vm-cgroup2
     groups: [vm]
-    minutes: 35
+    minutes: 24
     load: alone
     packages: [./e2e/vm]
     tests: [TestCgroupV2]
@@ -618,7 +618,7 @@ suites:
     guards: [pkg/node/internal/storage]
   - name: vm-packages
     groups: [vm]
-    minutes: 29
+    minutes: 17
     load: alone
     packages: [./e2e/vm]
     tests: [TestPackages]
@@ -627,7 +627,7 @@ suites:
     guards: [packaging]
   - name: vm-conversion
     groups: [vm]
-    minutes: 20
+    minutes: 5
     load: alone
     packages: [./e2e/vm]
     tests: [TestConversion]
@@ -636,7 +636,7 @@ suites:
     guards: [packaging]
   - name: vm-density
     groups: [vm]
-    minutes: 20
+    minutes: 14
     load: alone
     packages: [./e2e/vm]
     tests: [TestHundredGuests]
@@ -645,7 +645,7 @@ suites:
     guards: [packaging/sysctl]
   - name: vm-shared
     groups: [vm]
-    minutes: 25
+    minutes: 18
     load: alone
     packages: [./e2e/vm]
     tests: [TestSharedStorage]
