@@ -527,7 +527,7 @@ suites:
 
   # Debian's kernels in QEMU.
   - name: vm-short
-    minutes: 10
+    minutes: 3
     load: emulates
     packages: [./e2e/vm]
     again: true
