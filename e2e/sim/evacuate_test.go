@@ -266,13 +266,18 @@ func TestRestoreModes(t *testing.T) {
 	})
 }
 
+// shutdownClient connects to a master as a node's agent.
+func (o operator) shutdownClient(node string) (api vzpb.ShutdownClient, done func() error) {
+	conn, err := o.net.dialer(o.client.proc)(o.masters[1].addr(), identitytest.Node(node).Client(identity.AnyMaster))
+	o.ok(err)
+	return vzpb.NewShutdownClient(conn), conn.Close
+}
+
 func TestNodeEvacuatesOnlyItself(t *testing.T) {
 	operate(t, 3, func(o operator) {
 		o.do("run a on n1; slow n1 n2 100ms")
-		conn, err := o.net.dialer(o.client.proc)(o.masters[1].addr(), identitytest.Node("n1").Client(identity.AnyMaster))
-		o.ok(err)
-		defer conn.Close()
-		api := vzpb.NewShutdownClient(conn)
+		api, done := o.shutdownClient("n1")
+		defer done()
 		o.refusal("PermissionDenied")(api.EvacuateSelf(o.ctx, &vzpb.EvacuateSelfRequest{OpKey: o.client.key(), Node: "n2"}))
 		for range 2 { // the second call joins the first job
 			o.accepted(api.EvacuateSelf(o.ctx, &vzpb.EvacuateSelfRequest{OpKey: o.client.key(), Node: "n1"}))

@@ -7,8 +7,6 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -49,11 +47,10 @@ func TestRollingGivesUpAfterSlowChecks(t *testing.T) {
 func TestShutdownEvacuatesAfterASlowCheck(t *testing.T) {
 	operate(t, 3, func(o operator) {
 		o.do("run a on n1; run b on n1")
-		conn, err := o.net.dialer(o.client.proc)(o.masters[1].addr(), identitytest.Node("n1").Client(identity.AnyMaster))
-		o.ok(err)
-		defer conn.Close()
+		api, done := o.shutdownClient("n1")
+		defer done()
 		o.slowChecks("n1", 1)
-		o.accepted(vzpb.NewShutdownClient(conn).EvacuateSelf(o.ctx, &vzpb.EvacuateSelfRequest{OpKey: o.client.key(), Node: "n1", Fallback: string(cluster.FallbackLeave)}))
+		o.accepted(api.EvacuateSelf(o.ctx, &vzpb.EvacuateSelfRequest{OpKey: o.client.key(), Node: "n1", Fallback: string(cluster.FallbackLeave)}))
 		o.succeeds(cluster.Maintenance{ID: "1"}, nil)
 		o.equal("on n1", o.on("n1"), "")
 	})
