@@ -654,3 +654,46 @@ FIXTURE(groups_crossed)
 	SYS(setpgid(second, first));
 	migration();
 }
+
+/* The kernel refuses the execve of a process that has changed its user while that was over RLIMIT_NPROC. A migration forgets that. */
+static void executes(int lower_first)
+{
+	struct rlimit none = { 0 };
+	int ready[2], status;
+
+	SYS(pipe(ready));
+	CHILD(SYS(setuid(1234)));
+	pid_t child = SYS(fork());
+	if (!child) {
+		if (lower_first)
+			SYS(setrlimit(RLIMIT_NPROC, &none));
+		SYS(setuid(1234)), SYS(setrlimit(RLIMIT_NPROC, &none));
+		put(ready[1], "."), await_migrated();
+		CHECK(fork() == -1 && errno == EAGAIN);
+		execlp("true", "true", NULL);
+		_exit(errno);
+	}
+	CHECK(got(ready[0], "."));
+	migration();
+	CHECK(waitpid(child, &status, 0) == child && status == 0);
+}
+
+CASE(limit_below_processes) { executes(0); }
+CASE(limit_exceeded_by_setuid) { executes(1); }
+
+CASE(limit_below_signals)
+{
+	struct sigevent event = { .sigev_notify = SIGEV_NONE };
+	struct rlimit limit = { 0 };
+	siginfo_t info;
+	timer_t timer;
+	sigset_t set;
+
+	sigemptyset(&set), sigaddset(&set, SIGRTMIN), SYS(sigprocmask(SIG_BLOCK, &set, NULL));
+	SYS(timer_create(CLOCK_MONOTONIC, &event, &timer)), SYS(sigqueue(getpid(), SIGRTMIN, (union sigval){ 7 }));
+	SYS(setrlimit(RLIMIT_SIGPENDING, &limit));
+	migration();
+	CHECK(getrlimit(RLIMIT_SIGPENDING, &limit) == 0 && limit.rlim_max == 0);
+	CHECK(sigtimedwait(&set, &info, &(struct timespec){ 0 }) == SIGRTMIN && info.si_value.sival_int == 7);
+	SYS(timer_delete(timer));
+}

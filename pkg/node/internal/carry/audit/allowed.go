@@ -14,6 +14,8 @@ var allowances = []allowance{
 		"stat/delayacct_blkio_ticks stat/guest_time stat/cguest_time status/*voluntary_ctxt_switches status/VmPeak status/VmHWM arch_status/AVX512_elapsed_ms",
 		reason: "**Usage counters start again**, CPU time too: the kernel has no way to set them."},
 	{fields: "stat/flags/0x40 stat/flags/0x100", reason: "Accounting flags: forked without an exec, has used a capability. The restore sets them."},
+	{fields: "stat/flags/0x1000", only: removed, when: "removed",
+		reason: "**A `setuid` to a user over `RLIMIT_NPROC` is forgotten**, so the next `execve` is not refused: the kernel has no way to set the mark."},
 	{fields: "VmFlags/ac VmFlags/nr", reason: "The host's commit accounting: the restore writes to read-only mappings, and does not reserve [large ones](#processes-and-memory)."},
 	{fields: "stat/starttime", reason: "**Start times are new**: the kernel has no way to set them."},
 	{fields: "stat/rss status/VmRSS status/Rss* status/VmPTE status/VmSwap oom_score ksm_merging_pages ksm_stat/ksm_rmap_items ksm_stat/ksm_zero_pages " +

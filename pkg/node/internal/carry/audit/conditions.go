@@ -18,6 +18,8 @@ import (
 
 func added(d difference) bool { return d.was == absent }
 
+func removed(d difference) bool { return d.is == absent }
+
 func zombie(d difference) bool { return d.source["stat/state"] == "Z" }
 
 func tunDevice(d difference) bool { _, ok := d.source["fdinfo/iff"]; return ok }
