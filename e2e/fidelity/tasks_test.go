@@ -28,6 +28,7 @@ func TestTasksRefused(t *testing.T) {
 		{"pending_trap", "process", "SIGTRAP"},
 		{"segment_with_hole", "mapping", "part of a System V segment"},
 		{"timer_of_exited_thread", "timer", "exited"},
+		{"mounted_socket_hidden_master", "mount", "no mount that can be reached"},
 		{"groups_crossed", "process-group", "leader has left"},
 	}
 	var fixtures []string

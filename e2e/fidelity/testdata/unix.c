@@ -117,6 +117,66 @@ CASE(mounted_socket)
 	CHECK(statvfs("log", &fs) == 0 && fs.f_flag & ST_RDONLY);
 }
 
+/* group returns the number after a field of mountinfo, such as " shared:": 0 if the mount lacks the field, and -1 if it has no number. */
+static int group(const char *name, const char *field)
+{
+	char line[1024], point[600], *cwd = getcwd(NULL, 0), *at;
+	FILE *mounts = fopen("/proc/self/mountinfo", "r");
+	int found = 0, n = 0;
+
+	sprintf(point, " %s/%s ", cwd, name);
+	while (fgets(line, sizeof line, mounts))
+		if (strstr(line, point) && ++found && (at = strstr(line, field)))
+			n = atoi(at + strlen(field)) ?: -1;
+	CHECK(found == 1), fclose(mounts);
+	return n;
+}
+
+static void bind_file(const char *from, const char *to, int propagation)
+{
+	close(creat(to, 0600)), SYS(mount(from, to, NULL, MS_BIND, NULL));
+	if (propagation)
+		SYS(mount(NULL, to, NULL, propagation, NULL));
+}
+
+CASE(mounted_socket_propagation)
+{
+	const char *shared = " shared:", *master = " master:";
+
+	SYS(unshare(CLONE_NEWNS)), SYS(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+	mkdir("run", 0755), SYS(mount("none", "run", "tmpfs", 0, NULL)), SYS(mount(NULL, "run", NULL, MS_SHARED, NULL));
+	int server = bound(SOCK_DGRAM, "run/log", 0);
+	bind_file("run/log", "last", 0); /* listed before its master */
+	bind_file("run/log", "peer", 0), bind_file("run/log", "private", MS_PRIVATE), bind_file("run/log", "unbindable", MS_UNBINDABLE);
+	bind_file("run/log", "slave", MS_SLAVE);
+	SYS(mount(NULL, "last", NULL, MS_SLAVE, NULL)), SYS(mount(NULL, "last", NULL, MS_SHARED, NULL));
+	bind_file("last", "both", 0), bind_file("last", "its_peer", 0), SYS(mount(NULL, "last", NULL, MS_SLAVE, NULL));
+	for (int migrated = 0; migrated < 2; migrated++) {
+		if (migrated)
+			migration();
+		int run = group("run", shared), both = group("both", shared);
+		CHECK(run && group("peer", shared) == run && !group("peer", master));
+		CHECK(!group("private", shared) && !group("private", master) && group("unbindable", " unbindable "));
+		CHECK(!group("slave", shared) && group("slave", master) == run);
+		CHECK(both && both != run && group("both", master) == run);
+		CHECK(group("its_peer", shared) == both && group("its_peer", master) == run);
+		CHECK(!group("last", shared) && group("last", master) == both);
+	}
+	put(connected(SOCK_DGRAM, "last", 0), "line"), CHECK(got(server, "line"));
+}
+
+/* Another mount covers its master. */
+FIXTURE(mounted_socket_hidden_master)
+{
+	SYS(unshare(CLONE_NEWNS)), SYS(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL));
+	mkdir("run", 0755), mkdir("hidden", 0755), SYS(mount("none", "run", "tmpfs", 0, NULL));
+	bound(SOCK_DGRAM, "run/log", 0);
+	SYS(mount("run", "hidden", NULL, MS_BIND, NULL)), SYS(mount(NULL, "hidden", NULL, MS_SHARED, NULL));
+	bind_file("hidden/log", "slave", MS_SLAVE);
+	SYS(mount("none", "hidden", "tmpfs", 0, NULL));
+	migration();
+}
+
 /* To bind its sockets, one process keeps entering another mount namespace. Meanwhile a second one opens files in the namespace that it has left. */
 FIXTURE(files_beside_foreign_sockets)
 {

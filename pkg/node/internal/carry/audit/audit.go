@@ -75,12 +75,22 @@ const (
 
 func (d difference) String() string {
 	switch {
+	case d.field != presence && d.source["fd"] != "":
+		return fmt.Sprintf("%q (%s): %s was %.120q, is %.120q", d.subject, fileKind(d.source), d.field, d.was, d.is)
 	case d.field != presence:
 		return fmt.Sprintf("%q: %s was %.120q, is %.120q", d.subject, d.field, d.was, d.is)
 	case d.target == nil:
 		return fmt.Sprintf("%q is missing (%.200q)", d.subject, summary(d.source))
 	}
 	return fmt.Sprintf("%q is new (%.200q)", d.subject, summary(d.target))
+}
+
+// fileKind says what a descriptor is open on.
+func fileKind(fields map[string]string) string {
+	if domain := fields["getsockopt/SO_DOMAIN"]; domain != "" {
+		return fmt.Sprintf("socket of domain %s, type %s", domain, fields["getsockopt/SO_TYPE"])
+	}
+	return fmt.Sprintf("%.120q", fields["fd"])
 }
 
 func summary(fields map[string]string) string {

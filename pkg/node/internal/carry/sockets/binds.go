@@ -19,7 +19,10 @@ import (
 
 // Binds is the unit for bind mounts of socket files, such as /dev/log in HAProxy's chroot. CRIU restores mounts before the
 // sockets exist, so these are taken out of the images and made afterwards.
-type Binds struct{ Mounts []bind }
+type Binds struct {
+	Mounts      []bind
+	Propagation []propagation // agents of 8d99bff0 and earlier neither send nor read it
+}
 
 type bind struct {
 	PID      int // who sees the paths
@@ -37,6 +40,7 @@ func (*Binds) Name() string { return "socket-mounts" }
 // Detect also collects the mounts that can be repeated.
 func (u *Binds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	u.Mounts = nil
+	var sockets, others []mount
 	roots, err := g.Roots()
 	for _, p := range roots {
 		mounts, err := g.Mounts(p)
@@ -44,12 +48,11 @@ func (u *Binds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			return nil, err
 		}
 		for _, m := range mounts {
-			if m.Root == "/" {
+			if m.Root == "/" || !isSocket(p, m.Mountpoint) {
+				others = append(others, mount{m, p})
 				continue
 			}
-			if st, err := p.Lstat(m.Mountpoint); err != nil || st.Mode&unix.S_IFMT != unix.S_IFSOCK {
-				continue
-			}
+			sockets = append(sockets, mount{m, p})
 			b := bind{PID: p.PID, From: origin(p, m, mounts), To: m.Mountpoint, id: uint32(m.ID)}
 			if b.From == "" {
 				reason := fmt.Sprintf("has a unix socket mounted at %q whose original path is gone", b.To)
@@ -61,7 +64,14 @@ func (u *Binds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			u.Mounts = append(u.Mounts, b)
 		}
 	}
-	return found, err
+	steps, blockers := planPropagation(sockets, others)
+	u.Propagation = steps
+	return append(found, blockers...), err
+}
+
+func isSocket(p *carry.Process, name string) bool {
+	st, err := p.Lstat(name)
+	return err == nil && st.Mode&unix.S_IFMT == unix.S_IFSOCK
 }
 
 // origin returns the path of a mounted file within a mounted directory, "" if there is none.
@@ -131,6 +141,6 @@ func (u *Binds) Restore(g *carry.Guest, stage carry.Stage) error {
 				return fmt.Errorf("mount %q at %q: %w", b.From, b.To, err)
 			}
 		}
-		return nil
+		return restorePropagation(g, u.Propagation)
 	})
 }
