@@ -1,6 +1,7 @@
 #include "case.h"
 
 #include <linux/if_tun.h>
+#include <linux/rtnetlink.h>
 #include <sys/ioctl.h>
 
 static int attach(const char *name, int flags)
@@ -73,6 +74,30 @@ CASE(tun_persistent)
 	CHECK(next_is(tun, "#one", 4, 4));
 	close(tun);
 	CHECK(sh("cd /sys/class/net/kept; test $(cat tun_flags owner group | tr '\\n' ,) = 0x801,7,8,; ip addr show idle | grep -q 172.28.0.1/24"));
+}
+
+/* Like BIND, it follows the addresses. The device gets its carrier again, but no address may go or come. */
+CASE(tun_watched)
+{
+	struct sockaddr_nl groups = {.nl_family = AF_NETLINK, .nl_groups = RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR};
+	struct { struct nlmsghdr header; struct ifaddrmsg address; char rest[1000]; } message;
+	int route = SYS(socket(AF_NETLINK, SOCK_RAW, NETLINK_ROUTE));
+
+	attach("watched", 0);
+	CHECK(sh("ip link set watched up; ip addr add 172.27.0.1/24 dev watched;"
+		 "until ip -6 route show table local dev watched | grep -q fe80; do usleep 10000; done"));
+	CHECK(sh("ip addr show watched | grep -o 'inet6* [^ ]*' >before"));
+	unsigned index = if_nametoindex("watched");
+	SYS(bind(route, (struct sockaddr *)&groups, sizeof(groups)));
+	pid_t reader = SYS(fork());
+	while (!reader) {
+		SYS(read(route, &message, sizeof(message)));
+		CHECK(message.address.ifa_index != index || message.header.nlmsg_type == RTM_NEWADDR);
+	}
+	migration();
+	CHECK(sh("ip addr show watched | grep -o 'inet6* [^ ]*' | diff before - >&2"));
+	CHECK(waitpid(reader, NULL, WNOHANG) == 0);
+	SYS(kill(reader, SIGKILL)), SYS(waitpid(reader, NULL, 0));
 }
 
 CASE(tun_only_open)

@@ -65,6 +65,8 @@ var allowances = []allowance{
 	{fields: "getsockopt/IP_PROTOCOL ioctl/SIOCOUTQ", only: failedConnection, when: "of a TCP connection that has failed", reason: "It sends nothing any more."},
 	{fields: "ioctl/SIOCOUTQ", only: unixWithData, when: "of a unix socket, unless it becomes 0", reason: "It counts the kernel's buffers; the peer's unread bytes are compared."},
 	{fields: "poll", only: listener, when: "of a TCP listener", reason: "The source takes unaccepted connections out of the queue before the audit."},
+	{fields: "poll", only: routingNews, when: "a routing netlink socket becomes readable",
+		reason: "**Devices and their addresses are announced again** when they get their carrier on the target."},
 	{fields: "getsockopt/SO_PEERCRED/pid", only: peerGone, when: "the peer has exited", reason: "**The socket's holder becomes its peer**: only a live process can connect."},
 	{fields: "getsockname getpeername", only: automaticName, when: "a unix connection gets an automatic name", reason: "**Its listener is gone**, and another may have the name."},
 }

@@ -1,6 +1,7 @@
 package audit
 
 import (
+	"maps"
 	"os"
 	"os/exec"
 	"strings"
@@ -40,6 +41,26 @@ func TestCompare(t *testing.T) {
 	found := compare(Facts{"thread 1": {}, "thread 2": {}}, Facts{"thread 1": {}, "thread 3": {}})
 	if got := found.Error(); !strings.Contains(got, `"thread 2" is missing (""); "thread 3" is new`) {
 		t.Error(got)
+	}
+}
+
+func TestOnlyRoutingSocketsMayBecomeReadable(t *testing.T) {
+	for protocol, want := range map[int]string{unix.NETLINK_ROUTE: "", unix.NETLINK_GENERIC: `(socket of domain 16, type 3): poll was "0", is "1"`} {
+		fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s := subject{"fd": "socket"}
+		new(reader).readSocket(s, fd)
+		unix.Close(fd)
+		readable := maps.Clone(s)
+		readable["poll"] = "1"
+		if found := compare(Facts{"": s}, Facts{"": readable}); (len(found) == 0) != (want == "") || !strings.Contains(found.Error(), want) {
+			t.Errorf("protocol %d: %v, want %q", protocol, found, want)
+		}
+		if len(compare(Facts{"": readable}, Facts{"": s})) == 0 {
+			t.Errorf("protocol %d: a lost message is allowed", protocol)
+		}
 	}
 }
 

@@ -132,6 +132,12 @@ func unixWithData(d difference) bool {
 	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_UNIX) && d.was != "0" && d.is != "0"
 }
 
+// routingNews relies on NETLINK_ROUTE being protocol 0, which is recorded as none.
+func routingNews(d difference) bool {
+	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_NETLINK) && d.source["getsockopt/SO_PROTOCOL"] == "" &&
+		d.was == "0" && d.is == strconv.Itoa(unix.POLLIN)
+}
+
 func peerGone(d difference) bool { return d.was == outside }
 
 var autobound = regexp.MustCompile("^\x00[0-9a-f]{5}$")
