@@ -269,7 +269,7 @@ suites:
     needs: [failpoints]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: maintenance
-    minutes: 4
+    minutes: 3
     load: computes
     packages: [./e2e/maintenance]
     needs: [lab, debian-12-systemd]
@@ -281,7 +281,7 @@ suites:
     needs: [lab, debian-12-systemd-nesting]
     guards: [pkg/node/internal/sandbox]
   - name: guests
-    minutes: 5.8
+    minutes: 6.7
     load: waits
     packages: [./e2e/guests]
     needs: [lab, debian-12-systemd, debian-13-systemd]
@@ -294,7 +294,7 @@ suites:
     needs: [lab, debian-redis, debian-postgres]
     guards: [pkg/migrate, pkg/node/memtrack, pkg/node/memcopy]
   - name: real
-    minutes: 11.5
+    minutes: 8.6
     load: waits
     packages: [./e2e/real]
     needs: [lab, debian-redis, debian-postgres]
@@ -455,7 +455,7 @@ suites:
 
   # Many cases.
   - name: corpus
-    minutes: 15
+    minutes: 8
     load: alone
     packages: [./e2e/guests]
     again: true
@@ -464,7 +464,7 @@ suites:
     needs: [lab, debian-12-systemd, debian-13-systemd]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: churn
-    minutes: 25
+    minutes: 28
     load: computes
     packages: [./e2e/guests]
     again: true
@@ -490,15 +490,25 @@ suites:
     needs: [lab, debian-12-systemd, debian-13-systemd]
     guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
   - name: programs
-    minutes: 40
+    minutes: 37
     load: computes
     packages: [./e2e/generated]
     again: true
-    args: [-seeds, "500", -without, all]
+    tests: [TestPrograms]
+    args: [-seeds, "500"]
+    needs: [failpoints, debian-12-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: without
+    minutes: 12
+    load: computes
+    packages: [./e2e/generated]
+    again: true
+    tests: [TestWithout]
+    args: [-without, all]
     needs: [failpoints, debian-12-systemd]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: sim
-    minutes: 40
+    minutes: 29
     load: computes
     packages: [./e2e/sim]
     again: true
@@ -513,7 +523,7 @@ suites:
     needs: [soak]
     guards: [e2e/soak, pkg/migrate, pkg/failover]
   - name: mutants
-    minutes: 20
+    minutes: 12
     load: computes
     command: [scripts/mutants.sh]
     uses: [./e2e/sim, ./model/...]

@@ -14,7 +14,7 @@ import (
 // stateless are the patches and units that carry no state of a container.
 var stateless = strings.Fields(`prepared wait-to-seize vfork shown-pages shown-mappings ready-segments populate join-time inherited-memory hold hidden-segments
 	hidden-files small-archives skip-conntrack few-commands few-injections few-pages few-lookups text-in-place finish-together direct-mounts
-	usual-buffers shared-filter`)
+	usual-buffers shared-filter kept-mounts prepared-mounts prepared-namespaces`)
 
 // elsewhere are those whose loss no program here can show, and the reason.
 var elsewhere = map[string]string{
@@ -75,17 +75,26 @@ func program(args string) probe {
 }
 
 // Only one in six addresses is removed under a socket, so a program with one of each kind may have none.
-var probes = []probe{program("1 all"), program("2 all"), program("1 address"), {"systemd", trySystemd}, {"a robust mutex on shared storage", tryMutex}}
+var probes = []probe{
+	program("1 all"), program("2 all"), program("1 address"), systemd("systemd", ""), {"a robust mutex on shared storage", tryMutex},
+	// As with an init that keeps the console open beside a getty, its first holder is outside its session.
+	systemd("a console with two holders", `systemctl stop console-getty
+		setsid sh -c 'setsid -c tail -f /dev/null <&3 & exec sleep 1000' 3<>/dev/console >/dev/null 2>&1 &
+		timeout 30 sh -c 'until grep -qsE "^[0-9]+ .tail. . ([0-9]+ ){3}[1-9]" /proc/[0-9]*/stat; do sleep 0.1; done'`),
+}
 
 func tryMutex(t *testing.T) (outcome, string) {
 	return try(t, "1 robust_mutex", journeys[1], "--storage", "shared")
 }
 
-func trySystemd(t *testing.T) (outcome, string) {
-	g, remove := newGuest(t, "debian-12-systemd")
-	defer remove()
-	g.sh("until [ -S /run/systemd/private ]; do sleep 0.1; done; systemctl is-system-running --wait")
-	return g.travel(oneMove)
+func systemd(name, script string) probe {
+	return probe{name, func(t *testing.T) (outcome, string) {
+		g, remove := newGuest(t, "debian-12-systemd")
+		defer remove()
+		g.sh("until [ -S /run/systemd/private ]; do sleep 0.1; done; systemctl is-system-running --wait")
+		g.sh(script)
+		return g.travel(oneMove)
+	}}
 }
 
 // TestWithout turns off one unit or patch after the other. The audit or a program must notice each.
