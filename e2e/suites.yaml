@@ -306,7 +306,7 @@ suites:
     needs: [etcd, debian-redis, debian-12-systemd]
     guards: [pkg/store, pkg/master/internal/peers, docs/masters.md]
   - name: backup
-    minutes: 10.5
+    minutes: 6
     load: computes
     packages: [./e2e/backup]
     needs: [failpoints, restic, debian-redis, debian-postgres, debian-12-systemd]
@@ -318,7 +318,7 @@ suites:
     needs: [lab, browser, restic]
     guards: [web, pkg/master/internal/rest, docs/api.md, scripts/web.sh]
   - name: simulator
-    minutes: 15
+    minutes: 11
     load: computes
     packages: [./e2e/sim]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
@@ -371,7 +371,7 @@ suites:
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: race-daemons
     groups: [race]
-    minutes: 12
+    minutes: 5
     load: computes
     packages: [./e2e/real]
     again: true
