@@ -499,7 +499,7 @@ suites:
     needs: [failpoints, debian-12-systemd]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: without
-    minutes: 12
+    minutes: 9
     load: computes
     packages: [./e2e/generated]
     again: true

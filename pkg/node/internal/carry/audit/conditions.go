@@ -134,8 +134,8 @@ func unixWithData(d difference) bool {
 
 // routingNews relies on NETLINK_ROUTE being protocol 0, which is recorded as none.
 func routingNews(d difference) bool {
-	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_NETLINK) && d.source["getsockopt/SO_PROTOCOL"] == "" &&
-		d.was == "0" && d.is == strconv.Itoa(unix.POLLIN)
+	protocol := d.source["getsockopt/SOL_SOCKET "+strconv.Itoa(unix.SO_PROTOCOL)]
+	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_NETLINK) && protocol == "" && d.was == "0" && d.is == strconv.Itoa(unix.POLLIN)
 }
 
 func peerGone(d difference) bool { return d.was == outside }

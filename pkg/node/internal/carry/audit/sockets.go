@@ -38,9 +38,9 @@ var (
 )
 
 // optionNames are those that the table of allowed differences and this file speak of. Others go by their numbers.
+// Add none: the source may be an agent of an earlier release, which sends the number.
 var optionNames = map[[2]int]string{
 	{unix.SOL_SOCKET, unix.SO_DOMAIN}:           "SO_DOMAIN",
-	{unix.SOL_SOCKET, unix.SO_PROTOCOL}:         "SO_PROTOCOL",
 	{unix.SOL_SOCKET, unix.SO_TYPE}:             "SO_TYPE",
 	{unix.SOL_SOCKET, unix.SO_ACCEPTCONN}:       "SO_ACCEPTCONN",
 	{unix.SOL_SOCKET, unix.SO_REUSEADDR}:        "SO_REUSEADDR",
