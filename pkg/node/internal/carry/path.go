@@ -91,3 +91,13 @@ func (g *Guest) Mounts(p *Process) ([]*mountinfo.Info, error) {
 		return mountinfo.GetMountsFromReader(strings.NewReader(text), nil)
 	})
 }
+
+// PeerGroup returns the number in a mount's optional field "shared" or "master", or "".
+func PeerGroup(m *mountinfo.Info, field string) string {
+	for f := range strings.FieldsSeq(m.Optional) {
+		if id, ok := strings.CutPrefix(f, field+":"); ok {
+			return id
+		}
+	}
+	return ""
+}

@@ -96,14 +96,7 @@ func ofProcess(path string) bool {
 	return err == nil
 }
 
-func peerGroup(m *mountinfo.Info) string {
-	for field := range strings.FieldsSeq(m.Optional) {
-		if strings.HasPrefix(field, "shared:") {
-			return field
-		}
-	}
-	return ""
-}
+func peerGroup(m *mountinfo.Info) string { return carry.PeerGroup(m, "shared") }
 
 // haveCommonRoot tells whether one mount shows all that the others do. The kernel copies a peer group only from such a one.
 func haveCommonRoot(peers []*mountinfo.Info) bool {

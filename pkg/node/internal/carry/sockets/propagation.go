@@ -38,16 +38,6 @@ type mount struct {
 
 func (m mount) place() place { return place{m.process.PID, m.Mountpoint} }
 
-// group returns the number of the peer group in the optional field "shared" or "master", or "".
-func (m mount) group(field string) string {
-	for f := range strings.FieldsSeq(m.Optional) {
-		if id, ok := strings.CutPrefix(f, field+":"); ok {
-			return id
-		}
-	}
-	return ""
-}
-
 // reachable tells whether no other mount covers m.
 func (m mount) reachable() bool {
 	var st unix.Statx_t
@@ -60,7 +50,7 @@ func (m mount) reachable() bool {
 // member finds a mount from which m can copy a peer group. The kernel requires that it shows all that m does.
 func (m mount) member(group string, among []mount) *place {
 	for _, o := range among {
-		if group != "" && o.group("shared") == group && strings.HasPrefix(m.Root+"/", strings.TrimSuffix(o.Root, "/")+"/") && o.reachable() {
+		if group != "" && carry.PeerGroup(o.Info, "shared") == group && strings.HasPrefix(m.Root+"/", strings.TrimSuffix(o.Root, "/")+"/") && o.reachable() {
 			return new(o.place())
 		}
 	}
@@ -69,12 +59,12 @@ func (m mount) member(group string, among []mount) *place {
 
 // from returns the steps for m, if the mounts that have their propagation by then suffice.
 func (m mount) from(ready []mount) (p propagation, ok bool) {
-	shared, master := m.group("shared"), m.group("master")
+	shared, master := carry.PeerGroup(m.Info, "shared"), carry.PeerGroup(m.Info, "master")
 	p.Of = m.place()
 	if p.Join = m.member(shared, ready); p.Join != nil {
 		return p, true
 	}
-	if shared != "" && slices.ContainsFunc(ready, func(o mount) bool { return o.group("shared") == shared }) {
+	if shared != "" && slices.ContainsFunc(ready, func(o mount) bool { return carry.PeerGroup(o.Info, "shared") == shared }) {
 		return p, false
 	}
 	if master != "" {
