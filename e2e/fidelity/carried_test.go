@@ -144,6 +144,14 @@ func TestFilesKeepTheirMountNamespace(t *testing.T) {
 	g.finish("files_beside_foreign_sockets")
 }
 
+// Its announcement would reach the frozen container, which CRIU refuses, or never be made.
+func TestTentativeAddressIsWaitedFor(t *testing.T) {
+	g := newGuest(t)
+	g.start("tentative_address")
+	g.migrate()
+	g.finish("tentative_address")
+}
+
 // These cases stay root: dumping another user of a privileged container takes CAP_SYS_RESOURCE.
 func TestCarriedPrivileged(t *testing.T) {
 	cases := []string{"renamed_socket", "options", "accept_queue_ipv4", "locks_on_mapped_file", "sem_undo", "message_queue"}
