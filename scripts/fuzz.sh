@@ -10,7 +10,8 @@ while IFS=: read -r file _ line; do
 	name=${name%%(*}
 	[[ $# == 0 || " $* " == *" $name "* ]] || continue
 	package=./$(dirname "$file")
-	if out=$(go -C "$package" test -vet=off -tags "$tags,failpoints" -run '^$' -fuzz "^$name\$" -fuzztime "${FUZZTIME:-30s}" 2>&1); then
+	# By default each input that reaches new code is minimized for up to a minute, in which nothing else is tried.
+	if out=$(go -C "$package" test -vet=off -tags "$tags,failpoints" -run '^$' -fuzz "^$name\$" -fuzztime "${FUZZTIME:-30s}" -fuzzminimizetime 50x 2>&1); then
 		printf 'ok    %-32s %-18s %s\n' "$package" "$name" "$(grep -o 'execs: [0-9]*' <<<"$out" | tail -1)"
 	else
 		printf 'FAIL  %-32s %s\n%s\n' "$package" "$name" "$out"
