@@ -37,7 +37,7 @@ func (w *World) rest() error {
 		return fmt.Errorf("%d masters take part", n)
 	}
 	for _, m := range w.machines {
-		if n, _ := st.Nodes().Get(m.name); n.State != cluster.NodeOnline && !m.proc.isDead() {
+		if n, _ := st.Nodes().Get(m.name); n.State != cluster.NodeOnline && !m.proc().isDead() {
 			return fmt.Errorf("%s is not online", m.name)
 		}
 	}

@@ -123,7 +123,7 @@ func (c *client) setGateway(to string, force bool) error {
 
 // terminate ends a machine's agent in order, as SIGTERM does, and with host the machine too.
 func (w *World) terminate(m *machine, host bool) {
-	p, stop := m.proc, m.stop
+	p, stop := m.proc(), m.stopper()
 	if p.isDead() || p.isPaused() {
 		return
 	}

@@ -21,8 +21,7 @@ type machine struct {
 	w    *World
 	name string
 	dir  string // of the files that agents and transfers really write
-	proc *process
-	stop func() // waits for the agent's end; nil: none has run
+	service
 
 	mu     sync.Mutex
 	on     bool

@@ -9,6 +9,38 @@ import (
 // errKilled is what a dead process gets from everything outside of it.
 var errKilled = errors.New("this process was killed")
 
+// service is a host's master or agent. Faults that come later start and end it from goroutines of their own.
+type service struct {
+	serviceMu sync.Mutex
+	latest    *process // nil: none has run
+	unwind    func()
+}
+
+func (s *service) proc() *process {
+	s.serviceMu.Lock()
+	defer s.serviceMu.Unlock()
+	return s.latest
+}
+
+func (s *service) setProc(p *process) {
+	s.serviceMu.Lock()
+	defer s.serviceMu.Unlock()
+	s.latest = p
+}
+
+// stopper returns what has the latest process unwind, and waits for that.
+func (s *service) stopper() func() {
+	s.serviceMu.Lock()
+	defer s.serviceMu.Unlock()
+	return s.unwind
+}
+
+func (s *service) setStopper(stop func()) {
+	s.serviceMu.Lock()
+	defer s.serviceMu.Unlock()
+	s.unwind = stop
+}
+
 // process is one life of a master or an agent. When it is killed its goroutines still have to find their ends, but nothing that they do has
 // an effect any more: neither the network, nor the disk, nor the engine takes anything from a dead process. A paused one has none until it
 // goes on; its timers run, so that everything they would do comes at once then.

@@ -224,7 +224,7 @@ func (w *World) forAWhile(a []string, agent func(*machine), master func(*masterH
 }
 
 func (w *World) pause(names []string, yes bool) error {
-	return w.each(names, func(m *machine) { w.stall(m.proc, yes) }, func(h *masterHost) { w.stall(h.proc, yes) })
+	return w.each(names, func(m *machine) { w.stall(m.proc(), yes) }, func(h *masterHost) { w.stall(h.proc(), yes) })
 }
 
 func (w *World) stall(p *process, yes bool) {
@@ -280,18 +280,18 @@ func (w *World) restoreAll() {
 	}
 	for _, h := range w.masters {
 		w.setClock(h.name, 0)
-		if h.proc.isPaused() {
-			w.stall(h.proc, false)
+		if h.proc().isPaused() {
+			w.stall(h.proc(), false)
 		}
-		if h.proc.isDead() {
+		if h.proc().isDead() {
 			w.bootMaster(h)
 		}
 	}
 	for _, m := range w.machines {
-		if m.proc.isPaused() {
-			w.stall(m.proc, false)
+		if m.proc().isPaused() {
+			w.stall(m.proc(), false)
 		}
-		if m.proc.isDead() {
+		if m.proc().isDead() {
 			w.boot(m)
 		}
 	}

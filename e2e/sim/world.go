@@ -74,8 +74,7 @@ type World struct {
 type masterHost struct {
 	name  string
 	index int
-	proc  *process
-	stop  func()
+	service
 }
 
 // the template that containers are made from is on every machine from the beginning.
@@ -202,7 +201,7 @@ func (w *World) masterAddrs() []string {
 
 // bootMaster starts a host's master, if none runs.
 func (w *World) bootMaster(h *masterHost) {
-	if h.proc != nil && !h.proc.isDead() || w.ctx.Err() != nil {
+	if h.proc() != nil && !h.proc().isDead() || w.ctx.Err() != nil {
 		return
 	}
 	p := newProcess(h.name)
@@ -210,14 +209,14 @@ func (w *World) bootMaster(h *masterHost) {
 		Advertise: h.addr(), RaftAdvertise: h.name + ":7701"},
 		&masterLog{w.log.Member(h.index), w, p, h.index}, nil, w.net.listen(p, h.addr()), master.WithDialer(w.net.dialer(p)))
 	w.must(err)
-	h.proc = p
+	h.setProc(p)
 	w.quorum()
-	h.stop = w.life(p, m.Run, func() { w.bootMaster(h) })
+	h.setStopper(w.life(p, m.Run, func() { w.bootMaster(h) }))
 }
 
 // boot starts a machine's agent, if none runs, and the machine if it is off.
 func (w *World) boot(m *machine) {
-	if m.proc != nil && !m.proc.isDead() || w.ctx.Err() != nil {
+	if m.proc() != nil && !m.proc().isDead() || w.ctx.Err() != nil {
 		return
 	}
 	m.mu.Lock()
@@ -247,8 +246,8 @@ func (w *World) boot(m *machine) {
 	}
 	a, err := node.New(cfg)
 	w.must(err)
-	m.proc = p
-	m.stop = w.life(p, a.Run, func() { w.boot(m) })
+	m.setProc(p)
+	m.setStopper(w.life(p, a.Run, func() { w.boot(m) }))
 }
 
 // restartPause is how long systemd waits before it starts a service again.
@@ -276,11 +275,11 @@ func (w *World) life(p *process, run func(context.Context) error, again func()) 
 func (w *World) kill(m *machine) { w.end(m, false) }
 
 func (w *World) end(m *machine, silent bool) {
-	if m.proc.kill() {
-		w.net.ended(m.proc, silent)
+	if m.proc().kill() {
+		w.net.ended(m.proc(), silent)
 		m.agentDied()
 	}
-	go m.stop()
+	go m.stopper()()
 }
 
 // powerOff is a loss of power.
@@ -292,11 +291,11 @@ func (w *World) powerOff(m *machine) {
 
 // killMaster ends a host's master.
 func (w *World) killMaster(h *masterHost) {
-	if h.proc.kill() {
-		w.net.ended(h.proc, false)
+	if h.proc().kill() {
+		w.net.ended(h.proc(), false)
 	}
 	w.quorum()
-	go h.stop()
+	go h.stopper()()
 }
 
 // quorum tells the log which masters reach a majority.
@@ -304,7 +303,7 @@ func (w *World) quorum() {
 	for _, h := range w.masters {
 		reached := 0
 		for _, o := range w.masters {
-			if h.proc != nil && o.proc != nil && !h.proc.isDead() && !o.proc.isDead() && !w.net.isCut(h.name, o.name) && !w.net.isCut(o.name, h.name) {
+			if h.proc() != nil && o.proc() != nil && !h.proc().isDead() && !o.proc().isDead() && !w.net.isCut(h.name, o.name) && !w.net.isCut(o.name, h.name) {
 				reached++
 			}
 		}
