@@ -103,7 +103,7 @@ func (r *reader) readInfo(s subject, text string) {
 		key, value, _ := strings.Cut(line, ":")
 		switch value = squeeze(value); key {
 		case "tfd", "inotify wd":
-			r.readWatched(s, line)
+			r.readWatched(s, "fdinfo/"+strings.TrimSuffix(key, " wd"), line)
 		case "lock":
 			locks = append(locks, r.lock(value))
 		case "mnt_id":
@@ -138,10 +138,9 @@ func (r *reader) lock(line string) string {
 }
 
 // readWatched records an entry of an epoll set or an inotify instance. Their order means nothing.
-func (r *reader) readWatched(s subject, line string) {
+func (r *reader) readWatched(s subject, kind, line string) {
 	var file inode
 	var parts []string
-	kind := "fdinfo/" + line[:strings.IndexAny(line, ": ")]
 	for _, m := range pair.FindAllStringSubmatch(line, -1) {
 		n, _ := strconv.ParseUint(m[2], 16, 64)
 		switch {
