@@ -361,7 +361,7 @@ suites:
     guards: [pkg/migrate]
   - name: race-simulator
     groups: [race]
-    minutes: 45
+    minutes: 40
     load: computes
     packages: [./e2e/sim]
     args: [-short]
@@ -490,7 +490,7 @@ suites:
     needs: [lab, debian-12-systemd, debian-13-systemd]
     guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
   - name: programs
-    minutes: 37
+    minutes: 33
     load: computes
     packages: [./e2e/generated]
     again: true
@@ -529,7 +529,7 @@ suites:
     uses: [./e2e/sim, ./model/...]
     guards: [model, scripts/mutants.sh, pkg/migrate, pkg/master, pkg/node, e2e/sim]
   - name: fuzz
-    minutes: 50
+    minutes: 45
     load: alone
     command: [scripts/fuzz.sh]
     uses: [./...]
