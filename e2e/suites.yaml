@@ -124,7 +124,7 @@ suites:
     minutes: 3.6
     load: waits
     packages: [./e2e/ha]
-    needs: [lab]
+    needs: [failpoints]
     guards: [pkg/failover, pkg/node/guard, pkg/master/internal/control/ha]
   - name: fidelity-core
     groups: [test]
@@ -395,7 +395,7 @@ suites:
     load: waits
     packages: [./e2e/ha]
     tests: [TestNoMasters, TestWallClock, TestTargetDiesAfterCommit]
-    needs: [lab]
+    needs: [failpoints]
     guards: [pkg/failover, pkg/node/guard, pkg/master/internal/control/ha]
   - name: masters-long
     groups: [long]
@@ -529,7 +529,7 @@ suites:
     uses: [./e2e/sim, ./model/...]
     guards: [model, scripts/mutants.sh, pkg/migrate, pkg/master, pkg/node, e2e/sim]
   - name: fuzz
-    minutes: 45
+    minutes: 50
     load: alone
     command: [scripts/fuzz.sh]
     uses: [./...]
