@@ -26,6 +26,9 @@ func oldHost(t *testing.T, kind string) {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
+		if t.Failed() {
+			logNetwork(t)
+		}
 		stop := `old 'rm -f /vz/old/signals/hold; for c in $(ls /vz/old/lxc); do lxc-stop -k -n $c; done; true'`
 		if kind == "incus" {
 			stop = `old 'incus stop --all --force; incus admin shutdown'`
@@ -38,6 +41,14 @@ func oldHost(t *testing.T, kind string) {
 		}
 	})
 	play(t, []step{{`... old true`, 0, ``}})
+}
+
+// logNetwork shows what decides whether the client reaches a container of the old host.
+func logNetwork(t *testing.T) {
+	for _, host := range []string{"client", "n2"} {
+		out, err := c.Lab.Exec(context.Background(), host, "sh", "-c", "nft list ruleset; ip neigh; bridge link; bridge fdb show dynamic")
+		t.Logf("the network of %s (error: %v):\n%s", host, err, out)
+	}
 }
 
 const from = `vzctl-cluster import --on n1 --from ssh://root@n2:2222/`
@@ -173,7 +184,7 @@ func TestImportOverSilentConnection(t *testing.T) {
 	oldHost(t, "lxc")
 	const (
 		port = `$(vzlab exec client -- ss -Htn state established dport = :2222 | awk '{sub(/.*:/, "", $3); print $3}')`
-		drop = `vzlab exec client -- nft "add table inet lost; add chain inet lost out { type filter hook output priority 0; }; add rule inet lost out tcp sport ` + port + ` drop"`
+		drop = `vzlab exec client -- nft "add table inet lost; add chain inet lost out { type filter hook output priority 0; }; add rule inet lost out tcp dport 2222 tcp sport ` + port + ` counter drop"`
 	)
 	play(t, []step{
 		{startsWeb + ` && ` + holdLast + ` && ` + letGo, 0, `^$`},
