@@ -182,6 +182,51 @@ func TestCheckFollowsBlockersThatChange(t *testing.T) {
 	}
 }
 
+// starting is a service whose mounts are half built until end. It begins between the two halves of the first look.
+type starting struct {
+	busyPID int
+	end     time.Time
+	begun   bool
+}
+
+func (*starting) Name() string { return "starting" }
+
+func (u *starting) shows(b cluster.Blocker) ([]cluster.Blocker, error) {
+	if u.begun && time.Now().Before(u.end) {
+		return []cluster.Blocker{b}, nil
+	}
+	return nil, nil
+}
+
+func (u *starting) Busy(*Guest) ([]cluster.Blocker, error) {
+	return u.shows(cluster.Blocker{PID: u.busyPID, Reason: "starts"})
+}
+
+func (u *starting) Detect(*Guest) ([]cluster.Blocker, error) {
+	u.begun = true
+	return u.shows(cluster.Blocker{PID: 7, Reason: "mount"})
+}
+
+func TestCheckWaitsForAProcessThatBecameBusy(t *testing.T) {
+	mount := cluster.Blockers{{PID: 7, Reason: "mount"}}
+	for name, c := range map[string]struct {
+		busyPID int
+		lasts   time.Duration
+		want    cluster.Blockers
+	}{
+		"ends in time":    {7, time.Second, nil},
+		"lasts":           {7, time.Minute, mount},
+		"another process": {8, time.Second, mount},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			units := []Unit{&starting{busyPID: c.busyPID, end: time.Now().Add(c.lasts)}}
+			if found, err := Check(t.Context(), &Guest{}, units, 5*time.Second); err != nil || !slices.Equal(found, c.want) {
+				t.Errorf("%s: found %v, %v", name, found, err)
+			}
+		})
+	}
+}
+
 func TestFreezeDrains(t *testing.T) {
 	for d, want := range map[time.Duration]string{0: "freeze ", time.Second: "freeze drain freeze ", time.Hour: "freeze drain refusal"} {
 		synctest.Test(t, func(t *testing.T) {

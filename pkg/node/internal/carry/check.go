@@ -75,11 +75,21 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 			found, successors = slices.DeleteFunc(again, func(b cluster.Blocker) bool { return b.Transient }), successors+1
 			continue
 		}
-		if time.Now().After(deadline) || !slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Transient }) {
+		if time.Now().After(deadline) || !mayPass(found, again) {
 			break
 		}
 	}
 	return found, err
+}
+
+// mayPass tells whether the process of one of found has a transient condition in the latest look. That condition may have begun too late
+// for an earlier look, which saw only its effects, such as the half-built mounts of a service.
+func mayPass(found, latest cluster.Blockers) bool {
+	transient := map[int]bool{}
+	for _, b := range latest {
+		transient[b.PID] = transient[b.PID] || b.Transient
+	}
+	return slices.ContainsFunc(found, func(b cluster.Blocker) bool { return transient[b.PID] })
 }
 
 // Stable is for a condition of the container as a whole, whose blocker names one process, file or count of several. [Check] would take a
