@@ -439,7 +439,7 @@ suites:
   - name: guests-long
     groups: [long]
     minutes: 5
-    load: computes
+    load: alone # beside others, the estimate for 1,000 processes exceeds the limit of 30 s
     packages: [./e2e/guests]
     tests: [TestCorpus, TestThousandProcesses, TestPostgresAcrossFileSystems]
     needs: [lab, debian-12-systemd, debian-13-systemd, debian-12-systemd-postgres]
