@@ -226,6 +226,14 @@ func TestTimeLimit(t *testing.T) {
 	c.due("rest", "b", "b-long", "script")
 }
 
+// In .ci/run such a run follows make test, whose count a reader of the last line would take for zero.
+func TestRunWithoutSuitesCountsNothing(t *testing.T) {
+	_, out, err := newCheckout(t).runDue(t.Context(), "-until=1")
+	if err != nil || !strings.HasSuffix(out, "no further suite has run\n") {
+		t.Fatalf("%v\n%s", err, out)
+	}
+}
+
 func TestMostUrgentFirst(t *testing.T) {
 	c := newCheckout(t)
 	r, _ := c.runner()

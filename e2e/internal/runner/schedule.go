@@ -163,6 +163,10 @@ func (r *runner) summarize(outcomes []*outcome, left []*suite, took time.Duratio
 	for _, s := range left {
 		fmt.Fprintf(r.out, "left out: %-20s %4g min  %s\n", s.Name, s.Minutes, r.why(s))
 	}
+	if len(outcomes) == 0 {
+		fmt.Fprintln(r.out, "no further suite has run")
+		return nil
+	}
 	fmt.Fprintf(r.out, "%d suites in %.1f minutes\n%d passed, %d failed, %d skipped\n", len(outcomes), took.Minutes(), counts["pass"], counts["fail"], counts["skip"])
 	if len(bad) > 0 {
 		return fmt.Errorf("these suites have not passed: %s", strings.Join(bad, ", "))
