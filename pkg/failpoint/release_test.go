@@ -80,7 +80,6 @@ func TestReleaseHasNone(t *testing.T) {
 		bin := filepath.Join(t.TempDir(), program)
 		build := exec.Command("go", "build", "-trimpath", "-tags", "runc_nocriu,seccomp", "-o", bin, "./cmd/"+program)
 		build.Dir = root
-		build.Env = append(os.Environ(), "GOFLAGS=")
 		if out, err := build.CombinedOutput(); err != nil {
 			t.Fatalf("%v: %s", err, out)
 		}
