@@ -75,10 +75,10 @@ var services = []service{
 	},
 	{
 		// A session lasts some seconds, so that a move finds its file open.
-		"samba", "samba,smbclient", "smbd",
+		"samba", "samba,smbclient,socat", "smbd",
 		`printf '[share]\npath = /srv/share\nguest ok = yes\nread only = no\n' >>/etc/samba/smb.conf; install -d -o nobody /srv/share`,
-		`head -c 100000 /dev/urandom >sent; (cat sent; sleep 2; cat sent) | smbclient -N -t 60 //$IP/share -c 'put - file'
-		smbclient -N -t 60 //$IP/share -c 'get file back; del file'; cat sent sent | cmp - back`,
+		`head -c 100000 /dev/urandom >sent; (cat sent; sleep 2; cat sent) | smbclient -N -t 60 //127.0.0.1/share -c 'put - file'
+		smbclient -N -t 60 //127.0.0.1/share -c 'get file back; del file'; cat sent sent | cmp - back`,
 	},
 	{"go", "", "go", "systemd-run -u go /server", get("86")},
 	{
@@ -107,5 +107,8 @@ var createArgs = map[string]string{"samba": "--layout=image", "sqlite": "--layou
 
 // clientSetup runs in the client before a service's first request.
 var clientSetup = map[string]string{
+	// Whatever -t says, smbclient gives connect() 5 s, and all services together can pause for longer. The relay connects once, and waits
+	// as the other clients do.
+	"samba":   "systemd-run -u samba-relay socat TCP-LISTEN:445,bind=127.0.0.1,fork TCP:$IP:445,connect-timeout=60",
 	"openvpn": vpn("client", `ifconfig 172.30.0.2 172.30.0.1\nremote $IP`) + "\nip addr add 172.31.0.2 dev lo; systemctl start openvpn-client@vpn",
 }
