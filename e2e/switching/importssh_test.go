@@ -197,7 +197,8 @@ func TestImportOverSilentConnection(t *testing.T) {
 
 func TestImportFromRealIncus(t *testing.T) {
 	oldHost(t, "incus")
-	const show = `vzctl exec shop 'hostname; stat -c %u:%g /own; cat /srv/data/db; ip addr show eth0'; vzlist -H -o physpages.l,cpus shop`
+	// exec carries output and errors apart: their order holds only where the guest joins them.
+	const show = `vzctl exec shop 'hostname; stat -c %u:%g /own; cat /srv/data/db 2>&1; ip addr show eth0'; vzlist -H -o physpages.l,cpus shop`
 	play(t, []step{
 		{`old 'incus admin waitready && incus storage create default dir && incus profile device add default root disk path=/ pool=default &&
 			incus profile device add default eth0 nic nictype=bridged parent=vzbr0 && incus profile set default limits.memory=128MiB &&
