@@ -52,7 +52,7 @@ func create(t *testing.T, flags string) guest {
 			g.check(c.Lab.Start(n))
 			g.awaitNode(n, cluster.NodeOnline)
 		}
-		if len(g.record().Kept) > 0 {
+		if len(g.record().KeptOn()) > 0 { // one that is dropped already leaves the record at any moment
 			g.run("drop-kept ct")
 		}
 		g.await("destroy", func() error { _, err := c.Must(ctx, "destroy", "ct", "--force"); return err })
