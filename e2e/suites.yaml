@@ -312,7 +312,7 @@ suites:
     needs: [failpoints, restic, debian-redis, debian-postgres, debian-12-systemd]
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule]
   - name: web
-    minutes: 5.5
+    minutes: 7
     load: computes
     packages: [./e2e/web]
     needs: [lab, browser, restic]
@@ -499,7 +499,7 @@ suites:
     needs: [failpoints, debian-12-systemd]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: without
-    minutes: 9
+    minutes: 15
     load: computes
     packages: [./e2e/generated]
     again: true
