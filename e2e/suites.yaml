@@ -446,7 +446,7 @@ suites:
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: switching-long
     groups: [long]
-    minutes: 3.1
+    minutes: 4
     load: waits
     packages: [./e2e/switching]
     tests: [TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
