@@ -52,10 +52,14 @@ func create(t *testing.T, flags string) guest {
 			g.check(c.Lab.Start(n))
 			g.awaitNode(n, cluster.NodeOnline)
 		}
-		if len(g.record().KeptOn()) > 0 { // one that is dropped already leaves the record at any moment
-			g.run("drop-kept ct")
-		}
-		g.await("destroy", func() error { _, err := c.Must(ctx, "destroy", "ct", "--force"); return err })
+		g.await("destroy", func() error {
+			// A node's report adds a kept copy to the record, or takes one out, at any moment.
+			if _, err := c.Must(ctx, "drop-kept", "ct"); err != nil && !strings.Contains(err.Error(), "no copy of it is kept") {
+				t.Fatal(err)
+			}
+			_, err := c.Must(ctx, "destroy", "ct", "--force")
+			return err
+		})
 		for _, n := range nodes {
 			g.await("an empty node", func() error { return c.Residue(n) })
 			for _, pattern := range []string{".replicas/*", ".kept/*", ".hashes/*", ".moves/*", ".images/*.img", ".volumes/*"} {
