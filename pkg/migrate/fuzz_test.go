@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -47,11 +49,20 @@ func FuzzFrames(f *testing.F) {
 	f.Add(good(&vzpb.TransferFrame{Part: &vzpb.TransferFrame_Files{Files: &vzpb.TransferFiles{Files: []*vzpb.TransferWholeFile{{File: file.GetFile(), Content: []byte("x")}, {}}}}}))
 	f.Add(good(round, round))
 	f.Add(good(end, data, batch))
+	var pages memory.Builder
+	var sum memory.Sum
+	pages.Add(memory.Space{ID: 1}, 0, bytes.Repeat([]byte("x"), memory.PageSize))
+	mem := &vzpb.TransferFrame{Part: &vzpb.TransferFrame_Memory{Memory: pages.Take(1)}}
+	sum.Add(mem.GetMemory())
+	memEnd := &vzpb.TransferFrame{Part: &vzpb.TransferFrame_MemoryEnd{MemoryEnd: sum.End(1)}}
+	f.Add(good(mem, memEnd, file, data, manifest))
+	f.Add(good(memEnd))
+	f.Add(good(mem, mem, memEnd))
 
 	base := f.TempDir()
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		dir := filepath.Join(base, "run")
-		for _, d := range []string{"root", "images", "console"} {
+		for _, d := range []string{"root", "images", "console", "memory"} {
 			must(t, os.MkdirAll(filepath.Join(dir, d), 0o700))
 		}
 		defer os.RemoveAll(dir)
@@ -63,10 +74,14 @@ func FuzzFrames(f *testing.F) {
 		defer files.close()
 		target := &Target{taker: &rootcopy.Taker{}, round: make(chan struct{}, 1), staged: make(chan *staging, 1), cfg: TargetConfig{Node: "n2"}}
 		target.init(Attempt{ID: "7", Epoch: 4, Container: cluster.Container{CTID: "101", Node: "n1"}}, nil)
+		store := filepath.Join(dir, "memory", "pages")
+		_, err = target.memory.open(store, 1<<20, nil)
+		must(t, err)
+		defer func() { must(t, target.memory.remove(store)) }()
 		// The end of a round waits for batches of other streams, for as long as the stream lives.
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Millisecond)
 		defer cancel()
-		r := &receiving{t: target, ctx: ctx, stream: deaf{}, tree: rootcopy.Trees{{Receiver: tree}}, files: files}
+		r := &receiving{t: target, ctx: ctx, waiting: ctx, stream: deaf{}, tree: rootcopy.Trees{{Receiver: tree}}, files: files}
 		for len(raw) >= 2 && !r.complete {
 			n := min(int(binary.LittleEndian.Uint16(raw)), len(raw)-2)
 			frame := &vzpb.TransferFrame{}
@@ -75,7 +90,8 @@ func FuzzFrames(f *testing.F) {
 			}
 			raw = raw[2+n:]
 		}
-		if left, _ := os.ReadDir(dir); len(left) != 3 {
+		_ = r.memory.Wait() // a round may be refused
+		if left, _ := os.ReadDir(dir); len(left) != 4 {
 			t.Fatalf("written beside the directories: %v", left)
 		}
 	})
