@@ -8,4 +8,5 @@ const (
 	Format3
 	Format4
 	Format5
+	Format6
 )

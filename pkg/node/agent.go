@@ -228,7 +228,7 @@ func (a *Agent) Run(ctx context.Context) error {
 	}
 	a.info.Address = a.advertise(lis.Addr())
 	a.info.Version = cluster.Version
-	a.info.Features.Format = cluster.Format5
+	a.info.Features.Format = cluster.Format6
 	_, a.info.Tasks = a.cfg.Runtime.(TaskRunner)
 	_, a.info.Replicas = a.cfg.Runtime.(Replicator)
 	a.info.Features.Transfer = []int32{int32(vzpb.TransferVersion_TRANSFER_VERSION_2)}

@@ -3,4 +3,4 @@
 package store
 
 // thisFormat of a binary that is one release ahead: for tests of rolling upgrades.
-const thisFormat = 6
+const thisFormat = 7

@@ -2,4 +2,4 @@
 
 package store
 
-const thisFormat = 5
+const thisFormat = 6
