@@ -52,6 +52,12 @@ func storedBackupColumns() []cli.Column[cluster.StoredBackup] {
 		{Name: "repository", Title: "REPOSITORY", Help: "the repository's name on the nodes", Value: func(b d) any { return b.Repository }},
 		{Name: "created", Title: "CT_CREATED", Help: "tells containers with one CTID apart", Value: func(b d) any { return stamp(b.Created) }},
 		{Name: "excluded", Title: "EXCLUDED", Help: "excluded paths", Value: func(b d) any { return strings.Join(b.Excluded, ",") }},
+		{Name: "volumes", Title: "VOLUMES", Help: "the volumes that it holds; ? if only its archive tells", Value: func(b d) any {
+			if !b.VolumesKnown {
+				return "?"
+			}
+			return strings.Join(b.Volumes, ",")
+		}},
 	}
 }
 

@@ -55,6 +55,12 @@ type StoredBackup struct {
 	Excluded []string       `json:"excluded,omitempty"`
 	Schedule BackupSchedule `json:"schedule,omitzero"`
 	Spec     *Spec          `json:"spec,omitempty"` // not in lists
+
+	// Volumes are those that it holds beside the root, if VolumesKnown. Of a backup from before [Format6] only the archive tells.
+	Volumes      []string `json:"volumes,omitempty"`
+	VolumesKnown bool     `json:"volumes_known,omitempty"`
+	// Task is the ID of the task that made it; 0 before [Format6].
+	Task uint64 `json:"task,omitempty"`
 }
 
 // Of reports whether b was made of c, or c of b.

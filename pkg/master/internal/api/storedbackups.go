@@ -63,8 +63,8 @@ func (s *Server) askRepository(ctx context.Context, st *store.State, repository,
 	return first
 }
 
-// storedBackups lists a repository's backups with these CTIDs or names, or all of them.
-func (s *Server) storedBackups(ctx context.Context, st *store.State, repository, preferred string, names ...string) (all []cluster.StoredBackup, err error) {
+// listRepository lists a repository's backups with these CTIDs or names, or all of them.
+func (s *Server) listRepository(ctx context.Context, st *store.State, repository, preferred string, names ...string) (all []cluster.StoredBackup, err error) {
 	req := &vzpb.NodeBackupsRequest{Repository: repository, Names: slices.DeleteFunc(slices.Clone(names), func(n string) bool { return n == "" })}
 	err = s.askRepository(ctx, st, repository, preferred, func(ctx context.Context, agent vzpb.NodeClient) error {
 		in, err := agent.ListStoredBackups(ctx, req)
@@ -88,9 +88,7 @@ func (s *Server) storedBackups(ctx context.Context, st *store.State, repository,
 	return all, err
 }
 
-func newestFirst(a, b cluster.StoredBackup) int {
-	return cmp.Or(b.Taken.Compare(a.Taken), cmp.Compare(a.ID, b.ID))
-}
+var newestFirst = cluster.NewestBackupFirst
 
 // knownRepositories lists those that any node has reported.
 func knownRepositories(st *store.State) (names []string) {
@@ -114,7 +112,7 @@ func (s *Server) matchingBackups(ctx context.Context, st *store.State, repositor
 	if q.Name != "" {
 		c, _ = st.FindContainer(q.Name)
 	}
-	all, err := s.storedBackups(ctx, st, repository, c.Node, q.Name, c.CTID, c.LastBackup.CTID)
+	all, err := s.listRepository(ctx, st, repository, c.Node, q.Name, c.CTID, c.LastBackup.CTID)
 	return slices.DeleteFunc(all, func(b cluster.StoredBackup) bool {
 		named := q.Name == "" || b.Name == q.Name || b.CTID == q.Name || b.Of(c)
 		return !named || q.At != "" && b.Taken.After(at) || !strings.HasPrefix(b.ID, q.Id)
@@ -188,16 +186,7 @@ func (s *Server) describeBackup(ctx context.Context, st *store.State, q *vzpb.Ba
 		return b, err
 	}
 	c, _ := st.FindContainer(q.Name)
-	err = s.askRepository(ctx, st, b.Repository, c.Node, func(ctx context.Context, agent vzpb.NodeClient) error {
-		resp, err := agent.GetBackupSpec(ctx, &vzpb.NodeBackupRequest{Repository: b.Repository, Ctid: b.CTID, Id: b.ID})
-		if err != nil {
-			return err
-		}
-		spec, err := decodeSpec(resp.SpecJson)
-		b.Name, b.Spec = resp.Name, &spec
-		return err
-	})
-	if err != nil {
+	if err := s.openStored(ctx, st, c.Node, &b); err != nil {
 		return b, err
 	}
 	return b, hostRoot(ctx, b.CTID, b.Spec.Privileged)

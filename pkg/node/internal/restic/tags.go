@@ -25,6 +25,12 @@ func tagsOf(c cluster.Container) (tags []string) {
 	if !c.Task.Began.IsZero() { // restic's own time can be long after the files were copied
 		add("taken", c.Task.Began.UTC().Format(tagTime))
 	}
+	add("task", strconv.FormatUint(c.Task.ID, 10))
+	volumes := c.Spec.BackedUpVolumes()
+	add("volumes", strconv.Itoa(len(volumes)))
+	for _, name := range volumes {
+		add("volume", name)
+	}
 	for _, p := range c.Task.Exclude.List() {
 		add("excluded", p)
 	}
@@ -56,6 +62,12 @@ func (s snapshot) backup() (b cluster.StoredBackup, ok bool) {
 		b.Taken = taken
 	}
 	b.Name, b.Excluded = tags.Get("name"), tags["excluded"]
+	if task, err := strconv.ParseUint(tags.Get("task"), 10, 64); err == nil {
+		b.Task = task
+	}
+	if b.VolumesKnown = tags.Get("volumes") == strconv.Itoa(len(tags["volume"])); b.VolumesKnown {
+		b.Volumes = tags["volume"]
+	}
 	keep := func(unit string) uint32 {
 		n, _ := strconv.ParseUint(tags.Get("keep-"+unit), 10, 32)
 		return uint32(n)
