@@ -12,6 +12,7 @@ type BackupPolicy struct {
 	Schedule   string      `json:"schedule"`
 	Keep       Retention   `json:"keep,omitzero"`
 	Exclude    *Exclusions `json:"exclude,omitempty"`
+	Set        time.Time   `json:"set,omitzero"` // Store format 6
 }
 
 // ID is the key of the record: "all" or "pool/NAME".

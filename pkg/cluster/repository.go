@@ -36,11 +36,14 @@ type Repository struct {
 	// LastError is that of the latest prune that was not interrupted.
 	LastError string    `json:"last_error,omitempty"`
 	RetryAt   time.Time `json:"retry_at,omitzero"` // after a failure or a cancellation
+
+	Spared []SparedBackup `json:"spared,omitempty"` // Store format 6
 }
 
 // Clone returns a deep copy.
 func (r Repository) Clone() Repository {
 	r.Prune.Expiries, r.Prune.Missing = slices.Clone(r.Prune.Expiries), slices.Clone(r.Prune.Missing)
+	r.Spared, r.Prune.Spared, r.Prune.Pinned = slices.Clone(r.Spared), slices.Clone(r.Prune.Spared), slices.Clone(r.Prune.Pinned)
 	return r
 }
 
@@ -52,6 +55,7 @@ type Prune struct {
 	Expiries   []Expiry `json:"expiries,omitempty"`
 	Free       bool     `json:"free,omitempty"`    // `restic prune` follows `restic forget`, if there is space to free
 	Unfreed    bool     `json:"unfreed,omitempty"` // an earlier run has left some
+	Pinned     []string `json:"pinned,omitempty"`  // the IDs of backups that records name, which stay. Store format 6
 
 	Open bool `json:"open,omitempty"`
 	// Interrupted says why it is to end, or has ended, before its work was done.
@@ -69,6 +73,8 @@ type PruneResult struct {
 	Missing []int  `json:"missing,omitempty"` // those of them whose backup is not in the repository
 	Removed int    `json:"removed,omitempty"` // backups
 	Freed   bool   `json:"freed,omitempty"`   // `restic prune` has run
+
+	Spared []SparedBackup `json:"spared,omitempty"` // stored in [Repository.Spared]
 }
 
 // KnowsRepository reports whether the node's agent has said that it can use the repository. One from before [Format5] says nothing.

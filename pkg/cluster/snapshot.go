@@ -79,7 +79,7 @@ func ValidateRepository(name string) error {
 	return validateWord("repository", name, "offsite, for the file offsite.env in the nodes' --restic-dir")
 }
 
-// Retention says which backups `restic forget` keeps. The zero value keeps all.
+// Retention says which backups stay. The zero value keeps all.
 type Retention struct {
 	Last    uint32 `json:"last,omitempty"`
 	Hourly  uint32 `json:"hourly,omitempty"`
@@ -113,4 +113,7 @@ type BackupSchedule struct {
 	Exclude *Exclusions `json:"exclude,omitempty"`
 	Policy  string      `json:"policy,omitempty"`  // the ID of the [BackupPolicy] that it follows
 	Skipped bool        `json:"skipped,omitempty"` // the container needs no backups
+
+	// Set is when the container got it, and never goes back. Backups record it, which shows up restored masters' old schedule. Store format 6.
+	Set time.Time `json:"set,omitzero"`
 }

@@ -73,7 +73,7 @@ type check func(s *Snapshot, f found)
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
-	backups, missingBackups, unknownRepositories, prunes, notifications,
+	backups, missingBackups, unknownRepositories, prunes, sparedBackups, notifications,
 	rules,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,

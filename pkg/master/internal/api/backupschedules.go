@@ -51,7 +51,7 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryReques
 		case r.Schedule == "" && c.Backups.Policy != "":
 			return rpcerr.Refuse("container %s: it has no schedule of its own, and follows that of %s; 'backup-schedule skip %s' leaves it out", record.Label(*c), c.Backups.Policy, c.CTID)
 		case r.Schedule == "":
-			c.Backups = cluster.BackupSchedule{}
+			c.Backups = cluster.BackupSchedule{Set: schedule.SetAt(tx.State(), c.Backups.Set, now)}
 			c.Backups, _ = schedule.Inherited(tx.BackupPolicies(), c, now)
 			return nil
 		}
@@ -59,6 +59,7 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryReques
 		if b.Repository == c.Backups.Repository {
 			b.LastSuccess, b.LastError = c.Backups.LastSuccess, c.Backups.LastError
 		}
+		b.Set = schedule.SetAt(tx.State(), c.Backups.Set, now)
 		c.Backups = b
 		return cmp.Or(err, record.RequireFormat(tx.State(), cluster.Format4, "scheduled backups"), record.Usable(*c))
 	})
@@ -79,7 +80,9 @@ func (s *Server) SetBackupPolicy(ctx context.Context, r *vzpb.BackupPolicyReques
 			return id, nil
 		}
 		b, err := requestedSchedule(tx.State(), r, now)
-		tx.BackupPolicies().Put(cluster.BackupPolicy{Pool: r.Pool, Repository: b.Repository, Schedule: b.Schedule, Keep: b.Keep, Exclude: b.Exclude})
+		former, _ := tx.BackupPolicies().Get(id)
+		tx.BackupPolicies().Put(cluster.BackupPolicy{Pool: r.Pool, Repository: b.Repository, Schedule: b.Schedule, Keep: b.Keep, Exclude: b.Exclude,
+			Set: schedule.SetAt(tx.State(), former.Set, now)})
 		return id, err
 	})
 	if err != nil {

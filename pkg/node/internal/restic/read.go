@@ -15,7 +15,11 @@ import (
 
 // List returns the backups of containers.
 func (r *Repository) List(ctx context.Context) ([]cluster.StoredBackup, error) {
-	out, err := r.run(ctx, []string{"snapshots", "--json", "--no-lock", "--tag", "vzcluster"}, nil)
+	return r.list(ctx, "--tag", "vzcluster")
+}
+
+func (r *Repository) list(ctx context.Context, filter ...string) ([]cluster.StoredBackup, error) {
+	out, err := r.run(ctx, append([]string{"snapshots", "--json", "--no-lock"}, filter...), nil)
 	if err != nil {
 		return nil, err
 	}

@@ -145,26 +145,28 @@ func TestForgetWaitsForALiveLock(t *testing.T) {
 		r := b.create()
 		other := *r
 		other.Patience = 0
-		first, err := r.Backup(b.Context(), ct, some)
+		_, err := r.Backup(b.Context(), ct, some)
 		check(b.T, err)
-		e := cluster.Expiry{CTID: ct.CTID, Keep: cluster.Retention{Last: 1}, ResticID: first.ID}
+		second, err := r.Backup(b.Context(), ct, some)
+		check(b.T, err)
+		e := cluster.Expiry{CTID: ct.CTID, Keep: cluster.Retention{Last: 1}, ResticID: second.ID}
 		_, err = r.Backup(b.Context(), ct, func(w io.Writer) error {
 			check(b.T, errors.Join(some(w), other.RemoveStaleLocks(b.Context())))
 			host, _ := os.Hostname()
-			if _, _, err := other.Forget(b.Context(), e); err == nil || !strings.Contains(err.Error(), "restic lock of PID") || !strings.Contains(err.Error(), host) {
+			if _, err := other.Forget(b.Context(), e); err == nil || !strings.Contains(err.Error(), "restic lock of PID") || !strings.Contains(err.Error(), host) {
 				b.Errorf("forget during a backup: %v", err)
 			}
 			return nil
 		})
 		check(b.T, err)
-		if removed, found, err := r.Forget(b.Context(), e); removed != 1 || !found || err != nil {
-			b.Errorf("removed %d, found %v: %v", removed, found, err)
+		if v, err := r.Forget(b.Context(), e); len(v.Remove) != 1 || !v.Found || err != nil {
+			b.Errorf("%+v: %v", v, err)
 		}
 		e.Created = time.Now() // a later container with this CTID
-		if removed, found, err := r.Forget(b.Context(), e); removed != 0 || found || err != nil {
-			b.Errorf("of another container: removed %d, found %v: %v", removed, found, err)
+		if v, err := r.Forget(b.Context(), e); len(v.Remove) != 0 || v.Found || err != nil {
+			b.Errorf("of another container: %+v: %v", v, err)
 		}
-		b.has("snapshots", 1)
+		b.has("snapshots", 2)
 	})
 }
 

@@ -1,4 +1,4 @@
-// Package restic runs the program restic, which deduplicates, encrypts and expires backups.
+// Package restic runs the program restic, which deduplicates and encrypts backups.
 package restic
 
 import (
@@ -70,7 +70,8 @@ func Open(dir, name, cache string) (*Repository, error) {
 		return nil, errors.New("restic is not installed on this node: apt install restic")
 	}
 	base := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + os.Getenv("HOME"), "RESTIC_CACHE_DIR=" + cache}
-	return &Repository{Patience: lockPatience, Waiting: func(*Lock) {}, program: program, env: append(base, env...), secrets: secretsOf(env)}, nil
+	zone := []string{"TZ=UTC"} // --time takes none
+	return &Repository{Patience: lockPatience, Waiting: func(*Lock) {}, program: program, env: slices.Concat(base, env, zone), secrets: secretsOf(env)}, nil
 }
 
 // selector names the backups of one container, and not those of an earlier one with its CTID or of another cluster's.
@@ -87,6 +88,9 @@ type Summary struct {
 // Backup stores what write produces as the file ctCTID.tar. write may be called again. If it fails, no backup is recorded.
 func (r *Repository) Backup(ctx context.Context, c cluster.Container, write func(io.Writer) error) (s Summary, err error) {
 	args := append([]string{"backup", "--json", "--quiet", "--stdin", "--stdin-filename", "ct" + c.CTID + ".tar"}, selector(c.CTID, c.Created)...)
+	if !c.Task.Began.IsZero() { // for restic's own "latest", and for the prunes of older agents
+		args = append(args, "--time", c.Task.Began.UTC().Format(time.DateTime+".000"))
+	}
 	for _, tag := range tagsOf(c) {
 		args = append(args, "--tag", tag)
 	}
@@ -102,7 +106,7 @@ func (r *Repository) Backup(ctx context.Context, c cluster.Container, write func
 	case err != nil && s.ID != "":
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
 		defer cancel()
-		if _, stays := r.whenUnlocked(ctx, []string{"forget", "--quiet", s.ID}, nil); stays != nil {
+		if stays := r.remove(ctx, s.ID); stays != nil {
 			err = fmt.Errorf("%w; remove what it has recorded with 'restic forget %.8s' (%v)", err, s.ID, stays)
 		}
 		s = Summary{}
@@ -126,29 +130,6 @@ func (a *admitted) Write(p []byte) (int, error) {
 		}
 	}
 	return n, err
-}
-
-// Forget removes the container's backups that the policy does not keep. found: the backup that has asked for it is in this repository.
-func (r *Repository) Forget(ctx context.Context, e cluster.Expiry) (removed int, found bool, err error) {
-	flags := e.Keep.Flags()
-	if len(flags) == 0 {
-		return 0, true, nil
-	}
-	out, err := r.whenUnlocked(ctx, slices.Concat([]string{"forget", "--json", "--quiet"}, selector(e.CTID, e.Created), flags), nil)
-	if err != nil || len(bytes.TrimSpace(out)) == 0 {
-		return 0, false, err
-	}
-	var groups []struct{ Keep, Remove []struct{ ID string } }
-	if err := json.Unmarshal(out, &groups); err != nil {
-		return 0, false, fmt.Errorf("restic forget: its report: %w", err)
-	}
-	for _, g := range groups {
-		removed += len(g.Remove)
-		for _, s := range slices.Concat(g.Keep, g.Remove) {
-			found = found || strings.HasPrefix(s.ID, e.ResticID)
-		}
-	}
-	return removed, found, nil
 }
 
 // Prune frees the space that no backup needs.

@@ -22,7 +22,7 @@ func tagsOf(c cluster.Container) (tags []string) {
 		}
 	}
 	add("name", c.Name)
-	if !c.Task.Began.IsZero() { // restic's own time can be long after the files were copied
+	if !c.Task.Began.IsZero() {
 		add("taken", c.Task.Began.UTC().Format(tagTime))
 	}
 	add("task", strconv.FormatUint(c.Task.ID, 10))
@@ -38,6 +38,9 @@ func tagsOf(c cluster.Container) (tags []string) {
 	add("schedule", b.Schedule)
 	add("repository", b.Repository)
 	add("policy", b.Policy)
+	if !b.Set.IsZero() {
+		add("set", b.Set.UTC().Format(tagTime))
+	}
 	for _, p := range b.Exclude.List() {
 		add("exclude", p)
 	}
@@ -75,6 +78,7 @@ func (s snapshot) backup() (b cluster.StoredBackup, ok bool) {
 	b.Schedule = cluster.BackupSchedule{Repository: tags.Get("repository"), Schedule: tags.Get("schedule"), Policy: tags.Get("policy"),
 		Keep: cluster.Retention{Last: keep("last"), Hourly: keep("hourly"), Daily: keep("daily"), Weekly: keep("weekly"), Monthly: keep("monthly"), Yearly: keep("yearly")}}
 	b.Schedule.Exclude, _ = cluster.ParseExclusions(tags["exclude"]) // without them, later backups hold more
+	b.Schedule.Set, _ = time.Parse(tagTime, tags.Get("set"))         // zero before format 6
 	var err error
 	b.Created, err = time.Parse(tagTime, tags.Get("created"))
 	return b, cmp.Or(err, cluster.ValidateCTID(b.CTID), cluster.ValidateBackupID(b.ID)) == nil

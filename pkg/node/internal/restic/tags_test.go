@@ -17,7 +17,7 @@ func FuzzTags(f *testing.F) {
 	f.Fuzz(func(t *testing.T, pattern, cron, foreign string) {
 		paths, _ := cluster.ParseExclusions([]string{pattern})
 		c := cluster.Container{CTID: "101", Name: "web", Created: time.Unix(1e9, 1234567), Task: cluster.Task{Began: time.Unix(2e9, 0), Exclude: paths},
-			Backups: cluster.BackupSchedule{Repository: "r", Schedule: cron, Policy: "pool/a", Exclude: paths, Keep: cluster.Retention{Last: 1, Hourly: 2, Daily: 3, Weekly: 4, Monthly: 5, Yearly: 6}}}
+			Backups: cluster.BackupSchedule{Repository: "r", Set: time.UnixMilli(1e12 + 1).UTC(), Schedule: cron, Policy: "pool/a", Exclude: paths, Keep: cluster.Retention{Last: 1, Hourly: 2, Daily: 3, Weekly: 4, Monthly: 5, Yearly: 6}}}
 		c.Task.ID, c.Spec.Volumes = 7, []cluster.Volume{{Name: "a"}, {Name: "cache", NoBackup: true}, {Name: "b"}}
 		s := snapshot{ID: "0123abcd", Hostname: "ct101", Tags: strings.Split(selector(c.CTID, c.Created)[3]+","+strings.Join(tagsOf(c), ","), ",")}
 		s.Tags = append(s.Tags, "own"+strings.ReplaceAll(foreign, "&", ""))

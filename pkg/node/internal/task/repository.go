@@ -67,12 +67,13 @@ func (r *Runner) Prune(ctx context.Context, p cluster.Prune, env node.TaskEnv) c
 func prune(ctx context.Context, repo *restic.Repository, p cluster.Prune, env node.TaskEnv) (result cluster.PruneResult) {
 	for i, e := range p.Expiries {
 		env.Progress(fmt.Sprintf("removing old backups of %s", e.CTID), 0, 0)
-		removed, found, err := repo.Forget(ctx, e)
+		v, err := repo.Forget(ctx, e, p.Pinned...)
 		if err != nil {
 			result.Error = err.Error()
 			return result
 		}
-		if result.Applied, result.Removed = i+1, result.Removed+removed; !found {
+		result.Spared = append(result.Spared, v.Spared[:min(len(v.Spared), cluster.MaxSpared-len(result.Spared))]...)
+		if result.Applied, result.Removed = i+1, result.Removed+len(v.Remove); !v.Found {
 			result.Missing = append(result.Missing, i)
 		}
 	}

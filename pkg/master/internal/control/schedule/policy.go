@@ -39,6 +39,12 @@ func Inherited(policies record.Getter[cluster.BackupPolicy], c *cluster.Containe
 	if !slices.Equal(b.Exclude.List(), p.Exclude.List()) {
 		b.Exclude = p.Exclude
 	}
+	switch b.Set = c.Backups.Set; {
+	case p.Set.After(b.Set):
+		b.Set = after(p.Set, now)
+	case !b.Set.IsZero() && (b.Policy != p.ID() || b.Keep != p.Keep):
+		b.Set = after(b.Set, now)
+	}
 	b.Policy, b.Schedule, b.Keep = p.ID(), p.Schedule, p.Keep
 	return b, b != c.Backups
 }

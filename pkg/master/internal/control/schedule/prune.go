@@ -71,7 +71,7 @@ func plan(st *store.State, r cluster.Repository, now time.Time) *Pending {
 	case len(shared) == 0 && len(all) > 0 && !(r.Unfreed && mayFree):
 		p.Wait = fmt.Sprintf("the other nodes know another repository as %s than %s, which is not online or not upgraded", r.Name, all[0].Node)
 	default:
-		p.Node, p.Expiries, p.Free = able[0], shared, mayFree && len(shared) <= maxExpiries
+		p.Node, p.Expiries, p.Free = sparing(st, able)[0], shared, mayFree && len(shared) <= maxExpiries
 	}
 	p.Expiries = p.Expiries[:min(len(p.Expiries), maxExpiries)]
 	return p
@@ -169,6 +169,7 @@ func nextChange(st *store.State, seen session.Snapshot, r cluster.Repository, du
 		if p == nil || p.Wait != "" {
 			return nil
 		}
+		p.Pinned = pinned(st, p.Prune)
 		p.ID, p.Open, p.Began = max(r.Prune.ID+1, uint64(max(now.UnixMilli(), 0))), true, now.UTC() // as the IDs of tasks
 		return func(_ *store.Tx, r *cluster.Repository) { r.Prune, r.RetryAt = p.Prune, time.Time{} }
 	}
@@ -194,6 +195,7 @@ func endPrune(tx *store.Tx, r *cluster.Repository, result cluster.PruneResult, n
 	p := &r.Prune
 	result.Applied, result.Missing = min(max(result.Applied, 0), len(p.Expiries)), result.Missing[:min(len(result.Missing), len(p.Expiries))]
 	p.Open, p.PruneResult, p.Ended = false, result, now.UTC()
+	noteSpared(tx.State(), r)
 	for i, e := range p.Expiries[:result.Applied] {
 		switch is, ok := tx.Expiries().Get(e.ID()); {
 		case !ok:

@@ -1,0 +1,34 @@
+package verify
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// sparedBackups names the backups that retention leaves to the operator.
+func sparedBackups(s *Snapshot, f found) {
+	for _, r := range s.Repositories {
+		for _, b := range r.Spared {
+			i := slices.IndexFunc(s.Containers, func(c cluster.Container) bool {
+				return c.CTID == b.CTID && c.Created.UnixMilli() == b.Created.UnixMilli()
+			})
+			if i < 0 {
+				continue
+			}
+			why, do := "its archive could not be read, so it may hold more than the newer ones", fmt.Sprintf("if you do not need it, run 'restic forget %.8s'", b.ID)
+			switch b.Why {
+			case cluster.SparedFiles:
+				why = "each newer one lacks one of its volumes, or excludes more"
+			case cluster.SparedLater:
+				why = "it seems newer than the latest, since a clock was wrong or the masters were restored; older ones may stay for it too"
+			case cluster.SparedSchedule:
+				why, do = "it had a newer schedule than the masters know, whose --keep flags apply too", "set the schedule or policy again with 'vzctl-cluster backup-schedule set'"
+			}
+			f(cluster.Finding{Code: "backup-spared", Severity: cluster.Note, Object: title(s.Containers[i]),
+				Text: fmt.Sprintf("its backup %.8s of %s in %s does not expire: %s", b.ID, day(b.Taken), r.Name, why),
+				Do:   do + "; this note then ends with the next backup that has a --keep flag"})
+		}
+	}
+}
