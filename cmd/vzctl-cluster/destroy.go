@@ -21,7 +21,7 @@ func (a *app) destroyCommand() *cobra.Command {
 		Use:     "destroy CTID",
 		Aliases: []string{"delete"},
 		Short:   "destroy a container and all its files",
-		Long:    "destroy a container and all its files. On a terminal you are asked first, unless --yes; a script is not asked.",
+		Long:    "destroy a container and all its files, and end its forwarded ports. On a terminal you are asked first, unless --yes; a script is not asked.",
 		Args:    operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error {
 			return a.destroy(cmd.Context(), &o, args[0], force)
@@ -53,6 +53,9 @@ func (a *app) destroy(ctx context.Context, o *order, name string, force bool) er
 	}
 	if err != nil {
 		return err
+	}
+	for _, w := range d.Warnings {
+		a.warn("%s", w)
 	}
 	if !o.dryRun && !o.detach {
 		if err := a.awaitGone(ctx, o, &d.Container); err != nil {

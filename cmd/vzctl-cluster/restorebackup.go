@@ -28,9 +28,10 @@ func (a *app) restoreBackupCommand() *cobra.Command {
 		Short: "create a container from a backup, of this cluster or another",
 		Long: `create a container from a backup, of this cluster or another; - reads it from stdin. It gets the CTID, name, addresses and parameters that it
 had, except those that are given, and is stopped unless --start. Beside the original, give --as and --ipadd.
+Its backup schedule comes back too, and for an admin its forwarded ports, unless --as.
 If the archive turns out to be truncated or edited, nothing remains of the new container.
 
-With --repository a node reads the newest backup of CTID, which may be a name, and the new container gets its backup schedule too.
+With --repository a node reads the newest backup of CTID, which may be a name.
 --replace gives the files to the existing container instead, which keeps its parameters, snapshots and schedule. It runs on until the backup is
 unpacked and verified, and then boots. On a terminal you are asked first, unless --yes.`,
 		Example: "  vzctl-cluster restore-backup web1.tar.zst --as web2 --ipadd 10.0.0.6/24 --start\n" +

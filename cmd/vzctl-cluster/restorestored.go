@@ -81,7 +81,7 @@ func (a *app) restoreStored(cmd *cobra.Command, s *storedFlags, c *copyFlags, as
 	if d, err = a.setUpCopy(ctx, c, d); err != nil {
 		return err
 	}
-	if !s.replace && d.Backups.Schedule == "" {
+	if !s.replace && d.Backups.Schedule == "" && !d.Backups.Skipped {
 		a.warn("container %s has no backup schedule, since the backup names none; see 'backup-schedule set'", cli.Title(&d.Container))
 	}
 	return a.restored(o, d, b.BackupRef)

@@ -233,6 +233,7 @@ func TestOwnDisks(t *testing.T) {
 		s.contains(s.run(0, "backup list --output", s.file("list.tar.zst")), "paused for")
 		s.contains(s.run(2, "backup list --keep-last 1 --output x"), "is for --repository")
 	})
+	s.test("Belongings", testBelongings)
 	s.test("BadArchives", testBadArchives)
 	s.test("DamagedSnapshots", testDamagedSnapshots)
 	s.test("Killed", testKilled)

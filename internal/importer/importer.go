@@ -64,9 +64,9 @@ func (m *Importer) noted(notes []foreign.Note) []foreign.Note {
 	return append([]foreign.Note{}, notes...)
 }
 
-// WarnOmitted tells which attributes the storage of a new container could not hold.
+// WarnOmitted tells which attributes the storage of a new container could not hold, and what else its import has to say.
 func (m *Importer) WarnOmitted(s client.ContainerStatus) {
-	if text := cmp.Or(s.Omitted, s.Task.Warning); text != "" {
+	if text := cmp.Or(s.Task.Warning, s.Omitted); text != "" {
 		m.Warn("container %s: %s", cli.Title(&s.Container), text)
 	}
 }

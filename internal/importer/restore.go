@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
@@ -28,13 +29,15 @@ func (m *Importer) RestoredSpec(of backup.Manifest) ([]byte, error) {
 // Restore makes a container of a backup archive, and sets it up. file names the archive in errors; size is 0 if it is not known.
 func (m *Importer) Restore(ctx context.Context, file string, in io.Reader, size uint64) (r Result, err error) {
 	var head bytes.Buffer
-	archive, err := backup.NewReader(io.TeeReader(in, &head))
+	first := &tarfile.CommentedReader{Reader: io.TeeReader(in, &head)}
+	archive, err := backup.NewReader(first)
 	if err != nil {
 		return r, cli.Errorf(cli.Usage, "%s: %v", file, err)
 	}
 	archive.Close()
 	of := archive.Manifest
-	h := &vzpb.RestoreBackupRequest_Header{OpKey: client.Key(ctx), Name: cmp.Or(m.As, of.Name, of.CTID), On: m.On}
+	h := &vzpb.RestoreBackupRequest_Header{OpKey: client.Key(ctx), Name: cmp.Or(m.As, of.Name, of.CTID), On: m.On,
+		BelongingsJson: []byte(cmp.Or(first.Comment, "{}")), Renamed: m.As != ""}
 	if m.As == "" && of.Name != "" {
 		h.Ctid = of.CTID
 	}

@@ -96,6 +96,9 @@ func (r *Reader) readManifest() error {
 	case err != nil || h.Name != manifestName || h.Size > maxManifest:
 		return fmt.Errorf("%w: it is not a tar or tar.zst that begins with %s", ErrNotBackup, manifestName)
 	}
+	if in, ok := r.in.r.(*tarfile.CommentedReader); ok {
+		in.Comment = h.PAXRecords[tarfile.CommentKey]
+	}
 	raw, err := io.ReadAll(r)
 	if err == nil {
 		r.Manifest, err = decodeManifest(raw)

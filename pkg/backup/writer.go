@@ -29,6 +29,7 @@ type Writer struct {
 // NewWriter begins an archive. Nothing is written to out once a method has returned.
 func NewWriter(out io.Writer, m Manifest, compress bool) (w *Writer, err error) {
 	w = &Writer{sum: blake3.New(), created: m.Created.Truncate(time.Second)}
+	commented, _ := out.(tarfile.CommentedWriter)
 	if compress {
 		if w.zstd, err = zstd.NewWriter(out, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1)); err != nil {
 			return nil, err
@@ -41,12 +42,15 @@ func NewWriter(out io.Writer, m Manifest, compress bool) (w *Writer, err error) 
 	if err != nil {
 		return nil, err
 	}
-	return w, w.addOwn(manifestName, append(body, '\n'))
+	return w, w.addOwn(manifestName, append(body, '\n'), commented.Comment)
 }
 
-// addOwn writes a file whose header is exactly one block.
-func (w *Writer) addOwn(name string, body []byte) error {
+// addOwn writes a file. Without a comment its header is exactly one block.
+func (w *Writer) addOwn(name string, body []byte, comment string) error {
 	h := &tar.Header{Typeflag: tar.TypeReg, Name: name, Mode: 0o600, Size: int64(len(body)), ModTime: w.created, Format: tar.FormatUSTAR}
+	if comment != "" {
+		h.Format, h.PAXRecords = tar.FormatPAX, map[string]string{tarfile.CommentKey: comment}
+	}
 	return w.Add(h, bytes.NewReader(body))
 }
 
@@ -81,7 +85,7 @@ func (w *Writer) Finish() error {
 	if err := errors.Join(w.tar.Flush(), w.raw.Flush()); err != nil {
 		return err
 	}
-	if err := w.addOwn(checksumName, checksumText(w.sum)); err != nil {
+	if err := w.addOwn(checksumName, checksumText(w.sum), ""); err != nil {
 		return err
 	}
 	if err := errors.Join(w.tar.Close(), w.raw.Flush()); err != nil || w.zstd == nil {

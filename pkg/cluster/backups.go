@@ -62,6 +62,8 @@ type StoredBackup struct {
 	VolumesKnown bool     `json:"volumes_known,omitempty"`
 	// Task is the ID of the task that made it; 0 before [Format6].
 	Task uint64 `json:"task,omitempty"`
+	// Ports are the container's forwards at the time; nil before [Format6].
+	Ports *Ports `json:"ports,omitempty"`
 }
 
 // Of reports whether b was made of c, or c of b.

@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -61,6 +62,9 @@ type Task struct {
 	// To is the receiver's CTID in the giver's task of a move. That task only locks the giver: no node carries it out.
 	To string `json:"to,omitempty"`
 
+	// Ports are the forwards that an open backup is to record. Store format 6.
+	Ports *Ports `json:"ports,omitempty"`
+
 	TaskResult
 	Began time.Time `json:"began"`
 	Ended time.Time `json:"ended,omitzero"`
@@ -112,7 +116,10 @@ func (c *Container) CloseTask(r TaskResult, now time.Time) {
 	if r.Error == TaskCancelled && t.CancelledBy != "" {
 		r.Error += " by " + t.CancelledBy
 	}
-	t.Open, t.Cancel, t.TaskResult, t.Ended = false, false, r, now
+	if t.Warning != "" && r.Error == "" { // the masters' own, from when it was opened
+		r.Warning = strings.TrimPrefix(r.Warning+"; "+t.Warning, "; ")
+	}
+	t.Open, t.Cancel, t.TaskResult, t.Ended, t.Ports = false, false, r, now, nil
 	if t.Repository != "" && t.Repository == c.Backups.Repository {
 		if c.Backups.LastError = r.Error; r.Error == "" {
 			c.Backups.LastSuccess = t.Began
@@ -123,6 +130,10 @@ func (c *Container) CloseTask(r TaskResult, now time.Time) {
 	}
 	made := Snapshot{ID: t.ID, Name: t.Snapshot, Description: t.Description, Memory: t.Memory, Bytes: r.Bytes, NeedsInodes: r.NeedsInodes, Created: t.Began}
 	switch t.Kind {
+	case TaskImport: // its client has to see this result, and may start the container, before a backup locks it
+		if soonest := now.Add(time.Minute); t.Source.ID == "" && c.Backups.Schedule != "" && c.Backups.Next.Before(soonest) {
+			c.Backups.Next = soonest
+		}
 	case TaskDeleteVolume:
 		c.Spec.Volumes = slices.DeleteFunc(slices.Clone(c.Spec.Volumes), func(v Volume) bool { return v.Name == t.Volume.Name })
 		c.SpecGen++

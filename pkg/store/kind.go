@@ -157,8 +157,10 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Net = c.Spec.Net.Clone()
 	c.Spec.Init, c.Spec.Tags = slices.Clone(c.Spec.Init), slices.Clone(c.Spec.Tags)
 	c.Backups.Exclude, c.Task.Exclude = c.Backups.Exclude.Clone(), c.Task.Exclude.Clone()
+	c.Task.Ports = c.Task.Ports.Clone()
 	if c.LastRestore = cloneValue(c.LastRestore); c.LastRestore != nil {
 		c.LastRestore.Exclude, c.LastRestore.Volume = c.LastRestore.Exclude.Clone(), cloneValue(c.LastRestore.Volume)
+		c.LastRestore.Ports = c.LastRestore.Ports.Clone()
 	}
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()

@@ -1238,15 +1238,17 @@ func (x *PruneReport) GetRepository() string {
 }
 
 type RestoreBackupRequest_Header struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the name or CTID of the new container
-	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`
-	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"` // cluster.Spec
-	Ctid          string                 `protobuf:"bytes,5,opt,name=ctid,proto3" json:"ctid,omitempty"`                         // with a name: the CTID to give it; empty: a free one
-	Yielding      []string               `protobuf:"bytes,6,rep,name=yielding,proto3" json:"yielding,omitempty"`                 // MAC addresses of its original, which may still answer for its IP addresses
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	OpKey          string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name           string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the name or CTID of the new container
+	On             string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`
+	SpecJson       []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`                   // cluster.Spec
+	Ctid           string                 `protobuf:"bytes,5,opt,name=ctid,proto3" json:"ctid,omitempty"`                                           // with a name: the CTID to give it; empty: a free one
+	Yielding       []string               `protobuf:"bytes,6,rep,name=yielding,proto3" json:"yielding,omitempty"`                                   // MAC addresses of its original, which may still answer for its IP addresses
+	BelongingsJson []byte                 `protobuf:"bytes,7,opt,name=belongings_json,json=belongingsJson,proto3" json:"belongings_json,omitempty"` // cluster.Belongings of a backup's original; empty for an import
+	Renamed        bool                   `protobuf:"varint,8,opt,name=renamed,proto3" json:"renamed,omitempty"`                                    // it is a copy under another name or CTID, and gets no forwards
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RestoreBackupRequest_Header) Reset() {
@@ -1319,6 +1321,20 @@ func (x *RestoreBackupRequest_Header) GetYielding() []string {
 		return x.Yielding
 	}
 	return nil
+}
+
+func (x *RestoreBackupRequest_Header) GetBelongingsJson() []byte {
+	if x != nil {
+		return x.BelongingsJson
+	}
+	return nil
+}
+
+func (x *RestoreBackupRequest_Header) GetRenamed() bool {
+	if x != nil {
+		return x.Renamed
+	}
+	return false
 }
 
 type PutSnapshotRequest_Header struct {
@@ -1433,17 +1449,19 @@ const file_backup_proto_rawDesc = "" +
 	"TaskStatus\x12+\n" +
 	"\bprogress\x18\x01 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12'\n" +
-	"\x0fcontainers_json\x18\x03 \x03(\fR\x0econtainersJson\"\x85\x02\n" +
+	"\x0fcontainers_json\x18\x03 \x03(\fR\x0econtainersJson\"\xc8\x02\n" +
 	"\x14RestoreBackupRequest\x12<\n" +
 	"\x06header\x18\x01 \x01(\v2\".vz.v1.RestoreBackupRequest.HeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1a\x90\x01\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1a\xd3\x01\n" +
 	"\x06Header\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
 	"\x02on\x18\x03 \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x12\n" +
 	"\x04ctid\x18\x05 \x01(\tR\x04ctid\x12\x1a\n" +
-	"\byielding\x18\x06 \x03(\tR\byieldingB\x06\n" +
+	"\byielding\x18\x06 \x03(\tR\byielding\x12'\n" +
+	"\x0fbelongings_json\x18\a \x01(\fR\x0ebelongingsJson\x12\x18\n" +
+	"\arenamed\x18\b \x01(\bR\arenamedB\x06\n" +
 	"\x04part\"~\n" +
 	"\fCloneRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +

@@ -124,7 +124,9 @@ func (s *Server) StopContainer(ctx context.Context, r *vzpb.ContainerOpRequest) 
 
 // DestroyContainer implements the Cluster service. The record goes when the node no longer reports a copy.
 func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpRequest) (*vzpb.ContainerResponse, error) {
-	return s.change(ctx, "DestroyContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
+	var lost []string
+	out, err := s.change(ctx, "DestroyContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
+		lost = record.PortsLost(tx.State(), *c)
 		if c.State == cluster.ContainerDestroying {
 			return nil
 		}
@@ -148,6 +150,10 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		c.RunGen++
 		return c.Move(cluster.ContainerDestroying, "")
 	})
+	if err == nil {
+		out.Warnings = lost
+	}
+	return out, err
 }
 
 // held is what the nodes report now.

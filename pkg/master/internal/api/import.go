@@ -41,6 +41,9 @@ func (s *Server) RestoreBackup(stream grpc.ClientStreamingServer[vzpb.RestoreBac
 			return rpcerr.ToStatus(err)
 		}
 	}
+	if err := restoreFileBelongings(ctx, s.store.View(), &call.Requests[0], h); err != nil {
+		return err
+	}
 	made, err := s.importArchive(ctx, call, func(write func([]byte) error) error {
 		for {
 			part, err := stream.Recv()

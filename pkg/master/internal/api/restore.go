@@ -3,14 +3,12 @@ package api
 import (
 	"cmp"
 	"context"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -107,7 +105,10 @@ func (s *Server) restoreNew(ctx context.Context, st *store.State, r *vzpb.Restor
 		}
 		w.CTID = b.CTID
 	}
-	w.Task, w.Backups = restoreTask(cluster.TaskImport, b), schedule.Restored(st.BackupPolicies(), w.Spec, b.Schedule, time.Now())
+	w.Task = restoreTask(cluster.TaskImport, b)
+	if err := restoreBelongings(ctx, st, w, cluster.Belongings{Schedule: b.Schedule, Ports: b.Ports}, r.As != ""); err != nil {
+		return nil, err
+	}
 	if err := s.create(ctx, call); err != nil {
 		return nil, err
 	}

@@ -15,6 +15,11 @@ func OpenTask(tx *store.Tx, c *cluster.Container, t cluster.Task, now time.Time)
 	err := CanOpenTask(tx.State(), tx.Migrations(), *c, n, t.Kind)
 	if err == nil {
 		t.PruneLater = t.Keep != cluster.Retention{} && prunedApart(tx.State(), t.Repository)
+		if t.Kind == cluster.TaskBackup && tx.State().FormatInForce() >= cluster.Format6 {
+			if ports := PortsOf(tx.State(), *c); len(ports) <= cluster.MaxForwards {
+				t.Ports = &ports
+			}
+		}
 		c.OpenTask(t, now)
 	}
 	return err

@@ -2,6 +2,7 @@ package restic
 
 import (
 	"cmp"
+	"fmt"
 	"net/url"
 	"strconv"
 	"strings"
@@ -12,7 +13,10 @@ import (
 
 // What a list of backups shows is kept in restic's tags, as KEY=VALUE. The archive stays one that earlier releases read.
 
-const tagTime = "20060102T150405.000Z"
+const (
+	tagTime = "20060102T150405.000Z"
+	tagPort = "%s %s %d %d"
+)
 
 // tagsOf describes the backup that c's task makes.
 func tagsOf(c cluster.Container) (tags []string) {
@@ -34,7 +38,16 @@ func tagsOf(c cluster.Container) (tags []string) {
 	for _, p := range c.Task.Exclude.List() {
 		add("excluded", p)
 	}
+	if ports := c.Task.Ports; ports != nil {
+		add("ports", strconv.Itoa(len(*ports)))
+		for _, p := range *ports {
+			add("port", fmt.Sprintf(tagPort, p.Network, p.Protocol, p.Port, p.TargetPort))
+		}
+	}
 	b := c.Backups
+	if b.Skipped {
+		add("skipped", "yes")
+	}
 	add("schedule", b.Schedule)
 	add("repository", b.Repository)
 	add("policy", b.Policy)
@@ -79,7 +92,23 @@ func (s snapshot) backup() (b cluster.StoredBackup, ok bool) {
 		Keep: cluster.Retention{Last: keep("last"), Hourly: keep("hourly"), Daily: keep("daily"), Weekly: keep("weekly"), Monthly: keep("monthly"), Yearly: keep("yearly")}}
 	b.Schedule.Exclude, _ = cluster.ParseExclusions(tags["exclude"]) // without them, later backups hold more
 	b.Schedule.Set, _ = time.Parse(tagTime, tags.Get("set"))         // zero before format 6
+	b.Schedule.Skipped, b.Ports = tags.Get("skipped") == "yes", portsIn(tags)
 	var err error
 	b.Created, err = time.Parse(tagTime, tags.Get("created"))
 	return b, cmp.Or(err, cluster.ValidateCTID(b.CTID), cluster.ValidateBackupID(b.ID)) == nil
+}
+
+// portsIn returns nil unless the tags have all of the container's forwards.
+func portsIn(tags url.Values) *cluster.Ports {
+	all := cluster.Ports{}
+	for _, text := range tags["port"] {
+		var p cluster.Port
+		if _, err := fmt.Sscanf(text, tagPort, &p.Network, &p.Protocol, &p.Port, &p.TargetPort); err == nil && p.Validate() == nil {
+			all = append(all, p)
+		}
+	}
+	if tags.Get("ports") != strconv.Itoa(len(all)) || len(all) > cluster.MaxForwards {
+		return nil
+	}
+	return &all
 }

@@ -19,10 +19,11 @@ func FuzzTags(f *testing.F) {
 		c := cluster.Container{CTID: "101", Name: "web", Created: time.Unix(1e9, 1234567), Task: cluster.Task{Began: time.Unix(2e9, 0), Exclude: paths},
 			Backups: cluster.BackupSchedule{Repository: "r", Set: time.UnixMilli(1e12 + 1).UTC(), Schedule: cron, Policy: "pool/a", Exclude: paths, Keep: cluster.Retention{Last: 1, Hourly: 2, Daily: 3, Weekly: 4, Monthly: 5, Yearly: 6}}}
 		c.Task.ID, c.Spec.Volumes = 7, []cluster.Volume{{Name: "a"}, {Name: "cache", NoBackup: true}, {Name: "b"}}
+		c.Task.Ports, c.Backups.Skipped = &cluster.Ports{{Network: "edge", Protocol: "udp", Port: 53, TargetPort: 5353}}, cron == ""
 		s := snapshot{ID: "0123abcd", Hostname: "ct101", Tags: strings.Split(selector(c.CTID, c.Created)[3]+","+strings.Join(tagsOf(c), ","), ",")}
 		s.Tags = append(s.Tags, "own"+strings.ReplaceAll(foreign, "&", ""))
 		b, ok := s.backup()
-		if b.Task != 7 || !b.VolumesKnown || !slices.Equal(b.Volumes, []string{"a", "b"}) {
+		if !reflect.DeepEqual(b.Ports, c.Task.Ports) || b.Task != 7 || !b.VolumesKnown || !slices.Equal(b.Volumes, []string{"a", "b"}) {
 			t.Errorf("%q gives %+v", s.Tags, b)
 		}
 		if !ok || !b.Of(c) || b.Name != c.Name || !b.Taken.Equal(c.Task.Began) || !slices.Equal(b.Excluded, paths.List()) || !reflect.DeepEqual(b.Schedule, c.Backups) {

@@ -2,9 +2,12 @@ package task
 
 import (
 	"context"
+	"encoding/json"
 	"io"
 
+	"github.com/vzcluster/vzcluster/internal/tarfile"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/capture"
 )
 
 type countingWriter struct {
@@ -31,7 +34,7 @@ func (t *taskRun) backUp(ctx context.Context) error {
 		return err
 	}
 	if !t.c.Task.Local {
-		return t.packFiles(ctx, countingWriter{out, &t.result.Bytes}, true, files)
+		return t.packBackup(ctx, countingWriter{out, &t.result.Bytes}, true, files)
 	}
 	defer t.shelf.Keep(files)()
 	if _, err := out.Write([]byte{0}); err != nil { // the clones may begin
@@ -52,7 +55,7 @@ func (t *taskRun) backUpToRepository(ctx context.Context) error {
 	}
 	files.Exclude = t.c.Task.Exclude
 	made, err := repo.Backup(ctx, t.c, func(out io.Writer) error { // not compressed, so that restic finds what it has already
-		return t.packFiles(ctx, out, false, files)
+		return t.packBackup(ctx, out, false, files)
 	})
 	if err != nil {
 		return err
@@ -70,4 +73,13 @@ func (t *taskRun) backUpToRepository(ctx context.Context) error {
 		t.result.Warning = "old backups were not removed: " + result.Error
 	}
 	return nil
+}
+
+// packBackup is packFiles with the container's belongings.
+func (t *taskRun) packBackup(ctx context.Context, out io.Writer, compress bool, files capture.Files) error {
+	raw, err := json.Marshal(cluster.Belongings{Schedule: t.c.Backups.Settings(), Ports: t.c.Task.Ports})
+	if err != nil {
+		return err
+	}
+	return t.packFiles(ctx, tarfile.CommentedWriter{Writer: out, Comment: string(raw)}, compress, files)
 }

@@ -51,7 +51,7 @@ func AddForward(tx *store.Tx, network, ref string, f cluster.Forward) error {
 		return rpcerr.UnknownContainer(ref)
 	}
 	f.CTID, f.Created = c.CTID, c.Created
-	def.Forwards = record.LiveForwards(tx.State(), def)
+	def.Forwards = liveForwards(tx, def)
 	i, taken := findForward(def, f)
 	switch {
 	case len(def.NATAddresses) == 0:

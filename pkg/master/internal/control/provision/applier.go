@@ -32,6 +32,10 @@ type Request struct {
 	Task     cluster.Task           // the import that brings its files; zero: they come from the template
 	CTID     string                 // for one that has a name; empty: a free one
 	Backups  cluster.BackupSchedule // of an import
+
+	Ports         []cluster.Port // to forward to an import, unless PortsWithheld says why not
+	PortsWithheld string
+	Notes         []string // for the warning of its task
 }
 
 // Call is a call that makes containers, on its way through the applier.
@@ -55,7 +59,9 @@ type Call struct {
 func (c *Call) writes() int {
 	n := 1 // the operation
 	for _, w := range c.Requests {
-		n++
+		if n++; len(w.Ports) > 0 {
+			n += len(w.Spec.Net.Needs())
+		}
 		if cluster.AllDigits(w.Name) || w.CTID != "" {
 			n++ // an old container's tombstone
 		}

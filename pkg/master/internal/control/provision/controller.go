@@ -61,8 +61,9 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 	if c.DryRun {
 		return "", record.ErrDryRun
 	}
-	for _, ct := range c.Made {
+	for i, ct := range c.Made {
 		tx.Containers().Put(ct)
+		restorePorts(tx, ct, c.Requests[i])
 		if _, known := tx.State().Gone().Get(ct.CTID); known {
 			tx.Gone().Delete(ct.CTID)
 		}

@@ -1,12 +1,15 @@
 package provision
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 )
@@ -22,4 +25,12 @@ func prepareImport(tx *placement.Txn, c *cluster.Container, r Request, now time.
 	c.OpenTask(r.Task, now)
 	c.Backups, c.LastBackup = r.Backups, r.Task.Source
 	return record.RequireFormat(tx.State(), cluster.Format4, "restoring backups and cloning")
+}
+
+// restorePorts gives a container that tx has stored the forwards of its backup, and leaves all notes in its task.
+func restorePorts(tx *placement.Txn, c cluster.Container, r Request) {
+	if notes := slices.Concat(r.Notes, networks.RestorePorts(tx.Tx, c, r.Ports, r.PortsWithheld)); len(notes) > 0 {
+		c.Task.Warning = strings.Join(notes, "; ")
+		tx.Containers().Put(c)
+	}
 }
