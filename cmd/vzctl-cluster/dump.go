@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/scheduler/textfmt"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -41,7 +41,7 @@ func (a *app) dump(ctx context.Context) ([]byte, error) {
 	var text bytes.Buffer
 	err := a.read(ctx, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) error {
 		text.Reset()
-		stream, err := stub.Dump(ctx, &vzpb.DumpRequest{Revision: textfmt.Revision}, opts...)
+		stream, err := stub.Dump(ctx, &vzpb.DumpRequest{Revision: cluster.DumpRevision}, opts...)
 		if err != nil {
 			return err
 		}

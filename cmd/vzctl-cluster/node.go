@@ -198,6 +198,9 @@ func (a *app) nodeShow(ctx context.Context, name string) error {
 	for _, s := range d.Info.Storage {
 		rows = append(rows, [2]string{"shared storage", s.Name + ", id " + s.ID})
 	}
+	for _, p := range d.Info.Paths {
+		rows = append(rows, [2]string{"host path", strings.TrimSpace(p.Path + ": " + p.ID + " " + p.Options)})
+	}
 	if d.Parked {
 		rows = append(rows, [2]string{"parked", "yes: its containers run on without a lease, and are started nowhere else"})
 	}

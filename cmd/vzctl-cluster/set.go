@@ -33,11 +33,15 @@ func (a *app) setCommand() *cobra.Command {
 	cmd.Flags().Bool("save", true, "accepted for compatibility with vzctl: parameters are always kept")
 	_ = cmd.Flags().MarkHidden("save") // fails only for a flag that does not exist
 	cmd.Flags().Var(matching("restart|ignore", "^(restart|ignore)$", &mode), "setmode", "restart: restart a running container if a parameter needs that")
+	cmd.Flags().Bool("bind-accept", false, "take the directories that its node has now for its shared bind mounts, after they were replaced")
 	o.register(cmd.Flags())
 	return cmd
 }
 
 func (a *app) set(cmd *cobra.Command, o *order, s *specFlags, mode, name string) error {
+	if accept, _ := cmd.Flags().GetBool("bind-accept"); accept {
+		return a.acceptBinds(cmd, o, name)
+	}
 	fields := slices.Clone(s.Fields)
 	edits := s.Attach.Edits()
 	if len(s.Add)+len(s.Del) > 0 {

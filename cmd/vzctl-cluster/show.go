@@ -78,6 +78,7 @@ func (a *app) show(ctx context.Context, name string) error {
 	if found := d.Remembered(); len(found) > 0 {
 		rows = append(rows, [2]string{"blocker", found.Error()})
 	}
+	rows = append(rows, a.hostPathRows(ctx, d.Container)...)
 	rows = append(rows, attachmentRows(d.Container)...)
 	rows = append(rows, replicaRows(d)...)
 	rows = append(rows, taskRows(d.Container)...)

@@ -127,6 +127,8 @@ type Container struct {
 	DiskBefore *Disk `json:"disk_before,omitempty"`
 	// AttachmentsBefore is the same for volumes, bind mounts and devices. Store format 5.
 	AttachmentsBefore *Attachments `json:"attachments_before,omitempty"`
+	// Directories are the identities of its shared bind mounts' sources, which each start checks. Store format 6.
+	Directories []HostPath `json:"directories,omitempty"`
 	// Counters are those of the nodes that it has left, and OOMKills is the count over all nodes. Store format 4.
 	Counters *Counters `json:"counters,omitempty"`
 	OOMKills uint64    `json:"oom_kills,omitempty"`

@@ -25,6 +25,8 @@ type HostNet struct {
 	Untested string `json:"untested,omitempty"`
 	// Gateway is the containers' gateway address if the default bridge has it. The cluster cannot move that gateway.
 	Gateway netip.Addr `json:"gateway,omitzero"`
+	// Paths brings [NodeInfo.Paths] to the scheduler. It is neither reported nor stored here.
+	Paths []HostPath `json:"-"`
 }
 
 // NoBridge stands for the default bridge of a node whose containers are all in created networks.
@@ -44,6 +46,7 @@ func (h HostNet) Equal(o HostNet) bool {
 
 // Clone returns a deep copy.
 func (h HostNet) Clone() HostNet {
+	h.Paths = slices.Clone(h.Paths)
 	h.Bridges, h.Unusable, h.Blocked, h.NoRouting = slices.Clone(h.Bridges), maps.Clone(h.Unusable), maps.Clone(h.Blocked), maps.Clone(h.NoRouting)
 	return h
 }

@@ -42,6 +42,8 @@ type NodeInfo struct {
 	Certificate CertificateInfo `json:"certificate,omitzero"`
 	Storage     []Storage       `json:"storage,omitempty"` // shared with other hosts
 	Net         NodeNet         `json:"net,omitzero"`
+	// Paths says what it has of the directories and devices that containers need. Since [Format6].
+	Paths []HostPath `json:"paths,omitempty"`
 	// Tasks: the agent carries out a container's [Task] and keeps its snapshots. Since [Format4].
 	Tasks bool `json:"tasks,omitempty"`
 	// Repositories are the restic repositories that it can use, sorted. Since [Format5].

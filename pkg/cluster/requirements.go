@@ -19,11 +19,14 @@ type Requirements struct {
 	DefaultBridge bool
 	// IPv6 names those of its networks and bridges where it has an IPv6 address; [DefaultNetwork] is the default bridge.
 	IPv6 []string
+	// Paths are the sources of its bind mounts, and its devices.
+	Paths []HostPath
 }
 
 // Requirements returns what a node must offer to hold and start the container.
 func (c Container) Requirements() Requirements {
 	r := c.Spec.Requirements()
+	r.Paths = c.HostPaths()
 	r.Tasks = len(c.SnapshotFiles()) > 0 || c.Task.Open && c.State == ContainerCreating
 	return r
 }
@@ -32,6 +35,7 @@ func (c Container) Requirements() Requirements {
 func (s Spec) Requirements() Requirements {
 	r := s.Net.requirements()
 	r.Parameters, r.Image, r.CPUMask = s.newParameters(), s.Layout == LayoutImage, s.CPUMask
+	r.Paths = s.hostPaths(nil)
 	r.Image = r.Image || slices.ContainsFunc(s.Volumes, func(v Volume) bool { return v.Layout == LayoutImage })
 	return r
 }
@@ -56,7 +60,7 @@ func (n Network) requirements() Requirements {
 
 // IsZero tells whether r need nothing.
 func (r Requirements) IsZero() bool {
-	return len(r.Parameters)+len(r.Networks)+len(r.IPv6) == 0 && r.CPUMask == "" && r.Bridge == "" && !r.Image && !r.Tasks && !r.DefaultBridge
+	return len(r.Parameters)+len(r.Networks)+len(r.IPv6)+len(r.Paths) == 0 && r.CPUMask == "" && r.Bridge == "" && !r.Image && !r.Tasks && !r.DefaultBridge
 }
 
 // UnmetBy says in a short phrase why a node cannot start the container, or would cut it off; empty if nothing is known against it.
@@ -67,7 +71,7 @@ func (r Requirements) UnmetBy(n NodeInfo) string {
 	if !n.Replicas && slices.Contains(r.Parameters, "replica") {
 		return "its agent is too old for --replica"
 	}
-	return cmp.Or(r.unsupportedBy(n.Features), r.unconnectedBy(n.Net))
+	return cmp.Or(r.unsupportedBy(n.Features), r.unconnectedBy(n.Net), UnmetPaths(r.Paths, n.Paths))
 }
 
 func (r Requirements) unsupportedBy(f Features) string {

@@ -106,6 +106,7 @@ func (m *Master) reconcilers(t *api.Term) map[string]reconcile.Func {
 		"containers":  observed.Containers,
 		"adoption":    observed.Adoptions,
 		"batches":     t.Provision.Batches,
+		"directories": provision.Directories,
 		"fail-over":   t.HA.Failovers,
 		"retry":       t.HA.Retries,
 		"replicas":    (&replica.Controller{}).Reconcile,

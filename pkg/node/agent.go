@@ -77,7 +77,8 @@ type Agent struct {
 	info  cluster.NodeInfo
 	news  chan struct{} // something to report at once
 
-	reserved    []byte        // cluster.Reserved as the runtime has it
+	reserved    []byte // cluster.Reserved as the runtime has it
+	paths       pathWatch
 	networkNews chan struct{} // the networks have changed
 
 	gateways *gateways // nil: the runtime cannot be one

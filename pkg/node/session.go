@@ -268,6 +268,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 	if rt, ok := a.cfg.Runtime.(FormatFollower); ok {
 		rt.SetAgentsFormat(int(d.AgentsFormat))
 	}
+	a.watchPaths(d.HostPaths)
 	if err := cmp.Or(a.reserve(d.ReservedJson), a.defineNetworks(d.NetworksJson)); err != nil {
 		return err
 	}

@@ -10,7 +10,7 @@ import (
 
 // unmet says why the node cannot start a container with these requirements; empty if it can.
 func (n *Node) unmet(r cluster.Requirements) string {
-	return r.UnmetBy(cluster.NodeInfo{Features: n.Features, Tasks: !n.NoTasks, Replicas: !n.NoReplicas, Net: cluster.NodeNet{Networks: n.Networks, Host: n.Host}})
+	return r.UnmetBy(cluster.NodeInfo{Features: n.Features, Paths: n.Host.Paths, Tasks: !n.NoTasks, Replicas: !n.NoReplicas, Net: cluster.NodeNet{Networks: n.Networks, Host: n.Host}})
 }
 
 func withNetworks(r cluster.Requirements, networks []string) cluster.Requirements {
@@ -25,7 +25,7 @@ func requirementsKey(r cluster.Requirements) string {
 		key, r.DefaultBridge = "\x02", false
 	}
 	if !r.IsZero() {
-		key += fmt.Sprintf("\x03%q%q%q%q%q%t%t", r.Parameters, r.Networks, r.IPv6, r.CPUMask, r.Bridge, r.Image, r.Tasks)
+		key += fmt.Sprintf("\x03%q%q%q%q%q%t%t%v", r.Parameters, r.Networks, r.IPv6, r.CPUMask, r.Bridge, r.Image, r.Tasks, r.Paths)
 	}
 	return key
 }

@@ -48,7 +48,7 @@ type Node struct {
 	Features   cluster.Features  // compared before a container moves live
 	Storage    []cluster.Storage // the shared storages that it reaches
 	Networks   []string          // the networks that it has
-	Host       cluster.HostNet   // its bridges, and what its firewall drops
+	Host       cluster.HostNet   // its bridges and paths, and what its firewall drops
 	NoTasks    bool              // its agent keeps no snapshots
 	NoReplicas bool              // its agent keeps no replicas, although its format has them
 	DiskFree   uint64            // bytes that are really free where it keeps roots; 0: not known
@@ -139,6 +139,7 @@ func NewSnapshot(nodes []cluster.Node, containers []cluster.Container, migration
 
 // NodeOf takes a node's record over. Its load comes with [Snapshot.Measure].
 func NodeOf(n cluster.Node) Node {
+	n.Info.Net.Host.Paths = n.Info.Paths
 	return Node{Name: n.Name, State: n.State, Cordoned: n.Cordoned, Labels: n.Labels, Capacity: n.Info.Capacity, Features: n.Info.Features, Storage: n.Info.Storage,
 		Networks: n.Info.Net.Networks, Host: n.Info.Net.Host, NoTasks: !n.Info.Tasks, NoReplicas: !n.Info.Replicas && n.Info.Features.Format >= cluster.Format5,
 		Full: Load{CPU: float64(n.Info.Capacity.CPUMilli) / 1000, Memory: float64(n.Info.Capacity.MemoryBytes)}}

@@ -157,6 +157,7 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.Net = c.Spec.Net.Clone()
 	c.Spec.Init, c.Spec.Tags = slices.Clone(c.Spec.Init), slices.Clone(c.Spec.Tags)
 	c.Backups.Exclude, c.Task.Exclude = c.Backups.Exclude.Clone(), c.Task.Exclude.Clone()
+	c.Directories = slices.Clone(c.Directories)
 	c.Task.Ports = c.Task.Ports.Clone()
 	if c.LastRestore = cloneValue(c.LastRestore); c.LastRestore != nil {
 		c.LastRestore.Exclude, c.LastRestore.Volume = c.LastRestore.Exclude.Clone(), cloneValue(c.LastRestore.Volume)
@@ -186,6 +187,7 @@ func cloneNode(n cluster.Node) cluster.Node {
 	n.Info.Certificate.Trusts = slices.Clone(n.Info.Certificate.Trusts)
 	n.Info.Net = n.Info.Net.Clone()
 	n.Info.Repositories = slices.Clone(n.Info.Repositories)
+	n.Info.Paths = slices.Clone(n.Info.Paths)
 	n.Info.Storage = slices.Clone(n.Info.Storage)
 	return n
 }

@@ -74,7 +74,7 @@ var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	backups, missingBackups, unknownRepositories, prunes, sparedBackups, notifications,
-	rules,
+	rules, hostPaths,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,
 	certificates, authorities, highAvailability,

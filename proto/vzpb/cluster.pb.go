@@ -1958,9 +1958,10 @@ type SetContainerRequest struct {
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	SpecJson      []byte                 `protobuf:"bytes,3,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`
-	Fields        []string               `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"` // those of the spec to take
-	Edits         []*ListEdit            `protobuf:"bytes,5,rep,name=edits,proto3" json:"edits,omitempty"`   // applied to the stored lists. An edit overrides the same name in `fields`, which older masters use
-	Rename        string                 `protobuf:"bytes,6,opt,name=rename,proto3" json:"rename,omitempty"` // its new name
+	Fields        []string               `protobuf:"bytes,4,rep,name=fields,proto3" json:"fields,omitempty"`                               // those of the spec to take
+	Edits         []*ListEdit            `protobuf:"bytes,5,rep,name=edits,proto3" json:"edits,omitempty"`                                 // applied to the stored lists. An edit overrides the same name in `fields`, which older masters use
+	Rename        string                 `protobuf:"bytes,6,opt,name=rename,proto3" json:"rename,omitempty"`                               // its new name
+	AcceptBinds   bool                   `protobuf:"varint,7,opt,name=accept_binds,json=acceptBinds,proto3" json:"accept_binds,omitempty"` // alone: the directories that its node has now become those of its shared bind mounts
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2035,6 +2036,13 @@ func (x *SetContainerRequest) GetRename() string {
 		return x.Rename
 	}
 	return ""
+}
+
+func (x *SetContainerRequest) GetAcceptBinds() bool {
+	if x != nil {
+		return x.AcceptBinds
+	}
+	return false
 }
 
 type ListEdit struct {
@@ -5664,14 +5672,15 @@ const file_cluster_proto_rawDesc = "" +
 	"containers\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"+\n" +
 	"\x15WatchContainerRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\"\xb4\x01\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"\xd7\x01\n" +
 	"\x13SetContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1b\n" +
 	"\tspec_json\x18\x03 \x01(\fR\bspecJson\x12\x16\n" +
 	"\x06fields\x18\x04 \x03(\tR\x06fields\x12%\n" +
 	"\x05edits\x18\x05 \x03(\v2\x0f.vz.v1.ListEditR\x05edits\x12\x16\n" +
-	"\x06rename\x18\x06 \x01(\tR\x06rename\"`\n" +
+	"\x06rename\x18\x06 \x01(\tR\x06rename\x12!\n" +
+	"\faccept_binds\x18\a \x01(\bR\vacceptBinds\"`\n" +
 	"\bListEdit\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x12\x10\n" +
 	"\x03add\x18\x02 \x03(\tR\x03add\x12\x16\n" +

@@ -119,6 +119,94 @@ func (x *NodeCheckResponse) GetJson() []byte {
 	return nil
 }
 
+type SurveyPathsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Paths         []string               `protobuf:"bytes,1,rep,name=paths,proto3" json:"paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyPathsRequest) Reset() {
+	*x = SurveyPathsRequest{}
+	mi := &file_node_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyPathsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyPathsRequest) ProtoMessage() {}
+
+func (x *SurveyPathsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyPathsRequest.ProtoReflect.Descriptor instead.
+func (*SurveyPathsRequest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *SurveyPathsRequest) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
+type SurveyPathsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyPathsResponse) Reset() {
+	*x = SurveyPathsResponse{}
+	mi := &file_node_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyPathsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyPathsResponse) ProtoMessage() {}
+
+func (x *SurveyPathsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyPathsResponse.ProtoReflect.Descriptor instead.
+func (*SurveyPathsResponse) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SurveyPathsResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type PutTemplateResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -129,7 +217,7 @@ type PutTemplateResponse struct {
 
 func (x *PutTemplateResponse) Reset() {
 	*x = PutTemplateResponse{}
-	mi := &file_node_proto_msgTypes[2]
+	mi := &file_node_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -141,7 +229,7 @@ func (x *PutTemplateResponse) String() string {
 func (*PutTemplateResponse) ProtoMessage() {}
 
 func (x *PutTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[2]
+	mi := &file_node_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -154,7 +242,7 @@ func (x *PutTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTemplateResponse.ProtoReflect.Descriptor instead.
 func (*PutTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{2}
+	return file_node_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *PutTemplateResponse) GetDigest() string {
@@ -180,7 +268,7 @@ type GetTemplateRequest struct {
 
 func (x *GetTemplateRequest) Reset() {
 	*x = GetTemplateRequest{}
-	mi := &file_node_proto_msgTypes[3]
+	mi := &file_node_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -192,7 +280,7 @@ func (x *GetTemplateRequest) String() string {
 func (*GetTemplateRequest) ProtoMessage() {}
 
 func (x *GetTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[3]
+	mi := &file_node_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -205,7 +293,7 @@ func (x *GetTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTemplateRequest.ProtoReflect.Descriptor instead.
 func (*GetTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{3}
+	return file_node_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GetTemplateRequest) GetDigest() string {
@@ -224,7 +312,7 @@ type TemplateChunk struct {
 
 func (x *TemplateChunk) Reset() {
 	*x = TemplateChunk{}
-	mi := &file_node_proto_msgTypes[4]
+	mi := &file_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +324,7 @@ func (x *TemplateChunk) String() string {
 func (*TemplateChunk) ProtoMessage() {}
 
 func (x *TemplateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[4]
+	mi := &file_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +337,7 @@ func (x *TemplateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateChunk.ProtoReflect.Descriptor instead.
 func (*TemplateChunk) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{4}
+	return file_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *TemplateChunk) GetData() []byte {
@@ -269,6 +357,10 @@ const file_node_proto_rawDesc = "" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x19\n" +
 	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"*\n" +
+	"\x12SurveyPathsRequest\x12\x14\n" +
+	"\x05paths\x18\x01 \x03(\tR\x05paths\")\n" +
+	"\x13SurveyPathsResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"A\n" +
 	"\x13PutTemplateResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
@@ -276,7 +368,8 @@ const file_node_proto_rawDesc = "" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xd6\t\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xa6\n" +
+	"\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
 	"\n" +
@@ -291,7 +384,8 @@ const file_node_proto_rawDesc = "" +
 	"\n" +
 	"ReadBackup\x12\x0f.vz.v1.NodeTask\x1a\x11.vz.v1.TaskStatus\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12Q\n" +
 	"\x11ListStoredBackups\x12\x19.vz.v1.NodeBackupsRequest\x1a\x15.vz.v1.BackupResponse\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12N\n" +
-	"\rGetBackupSpec\x12\x18.vz.v1.NodeBackupRequest\x1a\x19.vz.v1.BackupSpecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
+	"\rGetBackupSpec\x12\x18.vz.v1.NodeBackupRequest\x1a\x19.vz.v1.BackupSpecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12N\n" +
+	"\vSurveyPaths\x12\x19.vz.v1.SurveyPathsRequest\x1a\x1a.vz.v1.SurveyPathsResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
 	"\vWriteBackup\x12\x19.vz.v1.WriteBackupRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12D\n" +
 	"\vPutSnapshot\x12\x19.vz.v1.PutSnapshotRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x18\x010\x01(\x01\x12Q\n" +
 	"\bTransfer\x12\x14.vz.v1.TransferFrame\x1a\x14.vz.v1.TransferReply\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.source0\x01(\x010\x01\x12R\n" +
@@ -309,74 +403,78 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_node_proto_goTypes = []any{
 	(*NodeCheckRequest)(nil),       // 0: vz.v1.NodeCheckRequest
 	(*NodeCheckResponse)(nil),      // 1: vz.v1.NodeCheckResponse
-	(*PutTemplateResponse)(nil),    // 2: vz.v1.PutTemplateResponse
-	(*GetTemplateRequest)(nil),     // 3: vz.v1.GetTemplateRequest
-	(*TemplateChunk)(nil),          // 4: vz.v1.TemplateChunk
-	(*ExecRequest)(nil),            // 5: vz.v1.ExecRequest
-	(*ConsoleLogRequest)(nil),      // 6: vz.v1.ConsoleLogRequest
-	(*ProbeAddressesRequest)(nil),  // 7: vz.v1.ProbeAddressesRequest
-	(*SurveyGatewayRequest)(nil),   // 8: vz.v1.SurveyGatewayRequest
-	(*GatewayRequest)(nil),         // 9: vz.v1.GatewayRequest
-	(*ImportTemplateRequest)(nil),  // 10: vz.v1.ImportTemplateRequest
-	(*NodeTask)(nil),               // 11: vz.v1.NodeTask
-	(*NodeBackupsRequest)(nil),     // 12: vz.v1.NodeBackupsRequest
-	(*NodeBackupRequest)(nil),      // 13: vz.v1.NodeBackupRequest
-	(*WriteBackupRequest)(nil),     // 14: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),     // 15: vz.v1.PutSnapshotRequest
-	(*TransferFrame)(nil),          // 16: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),          // 17: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),           // 18: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),     // 19: vz.v1.ConsoleLogResponse
-	(*ProbeAddressesResponse)(nil), // 20: vz.v1.ProbeAddressesResponse
-	(*SurveyGatewayResponse)(nil),  // 21: vz.v1.SurveyGatewayResponse
-	(*VouchResponse)(nil),          // 22: vz.v1.VouchResponse
-	(*TrackedConnections)(nil),     // 23: vz.v1.TrackedConnections
-	(*TaskStatus)(nil),             // 24: vz.v1.TaskStatus
-	(*BackupResponse)(nil),         // 25: vz.v1.BackupResponse
-	(*BackupSpecResponse)(nil),     // 26: vz.v1.BackupSpecResponse
-	(*Written)(nil),                // 27: vz.v1.Written
-	(*TransferReply)(nil),          // 28: vz.v1.TransferReply
-	(*MemoryBatch)(nil),            // 29: vz.v1.MemoryBatch
+	(*SurveyPathsRequest)(nil),     // 2: vz.v1.SurveyPathsRequest
+	(*SurveyPathsResponse)(nil),    // 3: vz.v1.SurveyPathsResponse
+	(*PutTemplateResponse)(nil),    // 4: vz.v1.PutTemplateResponse
+	(*GetTemplateRequest)(nil),     // 5: vz.v1.GetTemplateRequest
+	(*TemplateChunk)(nil),          // 6: vz.v1.TemplateChunk
+	(*ExecRequest)(nil),            // 7: vz.v1.ExecRequest
+	(*ConsoleLogRequest)(nil),      // 8: vz.v1.ConsoleLogRequest
+	(*ProbeAddressesRequest)(nil),  // 9: vz.v1.ProbeAddressesRequest
+	(*SurveyGatewayRequest)(nil),   // 10: vz.v1.SurveyGatewayRequest
+	(*GatewayRequest)(nil),         // 11: vz.v1.GatewayRequest
+	(*ImportTemplateRequest)(nil),  // 12: vz.v1.ImportTemplateRequest
+	(*NodeTask)(nil),               // 13: vz.v1.NodeTask
+	(*NodeBackupsRequest)(nil),     // 14: vz.v1.NodeBackupsRequest
+	(*NodeBackupRequest)(nil),      // 15: vz.v1.NodeBackupRequest
+	(*WriteBackupRequest)(nil),     // 16: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),     // 17: vz.v1.PutSnapshotRequest
+	(*TransferFrame)(nil),          // 18: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),          // 19: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),           // 20: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),     // 21: vz.v1.ConsoleLogResponse
+	(*ProbeAddressesResponse)(nil), // 22: vz.v1.ProbeAddressesResponse
+	(*SurveyGatewayResponse)(nil),  // 23: vz.v1.SurveyGatewayResponse
+	(*VouchResponse)(nil),          // 24: vz.v1.VouchResponse
+	(*TrackedConnections)(nil),     // 25: vz.v1.TrackedConnections
+	(*TaskStatus)(nil),             // 26: vz.v1.TaskStatus
+	(*BackupResponse)(nil),         // 27: vz.v1.BackupResponse
+	(*BackupSpecResponse)(nil),     // 28: vz.v1.BackupSpecResponse
+	(*Written)(nil),                // 29: vz.v1.Written
+	(*TransferReply)(nil),          // 30: vz.v1.TransferReply
+	(*MemoryBatch)(nil),            // 31: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
-	5,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
-	6,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	7,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
+	8,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
 	0,  // 2: vz.v1.Node.Check:input_type -> vz.v1.NodeCheckRequest
-	7,  // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
-	8,  // 4: vz.v1.Node.SurveyGateway:input_type -> vz.v1.SurveyGatewayRequest
-	9,  // 5: vz.v1.Node.VouchForGateway:input_type -> vz.v1.GatewayRequest
-	9,  // 6: vz.v1.Node.GetConnections:input_type -> vz.v1.GatewayRequest
-	10, // 7: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
-	3,  // 8: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
-	11, // 9: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
-	12, // 10: vz.v1.Node.ListStoredBackups:input_type -> vz.v1.NodeBackupsRequest
-	13, // 11: vz.v1.Node.GetBackupSpec:input_type -> vz.v1.NodeBackupRequest
-	14, // 12: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
-	15, // 13: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
-	16, // 14: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	17, // 15: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	18, // 16: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	19, // 17: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	1,  // 18: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
-	20, // 19: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
-	21, // 20: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
-	22, // 21: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
-	23, // 22: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
-	2,  // 23: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	4,  // 24: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	24, // 25: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
-	25, // 26: vz.v1.Node.ListStoredBackups:output_type -> vz.v1.BackupResponse
-	26, // 27: vz.v1.Node.GetBackupSpec:output_type -> vz.v1.BackupSpecResponse
-	27, // 28: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
-	27, // 29: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
-	28, // 30: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	29, // 31: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	16, // [16:32] is the sub-list for method output_type
-	0,  // [0:16] is the sub-list for method input_type
+	9,  // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
+	10, // 4: vz.v1.Node.SurveyGateway:input_type -> vz.v1.SurveyGatewayRequest
+	11, // 5: vz.v1.Node.VouchForGateway:input_type -> vz.v1.GatewayRequest
+	11, // 6: vz.v1.Node.GetConnections:input_type -> vz.v1.GatewayRequest
+	12, // 7: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
+	5,  // 8: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
+	13, // 9: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
+	14, // 10: vz.v1.Node.ListStoredBackups:input_type -> vz.v1.NodeBackupsRequest
+	15, // 11: vz.v1.Node.GetBackupSpec:input_type -> vz.v1.NodeBackupRequest
+	2,  // 12: vz.v1.Node.SurveyPaths:input_type -> vz.v1.SurveyPathsRequest
+	16, // 13: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
+	17, // 14: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
+	18, // 15: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	19, // 16: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	20, // 17: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	21, // 18: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 19: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	22, // 20: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
+	23, // 21: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
+	24, // 22: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
+	25, // 23: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
+	4,  // 24: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	6,  // 25: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	26, // 26: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
+	27, // 27: vz.v1.Node.ListStoredBackups:output_type -> vz.v1.BackupResponse
+	28, // 28: vz.v1.Node.GetBackupSpec:output_type -> vz.v1.BackupSpecResponse
+	3,  // 29: vz.v1.Node.SurveyPaths:output_type -> vz.v1.SurveyPathsResponse
+	29, // 30: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
+	29, // 31: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
+	30, // 32: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	31, // 33: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	17, // [17:34] is the sub-list for method output_type
+	0,  // [0:17] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -400,7 +498,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   5,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

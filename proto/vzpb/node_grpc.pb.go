@@ -33,6 +33,7 @@ const (
 	Node_ReadBackup_FullMethodName        = "/vz.v1.Node/ReadBackup"
 	Node_ListStoredBackups_FullMethodName = "/vz.v1.Node/ListStoredBackups"
 	Node_GetBackupSpec_FullMethodName     = "/vz.v1.Node/GetBackupSpec"
+	Node_SurveyPaths_FullMethodName       = "/vz.v1.Node/SurveyPaths"
 	Node_WriteBackup_FullMethodName       = "/vz.v1.Node/WriteBackup"
 	Node_PutSnapshot_FullMethodName       = "/vz.v1.Node/PutSnapshot"
 	Node_Transfer_FullMethodName          = "/vz.v1.Node/Transfer"
@@ -66,6 +67,8 @@ type NodeClient interface {
 	ListStoredBackups(ctx context.Context, in *NodeBackupsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[BackupResponse], error)
 	// GetBackupSpec reads the container's name and parameters from one of them.
 	GetBackupSpec(ctx context.Context, in *NodeBackupRequest, opts ...grpc.CallOption) (*BackupSpecResponse, error)
+	// SurveyPaths tells which of some directories and devices the host has.
+	SurveyPaths(ctx context.Context, in *SurveyPathsRequest, opts ...grpc.CallOption) (*SurveyPathsResponse, error)
 	// WriteBackup gives an open import task its archive.
 	WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error)
 	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
@@ -247,6 +250,16 @@ func (c *nodeClient) GetBackupSpec(ctx context.Context, in *NodeBackupRequest, o
 	return out, nil
 }
 
+func (c *nodeClient) SurveyPaths(ctx context.Context, in *SurveyPathsRequest, opts ...grpc.CallOption) (*SurveyPathsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SurveyPathsResponse)
+	err := c.cc.Invoke(ctx, Node_SurveyPaths_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeClient) WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_WriteBackup_FullMethodName, cOpts...)
@@ -326,6 +339,8 @@ type NodeServer interface {
 	ListStoredBackups(*NodeBackupsRequest, grpc.ServerStreamingServer[BackupResponse]) error
 	// GetBackupSpec reads the container's name and parameters from one of them.
 	GetBackupSpec(context.Context, *NodeBackupRequest) (*BackupSpecResponse, error)
+	// SurveyPaths tells which of some directories and devices the host has.
+	SurveyPaths(context.Context, *SurveyPathsRequest) (*SurveyPathsResponse, error)
 	// WriteBackup gives an open import task its archive.
 	WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error
 	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
@@ -380,6 +395,9 @@ func (UnimplementedNodeServer) ListStoredBackups(*NodeBackupsRequest, grpc.Serve
 }
 func (UnimplementedNodeServer) GetBackupSpec(context.Context, *NodeBackupRequest) (*BackupSpecResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method GetBackupSpec not implemented")
+}
+func (UnimplementedNodeServer) SurveyPaths(context.Context, *SurveyPathsRequest) (*SurveyPathsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SurveyPaths not implemented")
 }
 func (UnimplementedNodeServer) WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error {
 	return status.Error(codes.Unimplemented, "method WriteBackup not implemented")
@@ -580,6 +598,24 @@ func _Node_GetBackupSpec_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Node_SurveyPaths_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SurveyPathsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).SurveyPaths(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_SurveyPaths_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).SurveyPaths(ctx, req.(*SurveyPathsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Node_WriteBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).WriteBackup(&grpc.GenericServerStream[WriteBackupRequest, Written]{ServerStream: stream})
 }
@@ -638,6 +674,10 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "GetBackupSpec",
 			Handler:    _Node_GetBackupSpec_Handler,
+		},
+		{
+			MethodName: "SurveyPaths",
+			Handler:    _Node_SurveyPaths_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

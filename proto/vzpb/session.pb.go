@@ -524,6 +524,7 @@ type Directive struct {
 	ClockUnixNs   int64                  `protobuf:"varint,32,opt,name=clock_unix_ns,json=clockUnixNs,proto3" json:"clock_unix_ns,omitempty"` // the leader's wall clock when it sent this
 	NetworksJson  []byte                 `protobuf:"bytes,35,opt,name=networks_json,json=networksJson,proto3" json:"networks_json,omitempty"` // []cluster.NodeNetwork: those that the node is to have
 	ReservedJson  []byte                 `protobuf:"bytes,36,opt,name=reserved_json,json=reservedJson,proto3" json:"reserved_json,omitempty"` // cluster.Reserved: what no guest may use
+	HostPaths     []string               `protobuf:"bytes,37,rep,name=host_paths,json=hostPaths,proto3" json:"host_paths,omitempty"`          // the directories and devices to report on, in cluster.NodeInfo
 	PrunesJson    [][]byte               `protobuf:"bytes,91,rep,name=prunes_json,json=prunesJson,proto3" json:"prunes_json,omitempty"`       // cluster.Prune: the open ones of this node
 	ReplicasJson  []byte                 `protobuf:"bytes,95,opt,name=replicas_json,json=replicasJson,proto3" json:"replicas_json,omitempty"` // cluster.ReplicaOrders
 	Identities    *Identities            `protobuf:"bytes,40,opt,name=identities,proto3" json:"identities,omitempty"`
@@ -660,6 +661,13 @@ func (x *Directive) GetNetworksJson() []byte {
 func (x *Directive) GetReservedJson() []byte {
 	if x != nil {
 		return x.ReservedJson
+	}
+	return nil
+}
+
+func (x *Directive) GetHostPaths() []string {
+	if x != nil {
+		return x.HostPaths
 	}
 	return nil
 }
@@ -1185,7 +1193,7 @@ const file_session_proto_rawDesc = "" +
 	"\x05epoch\x18\n" +
 	" \x01(\x04R\x05epoch\x12\x1c\n" +
 	"\tadvancing\x18\v \x01(\bR\tadvancing\x12\x1c\n" +
-	"\tuncarried\x18\f \x01(\bR\tuncarried\"\xf5\x05\n" +
+	"\tuncarried\x18\f \x01(\bR\tuncarried\"\x94\x06\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1205,7 +1213,9 @@ const file_session_proto_rawDesc = "" +
 	"\x04look\x18\x1f \x01(\bR\x04look\x12\"\n" +
 	"\rclock_unix_ns\x18  \x01(\x03R\vclockUnixNs\x12#\n" +
 	"\rnetworks_json\x18# \x01(\fR\fnetworksJson\x12#\n" +
-	"\rreserved_json\x18$ \x01(\fR\freservedJson\x12\x1f\n" +
+	"\rreserved_json\x18$ \x01(\fR\freservedJson\x12\x1d\n" +
+	"\n" +
+	"host_paths\x18% \x03(\tR\thostPaths\x12\x1f\n" +
 	"\vprunes_json\x18[ \x03(\fR\n" +
 	"prunesJson\x12#\n" +
 	"\rreplicas_json\x18_ \x01(\fR\freplicasJson\x121\n" +

@@ -4,13 +4,14 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
 // Revision goes up when keys are added, since a reader refuses those that it does not know. Revision 1 has what a container needs of its
-// host, what the hosts offer, and how a container leaves in an evacuation.
+// host, what the hosts offer, and how a container leaves in an evacuation. The latest is [cluster.DumpRevision].
 const Revision = 1
 
 // keys are the fields of each kind of line.
@@ -25,7 +26,7 @@ func keysOf(revision int) keys {
 	if revision < 1 {
 		return keys{nil, platformFields, nodeFields, containerFields}
 	}
-	return keys{
+	k := keys{
 		defaults: []field[scheduler.Defaults]{
 			text("layout", func(d *scheduler.Defaults) *cluster.Layout { return &d.Layout }),
 			text("network", func(d *scheduler.Defaults) *string { return &d.Network }),
@@ -58,6 +59,27 @@ func keysOf(revision int) keys {
 			list("standby", func(c *container) *[]string { return &c.Standby }),
 		}),
 	}
+	if revision >= 2 {
+		k.node = append(k.node, hostPaths(func(n *node) *[]cluster.HostPath { return &n.Host.Paths }))
+		k.container = append(k.container, hostPaths(func(c *container) *[]cluster.HostPath { return &c.Requires.Paths }))
+	}
+	return k
+}
+
+func hostPaths[T any](at func(*T) *[]cluster.HostPath) field[T] {
+	return field[T]{"path", func(v *T) (out []string) {
+		for _, p := range *at(v) {
+			out = append(out, p.ID+":"+p.Path)
+		}
+		return out
+	}, func(v *T, s string) error {
+		id, path, ok := strings.Cut(s, ":")
+		if !ok {
+			return fmt.Errorf("%q: want path=ID:PATH", s)
+		}
+		*at(v) = append(*at(v), cluster.HostPath{Path: path, ID: id})
+		return nil
+	}}
 }
 
 func parseDeparture(s string) (scheduler.Departure, error) {

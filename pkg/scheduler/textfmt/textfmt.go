@@ -138,7 +138,7 @@ var platformFields = []field[features]{
 }
 
 // Write writes s.
-func Write(w io.Writer, s scheduler.Snapshot) error { return WriteRevision(w, s, Revision) }
+func Write(w io.Writer, s scheduler.Snapshot) error { return WriteRevision(w, s, cluster.DumpRevision) }
 
 // WriteRevision writes s for a reader that knows only the keys of that [Revision].
 func WriteRevision(w io.Writer, s scheduler.Snapshot, revision int) error {
@@ -186,7 +186,7 @@ func WriteRevision(w io.Writer, s scheduler.Snapshot, revision int) error {
 
 // Read reads what Write wrote. The error names the line.
 func Read(r io.Reader) (scheduler.Snapshot, error) {
-	d := decoder{keys: keysOf(Revision), platforms: map[string]features{"": {}}, seen: map[string]bool{}}
+	d := decoder{keys: keysOf(cluster.DumpRevision), platforms: map[string]features{"": {}}, seen: map[string]bool{}}
 	in := bufio.NewScanner(r)
 	in.Buffer(nil, 1<<20)
 	for n := 1; in.Scan(); n++ {

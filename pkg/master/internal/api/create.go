@@ -134,5 +134,9 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	if err := s.probeAddresses(ctx, c.Key, c.Requests[0].Spec.Net, len(c.Requests), c.Requests[0].On, c.Yielding...); err != nil {
 		return err
 	}
+	survey := s.surveyPaths(ctx, c.Requests[0].Spec, c.Requests[0].On)
+	for i := range c.Requests {
+		c.Requests[i].Survey = survey
+	}
 	return t.Provision.Create(ctx, c)
 }

@@ -20,6 +20,9 @@ import (
 
 // SetContainer implements the Cluster service.
 func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) (*vzpb.ContainerResponse, error) {
+	if r.AcceptBinds {
+		return s.acceptBinds(ctx, r)
+	}
 	from, err := decodeSpec(r.SpecJson)
 	if err != nil {
 		return nil, err
@@ -75,6 +78,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := tx.AdmitReplica(&c, was); err != nil {
 			return "", err
 		}
+		tx.IdentifyDirectories(&c, was, nil)
 		c.SpecGen++
 		tx.PutContainer(c)
 		return c.CTID, nil

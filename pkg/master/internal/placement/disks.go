@@ -30,7 +30,11 @@ func (a *Allocator) Immovable(c cluster.Container) cluster.Blockers {
 	if pins := c.Pins(); len(pins) > 0 {
 		return pins
 	}
-	if n, _ := a.at.Nodes().Get(c.Node); c.State == cluster.ContainerRunning && n.Info.Features.Format >= cluster.Format5 {
+	n, _ := a.at.Nodes().Get(c.Node)
+	if found := unprovable(c, n); len(found) > 0 {
+		return found
+	}
+	if c.State == cluster.ContainerRunning && n.Info.Features.Format >= cluster.Format5 {
 		return nil
 	}
 	return c.Outgrown(diskUsed(a.reports.Of(c.Node), c))

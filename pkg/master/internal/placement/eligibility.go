@@ -41,11 +41,22 @@ type Request struct {
 	Exclude   map[string]string // nodes that the caller rules out, each with a reason of a few words
 	// NewStorage: Container has the spec that a migration is to give it, with a storage that its present node need not reach.
 	NewStorage bool
+
+	anyPaths bool // the node need not have its directories and devices
 }
 
 // Choose returns the best eligible node, or checks r.Node. It reserves nothing: see [Txn.PutContainer] and [Txn.PutMigration].
 // The error is a [rpcerr.Refusal], or NOT_FOUND for an unknown node.
 func (tx *Txn) Choose(r Request) (cluster.Node, error) {
+	n, err := tx.choose(r)
+	if c := r.Container; err != nil && r.Arrival == Fresh && c.Node != "" && len(c.HostPaths()) > 0 {
+		r.anyPaths = true // they may have died with its host, and only a container on a live node can give them up
+		return tx.choose(r)
+	}
+	return n, err
+}
+
+func (tx *Txn) choose(r Request) (cluster.Node, error) {
 	tx.Nodes().Watch() // a node that is cordoned or lost meanwhile makes the transaction run again
 	if err := tx.precheck(r); err != nil {
 		return cluster.Node{}, err
@@ -135,6 +146,9 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	source, _ := tx.State().Nodes().Get(c.Node)
 	q = scheduler.Request{Need: measured.Need, Rules: c.Spec.Rules, Load: measured.Load, Refuse: r.Exclude, Networks: measured.Networks,
 		Requires: measured.Requires, Storage: cluster.Storage{Name: measured.Storage, ID: source.Info.StorageID(measured.Storage)}}
+	if r.anyPaths {
+		q.Requires.Paths = nil
+	}
 	if tx.relax != nil {
 		q.Rules = tx.relax(q.Rules)
 	}
@@ -148,6 +162,7 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	}
 	q.ID, q.Cold, q.Refuse = c.CTID, r.Arrival == Cold, map[string]string{c.Node: "its present node"}
 	refuseKept(c, q.Refuse)
+	tx.refuseOptions(c, source, q.Refuse)
 	tx.a.measureFree()
 	maps.Copy(q.Refuse, r.Exclude)
 	return q, func() {}

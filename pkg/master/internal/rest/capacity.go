@@ -62,7 +62,7 @@ func (c *call) whatIf(answer func(scheduler.Snapshot) (any, error)) error {
 	c.server.counting.Lock()
 	defer c.server.counting.Unlock()
 	var text bytes.Buffer
-	if err := c.copyData(object{"revision": textfmt.Revision}, &text); err != nil {
+	if err := c.copyData(object{"revision": cluster.DumpRevision}, &text); err != nil {
 		return err
 	}
 	snap, err := textfmt.Read(&text)

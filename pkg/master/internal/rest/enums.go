@@ -31,6 +31,7 @@ var enums = []enum{
 	enumOf(foreign.Proxmox, foreign.LXC, foreign.Incus, importer.OpenVZ),
 	enumOf(cluster.TokenAPI, cluster.TokenLogin, cluster.TokenSession),
 	enumOf(cluster.WantStopped, cluster.WantRunning),
+	enumOf(cluster.SparedFiles, cluster.SparedUnread, cluster.SparedLater, cluster.SparedSchedule),
 	enumOf(cluster.ContainerCreating, cluster.ContainerStopped, cluster.ContainerRunning, cluster.ContainerDestroying, cluster.ContainerFailed),
 	enumOf(cluster.CopyCreating, cluster.CopyStopped, cluster.CopyRunning, cluster.CopyFrozen, cluster.CopyStaged, cluster.CopyRetired,
 		cluster.CopyFailed, cluster.CopyDeclined, cluster.CopyUnknown),

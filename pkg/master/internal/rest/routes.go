@@ -5,7 +5,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/scheduler/textfmt"
 )
 
 // routes is the API: a pattern, the method of the Cluster service that it calls, and a summary. The rest follows from the method.
@@ -18,7 +17,7 @@ func routes() []*route {
 		to("GET /v1/overview", "Overview", "Get a summary of nodes, containers and moves"),
 		to("GET /v1/verify", "Verify", "List what is wrong"),
 		to("GET /v1/events", "WatchEvents", "Follow events", custom(events)),
-		to("GET /v1/dump", "Dump", "Download the cluster as text for simulations", with("revision", textfmt.Revision), custom(download(mediaText))),
+		to("GET /v1/dump", "Dump", "Download the cluster as text for simulations", with("revision", cluster.DumpRevision), custom(download(mediaText))),
 		to("POST /v1/capacity", "Dump", "Count how many more containers fit", custom(room)),
 		to("POST /v1/capacity/lose", "Dump", "Check that all containers fit without some nodes", custom(lose)),
 		to("GET /v1/operations/{op_key}", "GetOperation", "Find a change by its idempotency key"),

@@ -3,6 +3,7 @@ package session
 import (
 	"bytes"
 	"context"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -10,16 +11,18 @@ import (
 // follow wakes who is concerned after each change of the records.
 func (h *Hub) follow(ctx context.Context) error {
 	var reserved []byte
+	var paths []string
 	for old := (&store.State{}); ; {
 		st, err := h.store.Wait(ctx, old.Rev())
 		if err != nil {
 			return err
 		}
-		was := reserved
+		was, asked := reserved, paths
+		paths = h.paths.of(st)
 		if reserved, err = h.reserved.of(st); err != nil {
 			return err
 		}
-		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) || !bytes.Equal(was, reserved) {
+		if templates, gone := st.Templates().Since(old.Templates()); len(templates)+len(gone) > 0 || networksChanged(old, st) || !bytes.Equal(was, reserved) || !slices.Equal(asked, paths) {
 			h.Registry.pokeAll()
 		} else {
 			h.Registry.poke(rerouted(old, st, concerned(old, st)))

@@ -31,6 +31,7 @@ type Hub struct {
 	check leaderCheck
 
 	reserved reservedCache
+	paths    pathCache
 }
 
 // NewHub returns the hub of a term that begins now and ends with ctx.

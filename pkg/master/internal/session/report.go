@@ -101,6 +101,7 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		return nil, fmt.Errorf("info_json: %w", err)
 	}
 	out.Info.Net.Addresses = out.Info.Net.Addresses.Bounded()
+	out.Info.Paths = BoundedPaths(out.Info.Paths)
 	if len(out.Info.Features.CPUFlags) == 0 {
 		out.Info.Features.CPUFlags = nil // as it comes back from the store
 	}
@@ -293,5 +294,5 @@ func (r *Report) nodeUsage() (u cluster.Usage, running int) {
 func InfoEqual(a, b cluster.NodeInfo) bool {
 	return a.Address == b.Address && a.Capacity == b.Capacity && a.Version == b.Version && slices.Equal(a.Storage, b.Storage) &&
 		reflect.DeepEqual(a.Features, b.Features) && a.Certificate.Equal(b.Certificate) && a.Net.Equal(b.Net) && a.Tasks == b.Tasks &&
-		slices.Equal(a.Repositories, b.Repositories) && a.Replicas == b.Replicas
+		slices.Equal(a.Repositories, b.Repositories) && a.Replicas == b.Replicas && slices.Equal(a.Paths, b.Paths)
 }

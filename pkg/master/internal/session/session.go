@@ -165,6 +165,7 @@ func (h *Hub) directive(ctx context.Context, node string) (d *vzpb.Directive, pr
 		d.GossipJson, err = h.cfg.GossipSetup()
 	}
 	if err == nil {
+		d.HostPaths = h.paths.of(st)
 		d.ReservedJson, err = h.reserved.of(st)
 	}
 	if err == nil {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/hostpath"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
@@ -94,12 +95,17 @@ func CheckHost(ctx context.Context, c cluster.Container) error {
 	return checkDevices(c.Spec)
 }
 
-func (d directory) prepare(ctx context.Context, idBase uint32) error {
-	tree, err := d.open(ctx, idBase)
+func (d directory) prepare(ctx context.Context, c cluster.Container) error {
+	tree, err := d.open(ctx, c.IDBase)
 	if err != nil {
 		return err
 	}
 	defer tree.Close()
+	if d.bind.Shared {
+		if found := c.PathBlockers(hostpath.Identify(int(tree.Fd()), d.bind.Source)); len(found) > 0 {
+			return fmt.Errorf("bind mount %s: %s; %s", d.Destination, found[0].Reason, found[0].Remedy)
+		}
+	}
 	if err := errors.Join(sys.UnmountAll(d.Source), os.MkdirAll(d.Source, 0o700)); err != nil {
 		return err
 	}
@@ -131,7 +137,7 @@ func (directories) check(ctx context.Context, b *Box, root string) error {
 
 func (directories) setUp(ctx context.Context, b *Box) error {
 	for _, d := range b.directories() {
-		if err := d.prepare(ctx, b.IDBase); err != nil {
+		if err := d.prepare(ctx, b.Container); err != nil {
 			return err
 		}
 	}
@@ -186,7 +192,7 @@ func (r directories) update(ctx context.Context, b *Box, old cluster.Container) 
 		if b.mounted[d.Destination] {
 			return fmt.Errorf("mount point %s: the container has mounted something there; unmount it, or choose another path", d.Destination)
 		}
-		if err := d.prepare(ctx, b.IDBase); err != nil {
+		if err := d.prepare(ctx, b.Container); err != nil {
 			return err
 		}
 	}

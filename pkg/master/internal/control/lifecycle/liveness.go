@@ -102,10 +102,13 @@ func (ctl *Controller) logNode(old, n cluster.Node) {
 
 // storable returns r without the host features that the format in force does not have.
 func storable(r *session.Report, format int) *session.Report {
-	if r == nil || format >= cluster.Format5 {
+	if r == nil || format >= cluster.Format6 {
 		return r
 	}
 	older := *r
+	if older.Info.Paths = nil; format == cluster.Format5 {
+		return &older
+	}
 	older.Info.Net.Addresses, older.Info.Net.AntiSpoofing = "", false
 	older.Info.Repositories, older.Info.Net.Host = nil, cluster.HostNet{}
 	older.Info.Net.Gateways = cluster.NodeGateways{}

@@ -35,6 +35,7 @@ type Request struct {
 
 	Ports         []cluster.Port // to forward to an import, unless PortsWithheld says why not
 	PortsWithheld string
+	Survey        placement.Survey
 	Notes         []string // for the warning of its task
 }
 

@@ -114,12 +114,14 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 	}
 	c.Digest, c.Spec.Hostname = tmpl.Digest, cmp.Or(c.Spec.Hostname, c.Name, "ct"+c.CTID)
 	unfit := record.WithoutRepository(tx.State(), r.Task.Source.Repository)
+	maps.Copy(unfit, tx.WithoutPaths(c, r.Survey))
 	maps.Copy(unfit, replicaNode(r))
 	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: unfit})
 	if err != nil {
 		return c, err
 	}
 	c.Node = n.Name
+	tx.IdentifyDirectories(&c, cluster.Spec{}, r.Survey)
 	if err := admitReplica(tx, &c); err != nil {
 		return c, err
 	}

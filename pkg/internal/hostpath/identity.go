@@ -1,0 +1,100 @@
+// Package hostpath tells which directories and devices a host has. It writes nothing, so that it works on a read-only mount, and guests
+// find nothing of it among their files.
+package hostpath
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"io"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// markName is the file with which an operator can name a directory that its inode does not tell from others.
+const markName = ".vzcluster-id"
+
+const zfsMagic, gfs2Magic = 0x2fc12fc1, 0x01161970
+
+// keepInodes are the file systems on which a directory has one inode number for its life, in every mount and on every host.
+var keepInodes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, zfsMagic,
+	unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.OCFS2_SUPER_MAGIC, gfs2Magic}
+
+// Identify describes the directory at path, which fd refers to.
+func Identify(fd int, path string) cluster.HostPath {
+	var st unix.Statx_t
+	var fs unix.Statfs_t
+	if unix.Statx(fd, "", unix.AT_EMPTY_PATH, unix.STATX_INO|unix.STATX_BTIME, &st) != nil || unix.Fstatfs(fd, &fs) != nil {
+		return cluster.HostPath{Path: path, ID: cluster.PathSilent}
+	}
+	id := fmt.Sprintf("inode-%d", st.Ino)
+	if !slices.Contains(keepInodes, uint32(fs.Type)) {
+		id = fmt.Sprintf("fs-%x", uint32(fs.Type))
+	} else if st.Mask&unix.STATX_BTIME != 0 && st.Btime.Sec != 0 {
+		id += fmt.Sprintf("@%d.%09d", st.Btime.Sec, st.Btime.Nsec)
+	}
+	var options []string
+	for i, flag := range []int64{unix.ST_RDONLY, unix.ST_NOSUID, unix.ST_NOEXEC, unix.ST_NODIRATIME} {
+		if fs.Flags&flag != 0 {
+			options = append(options, []string{"ro", "nosuid", "noexec", "nodiratime"}[i])
+		}
+	}
+	return cluster.HostPath{Path: path, ID: id + mark(fd), Options: strings.Join(options, ",")}
+}
+
+// mark opens nothing but a regular file, and waits for no lease on it: a guest may write to the directory.
+func mark(dir int) string {
+	fd, err := unix.Openat(dir, markName, unix.O_PATH|unix.O_NOFOLLOW|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return ""
+	}
+	defer unix.Close(fd)
+	if st := new(unix.Stat_t); unix.Fstat(fd, st) != nil || st.Mode&unix.S_IFMT != unix.S_IFREG {
+		return ""
+	}
+	f, err := os.OpenFile(fmt.Sprintf("/proc/self/fd/%d", fd), os.O_RDONLY|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return ""
+	}
+	defer f.Close()
+	text, err := io.ReadAll(io.LimitReader(f, 256))
+	if err != nil {
+		return ""
+	}
+	return fmt.Sprintf("+%.8x", sha256.Sum256(text))
+}
+
+// inspect may wait for ever on a file server that is gone.
+func inspect(path string, survey bool) cluster.HostPath {
+	fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) // O_DIRECTORY triggers an automount
+	if err == nil {
+		defer unix.Close(fd)
+		found := Identify(fd, path)
+		found.Bare = survey && bare(fd)
+		return found
+	}
+	if err != unix.ENOENT && err != unix.ENOTDIR {
+		return cluster.HostPath{Path: path, ID: cluster.PathSilent}
+	}
+	if fi, err := os.Stat(path); err == nil && fi.Mode()&os.ModeDevice != 0 {
+		return cluster.HostPath{Path: path, ID: cluster.PathDevice}
+	}
+	return cluster.HostPath{Path: path, ID: cluster.PathMissing}
+}
+
+func bare(dir int) bool {
+	if st := new(unix.Statx_t); unix.Statx(dir, "", unix.AT_EMPTY_PATH, 0, st) != nil || st.Attributes&unix.STATX_ATTR_MOUNT_ROOT != 0 {
+		return false
+	}
+	f, err := os.Open(fmt.Sprintf("/proc/self/fd/%d", dir))
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	_, err = f.Readdirnames(1)
+	return err == io.EOF
+}

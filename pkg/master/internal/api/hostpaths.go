@@ -1,0 +1,106 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// pathSurveyPatience outlasts an agent's wait for a file system.
+const pathSurveyPatience = 4 * time.Second
+
+// surveyPaths asks one node, or all of a spec's pool, for its directories and devices. Nodes report only those of existing containers.
+func (s *Server) surveyPaths(ctx context.Context, spec cluster.Spec, only string) placement.Survey {
+	if len(spec.Binds)+len(spec.Devices) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, pathSurveyPatience)
+	defer cancel()
+	req := &vzpb.SurveyPathsRequest{}
+	for _, p := range spec.Requirements().Paths {
+		req.Paths = append(req.Paths, p.Path)
+	}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	out := placement.Survey{}
+	for n := range s.store.View().Nodes().Where(func(n *cluster.Node) bool {
+		asked := n.Name == only || only == "" && n.Labels[cluster.PoolLabel] == spec.Rules.Pool
+		return asked && n.State == cluster.NodeOnline && n.Info.Features.Format >= cluster.Format6
+	}) {
+		wg.Go(func() {
+			have, err := s.surveyNodePaths(ctx, n, req)
+			if status.Code(err) == codes.Unavailable { // a connection from before the host's last boot fails at its first use
+				have, err = s.surveyNodePaths(ctx, n, req)
+			}
+			if err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				out[n.Name] = session.BoundedPaths(have)
+			}
+		})
+	}
+	wg.Wait()
+	return out
+}
+
+func (s *Server) surveyNodePaths(ctx context.Context, n cluster.Node, req *vzpb.SurveyPathsRequest) (have []cluster.HostPath, err error) {
+	conn, err := s.peers.Conns.Ready(ctx, peers.NodeAt(n))
+	if err != nil {
+		return nil, err
+	}
+	resp, err := vzpb.NewNodeClient(conn).SurveyPaths(ctx, req)
+	if err == nil {
+		err = record.Decode(resp.Json, &have)
+	}
+	return have, err
+}
+
+// acceptBinds makes the directories that a container's node has now those of its shared bind mounts.
+func (s *Server) acceptBinds(ctx context.Context, r *vzpb.SetContainerRequest) (*vzpb.ContainerResponse, error) {
+	if len(r.Fields)+len(r.Edits) > 0 || r.Rename != "" {
+		return nil, rpcerr.Invalid("accept_binds", "true", "it goes with no other change", "send two requests")
+	}
+	st, _, err := s.fresh(ctx)
+	if err := cmp.Or(err, auth.Require(ctx, cluster.RoleAdmin, "bind mounts give a container access to its host")); err != nil {
+		return nil, err
+	}
+	was, _ := st.FindContainer(r.Name)
+	survey := s.surveyPaths(ctx, was.Spec, was.Node)
+	return s.amend(ctx, "SetContainer", r, r.Name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
+		if err := cmp.Or(record.RequireFormat(tx.State(), cluster.Format6, "--bind-accept"), record.Unlocked(tx, *c), record.Usable(*c), record.DiskSettled(*c)); err != nil {
+			return err
+		}
+		var found []cluster.HostPath
+		for _, path := range c.Spec.SharedDirectories() {
+			p := cluster.FindPath(survey[c.Node], path)
+			if p.ID == "" {
+				return rpcerr.RefuseForNow("container %s: its node %s does not answer, or is not upgraded; try again when it can look at %s", record.Label(*c), c.Node, path)
+			}
+			if !p.IsDirectory() {
+				return rpcerr.Refuse("container %s: %v", record.Label(*c), c.PathBlockers(p))
+			}
+			found = append(found, cluster.HostPath{Path: path, ID: p.ID})
+		}
+		if len(found) == 0 {
+			return rpcerr.Refuse("container %s: it has no shared bind mount, so there is nothing to accept", record.Label(*c))
+		}
+		provision.SetDirectories(c, found)
+		c.Changed = now
+		return nil
+	})
+}
