@@ -15,24 +15,34 @@ import (
 func (a *app) failoverCommand() *cobra.Command {
 	var o order
 	var hostOff bool
+	var from string
 	cmd := &cobra.Command{
 		Use:   "failover CTID",
-		Short: "take a container over from its dead node, with its replica or shared storage",
-		Long: "take a container over from its offline node, with its newest replica or from shared storage. It is started if it was running.\n" +
+		Short: "take a container over from its dead node or disk, with any of its copies",
+		Long: "take a container over from a node that is offline or has lost its files, with its newest replica or from shared storage. It is started if it was running.\n" +
+			"--from takes any other of its 'copies', also for a stopped container whose node works.\n" +
 			"--max-data-loss does not apply: --dry-run tells what would be lost. The dead node's copy is kept until 'drop-kept'.\n" +
 			"On a terminal you are asked first, unless --yes.",
-		Args:              operands("CTID"),
-		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.failover(cmd.Context(), &o, args[0], hostOff) }),
+		Args: operands("CTID"),
+		RunE: runE(func(cmd *cobra.Command, args []string) error {
+			return a.failover(cmd.Context(), &o, args[0], from, hostOff)
+		}),
 		ValidArgsFunction: a.completeContainer,
 	}
 	cmd.Flags().BoolVar(&hostOff, "host-is-off", false, "confirm that the host is powered off; needed unless high availability fences the container")
+	cmd.Flags().StringVar(&from, "from", "", "go on from this `COPY`: an ID or a kind that 'copies' lists")
 	o.registerWait(cmd.Flags(), orderWait)
 	return cmd
 }
 
-func (a *app) failover(ctx context.Context, o *order, name string, hostOff bool) error {
+func (a *app) failover(ctx context.Context, o *order, name, from string, hostOff bool) error {
+	if from != "" {
+		if err := a.requireChoice(ctx); err != nil {
+			return err
+		}
+	}
 	if o.dryRun || o.op == "" { // a repeated operation may have nothing left to plan
-		d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: newKey(), Name: name, DryRun: true})
+		d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: newKey(), Name: name, From: from, DryRun: true})
 		if err != nil {
 			return err
 		}
@@ -52,15 +62,39 @@ func (a *app) failover(ctx context.Context, o *order, name string, hostOff bool)
 			return cli.Errorf(cli.Interrupted, "not confirmed; nothing was changed")
 		}
 	}
-	d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.key(), Name: name, HostIsOff: hostOff})
+	d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.key(), Name: name, From: from, HostIsOff: hostOff})
 	if plan := d.FailoverPlan; err == nil && !o.detach {
-		d, err = a.await(ctx, o, d.CTID, "the failover of "+cli.Title(&d.Container), takenOver(d.RunGen))
+		d, err = a.awaitTakeover(ctx, o, d)
 		d.FailoverPlan = plan
 	}
 	if err != nil {
 		return err
 	}
-	return a.done(o, d, "failover", fmt.Sprintf("is %s on %s, with %s", d.State, d.Node, cmp.Or(d.Failover.Data, "its files on shared storage")))
+	data := cmp.Or(d.Failover.Data, "its files on shared storage")
+	if p := d.FailoverPlan; p != nil && p.Source == cluster.FromFound {
+		data = p.Data()
+	}
+	return a.done(o, d, "failover", fmt.Sprintf("is %s on %s, with %s", d.State, d.Node, data))
+}
+
+// requireChoice refuses masters that would ignore --from.
+func (a *app) requireChoice(ctx context.Context) error {
+	resp, err := patiently(ctx, a, "", vzpb.ClusterClient.Status, &vzpb.StatusRequest{})
+	if err != nil {
+		return err
+	}
+	var st cluster.Status
+	if err = decode(resp.Json, &st); err == nil && st.Format < cluster.Format6 {
+		return cli.Errorf(cli.Conflict, "--from: not all masters support this yet; upgrade them first")
+	}
+	return err
+}
+
+func (a *app) awaitTakeover(ctx context.Context, o *order, d containerDoc) (containerDoc, error) {
+	if d.Recovering() {
+		return a.awaitRestore(ctx, &order{op: o.key()}, d)
+	}
+	return a.await(ctx, o, d.CTID, "the failover of "+cli.Title(&d.Container), takenOver(d.RunGen))
 }
 
 // takenOver is the rule for the end of a failover whose order was gen.
@@ -70,7 +104,7 @@ func takenOver(gen uint64) func(*cluster.Container) (bool, error) {
 		if err != nil {
 			return false, cli.Errorf(cli.Partial, "node %s has taken it over, but %v", c.Node, err)
 		}
-		return done && !c.Replica.Promote, nil
+		return done && !c.Replica.Promote && c.AttachmentsBefore == nil, nil
 	}
 }
 

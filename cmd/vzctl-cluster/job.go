@@ -81,7 +81,7 @@ func (a *app) jobShow(ctx context.Context, key string) error {
 		if err == nil {
 			doc.Migration, state = &m, headline(m)
 		}
-	case "CreateContainer", "SetContainer", "StartContainer", "StopContainer", "DestroyContainer", "Failover", "DropKept":
+	case "CreateContainer", "SetContainer", "StartContainer", "StopContainer", "DestroyContainer", "Failover", "DropKept", "AdoptContainer":
 		c, err := a.container(ctx, op.Object)
 		if err != nil && cli.AsError(err).Code != cli.NotFound {
 			return err

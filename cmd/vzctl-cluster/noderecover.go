@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"strings"
 	"text/tabwriter"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +14,10 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-type recoverFlags struct{ dryRun, hostOff, acceptOlder bool }
+type recoverFlags struct {
+	dryRun, hostOff, acceptOlder bool
+	from                         []string
+}
 
 func (a *app) nodeRecoverCommand() *cobra.Command {
 	var r recoverFlags
@@ -24,8 +26,8 @@ func (a *app) nodeRecoverCommand() *cobra.Command {
 		Short: "bring a lost node's containers back, from shared storage, replicas and backups",
 		Long: `print a plan with the age of each container's data, and bring the containers of an offline node back on others. Those that were running
 are started. Nothing stops a container without high availability on a host that is only cut off: make sure that the host is off, and say so on
-the terminal or with --host-is-off. If the host returns, its copies are kept and never started. What cannot be recovered stays the node's, and
-the command can be repeated.`,
+the terminal or with --host-is-off. If the host returns, its copies are kept. What cannot be recovered stays the node's, and
+the command can be repeated. Of a node that works, it recovers the containers whose files are missing.`,
 		Example:           "  vzctl-cluster node recover n3 --dry-run\n  vzctl-cluster node recover n3 --host-is-off",
 		Args:              operands("NODE"),
 		RunE:              runE(func(cmd *cobra.Command, args []string) error { return a.recoverNode(cmd.Context(), args[0], r) }),
@@ -35,11 +37,17 @@ the command can be repeated.`,
 	f.BoolVar(&r.dryRun, "dry-run", false, "only print the plan")
 	f.BoolVar(&r.hostOff, "host-is-off", false, "confirm that the host is powered off")
 	f.BoolVar(&r.acceptOlder, "accept-older", false, "take a backup although a replica or a newer backup may exist that cannot be used now")
+	f.StringArrayVar(&r.from, "from", nil, "take this copy of a container, as `CTID=COPY` with an ID or a kind that 'copies' lists; repeatable")
 	return cmd
 }
 
 func (a *app) recoverNode(ctx context.Context, node string, r recoverFlags) error {
-	resp, err := patiently(ctx, a, "", vzpb.ClusterClient.PlanRecovery, &vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.acceptOlder})
+	if len(r.from) > 0 {
+		if err := a.requireChoice(ctx); err != nil {
+			return err
+		}
+	}
+	resp, err := patiently(ctx, a, "", vzpb.ClusterClient.PlanRecovery, &vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.acceptOlder, From: r.from})
 	if err != nil {
 		return err
 	}
@@ -55,10 +63,10 @@ func (a *app) recoverNode(ctx context.Context, node string, r recoverFlags) erro
 	}
 	outcome, code := "can be recovered; nothing was changed", cli.Conflict
 	if !r.dryRun && recoverable(plan) > 0 {
-		if err := a.confirmRecovery(node, r.hostOff); err != nil {
+		if err := a.confirmRecovery(node, r.hostOff || plan.Reports); err != nil {
 			return err
 		}
-		if a.runRecovery(ctx, plan.Steps); ctx.Err() != nil {
+		if a.runRecovery(ctx, plan); ctx.Err() != nil {
 			return cli.Errorf(cli.UnknownOutcome, "interrupted; what has begun continues (see 'job list'), and 'node recover %s' does the rest", node)
 		}
 		outcome, code = "were recovered", cli.Partial
@@ -91,20 +99,18 @@ func (a *app) confirmRecovery(node string, hostOff bool) error {
 }
 
 func dataAge(s cluster.RecoveryStep) string {
-	switch {
-	case s.Problem != "":
+	if s.Problem != "" {
 		return ""
-	case s.Source == cluster.FromStorage:
-		return "current"
-	case s.Age < 0:
-		return "unknown"
 	}
-	return (s.Age + time.Second - 1).Truncate(time.Second).String()
+	return copyAge(s.Age)
 }
 
 func dataSource(s cluster.RecoveryStep) string {
 	if s.Source == cluster.FromBackup {
 		return fmt.Sprintf("backup %s/%.8s", s.Backup.Repository, s.Backup.ID)
+	}
+	if s.Source == cluster.FromKept {
+		return s.Copy
 	}
 	return s.Source
 }
@@ -120,24 +126,20 @@ func (a *app) printRecovery(plan cluster.RecoveryPlan) error {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "CTID\tNAME\tFROM\tDATA_AGE\tTO\tNOTES")
 	for _, s := range plan.Steps {
-		cells := []string{s.CTID, s.Name, dataSource(s), dataAge(s), s.To, cmp.Or(s.Problem, strings.Join(s.Warnings, "; "))}
-		for i, cell := range cells {
-			cells[i] = cmp.Or(cli.Line(cell), "-")
-		}
-		fmt.Fprintln(w, strings.Join(cells, "\t"))
+		printCells(w, s.CTID, s.Name, dataSource(s), dataAge(s), s.To, cmp.Or(s.Problem, strings.Join(s.Warnings, "; ")))
 	}
 	return w.Flush()
 }
 
 // runRecovery begins all steps and then waits for each. It writes the outcomes into them.
-func (a *app) runRecovery(ctx context.Context, steps []cluster.RecoveryStep) {
+func (a *app) runRecovery(ctx context.Context, plan cluster.RecoveryPlan) {
 	var waits []func()
-	for i := range steps {
-		s, o := &steps[i], &order{}
+	for i := range plan.Steps {
+		s, o := &plan.Steps[i], &order{}
 		if s.Problem != "" || ctx.Err() != nil {
 			continue
 		}
-		d, err := a.beginRecovery(ctx, o, *s)
+		d, err := a.beginRecovery(ctx, o, *s, !plan.Reports)
 		waits = append(waits, func() {
 			if err == nil && s.Source == cluster.FromBackup {
 				d, err = a.awaitRestore(ctx, o, d)
@@ -160,15 +162,15 @@ func (a *app) runRecovery(ctx context.Context, steps []cluster.RecoveryStep) {
 	}
 }
 
-func (a *app) beginRecovery(ctx context.Context, o *order, s cluster.RecoveryStep) (containerDoc, error) {
-	if s.Source == cluster.FromBackup {
+func (a *app) beginRecovery(ctx context.Context, o *order, s cluster.RecoveryStep, hostOff bool) (containerDoc, error) {
+	if s.Source == cluster.FromBackup && hostOff {
 		return a.beginRestore(ctx, &vzpb.RestoreStoredRequest{OpKey: o.key(), Name: s.CTID, Repository: s.Backup.Repository, Id: s.Backup.ID, Replace: true, LostNode: s.From})
 	}
 	// High availability may be faster. And the operator's word is about no other host.
 	if d, err := a.container(ctx, s.CTID); err != nil || d.Node != s.From {
 		return d, err
 	}
-	d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.key(), Name: s.CTID, HostIsOff: true})
+	d, err := submitFor(ctx, a, vzpb.ClusterClient.Failover, &vzpb.FailoverRequest{OpKey: o.key(), Name: s.CTID, From: s.Copy, HostIsOff: hostOff})
 	if err != nil {
 		if now, unknown := a.container(ctx, s.CTID); unknown == nil && now.Node != s.From {
 			return now, nil

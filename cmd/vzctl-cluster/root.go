@@ -60,7 +60,7 @@ An error is one line on stderr: "error: CODE: text".
 		a.backupCommand(), a.restoreBackupCommand(), a.backupScheduleCommand(), a.notifyCommand(), a.cancelCommand(),
 		a.migrateCommand(), a.checkCommand(), a.migrationsCommand(), a.historyCommand(),
 		a.rebalanceCommand(), a.topCommand(), a.capacityCommand(), a.dumpCommand(), a.simulateCommand(), a.jobCommand(), a.eventsCommand(), a.haCommand(), a.storeCommand(),
-		a.failoverCommand(), a.dropKeptCommand(),
+		a.copiesCommand(), a.failoverCommand(), a.dropKeptCommand(), a.adoptCommand(),
 		a.layoutCommand(),
 		a.evacuateCommand(), a.restoreNodeCommand(), a.rollingCommand(),
 		a.uiCommand(), a.apiTokenCommand(),

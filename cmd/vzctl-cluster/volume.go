@@ -160,6 +160,11 @@ func (a *app) finishMove(ctx context.Context, o *order, d containerDoc) (contain
 	if _, kept := giver.Spec.Volume(d.Task.FromName); kept {
 		return d, cli.Errorf(cli.Conflict, "container %s still has the original (%s); use 'volume delete'", cli.Title(&giver.Container), giver.Task.Error)
 	}
+	if giver.Spec.Replica != "" && d.Spec.Replica == "" {
+		a.warn("container %s has no replica, so the volume no longer has one", cli.Title(&d.Container))
+	} else if len(giver.Given) > 0 {
+		a.warn("until the replica of %s has the volume, only that of %s does; 'copies %s' shows both", d.CTID, giver.CTID, d.CTID)
+	}
 	asked := d.Container // its node may have answered already
 	asked.Spec, asked.AttachmentsBefore = d.Spec.WithVolume(*d.Task.Volume), &cluster.Attachments{}
 	return a.awaitAttachments(ctx, o, d, asked)

@@ -71,29 +71,27 @@ tar c -C root . | lzop >vzdump-openvz-103-2015_01_01-00_00_00.tar.lzo`,
 		finish: `vz rebalance set mode=advise`,
 	},
 	{
-		file:  "docs/replicas.md",
+		file:  "docs/failures.md",
 		setUp: `guest db n1`,
 		before: map[string]func(*reader){
+			"--replica auto": func(r *reader) { r.fixture(`vz destroy mail --force`) },
 			// With --ha the masters would fail it over before the reader does.
-			"--host-is-off": func(r *reader) {
+			"copies db": func(r *reader) {
 				r.fixture(`vz set db --ha no`)
 				r.awaitOutput("list -H -o replicaage", "s\n")
 				r.lose("n1")
 			},
+			"node recover": func(r *reader) {
+				r.fixture(`vz drop-kept db; vz destroy db --force; guest web n3 --storage shared`)
+				r.lose("n3")
+			},
 		},
-		finish: `vz drop-kept db`,
-	},
-	{
-		file:   "docs/recovery.md",
-		setUp:  `guest web n3 --storage shared`,
-		before: map[string]func(*reader){"node recover": func(r *reader) { r.lose("n3") }},
 	},
 }
 
 // together are the pages that name different containers, and leave the nodes as they are.
 var together = []page{
 	{file: "docs/fidelity.md", setUp: `guest db1 n1`},
-	{file: "docs/ha.md"},
 	{file: "docs/identities.md"},
 	{file: "docs/lab.md", setUp: `ln -s "$(dirname "$(command -v vzprobe)")" bin`, outside: true},
 	{file: "docs/membership.md"},

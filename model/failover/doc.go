@@ -2,7 +2,7 @@
 // faults at any moment.
 //
 // Time is a lease's: it is valid, over (the guard freezes), over for the time of grace (the guard kills), and over for so long that the masters
-// count on all that. Time goes on only when the guard has done its part in time, which is the assumption that docs/ha.md names.
+// count on all that. Time goes on only when the guard has done its part in time, which is the assumption that docs/failures.md names.
 //
 // A live migration is here from its commit on: what comes before is in model/migration.
 //

@@ -132,7 +132,7 @@ type Container struct {
 	// Counters are those of the nodes that it has left, and OOMKills is the count over all nodes. Store format 4.
 	Counters *Counters `json:"counters,omitempty"`
 	OOMKills uint64    `json:"oom_kills,omitempty"`
-	// HAPending: HA was switched on while it ran, and its node has not confirmed yet that it stops the container when its lease ends.
+	// HAPending: HA was switched on, and its node has not confirmed yet that it stops the container when its lease ends.
 	// Until then it is started nowhere else.
 	HAPending bool      `json:"ha_pending,omitempty"`
 	Failover  Failover  `json:"failover,omitzero"`
@@ -163,6 +163,13 @@ type Container struct {
 	Kept    []KeptCopy `json:"kept,omitempty"`
 	// KeepBelow: a copy of an earlier epoch is kept wherever it turns up, even if Kept does not name its node.
 	KeepBelow Epoch `json:"keep_below,omitempty"`
+
+	// FirstEpoch: a copy of an earlier epoch is of another container with this CTID, which nobody has destroyed. Store format 6, like the rest.
+	FirstEpoch Epoch `json:"first_epoch,omitempty"`
+	// Missing: its node reports, and lacks its root. The node does not start it until the masters have seen the files again.
+	Missing bool          `json:"missing,omitempty"`
+	Given   []GivenVolume `json:"given,omitempty"`
+	Adopted Lineage       `json:"adopted,omitzero"`
 }
 
 // IDRange is how many user and group ids each container has.

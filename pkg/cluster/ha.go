@@ -54,6 +54,18 @@ type Failover struct {
 	Data string `json:"data,omitempty"`
 }
 
+// AwaitGuard is called before c's spec gets a value of HA. Whether c is wanted to run does not count: its node may not have heard of a stop.
+func (c *Container) AwaitGuard(ha bool) {
+	if ha != c.Spec.HA {
+		c.HAPending = ha
+	}
+}
+
+// ConfirmGuard takes the report of c's node: whether it runs c only under guard, and which spec it has applied.
+func (c *Container) ConfirmGuard(guarded bool, specGen uint64) {
+	c.HAPending = c.HAPending && (!guarded || specGen < c.SpecGen)
+}
+
 // MinVoters is how many voting masters fail-over needs: with fewer the loss of one is the loss of all, and who is cut off can't be told from who
 // is dead.
 const MinVoters = 3

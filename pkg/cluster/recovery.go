@@ -12,6 +12,8 @@ type RecoveryPlan struct {
 	Node     string         `json:"node"`
 	Steps    []RecoveryStep `json:"steps"` // in the order in which they were placed
 	Warnings []string       `json:"warnings,omitempty"`
+	// Reports: the node works, and the steps are for the containers whose files it lacks.
+	Reports bool `json:"reports,omitempty"`
 }
 
 // RecoveryStep is one container's part of a [RecoveryPlan].
@@ -26,6 +28,7 @@ type RecoveryStep struct {
 type LostHome struct {
 	Node  string         `json:"node"`
 	State ContainerState `json:"state"`
+	Adopt bool           `json:"adopt,omitempty"` // see [Container.Adopt]. Store format 6
 }
 
 // Recovering reports whether c's node is making it from a backup. Until that has succeeded, the lost node's copy is the one that counts.
@@ -33,15 +36,15 @@ func (c Container) Recovering() bool { return c.Task.Open && c.Task.Lost.Node !=
 
 // BeginRecovery gives c to a node that makes it with the import t. That is a new beginning, and no edge of its states.
 func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
-	t.Lost = LostHome{c.Node, c.State}
+	t.Lost = LostHome{Node: c.Node, State: c.State}
 	c.OpenTask(t, now)
-	c.Node, c.State, c.Reason = to, ContainerCreating, ""
+	c.Node, c.State, c.Reason, c.Missing = to, ContainerCreating, "", false
 	c.Epoch++
 }
 
 // AbandonRecovery returns c to its lost node. What the other node has made of it has never run, and is of an earlier epoch from now on.
 func (c *Container) AbandonRecovery(why string, now time.Time) {
 	c.CloseTask(TaskResult{Error: why}, now)
-	c.Node, c.State = c.Task.Lost.Node, c.Task.Lost.State
+	c.Node, c.State, c.Adopt = c.Task.Lost.Node, c.Task.Lost.State, c.Task.Lost.Adopt
 	c.Epoch++
 }

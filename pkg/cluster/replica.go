@@ -34,6 +34,8 @@ type Replica struct {
 	Since Epoch `json:"since,omitempty"`
 	// Promote: the owner has yet to turn its replica into the container.
 	Promote bool `json:"promote,omitempty"`
+	// Kept is promoted in the place of the replica. Store format 6.
+	Kept CopyName `json:"kept,omitzero"`
 }
 
 // On tells whether a node is to have a standby copy.

@@ -63,7 +63,8 @@ type FailoverPlan struct {
 	CTID   string `json:"ctid"`
 	From   string `json:"from"`
 	To     string `json:"to"`
-	Source string `json:"source"` // [FromStorage] or [FromReplica]
+	Source string `json:"source"`         // [FromStorage], [FromReplica], [FromKept], [FromFound] or [FromBackup]
+	Copy   string `json:"copy,omitempty"` // its [ContainerCopy.ID]
 	// Age is that of the data now, and Loss for how long the container can have written since. Negative: not known.
 	Age  time.Duration `json:"age"`
 	Loss time.Duration `json:"loss"`
@@ -75,11 +76,17 @@ type FailoverPlan struct {
 
 // Data describes what the container goes on with.
 func (p FailoverPlan) Data() string {
+	what := "a replica"
+	if p.Source == FromKept || p.Source == FromBackup {
+		what = "a copy (" + p.Copy + ")"
+	}
 	switch {
+	case p.Source == FromFound:
+		return "the files that " + p.To + " has"
 	case p.Source == FromStorage:
 		return "its files on shared storage"
 	case p.Loss < 0:
-		return "a replica of unknown age"
+		return what + " of unknown age"
 	}
-	return fmt.Sprintf("a replica that lacks at most %v of writes", (p.Loss + time.Second - 1).Truncate(time.Second))
+	return fmt.Sprintf("%s that lacks at most %v of writes", what, (p.Loss + time.Second - 1).Truncate(time.Second))
 }

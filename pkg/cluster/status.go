@@ -28,4 +28,6 @@ type Gone struct {
 	When  time.Time `json:"when"`
 	// Failure says why it could not be made from a backup in a repository. Store format 5.
 	Failure string `json:"failure,omitempty"`
+	// FirstEpoch is [Container.FirstEpoch]. It is above Epoch for a container that was forgotten with its node. Store format 6.
+	FirstEpoch Epoch `json:"first_epoch,omitempty"`
 }

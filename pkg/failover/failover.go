@@ -64,6 +64,9 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	if c.Want == cluster.WantStopped {
 		c.BootID, c.Reason = "", fmt.Sprintf("node %s died; taken over by %s", from, to.Name)
 	}
+	if c.Missing {
+		c.Missing, c.Reason = false, fmt.Sprintf("node %s has lost its files; taken over by %s", from, to.Name)
+	}
 	c.Epoch++
 	c.RunGen++
 	count := 1

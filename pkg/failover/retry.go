@@ -25,7 +25,7 @@ const (
 
 // Failed tells whether the start that came with c's last fail-over has failed, and something is to follow from that: see [Leave].
 func Failed(c cluster.Container) bool {
-	return c.Spec.HA && !c.Adopt && c.Migration == "" && !c.Task.Open && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped &&
+	return c.Spec.HA && !c.Adopt && !c.Missing && c.Migration == "" && !c.Task.Open && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped &&
 		c.Failover.Order == c.RunGen && c.Failed == c.RunGen && !c.Failover.Leaving && len(c.Failover.Tried) < maxTries
 }
 
@@ -51,7 +51,7 @@ func Leave(c *cluster.Container, now time.Time) {
 // Leaving tells whether c's node is to hold it stopped, though it is wanted to run, until it is given to another one. What an operator orders
 // meanwhile ends that.
 func Leaving(c cluster.Container) bool {
-	return c.Spec.HA && c.Failover.Leaving && c.Failover.Order == c.RunGen && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped
+	return c.Spec.HA && !c.Missing && c.Failover.Leaving && c.Failover.Order == c.RunGen && c.Want == cluster.WantRunning && c.State == cluster.ContainerStopped
 }
 
 // Due tells whether the pause before the next try is over.

@@ -22,7 +22,7 @@ func Phase(from, to cluster.Phase) Step {
 var steps = map[string][]Step{
 	Node: {
 		AgentTerm, Order("create"), Order("attach"), Order("apply"), Order("start"), Order("stop"), Order("destroy"), Order("discard"),
-		Order("promote"), Order("keep"), Order("drop-replica"), Order("drop-kept"),
+		Order("promote"), Order("keep"), Order("drop-replica"), Order("drop-kept"), Order("rebuild"),
 
 		Journal("source", "begin"), SourceRound, SourceArm, Journal("source", "freezing"), SourceFreeze, SourceHalt, SourceDump, SourceFinal, SourceShip, SourceBlock,
 		Journal("source", "shipped"), SourceForward, SourceDestroy, Journal("source", "destroyed"), SourceThaw, Journal("source", "thawed"),

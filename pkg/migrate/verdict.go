@@ -151,7 +151,7 @@ func (t *Target) discard(ctx context.Context) error {
 	t.endFetch()
 	t.stopServing()
 	t.closeTree()
-	if err := t.insist(ctx, "discard", func(ctx context.Context) error { return t.cfg.Engine.Discard(ctx, t.attempt) }); err != nil {
+	if err := t.insist(ctx, "discard", func(ctx context.Context) error { return t.cfg.Engine.Discard(ctx, t.discarded()) }); err != nil {
 		return err
 	}
 	return t.finish(ctx, stepDiscarded, cluster.TargetDiscarded)

@@ -117,6 +117,10 @@ type Agent struct {
 	senders       map[string]*replicaSender // by CTID
 	initialCopies chan struct{}             // a semaphore
 
+	records  []cluster.CopyRecord // as last looked at
+	looked   bool                 // the last look has succeeded
+	directed bool                 // a directive was taken in
+
 	shuttingDown bool // the host is going down: no new work begins
 }
 
@@ -364,6 +368,9 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 		return nil, err
 	}
 	if r.ReplicasJson, err = a.replicaReports(); err != nil {
+		return nil, err
+	}
+	if r.InventoryJson, err = a.inventoryReport(); err != nil {
 		return nil, err
 	}
 	for ctid, list := range a.copies {

@@ -38,8 +38,9 @@ type fence struct {
 	mu       sync.Mutex
 	leaving  bool
 	disarmed bool
-	granted  chan struct{} // closed when an agent that is leaving has parked
-	judged   bool          // this life of the agent has compared once
+	granted  chan struct{}   // closed when an agent that is leaving has parked
+	judged   bool            // this life of the agent has compared once
+	held     map[string]bool // CTIDs that stay frozen until the masters say whose they are
 }
 
 func newFence(g Guard) *fence { return &fence{guard: g, granted: make(chan struct{})} }
@@ -137,7 +138,7 @@ var errLapsed = errors.New("the lease ended during the start, and the masters ha
 func (a *Agent) judgeCopies() bool {
 	f := a.fence
 	lapsed := f.guard.Lapsed()
-	if !lapsed && f.judged {
+	if !lapsed && f.judged && len(f.held) == 0 {
 		return true
 	}
 	orders := map[string]guard.Order{}
@@ -147,7 +148,7 @@ func (a *Agent) judgeCopies() bool {
 		for _, c := range list {
 			if c.Guarded && (c.State == cluster.CopyRunning || c.State == cluster.CopyFrozen) {
 				w, owned := a.wanted[ctid]
-				orders[ctid] = guard.MayGoOn(c.Epoch, w.c.Epoch, owned, moving[ctid], lapsed)
+				orders[ctid] = guard.MayGoOn(c.Epoch, w.c.Epoch, owned, moving[ctid], lapsed || f.held[ctid])
 			}
 		}
 	}
@@ -165,7 +166,14 @@ func (a *Agent) judgeCopies() bool {
 		}
 	}
 	a.mu.Unlock()
+	held := map[string]bool{}
 	for ctid, o := range orders {
+		if o == guard.Hold {
+			held[ctid] = true
+		}
+		if !lapsed && f.judged && f.held[ctid] == held[ctid] { // the guard knows
+			continue
+		}
 		if err := f.guard.Order(a.ctx, ctid, o); err != nil {
 			a.log.Error("the lease is not renewed", "ctid", ctid, "err", err)
 			return false
@@ -174,6 +182,6 @@ func (a *Agent) judgeCopies() bool {
 			a.log.Warn("a container may not resume after the lease expired", "ctid", ctid, "request", o)
 		}
 	}
-	f.judged = true
+	f.judged, f.held = true, held
 	return true
 }

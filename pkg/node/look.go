@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"maps"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
@@ -86,7 +87,14 @@ func (a *Agent) refreshLocked(ctx context.Context) (changed bool) {
 	masked, ended := a.inHands(), a.jobsEnded
 	a.mu.Unlock()
 	found, err := a.cfg.Runtime.Copies(ctx)
+	var records []cluster.CopyRecord
+	if err == nil {
+		records, err = a.takeInventory(found)
+	}
 	if err != nil {
+		a.mu.Lock()
+		a.looked = false
+		a.mu.Unlock()
 		if ctx.Err() == nil {
 			a.log.Error("list local copies", "err", err)
 		}
@@ -110,8 +118,9 @@ func (a *Agent) refreshLocked(ctx context.Context) (changed bool) {
 			delete(next, ctid)
 		}
 	}
-	changed = differ(a.copies, next)
-	a.copies, a.jobsSeen = next, ended
+	records = slices.DeleteFunc(records, func(r cluster.CopyRecord) bool { return r.Role == cluster.HeldWithoutRoot && len(next[r.CTID]) > 0 })
+	changed = differ(a.copies, next) || len(records) != len(a.records)
+	a.copies, a.jobsSeen, a.records, a.looked = next, ended, records, true
 	return changed
 }
 

@@ -307,6 +307,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 		}
 	}
 	a.wanted, a.discards, a.desired, a.replicaOrders = want, d.Discards, moves, replicas
+	a.directed = true
 	for id, dm := range moves {
 		if m := a.migrations[id]; m != nil {
 			m.assign(dm)

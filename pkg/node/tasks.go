@@ -162,6 +162,9 @@ func (a *Agent) startPrune(c cluster.Container) {
 	if !ok || c.Spec.SharedStorage() != "" && !a.lease.valid() {
 		return
 	}
+	if live, have := a.liveCopy(c.CTID); !have || live.Epoch != c.Epoch {
+		return
+	}
 	list := [3]uint64{c.Task.ID, c.Suspended.ID, uint64(len(c.Snapshots))}
 	if a.pruned[c.CTID] == list {
 		return

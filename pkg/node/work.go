@@ -55,16 +55,22 @@ func (a *Agent) next(ctid string, w wanted, owned bool) *action {
 	switch {
 	case have && live.Epoch > c.Epoch:
 		return nil // R5: an order from the past
+	case have && live.Epoch < c.Epoch && (c.Keeps(c.Node, live.Epoch) || c.Replica.Promote && live.Epoch < c.Replica.Since):
+		return nil // not the container: it is about to be set aside
+	case have && live.State == cluster.CopyFailed && live.Epoch == 0 && !c.Missing:
+		return a.nextRebuild(c)
 	case w.destroy && have:
 		return &action{"destroy", orderRemove, c.RunGen, func(ctx context.Context) error { return rt.Erase(ctx, ctid, live.Epoch) }}
 	case w.destroy:
 		return nil
 	case c.Spec.SharedStorage() != "" && !a.lease.valid():
 		return nil // what others can reach is touched only by who is sure to own it
-	case !have && c.Spec.AllShared() && (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning):
-		return a.nextAttach(c)
+	case c.Missing:
+		return a.nextHalt(c) // even if the files are back: the masters may be giving it to another node
 	case !have && c.Replica.Promote:
 		return a.nextPromote(c)
+	case !have && c.Spec.AllShared() && (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning):
+		return a.nextAttach(c)
 	case !have && c.Task.Open:
 		return nil // its files come from an archive
 	case !have:
@@ -139,6 +145,9 @@ func (a *Agent) discardOf(ctid string) *vzpb.Discard {
 	for _, d := range a.discards {
 		if d.Ctid != ctid {
 			continue
+		}
+		if r, ok := a.rootless(ctid); ok && uint64(r.Epoch) == d.Epoch {
+			return d
 		}
 		for _, c := range a.copies[ctid] {
 			if uint64(c.Epoch) == d.Epoch {

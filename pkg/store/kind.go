@@ -166,7 +166,7 @@ func cloneContainer(c cluster.Container) cluster.Container {
 	c.Spec.IOPrio, c.DiskBefore, c.Counters = cloneValue(c.Spec.IOPrio), cloneValue(c.DiskBefore), cloneValue(c.Counters)
 	c.Spec.Rules = c.Spec.Rules.Clone()
 	c.Failover.Tried = slices.Clone(c.Failover.Tried)
-	c.Kept = slices.Clone(c.Kept)
+	c.Kept, c.Given = slices.Clone(c.Kept), slices.Clone(c.Given)
 	c.Snapshots = slices.Clone(c.Snapshots)
 	for i := range c.Snapshots {
 		c.Snapshots[i].Volumes = slices.Clone(c.Snapshots[i].Volumes)

@@ -29,25 +29,27 @@ func copies(s *Snapshot, f found) {
 			c, known := records[cp.CTID]
 			gone, destroyed := s.Gone[cp.CTID]
 			switch {
-			case !known && destroyed && cp.Epoch <= gone.Epoch:
+			case !known && destroyed && gone.Condemns(cp.Epoch):
 				f(cluster.Finding{Code: "stale-copy", Object: "container " + cp.CTID, Passing: true,
 					Text: fmt.Sprintf("it was destroyed, and node %s still has a copy (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
 					Do:   "nothing: it is removed as soon as the node can; if it stays, see the agent's log there"})
 			case !known:
 				f(cluster.Finding{Code: "orphan", Object: "container " + cp.CTID, Passing: true,
 					Text: fmt.Sprintf("node %s has a copy that no record explains (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
-					Do: fmt.Sprintf("nothing touches it. Save what you need from /vz/private/%s on that host; 'vzctl-cluster node show %s' shows the copy. Was a snapshot restored? Then the container was created after it",
-						cp.CTID, n.Name)})
-			case c.Migration != "" || c.Adopt:
+					Do:   orphanAdvice(cp.CTID)})
+			case c.Migration != "" || c.Adopt || c.Missing:
 				// Its migration, or the search for it, is about just this.
 			case cp.Epoch < c.Epoch && c.Keeps(n.Name, cp.Epoch):
 				f(cluster.Finding{Code: "kept-copy", Object: title(c), Passing: true,
 					Text: fmt.Sprintf("node %s has not set aside its copy from before the failover (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
 					Do:   "nothing removes it; upgrade the agent there, or see its log"})
+			case c.Node == n.Name && cp.Epoch == 0 && cp.State == cluster.CopyFailed:
+				f(cluster.Finding{Code: "record-missing", Object: title(c), Passing: true, Text: "node " + n.Name + " has its root, and cannot read its record",
+					Do: "an upgraded agent rebuilds the record; if this stays, see its log"})
 			case c.Node != n.Name || cp.Epoch < c.Epoch:
 				f(cluster.Finding{Code: "stale-copy", Object: title(c), Passing: true,
 					Text: fmt.Sprintf("node %s has an older copy (epoch %d, %s); the container is on %s with epoch %d", n.Name, cp.Epoch, cp.State, c.Node, c.Epoch),
-					Do:   fmt.Sprintf("nothing: it is removed once %s reports the container itself as complete", c.Node)})
+					Do:   fmt.Sprintf("nothing: it is removed once %s reports the container itself as complete. If that host is lost, see 'vzctl-cluster copies %s'", c.Node, c.CTID)})
 			case cp.Epoch > c.Epoch:
 				f(cluster.Finding{Code: "newer-copy", Object: title(c), Passing: true,
 					Text: fmt.Sprintf("node %s has a newer copy (epoch %d, %s) than the records know (%d): they are older than the hosts", n.Name, cp.Epoch, cp.State, c.Epoch),
@@ -63,11 +65,15 @@ func copies(s *Snapshot, f found) {
 	}
 }
 
+func orphanAdvice(ctid string) string {
+	return fmt.Sprintf("nothing removes it. It was forgotten with a node, or is newer than restored records; 'vzctl-cluster adopt %s' makes its record again", ctid)
+}
+
 // missingCopies are containers whose node reports and does not have them.
 func missingCopies(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		n, ok := s.node(c.Node)
-		if !ok || !s.reporting(n) || c.Migration != "" || c.Adopt {
+		if !ok || !s.reporting(n) || c.Migration != "" && !c.Missing || c.Adopt {
 			continue
 		}
 		if c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
@@ -77,9 +83,13 @@ func missingCopies(s *Snapshot, f found) {
 		for _, cp := range n.Live.Copies {
 			there = there || cp.CTID == c.CTID
 		}
+		do := fmt.Sprintf("look at /vz/private/%s on that host: was a disk not mounted? If it is lost, 'vzctl-cluster copies %[1]s' lists what it can go on from", c.CTID)
+		if r := s.Replicas[c.CTID]; r != nil && r.Ready && c.Missing && c.State == cluster.ContainerStopped {
+			do += fmt.Sprintf(", and 'vzctl-cluster failover %s' takes its replica on %s", c.CTID, r.Node)
+		}
 		if !there {
 			f(cluster.Finding{Code: "copy-missing", Object: title(c), Passing: true, Text: fmt.Sprintf("node %s reports, and does not have it", c.Node),
-				Do: fmt.Sprintf("look at /vz/private/%s and /vz/conf/%s.json on that host: was a disk not mounted?", c.CTID, c.CTID)})
+				Do: do})
 		}
 	}
 }
@@ -87,7 +97,7 @@ func missingCopies(s *Snapshot, f found) {
 // notRunning are containers that are wanted running on a node that is there, and don't run.
 func notRunning(s *Snapshot, f found) {
 	for _, c := range s.Containers {
-		if c.Want != cluster.WantRunning || c.State != cluster.ContainerStopped || c.Migration != "" {
+		if c.Want != cluster.WantRunning || c.State != cluster.ContainerStopped || c.Migration != "" || c.Missing || c.Adopt {
 			continue
 		}
 		if n, ok := s.node(c.Node); ok && n.State == cluster.NodeOffline {
@@ -118,8 +128,8 @@ func failed(s *Snapshot, f found) {
 func lost(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		if c.Adopt {
-			f(cluster.Finding{Code: "not-found", Object: title(c), Passing: true, Text: "the records were restored, and no node has reported it since; it was on " + c.Node,
-				Do: "bring back the hosts that are offline; nothing is done about it before it is found"})
+			f(cluster.Finding{Code: "not-found", Object: title(c), Passing: true, Text: "the records were restored, and it is not known where it is" + reason(c.Reason) + "; it was on " + c.Node,
+				Do: fmt.Sprintf("bring back the hosts that are offline. If they are lost, 'vzctl-cluster copies %s' lists what a failover can take", c.CTID)})
 		}
 	}
 }
@@ -137,7 +147,7 @@ func stuckMigrations(s *Snapshot, f found) {
 		}
 		do := fmt.Sprintf("see the agents' logs on %s and %s", m.Source, m.Target)
 		if len(away) > 0 {
-			do = "bring back " + strings.Join(away, " and ") + ": the migration ends by itself then"
+			do = "bring back " + strings.Join(away, " and ") + ": the migration ends by itself then. If a host is lost, see 'vzctl-cluster copies " + m.CTID + "'"
 		}
 		f(cluster.Finding{Code: "migration-stuck", Object: "migration " + m.ID,
 			Text: fmt.Sprintf("container %s, %s to %s: in phase %s for longer than it may take%s", m.CTID, m.Source, m.Target, m.Phase, reason(m.Reason)), Do: do})

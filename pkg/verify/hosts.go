@@ -90,7 +90,7 @@ func nodesDown(s *Snapshot, f found) {
 			text += fmt.Sprintf("; it has %d containers: %s", len(held), list(held))
 		}
 		f(cluster.Finding{Code: "node-offline", Object: "node " + n.Name, Text: text,
-			Do: "start the host, or its vznode; its containers wait for it. If it is lost: vzctl-cluster node recover " + n.Name + " --dry-run"})
+			Do: "start the host, or its vznode; its containers wait for it. If it is lost: 'vzctl-cluster node recover " + n.Name + " --dry-run'"})
 	}
 }
 

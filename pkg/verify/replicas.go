@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -23,7 +24,7 @@ var replicaAdvice = map[cluster.ReplicaFault]string{
 func replicas(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		r := s.Replicas[c.CTID]
-		if r == nil || c.Adopt || c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
+		if r == nil || c.Adopt || c.Missing || c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
 			continue
 		}
 		move, what := fmt.Sprintf("'vzctl-cluster set %s --replica NODE' moves the replica", c.CTID), "its replica"
@@ -34,6 +35,9 @@ func replicas(s *Snapshot, f found) {
 			one := cluster.Finding{Code: "replica-" + string(r.Fault), Object: title(c), Passing: true, Text: what + ": " + r.Problem, Do: replicaAdvice[r.Fault] + "; " + move}
 			if r.Fault == cluster.ReplicaFilling && !c.Spec.HA {
 				one.Severity = cluster.Note
+			}
+			if i := slices.IndexFunc(c.Kept, func(k cluster.KeptCopy) bool { return k.Standby && !k.Drop }); i >= 0 && r.Fault == cluster.ReplicaUnplaced {
+				one.Do = fmt.Sprintf("if you do not need the kept replica, 'vzctl-cluster drop-kept %s --node %s'", c.CTID, c.Kept[i].Node)
 			}
 			f(one)
 		}
@@ -49,7 +53,7 @@ func replicas(s *Snapshot, f found) {
 		if domain := c.Spec.SharedDomain(owner.Node, other.Node); domain != "" && c.Spec.Replica != "" {
 			f(cluster.Finding{Code: "replica-domain", Object: title(c), Passing: true, Text: fmt.Sprintf("%s shares the failure domain %s with %s", what, domain, c.Node), Do: move})
 		}
-		if c.HAPending && c.Spec.Replica != "" {
+		if c.HAPending && c.Spec.Replica != "" && c.Want == cluster.WantRunning {
 			f(cluster.Finding{Code: "ha-pending", Object: title(c), Passing: true, Text: "node " + c.Node + " does not guard it, so it would not fail over",
 				Do: "see the log of its agent"})
 		}
@@ -59,10 +63,14 @@ func replicas(s *Snapshot, f found) {
 func keptCopies(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		for _, k := range cmp.Or(s.Replicas[c.CTID], &cluster.ReplicaStatus{}).Kept {
+			do := fmt.Sprintf("save what you need from it, then 'vzctl-cluster drop-kept %s --node %s'", c.CTID, k.Node)
+			if owner, _ := s.node(c.Node); c.Missing || c.Adopt || c.Replica.Promote || !owner.State.Reporting() {
+				do = fmt.Sprintf("keep it while the container's own files are out of reach; see 'vzctl-cluster copies %s'", c.CTID)
+			}
 			if !k.Drop {
 				f(cluster.Finding{Code: "kept-copy", Severity: cluster.Note, Object: title(c),
 					Text: fmt.Sprintf("a copy that may have writes which it lacks is kept since %s: %s", day(k.At), k.Where()),
-					Do:   fmt.Sprintf("save what you need from it, then 'vzctl-cluster drop-kept %s --node %s'", c.CTID, k.Node)})
+					Do:   do})
 			}
 		}
 	}
@@ -76,10 +84,10 @@ func strayStandby(s *Snapshot, f found) {
 	}
 	for _, n := range s.Nodes {
 		for _, name := range n.Standby {
-			if !known[name.CTID] && name.Epoch > s.Gone[name.CTID].Epoch && s.reporting(n) {
+			if !known[name.CTID] && name.Epoch != 0 && !s.Gone[name.CTID].Condemns(name.Epoch) && s.reporting(n) {
 				f(cluster.Finding{Code: "orphan", Object: "container " + name.CTID, Passing: true,
 					Text: fmt.Sprintf("node %s has a replica or a kept copy that no record explains (epoch %d)", n.Name, name.Epoch),
-					Do:   "nothing touches it. Was a snapshot restored? Then the container was created after it"})
+					Do:   orphanAdvice(name.CTID)})
 			}
 		}
 	}

@@ -78,7 +78,7 @@ var checks = []check{
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,
 	certificates, authorities, highAvailability,
-	replicas, keptCopies, strayStandby,
+	replicas, keptCopies, strayStandby, givenVolumes, setAsideOnStorage,
 }
 
 // Check runs all checks. Problems come first, then the order is that of codes and objects.

@@ -5889,7 +5889,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xafS\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xd3T\n" +
 	"\aCluster\x12A\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12H\n" +
@@ -5988,8 +5988,12 @@ const file_cluster_proto_rawDesc = "" +
 	"\bStepDown\x12\x16.vz.v1.StepDownRequest\x1a\x17.vz.v1.StepDownResponse\"\f\xea\xe0\x18\b\b\x030\x02:\x02to\x12P\n" +
 	"\vMasterState\x12\x19.vz.v1.MasterStateRequest\x1a\x1a.vz.v1.MasterStateResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x01\x10\x010\x01\x12N\n" +
-	"\vAdmitMaster\x12\x19.vz.v1.AdmitMasterRequest\x1a\x1a.vz.v1.AdmitMasterResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12b\n" +
-	"\bFailover\x12\x16.vz.v1.FailoverRequest\x1a\x18.vz.v1.ContainerResponse\"$\xea\xe0\x18 \b\x020\x02:\x04nameB\vhost_is_offB\adry_run\x12R\n" +
+	"\vAdmitMaster\x12\x19.vz.v1.AdmitMasterRequest\x1a\x1a.vz.v1.AdmitMasterResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12h\n" +
+	"\bFailover\x12\x16.vz.v1.FailoverRequest\x1a\x18.vz.v1.ContainerResponse\"*\xea\xe0\x18&\b\x020\x02:\x04nameB\vhost_is_offB\adry_runB\x04from\x12K\n" +
+	"\n" +
+	"ListCopies\x12\x18.vz.v1.ListCopiesRequest\x1a\x19.vz.v1.ListCopiesResponse\"\b\xea\xe0\x18\x04\b\x020\x01\x12O\n" +
+	"\x0eAdoptContainer\x12\x13.vz.v1.AdoptRequest\x1a\x18.vz.v1.ContainerResponse\"\x0e\xea\xe0\x18\n" +
+	"\b\x030\x02:\x04name\x12R\n" +
 	"\bDropKept\x12\x16.vz.v1.DropKeptRequest\x1a\x18.vz.v1.ContainerResponse\"\x14\xea\xe0\x18\x10\b\x020\x02:\x04nameB\x04node\x12v\n" +
 	"\x11PrepareEvacuation\x12\x1f.vz.v1.PrepareEvacuationRequest\x1a .vz.v1.PrepareEvacuationResponse\"\x1e\xea\xe0\x18\x1a\b\x020\x02B\x05nodesB\x04undoB\adry_run\x12O\n" +
 	"\x05SetHA\x12\x13.vz.v1.SetHARequest\x1a\x17.vz.v1.HAStatusResponse\"\x18\xea\xe0\x18\x14\b\x030\x02B\x06disarmB\x06reason\x12?\n" +
@@ -6185,46 +6189,49 @@ var file_cluster_proto_goTypes = []any{
 	(*RestoreBackupRequest)(nil),         // 130: vz.v1.RestoreBackupRequest
 	(*CloneRequest)(nil),                 // 131: vz.v1.CloneRequest
 	(*FailoverRequest)(nil),              // 132: vz.v1.FailoverRequest
-	(*DropKeptRequest)(nil),              // 133: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),     // 134: vz.v1.PrepareEvacuationRequest
-	(*AddUserRequest)(nil),               // 135: vz.v1.AddUserRequest
-	(*RenewUserRequest)(nil),             // 136: vz.v1.RenewUserRequest
-	(*SetUserRoleRequest)(nil),           // 137: vz.v1.SetUserRoleRequest
-	(*RemoveUserRequest)(nil),            // 138: vz.v1.RemoveUserRequest
-	(*ListUsersRequest)(nil),             // 139: vz.v1.ListUsersRequest
-	(*CreateAPITokenRequest)(nil),        // 140: vz.v1.CreateAPITokenRequest
-	(*ListAPITokensRequest)(nil),         // 141: vz.v1.ListAPITokensRequest
-	(*RevokeAPITokenRequest)(nil),        // 142: vz.v1.RevokeAPITokenRequest
-	(*LoginRequest)(nil),                 // 143: vz.v1.LoginRequest
-	(*GetCallerRequest)(nil),             // 144: vz.v1.GetCallerRequest
-	(*ReadAuditRequest)(nil),             // 145: vz.v1.ReadAuditRequest
-	(*OverviewRequest)(nil),              // 146: vz.v1.OverviewRequest
-	(*GetUsageHistoryRequest)(nil),       // 147: vz.v1.GetUsageHistoryRequest
-	(*NetworkResponse)(nil),              // 148: vz.v1.NetworkResponse
-	(*ListNetworksResponse)(nil),         // 149: vz.v1.ListNetworksResponse
-	(*RemoveNetworkResponse)(nil),        // 150: vz.v1.RemoveNetworkResponse
-	(*ForwardResponse)(nil),              // 151: vz.v1.ForwardResponse
-	(*ListForwardsResponse)(nil),         // 152: vz.v1.ListForwardsResponse
-	(*RemoveForwardResponse)(nil),        // 153: vz.v1.RemoveForwardResponse
-	(*MaintenanceResponse)(nil),          // 154: vz.v1.MaintenanceResponse
-	(*RollingResponse)(nil),              // 155: vz.v1.RollingResponse
-	(*BackupPoliciesResponse)(nil),       // 156: vz.v1.BackupPoliciesResponse
-	(*ListBackupsResponse)(nil),          // 157: vz.v1.ListBackupsResponse
-	(*BackupResponse)(nil),               // 158: vz.v1.BackupResponse
-	(*PlanRecoveryResponse)(nil),         // 159: vz.v1.PlanRecoveryResponse
-	(*NotifyTargetsResponse)(nil),        // 160: vz.v1.NotifyTargetsResponse
-	(*TaskStatus)(nil),                   // 161: vz.v1.TaskStatus
-	(*PrepareEvacuationResponse)(nil),    // 162: vz.v1.PrepareEvacuationResponse
-	(*UserResponse)(nil),                 // 163: vz.v1.UserResponse
-	(*RemoveUserResponse)(nil),           // 164: vz.v1.RemoveUserResponse
-	(*ListUsersResponse)(nil),            // 165: vz.v1.ListUsersResponse
-	(*APITokenResponse)(nil),             // 166: vz.v1.APITokenResponse
-	(*ListAPITokensResponse)(nil),        // 167: vz.v1.ListAPITokensResponse
-	(*RevokeAPITokenResponse)(nil),       // 168: vz.v1.RevokeAPITokenResponse
-	(*GetCallerResponse)(nil),            // 169: vz.v1.GetCallerResponse
-	(*ReadAuditResponse)(nil),            // 170: vz.v1.ReadAuditResponse
-	(*OverviewResponse)(nil),             // 171: vz.v1.OverviewResponse
-	(*GetUsageHistoryResponse)(nil),      // 172: vz.v1.GetUsageHistoryResponse
+	(*ListCopiesRequest)(nil),            // 133: vz.v1.ListCopiesRequest
+	(*AdoptRequest)(nil),                 // 134: vz.v1.AdoptRequest
+	(*DropKeptRequest)(nil),              // 135: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),     // 136: vz.v1.PrepareEvacuationRequest
+	(*AddUserRequest)(nil),               // 137: vz.v1.AddUserRequest
+	(*RenewUserRequest)(nil),             // 138: vz.v1.RenewUserRequest
+	(*SetUserRoleRequest)(nil),           // 139: vz.v1.SetUserRoleRequest
+	(*RemoveUserRequest)(nil),            // 140: vz.v1.RemoveUserRequest
+	(*ListUsersRequest)(nil),             // 141: vz.v1.ListUsersRequest
+	(*CreateAPITokenRequest)(nil),        // 142: vz.v1.CreateAPITokenRequest
+	(*ListAPITokensRequest)(nil),         // 143: vz.v1.ListAPITokensRequest
+	(*RevokeAPITokenRequest)(nil),        // 144: vz.v1.RevokeAPITokenRequest
+	(*LoginRequest)(nil),                 // 145: vz.v1.LoginRequest
+	(*GetCallerRequest)(nil),             // 146: vz.v1.GetCallerRequest
+	(*ReadAuditRequest)(nil),             // 147: vz.v1.ReadAuditRequest
+	(*OverviewRequest)(nil),              // 148: vz.v1.OverviewRequest
+	(*GetUsageHistoryRequest)(nil),       // 149: vz.v1.GetUsageHistoryRequest
+	(*NetworkResponse)(nil),              // 150: vz.v1.NetworkResponse
+	(*ListNetworksResponse)(nil),         // 151: vz.v1.ListNetworksResponse
+	(*RemoveNetworkResponse)(nil),        // 152: vz.v1.RemoveNetworkResponse
+	(*ForwardResponse)(nil),              // 153: vz.v1.ForwardResponse
+	(*ListForwardsResponse)(nil),         // 154: vz.v1.ListForwardsResponse
+	(*RemoveForwardResponse)(nil),        // 155: vz.v1.RemoveForwardResponse
+	(*MaintenanceResponse)(nil),          // 156: vz.v1.MaintenanceResponse
+	(*RollingResponse)(nil),              // 157: vz.v1.RollingResponse
+	(*BackupPoliciesResponse)(nil),       // 158: vz.v1.BackupPoliciesResponse
+	(*ListBackupsResponse)(nil),          // 159: vz.v1.ListBackupsResponse
+	(*BackupResponse)(nil),               // 160: vz.v1.BackupResponse
+	(*PlanRecoveryResponse)(nil),         // 161: vz.v1.PlanRecoveryResponse
+	(*NotifyTargetsResponse)(nil),        // 162: vz.v1.NotifyTargetsResponse
+	(*TaskStatus)(nil),                   // 163: vz.v1.TaskStatus
+	(*ListCopiesResponse)(nil),           // 164: vz.v1.ListCopiesResponse
+	(*PrepareEvacuationResponse)(nil),    // 165: vz.v1.PrepareEvacuationResponse
+	(*UserResponse)(nil),                 // 166: vz.v1.UserResponse
+	(*RemoveUserResponse)(nil),           // 167: vz.v1.RemoveUserResponse
+	(*ListUsersResponse)(nil),            // 168: vz.v1.ListUsersResponse
+	(*APITokenResponse)(nil),             // 169: vz.v1.APITokenResponse
+	(*ListAPITokensResponse)(nil),        // 170: vz.v1.ListAPITokensResponse
+	(*RevokeAPITokenResponse)(nil),       // 171: vz.v1.RevokeAPITokenResponse
+	(*GetCallerResponse)(nil),            // 172: vz.v1.GetCallerResponse
+	(*ReadAuditResponse)(nil),            // 173: vz.v1.ReadAuditResponse
+	(*OverviewResponse)(nil),             // 174: vz.v1.OverviewResponse
+	(*GetUsageHistoryResponse)(nil),      // 175: vz.v1.GetUsageHistoryResponse
 }
 var file_cluster_proto_depIdxs = []int32{
 	0,   // 0: vz.v1.ListJobsRequest.page:type_name -> vz.v1.Page
@@ -6320,162 +6327,166 @@ var file_cluster_proto_depIdxs = []int32{
 	60,  // 90: vz.v1.Cluster.MasterState:input_type -> vz.v1.MasterStateRequest
 	62,  // 91: vz.v1.Cluster.AdmitMaster:input_type -> vz.v1.AdmitMasterRequest
 	132, // 92: vz.v1.Cluster.Failover:input_type -> vz.v1.FailoverRequest
-	133, // 93: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
-	134, // 94: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
-	83,  // 95: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
-	84,  // 96: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
-	64,  // 97: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
-	135, // 98: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
-	136, // 99: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
-	137, // 100: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
-	138, // 101: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
-	139, // 102: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
-	140, // 103: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
-	141, // 104: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
-	142, // 105: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
-	143, // 106: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
-	144, // 107: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
-	145, // 108: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
-	145, // 109: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
-	66,  // 110: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
-	68,  // 111: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
-	70,  // 112: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
-	72,  // 113: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
-	74,  // 114: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
-	76,  // 115: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
-	77,  // 116: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
-	78,  // 117: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
-	80,  // 118: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
-	146, // 119: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
-	147, // 120: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	147, // 121: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
-	81,  // 122: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
-	86,  // 123: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
-	30,  // 124: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
-	87,  // 125: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
-	89,  // 126: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
-	89,  // 127: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
-	91,  // 128: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
-	92,  // 129: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
-	94,  // 130: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
-	95,  // 131: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
-	19,  // 132: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
-	21,  // 133: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
-	22,  // 134: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
-	148, // 135: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
-	149, // 136: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
-	148, // 137: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
-	150, // 138: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
-	151, // 139: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
-	152, // 140: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
-	153, // 141: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
-	154, // 142: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
-	154, // 143: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
-	154, // 144: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
-	154, // 145: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
-	154, // 146: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
-	155, // 147: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
-	155, // 148: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
-	155, // 149: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
-	25,  // 150: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
-	26,  // 151: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
-	28,  // 152: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
-	31,  // 153: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
-	33,  // 154: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
-	31,  // 155: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 156: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 157: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 158: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 159: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
-	41,  // 160: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
-	31,  // 161: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
-	31,  // 162: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 163: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 164: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
-	31,  // 165: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 166: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
-	31,  // 167: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
-	31,  // 168: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
-	156, // 169: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
-	156, // 170: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
-	157, // 171: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
-	158, // 172: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
-	31,  // 173: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
-	159, // 174: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
-	160, // 175: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	160, // 176: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	160, // 177: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
-	160, // 178: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
-	31,  // 179: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
-	161, // 180: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
-	161, // 181: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
-	31,  // 182: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
-	161, // 183: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
-	43,  // 184: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	45,  // 185: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
-	47,  // 186: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
-	47,  // 187: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
-	49,  // 188: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
-	47,  // 189: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
-	2,   // 190: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
-	3,   // 191: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
-	6,   // 192: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
-	9,   // 193: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	9,   // 194: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
-	12,  // 195: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	12,  // 196: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
-	15,  // 197: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	15,  // 198: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
-	17,  // 199: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
-	52,  // 200: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
-	54,  // 201: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
-	56,  // 202: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
-	56,  // 203: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
-	59,  // 204: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
-	61,  // 205: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
-	63,  // 206: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
-	31,  // 207: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
-	31,  // 208: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
-	162, // 209: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
-	85,  // 210: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
-	85,  // 211: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
-	65,  // 212: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
-	163, // 213: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
-	163, // 214: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
-	163, // 215: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
-	164, // 216: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
-	165, // 217: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
-	166, // 218: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
-	167, // 219: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
-	168, // 220: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
-	166, // 221: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
-	169, // 222: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
-	170, // 223: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
-	170, // 224: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
-	67,  // 225: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
-	69,  // 226: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
-	71,  // 227: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
-	73,  // 228: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
-	75,  // 229: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 230: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	75,  // 231: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
-	79,  // 232: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
-	79,  // 233: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
-	171, // 234: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
-	172, // 235: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	172, // 236: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
-	82,  // 237: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
-	22,  // 238: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
-	33,  // 239: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
-	88,  // 240: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
-	90,  // 241: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
-	90,  // 242: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
-	93,  // 243: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
-	93,  // 244: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
-	90,  // 245: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
-	96,  // 246: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
-	132, // [132:247] is the sub-list for method output_type
-	17,  // [17:132] is the sub-list for method input_type
+	133, // 93: vz.v1.Cluster.ListCopies:input_type -> vz.v1.ListCopiesRequest
+	134, // 94: vz.v1.Cluster.AdoptContainer:input_type -> vz.v1.AdoptRequest
+	135, // 95: vz.v1.Cluster.DropKept:input_type -> vz.v1.DropKeptRequest
+	136, // 96: vz.v1.Cluster.PrepareEvacuation:input_type -> vz.v1.PrepareEvacuationRequest
+	83,  // 97: vz.v1.Cluster.SetHA:input_type -> vz.v1.SetHARequest
+	84,  // 98: vz.v1.Cluster.GetHA:input_type -> vz.v1.GetHARequest
+	64,  // 99: vz.v1.Cluster.SaveSnapshot:input_type -> vz.v1.SaveSnapshotRequest
+	137, // 100: vz.v1.Cluster.AddUser:input_type -> vz.v1.AddUserRequest
+	138, // 101: vz.v1.Cluster.RenewUser:input_type -> vz.v1.RenewUserRequest
+	139, // 102: vz.v1.Cluster.SetUserRole:input_type -> vz.v1.SetUserRoleRequest
+	140, // 103: vz.v1.Cluster.RemoveUser:input_type -> vz.v1.RemoveUserRequest
+	141, // 104: vz.v1.Cluster.ListUsers:input_type -> vz.v1.ListUsersRequest
+	142, // 105: vz.v1.Cluster.CreateAPIToken:input_type -> vz.v1.CreateAPITokenRequest
+	143, // 106: vz.v1.Cluster.ListAPITokens:input_type -> vz.v1.ListAPITokensRequest
+	144, // 107: vz.v1.Cluster.RevokeAPIToken:input_type -> vz.v1.RevokeAPITokenRequest
+	145, // 108: vz.v1.Cluster.Login:input_type -> vz.v1.LoginRequest
+	146, // 109: vz.v1.Cluster.GetCaller:input_type -> vz.v1.GetCallerRequest
+	147, // 110: vz.v1.Cluster.ReadAudit:input_type -> vz.v1.ReadAuditRequest
+	147, // 111: vz.v1.Cluster.MasterAudit:input_type -> vz.v1.ReadAuditRequest
+	66,  // 112: vz.v1.Cluster.CreateToken:input_type -> vz.v1.CreateTokenRequest
+	68,  // 113: vz.v1.Cluster.ListTokens:input_type -> vz.v1.ListTokensRequest
+	70,  // 114: vz.v1.Cluster.DeleteToken:input_type -> vz.v1.DeleteTokenRequest
+	72,  // 115: vz.v1.Cluster.RemoveNode:input_type -> vz.v1.RemoveNodeRequest
+	74,  // 116: vz.v1.Cluster.ListAuthorities:input_type -> vz.v1.ListAuthoritiesRequest
+	76,  // 117: vz.v1.Cluster.RotateAuthority:input_type -> vz.v1.RotateAuthorityRequest
+	77,  // 118: vz.v1.Cluster.DropAuthority:input_type -> vz.v1.DropAuthorityRequest
+	78,  // 119: vz.v1.Cluster.GossipKeys:input_type -> vz.v1.GossipKeysRequest
+	80,  // 120: vz.v1.Cluster.ChangeGossipKey:input_type -> vz.v1.ChangeGossipKeyRequest
+	148, // 121: vz.v1.Cluster.Overview:input_type -> vz.v1.OverviewRequest
+	149, // 122: vz.v1.Cluster.GetUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	149, // 123: vz.v1.Cluster.GetNodeUsageHistory:input_type -> vz.v1.GetUsageHistoryRequest
+	81,  // 124: vz.v1.Cluster.Verify:input_type -> vz.v1.VerifyRequest
+	86,  // 125: vz.v1.Cluster.LabelNode:input_type -> vz.v1.LabelNodeRequest
+	30,  // 126: vz.v1.Cluster.CreateContainers:input_type -> vz.v1.CreateContainerRequest
+	87,  // 127: vz.v1.Cluster.ExplainPlacement:input_type -> vz.v1.ExplainPlacementRequest
+	89,  // 128: vz.v1.Cluster.Rebalance:input_type -> vz.v1.RebalanceRequest
+	89,  // 129: vz.v1.Cluster.ProposeRebalance:input_type -> vz.v1.RebalanceRequest
+	91,  // 130: vz.v1.Cluster.SetRebalance:input_type -> vz.v1.SetRebalanceRequest
+	92,  // 131: vz.v1.Cluster.RebalanceStatus:input_type -> vz.v1.RebalanceStatusRequest
+	94,  // 132: vz.v1.Cluster.ControlPlan:input_type -> vz.v1.ControlPlanRequest
+	95,  // 133: vz.v1.Cluster.Dump:input_type -> vz.v1.DumpRequest
+	19,  // 134: vz.v1.Cluster.Status:output_type -> vz.v1.StatusResponse
+	21,  // 135: vz.v1.Cluster.ListNodes:output_type -> vz.v1.ListNodesResponse
+	22,  // 136: vz.v1.Cluster.CordonNode:output_type -> vz.v1.NodeResponse
+	150, // 137: vz.v1.Cluster.CreateNetwork:output_type -> vz.v1.NetworkResponse
+	151, // 138: vz.v1.Cluster.ListNetworks:output_type -> vz.v1.ListNetworksResponse
+	150, // 139: vz.v1.Cluster.SetNetwork:output_type -> vz.v1.NetworkResponse
+	152, // 140: vz.v1.Cluster.RemoveNetwork:output_type -> vz.v1.RemoveNetworkResponse
+	153, // 141: vz.v1.Cluster.AddForward:output_type -> vz.v1.ForwardResponse
+	154, // 142: vz.v1.Cluster.ListForwards:output_type -> vz.v1.ListForwardsResponse
+	155, // 143: vz.v1.Cluster.RemoveForward:output_type -> vz.v1.RemoveForwardResponse
+	156, // 144: vz.v1.Cluster.Evacuate:output_type -> vz.v1.MaintenanceResponse
+	156, // 145: vz.v1.Cluster.RehearseEvacuation:output_type -> vz.v1.MaintenanceResponse
+	156, // 146: vz.v1.Cluster.RestoreNode:output_type -> vz.v1.MaintenanceResponse
+	156, // 147: vz.v1.Cluster.GetMaintenance:output_type -> vz.v1.MaintenanceResponse
+	156, // 148: vz.v1.Cluster.ControlMaintenance:output_type -> vz.v1.MaintenanceResponse
+	157, // 149: vz.v1.Cluster.StartRolling:output_type -> vz.v1.RollingResponse
+	157, // 150: vz.v1.Cluster.GetRolling:output_type -> vz.v1.RollingResponse
+	157, // 151: vz.v1.Cluster.ControlRolling:output_type -> vz.v1.RollingResponse
+	25,  // 152: vz.v1.Cluster.ListTemplates:output_type -> vz.v1.ListTemplatesResponse
+	26,  // 153: vz.v1.Cluster.ImportTemplate:output_type -> vz.v1.TemplateResponse
+	28,  // 154: vz.v1.Cluster.RemoveTemplate:output_type -> vz.v1.RemoveTemplateResponse
+	31,  // 155: vz.v1.Cluster.CreateContainer:output_type -> vz.v1.ContainerResponse
+	33,  // 156: vz.v1.Cluster.ListContainers:output_type -> vz.v1.ListContainersResponse
+	31,  // 157: vz.v1.Cluster.WatchContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 158: vz.v1.Cluster.SetContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 159: vz.v1.Cluster.StartContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 160: vz.v1.Cluster.StopContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 161: vz.v1.Cluster.DestroyContainer:output_type -> vz.v1.ContainerResponse
+	41,  // 162: vz.v1.Cluster.Exec:output_type -> vz.v1.ExecResponse
+	31,  // 163: vz.v1.Cluster.SuspendContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 164: vz.v1.Cluster.CreateContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 165: vz.v1.Cluster.RestoreContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 166: vz.v1.Cluster.DeleteContainerSnapshot:output_type -> vz.v1.ContainerResponse
+	31,  // 167: vz.v1.Cluster.DeleteVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 168: vz.v1.Cluster.MoveVolume:output_type -> vz.v1.ContainerResponse
+	31,  // 169: vz.v1.Cluster.BackupToRepository:output_type -> vz.v1.ContainerResponse
+	31,  // 170: vz.v1.Cluster.SetBackupSchedule:output_type -> vz.v1.ContainerResponse
+	158, // 171: vz.v1.Cluster.SetBackupPolicy:output_type -> vz.v1.BackupPoliciesResponse
+	158, // 172: vz.v1.Cluster.ListBackupPolicies:output_type -> vz.v1.BackupPoliciesResponse
+	159, // 173: vz.v1.Cluster.ListBackups:output_type -> vz.v1.ListBackupsResponse
+	160, // 174: vz.v1.Cluster.GetBackup:output_type -> vz.v1.BackupResponse
+	31,  // 175: vz.v1.Cluster.RestoreFromRepository:output_type -> vz.v1.ContainerResponse
+	161, // 176: vz.v1.Cluster.PlanRecovery:output_type -> vz.v1.PlanRecoveryResponse
+	162, // 177: vz.v1.Cluster.SetNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	162, // 178: vz.v1.Cluster.RemoveNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	162, // 179: vz.v1.Cluster.TestNotifyTarget:output_type -> vz.v1.NotifyTargetsResponse
+	162, // 180: vz.v1.Cluster.ListNotifyTargets:output_type -> vz.v1.NotifyTargetsResponse
+	31,  // 181: vz.v1.Cluster.CancelTask:output_type -> vz.v1.ContainerResponse
+	163, // 182: vz.v1.Cluster.WatchTask:output_type -> vz.v1.TaskStatus
+	163, // 183: vz.v1.Cluster.Backup:output_type -> vz.v1.TaskStatus
+	31,  // 184: vz.v1.Cluster.RestoreBackup:output_type -> vz.v1.ContainerResponse
+	163, // 185: vz.v1.Cluster.Clone:output_type -> vz.v1.TaskStatus
+	43,  // 186: vz.v1.Cluster.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	45,  // 187: vz.v1.Cluster.CheckContainer:output_type -> vz.v1.CheckContainerResponse
+	47,  // 188: vz.v1.Cluster.Migrate:output_type -> vz.v1.MigrationResponse
+	47,  // 189: vz.v1.Cluster.RehearseMigration:output_type -> vz.v1.MigrationResponse
+	49,  // 190: vz.v1.Cluster.ListMigrations:output_type -> vz.v1.ListMigrationsResponse
+	47,  // 191: vz.v1.Cluster.WatchMigration:output_type -> vz.v1.MigrationResponse
+	2,   // 192: vz.v1.Cluster.ListJobs:output_type -> vz.v1.ListJobsResponse
+	3,   // 193: vz.v1.Cluster.CancelJob:output_type -> vz.v1.JobResponse
+	6,   // 194: vz.v1.Cluster.CreateBatch:output_type -> vz.v1.CreateBatchResponse
+	9,   // 195: vz.v1.Cluster.GetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	9,   // 196: vz.v1.Cluster.SetMigrationLimits:output_type -> vz.v1.MigrationLimits
+	12,  // 197: vz.v1.Cluster.GetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	12,  // 198: vz.v1.Cluster.SetDefaultLayout:output_type -> vz.v1.DefaultLayout
+	15,  // 199: vz.v1.Cluster.GetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	15,  // 200: vz.v1.Cluster.SetDefaultNetwork:output_type -> vz.v1.DefaultNetwork
+	17,  // 201: vz.v1.Cluster.WatchEvents:output_type -> vz.v1.WatchEventsResponse
+	52,  // 202: vz.v1.Cluster.GetOperation:output_type -> vz.v1.GetOperationResponse
+	54,  // 203: vz.v1.Cluster.AddMaster:output_type -> vz.v1.AddMasterResponse
+	56,  // 204: vz.v1.Cluster.ListMasters:output_type -> vz.v1.ListMastersResponse
+	56,  // 205: vz.v1.Cluster.RemoveMaster:output_type -> vz.v1.ListMastersResponse
+	59,  // 206: vz.v1.Cluster.StepDown:output_type -> vz.v1.StepDownResponse
+	61,  // 207: vz.v1.Cluster.MasterState:output_type -> vz.v1.MasterStateResponse
+	63,  // 208: vz.v1.Cluster.AdmitMaster:output_type -> vz.v1.AdmitMasterResponse
+	31,  // 209: vz.v1.Cluster.Failover:output_type -> vz.v1.ContainerResponse
+	164, // 210: vz.v1.Cluster.ListCopies:output_type -> vz.v1.ListCopiesResponse
+	31,  // 211: vz.v1.Cluster.AdoptContainer:output_type -> vz.v1.ContainerResponse
+	31,  // 212: vz.v1.Cluster.DropKept:output_type -> vz.v1.ContainerResponse
+	165, // 213: vz.v1.Cluster.PrepareEvacuation:output_type -> vz.v1.PrepareEvacuationResponse
+	85,  // 214: vz.v1.Cluster.SetHA:output_type -> vz.v1.HAStatusResponse
+	85,  // 215: vz.v1.Cluster.GetHA:output_type -> vz.v1.HAStatusResponse
+	65,  // 216: vz.v1.Cluster.SaveSnapshot:output_type -> vz.v1.SaveSnapshotResponse
+	166, // 217: vz.v1.Cluster.AddUser:output_type -> vz.v1.UserResponse
+	166, // 218: vz.v1.Cluster.RenewUser:output_type -> vz.v1.UserResponse
+	166, // 219: vz.v1.Cluster.SetUserRole:output_type -> vz.v1.UserResponse
+	167, // 220: vz.v1.Cluster.RemoveUser:output_type -> vz.v1.RemoveUserResponse
+	168, // 221: vz.v1.Cluster.ListUsers:output_type -> vz.v1.ListUsersResponse
+	169, // 222: vz.v1.Cluster.CreateAPIToken:output_type -> vz.v1.APITokenResponse
+	170, // 223: vz.v1.Cluster.ListAPITokens:output_type -> vz.v1.ListAPITokensResponse
+	171, // 224: vz.v1.Cluster.RevokeAPIToken:output_type -> vz.v1.RevokeAPITokenResponse
+	169, // 225: vz.v1.Cluster.Login:output_type -> vz.v1.APITokenResponse
+	172, // 226: vz.v1.Cluster.GetCaller:output_type -> vz.v1.GetCallerResponse
+	173, // 227: vz.v1.Cluster.ReadAudit:output_type -> vz.v1.ReadAuditResponse
+	173, // 228: vz.v1.Cluster.MasterAudit:output_type -> vz.v1.ReadAuditResponse
+	67,  // 229: vz.v1.Cluster.CreateToken:output_type -> vz.v1.CreateTokenResponse
+	69,  // 230: vz.v1.Cluster.ListTokens:output_type -> vz.v1.ListTokensResponse
+	71,  // 231: vz.v1.Cluster.DeleteToken:output_type -> vz.v1.DeleteTokenResponse
+	73,  // 232: vz.v1.Cluster.RemoveNode:output_type -> vz.v1.RemoveNodeResponse
+	75,  // 233: vz.v1.Cluster.ListAuthorities:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 234: vz.v1.Cluster.RotateAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	75,  // 235: vz.v1.Cluster.DropAuthority:output_type -> vz.v1.ListAuthoritiesResponse
+	79,  // 236: vz.v1.Cluster.GossipKeys:output_type -> vz.v1.GossipKeysResponse
+	79,  // 237: vz.v1.Cluster.ChangeGossipKey:output_type -> vz.v1.GossipKeysResponse
+	174, // 238: vz.v1.Cluster.Overview:output_type -> vz.v1.OverviewResponse
+	175, // 239: vz.v1.Cluster.GetUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	175, // 240: vz.v1.Cluster.GetNodeUsageHistory:output_type -> vz.v1.GetUsageHistoryResponse
+	82,  // 241: vz.v1.Cluster.Verify:output_type -> vz.v1.VerifyResponse
+	22,  // 242: vz.v1.Cluster.LabelNode:output_type -> vz.v1.NodeResponse
+	33,  // 243: vz.v1.Cluster.CreateContainers:output_type -> vz.v1.ListContainersResponse
+	88,  // 244: vz.v1.Cluster.ExplainPlacement:output_type -> vz.v1.ExplainPlacementResponse
+	90,  // 245: vz.v1.Cluster.Rebalance:output_type -> vz.v1.PlanResponse
+	90,  // 246: vz.v1.Cluster.ProposeRebalance:output_type -> vz.v1.PlanResponse
+	93,  // 247: vz.v1.Cluster.SetRebalance:output_type -> vz.v1.RebalanceStatusResponse
+	93,  // 248: vz.v1.Cluster.RebalanceStatus:output_type -> vz.v1.RebalanceStatusResponse
+	90,  // 249: vz.v1.Cluster.ControlPlan:output_type -> vz.v1.PlanResponse
+	96,  // 250: vz.v1.Cluster.Dump:output_type -> vz.v1.DumpResponse
+	134, // [134:251] is the sub-list for method output_type
+	17,  // [17:134] is the sub-list for method input_type
 	17,  // [17:17] is the sub-list for extension type_name
 	17,  // [17:17] is the sub-list for extension extendee
 	0,   // [0:17] is the sub-list for field type_name

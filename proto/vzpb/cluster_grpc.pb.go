@@ -104,6 +104,8 @@ const (
 	Cluster_MasterState_FullMethodName              = "/vz.v1.Cluster/MasterState"
 	Cluster_AdmitMaster_FullMethodName              = "/vz.v1.Cluster/AdmitMaster"
 	Cluster_Failover_FullMethodName                 = "/vz.v1.Cluster/Failover"
+	Cluster_ListCopies_FullMethodName               = "/vz.v1.Cluster/ListCopies"
+	Cluster_AdoptContainer_FullMethodName           = "/vz.v1.Cluster/AdoptContainer"
 	Cluster_DropKept_FullMethodName                 = "/vz.v1.Cluster/DropKept"
 	Cluster_PrepareEvacuation_FullMethodName        = "/vz.v1.Cluster/PrepareEvacuation"
 	Cluster_SetHA_FullMethodName                    = "/vz.v1.Cluster/SetHA"
@@ -279,6 +281,10 @@ type ClusterClient interface {
 	AdmitMaster(ctx context.Context, in *AdmitMasterRequest, opts ...grpc.CallOption) (*AdmitMasterResponse, error)
 	// Failover gives a container of an offline node to one that has its replica or reaches its shared storage.
 	Failover(ctx context.Context, in *FailoverRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
+	// ListCopies lists all that exists of a container.
+	ListCopies(ctx context.Context, in *ListCopiesRequest, opts ...grpc.CallOption) (*ListCopiesResponse, error)
+	// AdoptContainer makes the record of a container that only nodes know, from theirs.
+	AdoptContainer(ctx context.Context, in *AdoptRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// DropKept gives up the copies that a container's failovers have left behind.
 	DropKept(ctx context.Context, in *DropKeptRequest, opts ...grpc.CallOption) (*ContainerResponse, error)
 	// PrepareEvacuation gives the containers of nodes temporary replicas on the targets that an evacuation would choose.
@@ -1186,6 +1192,26 @@ func (c *clusterClient) Failover(ctx context.Context, in *FailoverRequest, opts 
 	return out, nil
 }
 
+func (c *clusterClient) ListCopies(ctx context.Context, in *ListCopiesRequest, opts ...grpc.CallOption) (*ListCopiesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListCopiesResponse)
+	err := c.cc.Invoke(ctx, Cluster_ListCopies_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterClient) AdoptContainer(ctx context.Context, in *AdoptRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ContainerResponse)
+	err := c.cc.Invoke(ctx, Cluster_AdoptContainer_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterClient) DropKept(ctx context.Context, in *DropKeptRequest, opts ...grpc.CallOption) (*ContainerResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ContainerResponse)
@@ -1728,6 +1754,10 @@ type ClusterServer interface {
 	AdmitMaster(context.Context, *AdmitMasterRequest) (*AdmitMasterResponse, error)
 	// Failover gives a container of an offline node to one that has its replica or reaches its shared storage.
 	Failover(context.Context, *FailoverRequest) (*ContainerResponse, error)
+	// ListCopies lists all that exists of a container.
+	ListCopies(context.Context, *ListCopiesRequest) (*ListCopiesResponse, error)
+	// AdoptContainer makes the record of a container that only nodes know, from theirs.
+	AdoptContainer(context.Context, *AdoptRequest) (*ContainerResponse, error)
 	// DropKept gives up the copies that a container's failovers have left behind.
 	DropKept(context.Context, *DropKeptRequest) (*ContainerResponse, error)
 	// PrepareEvacuation gives the containers of nodes temporary replicas on the targets that an evacuation would choose.
@@ -2039,6 +2069,12 @@ func (UnimplementedClusterServer) AdmitMaster(context.Context, *AdmitMasterReque
 }
 func (UnimplementedClusterServer) Failover(context.Context, *FailoverRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Failover not implemented")
+}
+func (UnimplementedClusterServer) ListCopies(context.Context, *ListCopiesRequest) (*ListCopiesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListCopies not implemented")
+}
+func (UnimplementedClusterServer) AdoptContainer(context.Context, *AdoptRequest) (*ContainerResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AdoptContainer not implemented")
 }
 func (UnimplementedClusterServer) DropKept(context.Context, *DropKeptRequest) (*ContainerResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DropKept not implemented")
@@ -3471,6 +3507,42 @@ func _Cluster_Failover_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Cluster_ListCopies_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListCopiesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).ListCopies(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_ListCopies_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).ListCopies(ctx, req.(*ListCopiesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Cluster_AdoptContainer_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AdoptRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServer).AdoptContainer(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Cluster_AdoptContainer_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServer).AdoptContainer(ctx, req.(*AdoptRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Cluster_DropKept_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(DropKeptRequest)
 	if err := dec(in); err != nil {
@@ -4433,6 +4505,14 @@ var Cluster_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Failover",
 			Handler:    _Cluster_Failover_Handler,
+		},
+		{
+			MethodName: "ListCopies",
+			Handler:    _Cluster_ListCopies_Handler,
+		},
+		{
+			MethodName: "AdoptContainer",
+			Handler:    _Cluster_AdoptContainer_Handler,
 		},
 		{
 			MethodName: "DropKept",

@@ -307,6 +307,7 @@ type PlanRecoveryRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	AcceptOlder   bool                   `protobuf:"varint,2,opt,name=accept_older,json=acceptOlder,proto3" json:"accept_older,omitempty"` // take a backup although a newer backup or replica may exist, but cannot be used now
+	From          []string               `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`                                   // CONTAINER=COPY, with a copy as in FailoverRequest
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -353,6 +354,13 @@ func (x *PlanRecoveryRequest) GetAcceptOlder() bool {
 		return x.AcceptOlder
 	}
 	return false
+}
+
+func (x *PlanRecoveryRequest) GetFrom() []string {
+	if x != nil {
+		return x.From
+	}
+	return nil
 }
 
 type PlanRecoveryResponse struct {
@@ -593,10 +601,11 @@ const file_recovery_proto_rawDesc = "" +
 	"\x02on\x18\b \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\t \x01(\fR\bspecJson\x12\x1b\n" +
 	"\tlost_node\x18\n" +
-	" \x01(\tR\blostNode\"L\n" +
+	" \x01(\tR\blostNode\"`\n" +
 	"\x13PlanRecoveryRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
-	"\faccept_older\x18\x02 \x01(\bR\vacceptOlder\"*\n" +
+	"\faccept_older\x18\x02 \x01(\bR\vacceptOlder\x12\x12\n" +
+	"\x04from\x18\x03 \x03(\tR\x04from\"*\n" +
 	"\x14PlanRecoveryResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"J\n" +
 	"\x12NodeBackupsRequest\x12\x1e\n" +

@@ -29,6 +29,7 @@ type FailoverRequest struct {
 	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`
 	HostIsOff     bool                   `protobuf:"varint,3,opt,name=host_is_off,json=hostIsOff,proto3" json:"host_is_off,omitempty"` // the caller has made sure of that; needed if the plan says "unfenced"
 	DryRun        bool                   `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`            // return the plan and change nothing
+	From          string                 `protobuf:"bytes,5,opt,name=from,proto3" json:"from,omitempty"`                               // the ID of a copy, or its kind if there is one such; empty: shared storage or the newest replica
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -91,6 +92,153 @@ func (x *FailoverRequest) GetDryRun() bool {
 	return false
 }
 
+func (x *FailoverRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+type ListCopiesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCopiesRequest) Reset() {
+	*x = ListCopiesRequest{}
+	mi := &file_replica_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCopiesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCopiesRequest) ProtoMessage() {}
+
+func (x *ListCopiesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCopiesRequest.ProtoReflect.Descriptor instead.
+func (*ListCopiesRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ListCopiesRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+type ListCopiesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListCopiesResponse) Reset() {
+	*x = ListCopiesResponse{}
+	mi := &file_replica_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListCopiesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListCopiesResponse) ProtoMessage() {}
+
+func (x *ListCopiesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListCopiesResponse.ProtoReflect.Descriptor instead.
+func (*ListCopiesResponse) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *ListCopiesResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
+type AdoptRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // the CTID
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AdoptRequest) Reset() {
+	*x = AdoptRequest{}
+	mi := &file_replica_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AdoptRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AdoptRequest) ProtoMessage() {}
+
+func (x *AdoptRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_replica_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AdoptRequest.ProtoReflect.Descriptor instead.
+func (*AdoptRequest) Descriptor() ([]byte, []int) {
+	return file_replica_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *AdoptRequest) GetOpKey() string {
+	if x != nil {
+		return x.OpKey
+	}
+	return ""
+}
+
+func (x *AdoptRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
 type DropKeptRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
@@ -102,7 +250,7 @@ type DropKeptRequest struct {
 
 func (x *DropKeptRequest) Reset() {
 	*x = DropKeptRequest{}
-	mi := &file_replica_proto_msgTypes[1]
+	mi := &file_replica_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -114,7 +262,7 @@ func (x *DropKeptRequest) String() string {
 func (*DropKeptRequest) ProtoMessage() {}
 
 func (x *DropKeptRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[1]
+	mi := &file_replica_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -127,7 +275,7 @@ func (x *DropKeptRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DropKeptRequest.ProtoReflect.Descriptor instead.
 func (*DropKeptRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{1}
+	return file_replica_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *DropKeptRequest) GetOpKey() string {
@@ -164,7 +312,7 @@ type PrepareEvacuationRequest struct {
 
 func (x *PrepareEvacuationRequest) Reset() {
 	*x = PrepareEvacuationRequest{}
-	mi := &file_replica_proto_msgTypes[2]
+	mi := &file_replica_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -176,7 +324,7 @@ func (x *PrepareEvacuationRequest) String() string {
 func (*PrepareEvacuationRequest) ProtoMessage() {}
 
 func (x *PrepareEvacuationRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[2]
+	mi := &file_replica_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -189,7 +337,7 @@ func (x *PrepareEvacuationRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareEvacuationRequest.ProtoReflect.Descriptor instead.
 func (*PrepareEvacuationRequest) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{2}
+	return file_replica_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *PrepareEvacuationRequest) GetOpKey() string {
@@ -236,7 +384,7 @@ type PrepareEvacuationResponse struct {
 
 func (x *PrepareEvacuationResponse) Reset() {
 	*x = PrepareEvacuationResponse{}
-	mi := &file_replica_proto_msgTypes[3]
+	mi := &file_replica_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +396,7 @@ func (x *PrepareEvacuationResponse) String() string {
 func (*PrepareEvacuationResponse) ProtoMessage() {}
 
 func (x *PrepareEvacuationResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_replica_proto_msgTypes[3]
+	mi := &file_replica_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +409,7 @@ func (x *PrepareEvacuationResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PrepareEvacuationResponse.ProtoReflect.Descriptor instead.
 func (*PrepareEvacuationResponse) Descriptor() ([]byte, []int) {
-	return file_replica_proto_rawDescGZIP(), []int{3}
+	return file_replica_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PrepareEvacuationResponse) GetJson() []byte {
@@ -275,12 +423,20 @@ var File_replica_proto protoreflect.FileDescriptor
 
 const file_replica_proto_rawDesc = "" +
 	"\n" +
-	"\rreplica.proto\x12\x05vz.v1\x1a\x11maintenance.proto\"u\n" +
+	"\rreplica.proto\x12\x05vz.v1\x1a\x11maintenance.proto\"\x89\x01\n" +
 	"\x0fFailoverRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1e\n" +
 	"\vhost_is_off\x18\x03 \x01(\bR\thostIsOff\x12\x17\n" +
-	"\adry_run\x18\x04 \x01(\bR\x06dryRun\"P\n" +
+	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x12\n" +
+	"\x04from\x18\x05 \x01(\tR\x04from\"'\n" +
+	"\x11ListCopiesRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"(\n" +
+	"\x12ListCopiesResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"9\n" +
+	"\fAdoptRequest\x12\x15\n" +
+	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\"P\n" +
 	"\x0fDropKeptRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
@@ -306,16 +462,19 @@ func file_replica_proto_rawDescGZIP() []byte {
 	return file_replica_proto_rawDescData
 }
 
-var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_replica_proto_goTypes = []any{
 	(*FailoverRequest)(nil),           // 0: vz.v1.FailoverRequest
-	(*DropKeptRequest)(nil),           // 1: vz.v1.DropKeptRequest
-	(*PrepareEvacuationRequest)(nil),  // 2: vz.v1.PrepareEvacuationRequest
-	(*PrepareEvacuationResponse)(nil), // 3: vz.v1.PrepareEvacuationResponse
-	(*MaintenanceOptions)(nil),        // 4: vz.v1.MaintenanceOptions
+	(*ListCopiesRequest)(nil),         // 1: vz.v1.ListCopiesRequest
+	(*ListCopiesResponse)(nil),        // 2: vz.v1.ListCopiesResponse
+	(*AdoptRequest)(nil),              // 3: vz.v1.AdoptRequest
+	(*DropKeptRequest)(nil),           // 4: vz.v1.DropKeptRequest
+	(*PrepareEvacuationRequest)(nil),  // 5: vz.v1.PrepareEvacuationRequest
+	(*PrepareEvacuationResponse)(nil), // 6: vz.v1.PrepareEvacuationResponse
+	(*MaintenanceOptions)(nil),        // 7: vz.v1.MaintenanceOptions
 }
 var file_replica_proto_depIdxs = []int32{
-	4, // 0: vz.v1.PrepareEvacuationRequest.options:type_name -> vz.v1.MaintenanceOptions
+	7, // 0: vz.v1.PrepareEvacuationRequest.options:type_name -> vz.v1.MaintenanceOptions
 	1, // [1:1] is the sub-list for method output_type
 	1, // [1:1] is the sub-list for method input_type
 	1, // [1:1] is the sub-list for extension type_name
@@ -335,7 +494,7 @@ func file_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_replica_proto_rawDesc), len(file_replica_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

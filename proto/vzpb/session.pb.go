@@ -39,15 +39,16 @@ type Report struct {
 	Migrations    []*MigrationReport     `protobuf:"bytes,7,rep,name=migrations,proto3" json:"migrations,omitempty"`
 	Tasks         []*TaskReport          `protobuf:"bytes,90,rep,name=tasks,proto3" json:"tasks,omitempty"`
 	Prunes        []*PruneReport         `protobuf:"bytes,91,rep,name=prunes,proto3" json:"prunes,omitempty"`
-	ReplicasJson  []byte                 `protobuf:"bytes,95,opt,name=replicas_json,json=replicasJson,proto3" json:"replicas_json,omitempty"`  // cluster.ReplicaReports
-	ListsRemains  bool                   `protobuf:"varint,96,opt,name=lists_remains,json=listsRemains,proto3" json:"lists_remains,omitempty"` // a replica is reported until its last file is gone, not just until its deletion begins
-	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                             // digests of templates held
-	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`                 // the highest leader term that the agent obeyed
-	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"`              // cluster.HostNow: what changes all the time, and is news to nobody
-	GatewaysJson  []byte                 `protobuf:"bytes,35,opt,name=gateways_json,json=gatewaysJson,proto3" json:"gateways_json,omitempty"`  // []cluster.GatewayReport
-	Parked        bool                   `protobuf:"varint,40,opt,name=parked,proto3" json:"parked,omitempty"`                                 // its containers run on without a lease, or it wishes so: none may be started elsewhere
-	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                             // its containers run on without a lease
-	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                                      // absent: other nodes run on the same machine, and its figures would say nothing of this one
+	ReplicasJson  []byte                 `protobuf:"bytes,95,opt,name=replicas_json,json=replicasJson,proto3" json:"replicas_json,omitempty"`     // cluster.ReplicaReports
+	ListsRemains  bool                   `protobuf:"varint,96,opt,name=lists_remains,json=listsRemains,proto3" json:"lists_remains,omitempty"`    // a replica is reported until its last file is gone, not just until its deletion begins
+	InventoryJson []byte                 `protobuf:"bytes,110,opt,name=inventory_json,json=inventoryJson,proto3" json:"inventory_json,omitempty"` // cluster.Inventory; absent: the agent takes none
+	Templates     []string               `protobuf:"bytes,8,rep,name=templates,proto3" json:"templates,omitempty"`                                // digests of templates held
+	MaxTerm       uint64                 `protobuf:"varint,9,opt,name=max_term,json=maxTerm,proto3" json:"max_term,omitempty"`                    // the highest leader term that the agent obeyed
+	HostJson      []byte                 `protobuf:"bytes,30,opt,name=host_json,json=hostJson,proto3" json:"host_json,omitempty"`                 // cluster.HostNow: what changes all the time, and is news to nobody
+	GatewaysJson  []byte                 `protobuf:"bytes,35,opt,name=gateways_json,json=gatewaysJson,proto3" json:"gateways_json,omitempty"`     // []cluster.GatewayReport
+	Parked        bool                   `protobuf:"varint,40,opt,name=parked,proto3" json:"parked,omitempty"`                                    // its containers run on without a lease, or it wishes so: none may be started elsewhere
+	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                                // its containers run on without a lease
+	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                                         // absent: other nodes run on the same machine, and its figures would say nothing of this one
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -157,6 +158,13 @@ func (x *Report) GetListsRemains() bool {
 		return x.ListsRemains
 	}
 	return false
+}
+
+func (x *Report) GetInventoryJson() []byte {
+	if x != nil {
+		return x.InventoryJson
+	}
+	return nil
 }
 
 func (x *Report) GetTemplates() []string {
@@ -1137,7 +1145,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xde\x04\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\x85\x05\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1151,7 +1159,8 @@ const file_session_proto_rawDesc = "" +
 	"\x05tasks\x18Z \x03(\v2\x11.vz.v1.TaskReportR\x05tasks\x12*\n" +
 	"\x06prunes\x18[ \x03(\v2\x12.vz.v1.PruneReportR\x06prunes\x12#\n" +
 	"\rreplicas_json\x18_ \x01(\fR\freplicasJson\x12#\n" +
-	"\rlists_remains\x18` \x01(\bR\flistsRemains\x12\x1c\n" +
+	"\rlists_remains\x18` \x01(\bR\flistsRemains\x12%\n" +
+	"\x0einventory_json\x18n \x01(\fR\rinventoryJson\x12\x1c\n" +
 	"\ttemplates\x18\b \x03(\tR\ttemplates\x12\x19\n" +
 	"\bmax_term\x18\t \x01(\x04R\amaxTerm\x12\x1b\n" +
 	"\thost_json\x18\x1e \x01(\fR\bhostJson\x12#\n" +

@@ -19,13 +19,16 @@ import (
 
 // Copies implements [node.Runtime]: live copies, then staged ones (those of Create are "creating"), then retired ones.
 func (r *Runtime) Copies(ctx context.Context) ([]node.Copy, error) {
+	if err := r.followDisk(ctx); err != nil {
+		return nil, fmt.Errorf("list copies: %w", err)
+	}
 	var all []node.Copy
 	for _, list := range []func() ([]node.Copy, error){r.liveCopies, r.copies.StagedCopies, r.copies.RetiredCopies} {
 		if err := ctx.Err(); err != nil {
 			return nil, err
 		}
 		cs, err := list()
-		if err != nil {
+		if err != nil && !diskLost(err) {
 			return nil, fmt.Errorf("list copies: %w", err)
 		}
 		all = append(all, cs...)

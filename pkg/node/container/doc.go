@@ -16,6 +16,7 @@
 //	private/.tasks/CTID.ID/          scratch space of a backup, snapshot or suspension
 //	snapshots/CTID/                  archives of snapshots, and the memory of a suspended container
 //	lib/tasks/CTID.json              the journal of its latest task
+//	lib/displaced/CTID.json          the record of a root that was missing, in case its disk returns
 //	root/CTID                        where the root is mounted while the container runs
 //	log/CTID/console.log             what init wrote to /dev/console
 //	log/CTID/counters.json           peaks and fail counts

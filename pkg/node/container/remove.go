@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,12 +27,44 @@ func (r *Runtime) Erase(ctx context.Context, ctid string, epoch cluster.Epoch) e
 }
 
 func (r *Runtime) remove(ctx context.Context, ctid string, epoch cluster.Epoch, erase bool) error {
+	if err := r.removeRootless(ctid, epoch); err != nil {
+		return fmt.Errorf("remove %s: %w", ctid, err)
+	}
 	return r.end(ctx, ctid, epoch, func(rec Record) (bool, error) {
+		if rec.Epoch == 0 { // it may be newer than any other
+			return false, copies.ErrNoRecord
+		}
 		if erase {
 			return false, r.copies.Storage.Erase(rec.Spec)
 		}
 		return false, nil
 	})
+}
+
+// removeRootless removes what a Create of this epoch, an interrupted Remove or a lost disk has left.
+func (r *Runtime) removeRootless(ctid string, epoch cluster.Epoch) error {
+	defer r.copies.Lock(ctid)()
+	if _, err := os.Lstat(r.copies.RootDir(ctid)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	stage, retired := r.copies.StageDir(ctid, copies.CreateAttempt), r.copies.RetiredDir(ctid, epoch)
+	explained := r.copies.Arriving(ctid) || sys.Exists(retired)
+	if half, err := copies.ReadRecord(copies.StageRecord(stage)); err == nil && half.Epoch == epoch {
+		if err := r.copies.RemoveStage(stage); err != nil {
+			return err
+		}
+	}
+	rec, err := copies.ReadRecord(r.copies.ConfPath(ctid))
+	if err == nil && rec.Epoch == epoch && !explained {
+		err = cmp.Or(r.boxes.Clean(ctid), r.standby.Displace(ctid, &rec))
+	}
+	if err == nil && rec.Epoch == epoch {
+		err = r.forget(ctid)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		err = nil
+	}
+	return errors.Join(err, r.copies.Storage.Remove(retired))
 }
 
 // end kills a copy and removes it. In between, dispose may take its volumes away, and tells whether it has.
@@ -43,28 +76,14 @@ func (r *Runtime) end(ctx context.Context, ctid string, epoch cluster.Epoch, dis
 		}
 	}()
 	rec, ok, err := r.copies.Held(ctid)
+	if errors.Is(err, copies.ErrNoRecord) && epoch == 0 {
+		rec, ok, err = copies.RecordOf(cluster.Container{CTID: ctid}), true, nil
+	}
 	if err != nil {
 		return err
 	}
-	if ok && rec.Epoch != epoch {
+	if !ok || rec.Epoch != epoch {
 		return nil
-	}
-	if !ok {
-		// What a Create of this epoch or an interrupted Remove left.
-		stage := r.copies.StageDir(ctid, copies.CreateAttempt)
-		if half, err := copies.ReadRecord(copies.StageRecord(stage)); err == nil && half.Epoch == epoch {
-			if err := r.copies.RemoveStage(stage); err != nil {
-				return err
-			}
-		}
-		rec, err := copies.ReadRecord(r.copies.ConfPath(ctid))
-		if err == nil && rec.Epoch == epoch {
-			err = r.forget(ctid)
-		}
-		if errors.Is(err, fs.ErrNotExist) {
-			err = nil
-		}
-		return errors.Join(err, r.copies.Storage.Remove(r.copies.RetiredDir(ctid, epoch)))
 	}
 	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.boxes.Clean(ctid) }); err != nil {
 		return err

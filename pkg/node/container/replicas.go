@@ -9,7 +9,9 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/node"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/replicate"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -29,6 +31,9 @@ func (r *Runtime) Replicas() ([]cluster.HeldReplica, []cluster.KeptReport) { ret
 
 // Promote implements [node.Replicator].
 func (r *Runtime) Promote(ctx context.Context, c cluster.Container) error {
+	if c.Replica.Kept.CTID != "" {
+		return r.standby.Revive(ctx, c, r.tasks.LocalSnapshots(c.CTID))
+	}
 	return r.standby.Promote(ctx, c)
 }
 
@@ -52,4 +57,8 @@ func (r *Runtime) Keep(ctx context.Context, name cluster.CopyName) error {
 // demote makes a replica of a copy, or removes it if it cannot be one and is not needed. since is when it last ran; zero: that is not known.
 func (r *Runtime) demote(ctx context.Context, name cluster.CopyName, since time.Time, needed bool) error {
 	return r.end(ctx, name.CTID, name.Epoch, func(rec Record) (bool, error) { return r.standby.Demote(ctx, rec.Spec, since, needed) })
+}
+
+func (r *Runtime) keepStaged(ctx context.Context, c cluster.Container, staged []storage.Volume) error {
+	return r.standby.SetStagedAside(ctx, copies.RecordOf(c), staged, r.tasks.LocalSnapshots(c.CTID))
 }

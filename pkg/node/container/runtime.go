@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
+	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/checkpoint"
@@ -48,6 +49,7 @@ var ErrNotRunning = sandbox.ErrNotRunning
 type Runtime struct {
 	*migrations // the methods of [migrate.SourceEngine], [migrate.TargetEngine] and their optional interfaces
 	*networks   // those of [node.Networker], [node.GatewayHost], [node.Reserver] and [node.NetworkWatcher]
+	provider
 
 	cfg         Config
 	log         *slog.Logger
@@ -61,12 +63,14 @@ type Runtime struct {
 
 	starting      sync.Map // CTIDs whose start may still fail
 	steady        steadyCache
+	disk          diskWatch
 	stoppedMeters sync.Map // stoppedMeter by CTID
 }
 
 type (
 	migrations = move.Engine
 	networks   = hostnet.Service
+	provider   = inventory.Provider
 )
 
 // The agent and its migrations find most of these by type assertion.
@@ -105,6 +109,7 @@ func New(cfg Config) (*Runtime, error) {
 	r.checkpoints = checkpoint.New(cfg, r.boxes, links)
 	r.tasks = task.New(cfg, r.copies, r.boxes, r.meters, r.checkpoints, r.Info)
 	r.migrations = move.New(cfg, r.copies, r.boxes, links, r.consoles, r.meters, r.checkpoints, r.standby,
-		move.Lifecycle{Stop: r.Stop, Remove: r.remove, Demote: r.demote, Keep: r.Keep, Forget: r.forget})
+		move.Lifecycle{Stop: r.Stop, Remove: r.remove, Demote: r.demote, Keep: r.Keep, KeepStaged: r.keepStaged, Forget: r.forget})
+	r.provider, r.copies.MakeWay = inventory.Provide(records{r}), r.makeWay
 	return r, nil
 }

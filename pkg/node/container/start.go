@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -91,6 +92,9 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container, rec *Recor
 	warning, err := r.tasks.BootOrResume(ctx, c)
 	if err != nil {
 		return errors.Join(err, r.boxes.Clean(c.CTID))
+	}
+	if err := r.copies.CheckListed(c); err != nil {
+		warning = strings.TrimSuffix(err.Error()+"; "+warning, "; ")
 	}
 	r.warn(ctx, rec, c.RunGen, warning)
 	r.log.Info("container started", "ctid", c.CTID, "epoch", c.Epoch, "run_gen", c.RunGen)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"path/filepath"
 
 	"github.com/opencontainers/runc/libcontainer"
@@ -17,11 +18,17 @@ func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
 	if err := errors.Join(r.tasks.Recover(ctx), r.standby.Recover(ctx)); err != nil {
 		return fmt.Errorf("sweep: %w", err)
 	}
+	r.disk.mu.Lock()
+	r.disk.seen, _ = os.Stat(r.copies.StagingBase()) // without it the sweep fails
+	r.disk.mu.Unlock()
+	if err := r.copies.SweepRecords(keep, r.standby.Took, r.forget); err != nil {
+		return fmt.Errorf("sweep: %w", err)
+	}
 	busy, err := r.copies.SweepStaging(keep)
 	if err != nil {
 		return fmt.Errorf("sweep: %w", err)
 	}
-	errs := []error{r.checkpoints.Sweep(ctx, keep), r.copies.Sweep(ctx, busy, r.forget), r.tasks.SweepSnapshots(busy)}
+	errs := []error{r.checkpoints.Sweep(ctx, keep), r.copies.Sweep(ctx)}
 	records, _ := filepath.Glob(r.copies.ConfPath("*")) // the pattern is valid
 	for _, file := range records {
 		if rec, err := copies.ReadRecord(file); err == nil { // else Copies reports it
@@ -51,10 +58,10 @@ func (r *Runtime) sweepRemains(ctx context.Context, ctid string) error {
 		return err
 	}
 	rec, ok, err := r.copies.Held(ctid)
-	if err != nil {
+	switch lost := errors.Is(err, copies.ErrNoRecord); {
+	case err != nil && !lost:
 		return err
-	}
-	switch {
+	case st == libcontainer.Running && lost: // its record is rebuilt
 	case st == libcontainer.Created && ok:
 		if err := r.boxes.FinishStart(ctx, rec.Spec, lc); err != nil {
 			r.log.Warn("a start could not be finished", "ctid", ctid, "err", err)

@@ -202,7 +202,7 @@ func (s *Storage) Unstage(ctid string, epoch cluster.Epoch) error {
 }
 
 // Publish turns a staged volume into the container's, owned by this node. It may be repeated. What a container of this number has left
-// whose epochs are all older goes.
+// whose epochs are all older is set aside, in .kept: nobody has ordered its removal.
 func (s *Storage) Publish(ctid string, epoch cluster.Epoch) error {
 	dir := s.stage(ctid, epoch)
 	if _, err := os.Lstat(dir); errors.Is(err, fs.ErrNotExist) {
@@ -220,7 +220,7 @@ func (s *Storage) Publish(ctid string, epoch cluster.Epoch) error {
 		if old.Epoch >= epoch {
 			return &OwnedError{ctid, old, epoch}
 		}
-		if err := s.remove(ctid, old); err != nil {
+		if _, err := s.takeOut(ctid, old, ".kept"); err != nil {
 			return err
 		}
 	}
@@ -245,29 +245,38 @@ func (s *Storage) Remove(ctid string, epoch cluster.Epoch) error {
 	return s.remove(ctid, owner)
 }
 
-// remove takes the volume out of its place first, where nobody can claim it any more, and then looks whether somebody just had.
 func (s *Storage) remove(ctid string, was Owner) error {
-	trash := filepath.Join(s.path, trashDir, ctid+"."+randomName())
-	if err := os.MkdirAll(filepath.Dir(trash), 0o700); err != nil {
-		return fmt.Errorf("remove the disk of %s: %w", ctid, err)
-	}
-	if err := os.Rename(s.volume(ctid), trash); err != nil {
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		return fmt.Errorf("remove the disk of %s: %w", ctid, err)
-	}
-	now, err := ownerIn(trash)
-	if err != nil || now != was {
-		if err == nil {
-			err = &OwnedError{ctid, now, was.Epoch}
-		}
-		return errors.Join(err, os.Rename(trash, s.volume(ctid)))
+	trash, err := s.takeOut(ctid, was, trashDir)
+	if trash == "" {
+		return err
 	}
 	if err := fstree.RemoveAll(trash); err != nil {
 		return fmt.Errorf("remove the disk of %s: %w", ctid, err)
 	}
 	return nil
+}
+
+// takeOut moves the volume into a directory where nobody can claim it any more, and then looks whether somebody just had. to is empty
+// unless it is there now.
+func (s *Storage) takeOut(ctid string, was Owner, dir string) (to string, err error) {
+	to = filepath.Join(s.path, dir, ctid+"."+randomName())
+	if err := os.MkdirAll(filepath.Dir(to), 0o700); err != nil {
+		return "", fmt.Errorf("remove the disk of %s: %w", ctid, err)
+	}
+	if err := os.Rename(s.volume(ctid), to); err != nil {
+		if errors.Is(err, fs.ErrNotExist) {
+			return "", nil
+		}
+		return "", fmt.Errorf("remove the disk of %s: %w", ctid, err)
+	}
+	now, err := ownerIn(to)
+	if err != nil || now != was {
+		if err == nil {
+			err = &OwnedError{ctid, now, was.Epoch}
+		}
+		return "", errors.Join(err, os.Rename(to, s.volume(ctid)))
+	}
+	return to, nil
 }
 
 func randomName() string {

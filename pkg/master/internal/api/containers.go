@@ -26,6 +26,9 @@ func (s *Server) change(ctx context.Context, method string, r keyed, name string
 		if !ok {
 			return "", rpcerr.UnknownContainer(name)
 		}
+		if method == "DestroyContainer" {
+			endLostMove(tx, &c, now)
+		}
 		if err := cmp.Or(mayOrder(ctx, method, c), record.Unlocked(tx, c)); err != nil {
 			return "", err
 		}
@@ -133,7 +136,7 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		if err := record.Unprotected(*c, "destroy it"); err != nil && c.State != cluster.ContainerFailed { // that one has no data, and takes no 'set'
 			return err
 		}
-		if err := record.NothingKept(*c); err != nil {
+		if err := cmp.Or(record.NothingKept(*c), record.NothingGiven(*c)); err != nil {
 			return err
 		}
 		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {

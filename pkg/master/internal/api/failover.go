@@ -6,15 +6,15 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/failover"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -33,14 +33,20 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 		return nil, err
 	}
 	was, _ := st.FindContainer(r.Name)
-	var fence map[string]time.Time
-	if n, _ := st.Nodes().Get(was.Node); n.State == cluster.NodeOffline && !r.DryRun {
-		fence = map[string]time.Time{n.Name: seen.LastHeard(n.Name)}
+	var backups []cluster.StoredBackup
+	if strings.HasPrefix(r.From, cluster.FromBackup) && was.CTID != "" {
+		backups, _ = s.backupsOf(ctx, st, map[string]string{was.CTID: r.From}, was)
+	}
+	fence := map[string]time.Time{}
+	for n := range st.Nodes().Where(func(n *cluster.Node) bool {
+		return n.State == cluster.NodeOffline && (n.Name == was.Node || was.Adopt) && !r.DryRun
+	}) {
+		fence[n.Name] = seen.LastHeard(n.Name)
 		if err := wait.Sleep(ctx, time.Until(fence[n.Name].Add(s.cfg.Leases.Takeover()))); err != nil {
 			return nil, rpcerr.ToStatus(err)
 		}
 	}
-	var plan failover.Promotion
+	var plan recovery.Takeover
 	var reserving *placement.Txn
 	update := func(ctx context.Context, run func(*store.Tx) error) (*store.State, error) {
 		return t.reserveFenced(ctx, fence, func(tx *placement.Txn) error {
@@ -49,7 +55,7 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 		})
 	}
 	after, ctid, replayed, err := s.mutateHash(ctx, update, "Failover", r.OpKey, requestHash(r), func(*store.Tx, time.Time) (_ string, err error) {
-		plan, err = t.failOver(ctx, reserving, r, fence)
+		plan, err = failOver(ctx, reserving, t.planner(backups), r, fence)
 		return plan.CTID, err
 	})
 	switch {
@@ -67,23 +73,23 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 	return out, err
 }
 
-func (t *Term) failOver(ctx context.Context, tx *placement.Txn, r *vzpb.FailoverRequest, fence map[string]time.Time) (p failover.Promotion, err error) {
+func failOver(ctx context.Context, tx *placement.Txn, p recovery.Planner, r *vzpb.FailoverRequest, fence map[string]time.Time) (t recovery.Takeover, err error) {
 	c, ok := tx.FindContainer(r.Name)
 	if !ok {
-		return p, rpcerr.UnknownContainer(r.Name)
+		return t, rpcerr.UnknownContainer(r.Name)
 	}
 	if err := mayOrder(ctx, "Failover", c); err != nil {
-		return p, err
+		return t, err
 	}
-	seen, _ := t.Registry.Snapshot()
-	now := time.Now()
-	if p, err = t.HA.Plan(tx, c, seen, now); err != nil || r.DryRun {
-		return p, cmp.Or(err, record.ErrDryRun)
+	if t, err = p.Failover(tx, c, r.From); err != nil || r.DryRun {
+		return t, cmp.Or(err, record.ErrDryRun)
 	}
-	if _, held := fence[c.Node]; !held {
-		return p, rpcerr.RefuseForNow("container %s: its node %s has only just gone offline; try again", record.Label(c), c.Node)
+	for _, node := range t.Silent {
+		if _, known := tx.Nodes().Get(node); known && fence[node].IsZero() {
+			return t, rpcerr.RefuseForNow("container %s: its node %s has only just gone offline; try again", record.Label(c), node)
+		}
 	}
-	return p, t.HA.ByHand(tx, c, p, r.HostIsOff, seen, now)
+	return t, p.Store(tx, t, r.HostIsOff)
 }
 
 // reserveFenced stores a change while the nodes in fence get no lease, as a reconciler's step does.
@@ -113,7 +119,13 @@ func (s *Server) DropKept(ctx context.Context, r *vzpb.DropKeptRequest) (*vzpb.C
 		if err := cmp.Or(mayOrder(ctx, "DropKept", c), record.Unprotected(c, "remove a kept copy")); err != nil {
 			return "", err
 		}
-		found := false
+		found := len(c.Given) > 0 && (r.Node == "" || r.Node == c.Replica.Node)
+		if found {
+			if err := cmp.Or(record.Unlocked(tx, c), record.DiskSettled(c)); err != nil {
+				return "", err
+			}
+			c.Given, c.SpecGen = nil, c.SpecGen+1
+		}
 		for i, k := range c.Kept {
 			if r.Node == "" || k.Node == r.Node {
 				c.Kept[i].Drop, found = true, true
@@ -130,17 +142,4 @@ func (s *Server) DropKept(ctx context.Context, r *vzpb.DropKeptRequest) (*vzpb.C
 		return nil, err
 	}
 	return s.containerNow(st, ctid)
-}
-
-// noCopyLeft refuses to forget a container of which another node has files: its tombstone would have them deleted.
-func noCopyLeft(c cluster.Container, seen session.Snapshot) error {
-	if c.State == cluster.ContainerDestroying {
-		return nil
-	}
-	for _, node := range c.Replica.Nodes() {
-		if r := seen.Nodes[node]; r == nil && !c.Adopt || r.ReplicaOf(c.CTID, time.Now()).Of(c) {
-			return rpcerr.Refuse("container %s has a replica on %s; save it with 'failover %s', or discard it with 'destroy --force %[3]s'", record.Label(c), node, c.CTID)
-		}
-	}
-	return record.NothingKept(c)
 }

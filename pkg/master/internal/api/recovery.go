@@ -3,11 +3,14 @@ package api
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"iter"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -26,16 +29,20 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(recovery.Lost(st.Nodes(), r.Node), record.RequireFormat(st, cluster.Format5, "recovering a node")); err != nil {
+	plan := cluster.RecoveryPlan{Node: r.Node}
+	plan.Reports, err = recovery.Lost(st, r.Node)
+	from, invalid := choices(st, r)
+	if err := cmp.Or(err, record.RequireFormat(st, cluster.Format5, "recovering a node"), invalid); err != nil {
 		return nil, err
 	}
-	p := recovery.Planner{Failover: t.HA.Plan, AcceptOlder: r.AcceptOlder}
-	plan := cluster.RecoveryPlan{Node: r.Node}
-	p.Backups, plan.Warnings = s.backupsOfNode(ctx, st, r.Node)
+	var backups []cluster.StoredBackup
+	backups, plan.Warnings = s.backupsOf(ctx, st, from, slices.DeleteFunc(slices.Collect(st.ContainersOn(r.Node)), func(c cluster.Container) bool {
+		return c.Spec.AllShared() && from[c.CTID] == ""
+	})...)
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
-		p.Seen, _ = t.Registry.Snapshot()
-		p.Now = time.Now()
-		plan.Steps = p.Plan(tx, r.Node)
+		p := t.planner(backups)
+		p.AcceptOlder = r.AcceptOlder
+		plan.Steps = p.Plan(tx, r.Node, from)
 		return nil
 	})
 	if err != nil {
@@ -45,13 +52,69 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	return &vzpb.PlanRecoveryResponse{Json: raw}, err
 }
 
-// backupsOfNode lists the backups of a node's containers, the newest first, and why some repositories were not read.
-func (s *Server) backupsOfNode(ctx context.Context, st *store.State, node string) (all []cluster.StoredBackup, failures []string) {
-	var ctids []string
-	for c := range st.ContainersOn(node) {
-		if !c.Spec.AllShared() {
-			ctids = append(ctids, c.CTID, c.LastBackup.CTID)
+// choices reads which copies an operator has named, by CTID.
+func choices(st *store.State, r *vzpb.PlanRecoveryRequest) (map[string]string, error) {
+	from := map[string]string{}
+	for _, choice := range r.From {
+		name, id, _ := strings.Cut(choice, "=")
+		switch c, _ := st.FindContainer(name); {
+		case id == "":
+			return nil, rpcerr.Invalid("from", choice, "not CTID=COPY", "for example 101=backup; 'copies CTID' lists the copies")
+		case c.Node != r.Node:
+			return nil, rpcerr.Invalid("from", choice, "node "+r.Node+" has no such container", "leave it out")
+		case from[c.CTID] != "":
+			return nil, rpcerr.Invalid("from", choice, "that container is named twice", "choose one copy")
+		default:
+			from[c.CTID] = id
 		}
+	}
+	return from, nil
+}
+
+// planner plans with what is known now.
+func (t *Term) planner(backups []cluster.StoredBackup) recovery.Planner {
+	seen, _ := t.Registry.Snapshot()
+	return recovery.Planner{HA: t.HA, Lifecycle: &lifecycle.Controller{Timeouts: t.HA.Timeouts}, Backups: backups, Seen: seen, Now: time.Now()}
+}
+
+// ListCopies implements the Cluster service.
+func (s *Server) ListCopies(ctx context.Context, r *vzpb.ListCopiesRequest) (*vzpb.ListCopiesResponse, error) {
+	t, err := s.leader()
+	if err != nil {
+		return nil, err
+	}
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c, ok := st.FindContainer(r.Name)
+	if _, held := s.held()[r.Name]; !ok && held {
+		return nil, rpcerr.NotFound("container %s: only nodes know of it; 'adopt %[1]s' makes its record from theirs", r.Name)
+	} else if !ok {
+		return nil, rpcerr.UnknownContainer(r.Name)
+	}
+	backups, failures := s.backupsOf(ctx, st, nil, c)
+	out := cluster.ContainerCopies{CTID: c.CTID, Name: c.Name, Copies: []cluster.ContainerCopy{}, Warnings: failures}
+	if st = s.store.View(); len(backups) > maxListedCopies {
+		backups, out.Warnings = backups[:maxListedCopies], append(out.Warnings, fmt.Sprintf("only the newest %d backups are listed", maxListedCopies))
+	}
+	if now, still := st.Containers().Get(c.CTID); still { // reading the repositories takes a while
+		c = now
+	}
+	for _, cp := range t.planner(backups).Copies(st, c) {
+		out.Copies = append(out.Copies, cp.ContainerCopy)
+	}
+	raw, err := record.Encode(out)
+	return &vzpb.ListCopiesResponse{Json: raw}, err
+}
+
+const maxListedCopies = 1000
+
+// backupsOf lists the backups of containers, the newest first, and why some repositories were not read. from is as for [recovery.Planner.Plan].
+func (s *Server) backupsOf(ctx context.Context, st *store.State, from map[string]string, containers ...cluster.Container) (all []cluster.StoredBackup, failures []string) {
+	var ctids []string
+	for _, c := range containers {
+		ctids = append(ctids, c.CTID, c.LastBackup.CTID)
 	}
 	if len(ctids) == 0 {
 		return nil, nil
@@ -63,28 +126,36 @@ func (s *Server) backupsOfNode(ctx context.Context, st *store.State, node string
 		}
 	}
 	slices.SortFunc(all, newestFirst)
+	for _, c := range containers {
+		_, id, _ := strings.Cut(from[c.CTID], "/")
+		i := slices.IndexFunc(all, func(b cluster.StoredBackup) bool { return b.Of(c) && strings.HasPrefix(b.ID, id) })
+		if i >= 0 && (c.Adopt || c.Missing || id != "") {
+			_ = s.openStored(ctx, st, "", &all[i]) // the plan says what is not known
+		}
+	}
 	return all, failures
 }
 
 // restoreLost has another node make a lost node's container from a backup. It needs no fence: nothing starts before the import has ended.
 func (s *Server) restoreLost(ctx context.Context, r *vzpb.RestoreStoredRequest, was cluster.Container, b cluster.StoredBackup) (*vzpb.ContainerResponse, error) {
+	if was.Adopt || was.Missing {
+		_ = s.openStored(ctx, s.store.View(), "", &b) // if it cannot be read, the restore fails
+	}
 	st, ctid, _, err := s.reserve(ctx, restoreMethod, r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, _ := tx.Containers().Get(was.CTID)
-		if err := cmp.Or(stillThere(was, c), recovery.Lost(tx.Nodes(), r.LostNode)); err != nil {
+		_, works := recovery.Lost(tx.State(), r.LostNode)
+		if err := cmp.Or(stillThere(was, c), works); err != nil {
 			return "", err
 		}
 		if c.Node != r.LostNode {
 			return "", rpcerr.Refuse("container %s: it is on %s, not on %s; nothing was restored", record.Label(c), c.Node, r.LostNode)
 		}
-		seen, _ := t.Registry.Snapshot()
-		to, err := recovery.Target(tx, c, seen, b.Repository, r.On)
+		p := t.planner(nil)
+		planned, err := p.Restore(tx, c, b, r.On)
 		if err != nil {
 			return "", err
 		}
-		c.BeginRecovery(to.Name, restoreTask(cluster.TaskImport, b), now)
-		c.Changed = now
-		tx.PutContainer(c)
-		return c.CTID, nil
+		return c.CTID, p.Store(tx, planned, true)
 	})
 	if err != nil {
 		return nil, err

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/control/gc"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -24,7 +23,7 @@ import (
 // RemoveNode implements the Cluster service. The node's certificates are worth nothing from then on; every master and node cuts it off as soon as it
 // hears of that.
 func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vzpb.RemoveNodeResponse, error) {
-	st, seen, err := s.fresh(ctx)
+	st, _, err := s.fresh(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,7 +37,7 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		case n.State != cluster.NodeOffline:
 			return nil, rpcerr.Refuse("node %s is %s: --force is for a host that is lost. Move its containers, or stop its agent first", r.Name, n.State)
 		}
-		if err := moving(st.Migrations().Values(), r.Name); err != nil {
+		if err := moving(st.Migrations().Where(func(m *cluster.Migration) bool { return !m.Closed && !waitsFor(st, *m, r.Name) }), r.Name); err != nil {
 			return nil, err
 		}
 		if err := recovering(st.Containers().Values(), r.Name); err != nil {
@@ -46,14 +45,6 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		}
 		if err := s.checkGatewayRemoval(ctx, st, r.Name); err != nil {
 			return nil, err
-		}
-		for c := range st.ContainersOn(r.Name) {
-			if err := noCopyLeft(c, seen); err != nil {
-				return nil, err
-			}
-			if err := record.Unprotected(c, "forget it"); err != nil && c.State != cluster.ContainerFailed {
-				return nil, err
-			}
 		}
 		// Not in the one transaction that takes the node out: there may be more of them than it holds.
 		if out.Forgotten, err = s.forgetContainers(ctx, st, r.Name); err != nil {
@@ -97,7 +88,8 @@ func removable(tx *store.Tx, r *vzpb.RemoveNodeRequest) error {
 	if _, known := tx.Nodes().Get(r.Name); !known {
 		return rpcerr.UnknownNode(r.Name)
 	}
-	if err := moving(tx.Migrations().All(), r.Name); err != nil {
+	open := slices.DeleteFunc(slices.Collect(tx.Migrations().All()), func(m cluster.Migration) bool { return r.Force && waitsFor(tx.State(), m, r.Name) })
+	if err := moving(slices.Values(open), r.Name); err != nil {
 		return err
 	}
 	if err := recovering(tx.Containers().All(), r.Name); err != nil {
@@ -133,34 +125,4 @@ func some(ids []string) string {
 		ids = append(slices.Clone(ids[:10]), "...")
 	}
 	return strings.Join(ids, ", ")
-}
-
-// forgetContainers takes the records of a lost node's containers away. Their last epochs stay known: a copy that turns up again is dead.
-func (s *Server) forgetContainers(ctx context.Context, st *store.State, node string) ([]string, error) {
-	var ids []string
-	for c := range st.Containers().All() {
-		if c.Node == node {
-			ids = append(ids, c.CTID)
-		}
-	}
-	for batch := range slices.Chunk(ids, gc.BatchSize) {
-		if _, err := s.store.Update(ctx, func(tx *store.Tx) error {
-			now := time.Now().UTC()
-			for _, id := range batch {
-				c, ok := tx.Containers().Get(id)
-				switch {
-				case !ok || c.Node != node:
-					continue
-				case c.Migration != "":
-					return rpcerr.Refuse("container %s: migration %s of it is under way; wait until it has ended", id, c.Migration)
-				}
-				tx.Containers().Delete(id)
-				tx.Gone().Put(cluster.Gone{CTID: id, Epoch: c.Epoch, When: now})
-			}
-			return nil
-		}); err != nil {
-			return nil, rpcerr.ToStatus(err)
-		}
-	}
-	return ids, nil
 }

@@ -56,10 +56,12 @@ func (s *Server) RestoreFromRepository(ctx context.Context, r *vzpb.RestoreStore
 		switch n, _ := tx.Nodes().Get(is.Node); {
 		case n.State == cluster.NodeOffline:
 			err = rpcerr.RefuseForNow("container %s: its node %s is offline; if the host is lost, 'node recover %[2]s' restores it on another", record.Label(is), n.Name)
+		case is.Missing:
+			err = rpcerr.Refuse("container %s: node %s does not have its files; 'failover %s --from backup:%s/%.8s' restores them", record.Label(is), n.Name, is.CTID, b.Repository, b.ID)
 		case !n.KnowsRepository(b.Repository):
 			err = rpcerr.Refuse("container %s: its node %s does not know the repository %s, or is not upgraded; give it %[3]s.env", record.Label(is), n.Name, b.Repository)
 		}
-		return restoreTask(cluster.TaskRestoreSnapshot, b), cmp.Or(stillThere(c, is), err, record.Unprotected(is, "replace its files"))
+		return record.RestoreTask(cluster.TaskRestoreSnapshot, b), cmp.Or(stillThere(c, is), err, record.Unprotected(is, "replace its files"))
 	})
 }
 
@@ -73,11 +75,6 @@ func stillThere(was, is cluster.Container) error {
 
 func restoreFailed(g cluster.Gone) error {
 	return rpcerr.Refuse("container %s: its restore failed: %s", g.CTID, g.Failure)
-}
-
-func restoreTask(kind cluster.TaskKind, b cluster.StoredBackup) cluster.Task {
-	excluded, _ := cluster.ParseExclusions(b.Excluded) // they were checked when the backup was made
-	return cluster.Task{Kind: kind, Source: b.BackupRef, Exclude: excluded}
 }
 
 func (s *Server) restoreNew(ctx context.Context, st *store.State, r *vzpb.RestoreStoredRequest, q *vzpb.BackupQuery) (*vzpb.ContainerResponse, error) {
@@ -105,7 +102,7 @@ func (s *Server) restoreNew(ctx context.Context, st *store.State, r *vzpb.Restor
 		}
 		w.CTID = b.CTID
 	}
-	w.Task = restoreTask(cluster.TaskImport, b)
+	w.Task = record.RestoreTask(cluster.TaskImport, b)
 	if err := restoreBelongings(ctx, st, w, cluster.Belongings{Schedule: b.Schedule, Ports: b.Ports}, r.As != ""); err != nil {
 		return nil, err
 	}

@@ -70,9 +70,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := tx.CheckNetworks(c, spec.Net); err != nil {
 			return "", err
 		}
-		if spec.HA != c.Spec.HA {
-			c.HAPending = spec.HA && c.Want == cluster.WantRunning // until its node confirms that it is under guard
-		}
+		c.AwaitGuard(spec.HA)
 		was := c.Spec
 		c.Spec, c.Changed = spec, now
 		if err := tx.AdmitReplica(&c, was); err != nil {
@@ -122,6 +120,14 @@ func brokenRules(st *store.State, ctid string) (out []string) {
 // checkChange reports why c cannot have the new spec.
 func checkChange(tx *placement.Txn, c cluster.Container, spec cluster.Spec, voters int) error {
 	if err := spec.Validate(); err != nil {
+		return err
+	}
+	reused := func(g cluster.GivenVolume) bool {
+		_, had := c.Spec.Volume(g.Volume.Name)
+		_, has := spec.Volume(g.Volume.Name)
+		return has && !had
+	}
+	if err := record.NothingGiven(c); err != nil && (spec.Replica != c.Spec.Replica || slices.ContainsFunc(c.Given, reused)) {
 		return err
 	}
 	if err := record.RequireSpecFormat(tx.State(), spec); err != nil {

@@ -62,7 +62,7 @@ func (s *Server) MoveVolume(ctx context.Context, r *vzpb.MoveVolumeRequest) (*vz
 		if moved.Name, moved.MountPoint = cmp.Or(r.Rename, v.Name), cmp.Or(r.Mp, v.MountPoint); r.Mp == cluster.NoMountPoint {
 			moved.MountPoint = ""
 		}
-		if err := checkReceiver(tx, giver, receiver, moved); err != nil {
+		if err := checkReceiver(tx, giver, receiver, v.Name, moved); err != nil {
 			return "", err
 		}
 		if err := cmp.Or(
@@ -82,8 +82,8 @@ func (s *Server) MoveVolume(ctx context.Context, r *vzpb.MoveVolumeRequest) (*vz
 	return s.containerNow(st, ctid)
 }
 
-// checkReceiver says why c cannot take v over from giver.
-func checkReceiver(tx *placement.Txn, giver, c cluster.Container, v cluster.Volume) error {
+// checkReceiver says why c cannot take over, as v, the volume that giver calls from.
+func checkReceiver(tx *placement.Txn, giver, c cluster.Container, from string, v cluster.Volume) error {
 	switch _, taken := c.Spec.Volume(v.Name); {
 	case c.CTID == giver.CTID:
 		return rpcerr.Refuse("container %s has the volume already; 'volume attach' changes its mount point", record.Label(c))
@@ -94,5 +94,6 @@ func checkReceiver(tx *placement.Txn, giver, c cluster.Container, v cluster.Volu
 	case c.Spec.Privileged && !giver.Spec.Privileged:
 		return rpcerr.Refuse("container %s is unprivileged, so operators can change its files; its volumes cannot go to a privileged container", record.Label(giver))
 	}
+	c.Given = slices.DeleteFunc(slices.Clone(c.Given), func(g cluster.GivenVolume) bool { return g.To == giver.CTID && g.As == from && !g.Lost }) // it returns
 	return checkChange(tx, c, c.Spec.WithVolume(v), 0)
 }

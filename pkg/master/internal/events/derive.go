@@ -76,7 +76,7 @@ func changes[T any](kind string, old, next store.Table[T], of func(T) status) (o
 var requestKinds = map[string]string{
 	"CreateContainer": "container", "CreateContainers": "container", "SetContainer": "container",
 	"StartContainer": "container", "StopContainer": "container", "DestroyContainer": "container",
-	"Failover": "container", "DropKept": "container", "PrepareEvacuation": "node",
+	"Failover": "container", "DropKept": "container", "AdoptContainer": "container", "PrepareEvacuation": "node",
 	"CordonNode": "node", "LabelNode": "node", "RemoveNode": "node",
 	"Migrate": "migration", "Rebalance": "plan", "ControlPlan": "plan", "CreateBatch": "batch",
 	"RehearseMigration": "migration", "RehearseEvacuation": "maintenance",

@@ -10,15 +10,17 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store/snapfile"
 )
 
 // Id ranges of containers on the hosts: each has a slot of its own in the whole cluster, so that it keeps its ids wherever it goes.
 const (
-	firstID  = 1000000
+	firstID  = takeover.FirstID
 	maxSlots = (1<<32 - 1 - firstID) / cluster.IDRange // also fits the two bytes of a MAC address
 )
 
@@ -115,10 +117,14 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		}
 	}
 	if gone, ok := st.Gone().Get(c.CTID); ok {
-		c.Epoch = gone.Epoch + 1 // an old copy that turns up must not be taken for this container
+		c.Epoch, c.FirstEpoch = gone.Epoch+1, gone.FirstEpoch // an old copy that turns up must not be taken for this container
 	}
 	if at, ok := held[c.CTID]; ok && at.Epoch >= c.Epoch {
 		return rpcerr.Refuse("container %s: node %s holds a copy of it that the records don't know; choose another CTID", c.CTID, at.Node)
+	}
+	if meta, _ := st.Meta(); meta.TermBase >= snapfile.Jump && meta.Format >= cluster.Format6 && uint64(c.Epoch) < meta.TermBase {
+		c.Epoch = cluster.Epoch(meta.TermBase) // the records were restored, so a silent node may have another container with this CTID
+		c.FirstEpoch = c.Epoch
 	}
 	slot, err := a.freeSlot()
 	if err != nil {

@@ -85,6 +85,11 @@ func (tx *Txn) noReplicaOn(c cluster.Container, apart bool) map[string]string {
 
 // refuseKept adds the nodes on which new files would overwrite a kept copy.
 func refuseKept(c cluster.Container, refuse map[string]string) {
+	if len(c.Given) > 0 {
+		for _, node := range c.Replica.Nodes() {
+			refuse[node] = "keeps a volume that it has given away"
+		}
+	}
 	for _, k := range c.Kept {
 		if c.KeepsStandby(k.Node) {
 			refuse[k.Node] = "has its kept copy"

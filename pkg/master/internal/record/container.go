@@ -26,7 +26,8 @@ func SameContainer(a, b cluster.Container) bool {
 		a.Failed == b.Failed && a.BootID == b.BootID && a.Node == b.Node && a.HAPending == b.HAPending &&
 		a.Task.ID == b.Task.ID && a.Task.Open == b.Task.Open && a.Suspended.ID == b.Suspended.ID && len(a.Snapshots) == len(b.Snapshots) &&
 		a.OOMKills == b.OOMKills && a.Omitted == b.Omitted && a.Uncarried == b.Uncarried && (a.DiskBefore == nil) == (b.DiskBefore == nil) &&
-		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil) && a.Warning == b.Warning && a.Replica == b.Replica && slices.Equal(a.Kept, b.Kept)
+		(a.AttachmentsBefore == nil) == (b.AttachmentsBefore == nil) && a.Warning == b.Warning && a.Replica == b.Replica && slices.Equal(a.Kept, b.Kept) &&
+		a.Missing == b.Missing && slices.Equal(a.Given, b.Given)
 }
 
 // Getter reads records: from a snapshot or inside a transaction.
@@ -62,20 +63,31 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 			Label(c), c.Task.Title(), c.TaskJob(), c.CTID)
 	}
 	if c.Adopt {
-		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found", Label(c), cmp.Or(c.Reason, "the nodes are being asked"))
+		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found, or see 'copies %s'",
+			Label(c), cmp.Or(c.Reason, "the nodes are being asked"), c.CTID)
 	}
 	if m := OpenMigration(migrations, c); m != nil {
 		advice := fmt.Sprintf("wait for its end ('migrations %s' shows it)", m.ID)
 		if !m.Phase.Decided() {
 			advice += fmt.Sprintf(" or abort it with 'migrate %s --cancel'", c.CTID)
+		} else if m.Phase == cluster.PhaseCommitted {
+			advice += fmt.Sprintf("; if that node is lost, see 'copies %s'", c.CTID)
 		}
 		return rpcerr.RefuseForNow("container %s: migration %s to %s is open (phase %s); %s", Label(c), m.ID, m.Target, m.Phase, advice)
 	}
 	return nil
 }
 
+// MissingFiles explains [cluster.Container.Missing].
+func MissingFiles(c cluster.Container) string {
+	return fmt.Sprintf("node %s does not have its files; mount their disk, or see 'copies %s' for what it can go on from", c.Node, c.CTID)
+}
+
 // DiskSettled refuses what needs the root file system while the node converts or resizes it, or changes what is mounted in it.
 func DiskSettled(c cluster.Container) error {
+	if c.Missing {
+		return rpcerr.Refuse("container %s: %s", Label(c), MissingFiles(c))
+	}
 	if c.Replica.Promote {
 		return rpcerr.RefuseForNow("container %s: node %s has yet to create it from its replica; wait, or 'start %s' if that has failed", Label(c), c.Node, c.CTID)
 	}
@@ -119,6 +131,16 @@ func Usable(c cluster.Container) error {
 func Steady(c cluster.Container) error {
 	if what := c.Transition(); what != "" {
 		return rpcerr.RefuseForNow("container %s: it is %s; try again", Label(c), what)
+	}
+	return nil
+}
+
+// NothingGiven refuses what would cost c's replica a volume of which it has the only standby copy.
+func NothingGiven(c cluster.Container) error {
+	if len(c.Given) > 0 {
+		g := c.Given[0]
+		return rpcerr.RefuseForNow("container %s: its replica keeps the volume %s until that of container %s has it; wait for that, or give it up with 'drop-kept %s'",
+			Label(c), g.Volume.Name, g.To, c.CTID)
 	}
 	return nil
 }

@@ -74,3 +74,9 @@ func RestoreFailure(c cluster.Container) string {
 	}
 	return c.Task.Error
 }
+
+// RestoreTask is the task that reads a backup from its repository.
+func RestoreTask(kind cluster.TaskKind, b cluster.StoredBackup) cluster.Task {
+	excluded, _ := cluster.ParseExclusions(b.Excluded) // they were checked when the backup was made
+	return cluster.Task{Kind: kind, Source: b.BackupRef, Exclude: excluded}
+}

@@ -32,6 +32,8 @@ clone: POST C/clone
 console: GET C/console
 context add, context export, context list, context remove, context show, context use: (files of the caller's machine)
 create: POST /containers, POST /batches, POST C/logins
+adopt: POST C/adopt
+copies: GET C/copies
 destroy: DELETE C
 drop-kept: DELETE C/kept
 dump: GET /dump

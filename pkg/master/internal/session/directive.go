@@ -3,9 +3,12 @@ package session
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failover"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
@@ -39,7 +42,7 @@ func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, er
 		d.Containers = append(d.Containers, &vzpb.Assignment{Ctid: c.CTID, Epoch: uint64(c.Epoch), Json: b,
 			Destroy: c.State == cluster.ContainerDestroying})
 	}
-	if err := addMigrations(d, st, node, seen.Nodes[node]); err != nil {
+	if err := addMigrations(d, st, node, seen); err != nil {
 		return nil, err
 	}
 	d.Discards = discards(st, node, seen)
@@ -69,7 +72,8 @@ func agentsFormat(st *store.State) int {
 }
 
 // addMigrations adds every open migration that the node takes part in, and the verdict of every closed one that it still reports.
-func addMigrations(d *vzpb.Directive, st *store.State, node string, r *Report) error {
+func addMigrations(d *vzpb.Directive, st *store.State, node string, seen Snapshot) error {
+	r := seen.Nodes[node]
 	for m := range st.MigrationsOf(node) {
 		role, peer := "", ""
 		switch node {
@@ -94,12 +98,21 @@ func addMigrations(d *vzpb.Directive, st *store.State, node string, r *Report) e
 		if c, ok := st.Containers().Get(m.CTID); ok && c.Adopt {
 			continue // no verdict before the facts are known
 		}
+		c, known := st.Containers().Get(m.CTID)
+		if m.Phase == cluster.PhaseDone && slices.ContainsFunc(r.CopiesOf(m.CTID), func(cp cluster.CopyInfo) bool { return cp.Epoch <= m.Epoch }) {
+			switch fate := seen.gates(st, node).of(m.CTID).Source(m); {
+			case fate == takeover.Leave && role == RoleSource:
+				continue
+			case fate == takeover.SetAside && !known:
+				c, known = cluster.Container{CTID: m.CTID, KeepBelow: m.Epoch + 1}, true
+			}
+		}
 		b, err := json.Marshal(m)
 		if err != nil {
 			return fmt.Errorf("migration %s: %w", m.ID, err)
 		}
 		a := &vzpb.MigrationAssignment{Id: m.ID, Role: role, Json: b}
-		if c, ok := st.Containers().Get(m.CTID); ok {
+		if known {
 			if a.ContainerJson, err = json.Marshal(c); err != nil {
 				return fmt.Errorf("container %s: %w", c.CTID, err)
 			}
@@ -119,12 +132,18 @@ func discards(st *store.State, node string, seen Snapshot) []*vzpb.Discard {
 		return nil
 	}
 	var out []*vzpb.Discard
+	g := seen.gates(st, node)
 	for _, cp := range r.Copies {
 		if inMigration(st, r, cp.CTID) {
 			continue // the migration's own orders take care of its copies
 		}
-		if dead(st, node, cp, seen) {
+		if g.of(cp.CTID).Container(cp.CopyInfo) == takeover.Remove {
 			out = append(out, &vzpb.Discard{Ctid: cp.CTID, Epoch: uint64(cp.Epoch)})
+		}
+	}
+	for _, ctid := range slices.Sorted(maps.Keys(r.Inventory.Records)) {
+		if rec, ok := r.RecordOf(ctid, cluster.HeldWithoutRoot); ok && !inMigration(st, r, ctid) && g.of(ctid).Remains(rec.Epoch) == takeover.Remove {
+			out = append(out, &vzpb.Discard{Ctid: ctid, Epoch: uint64(rec.Epoch)})
 		}
 	}
 	return out
@@ -145,24 +164,6 @@ func reportsMove(st *store.State, r *Report, ctid string) bool {
 		}
 	}
 	return false
-}
-
-// dead tells whether a copy on node is proven to be of no use.
-func dead(st *store.State, node string, cp CopyReport, seen Snapshot) bool {
-	c, ok := st.Containers().Get(cp.CTID)
-	if !ok {
-		return destroyed(st, cluster.CopyName{CTID: cp.CTID, Epoch: cp.Epoch})
-	}
-	if c.Adopt || c.Recovering() || cp.Epoch >= c.Epoch || kept(c, node, cp) {
-		return false
-	}
-	if c.Node == node && cp.State != cluster.CopyRetired && cp.State != cluster.CopyStaged {
-		return false // the container itself, which has not taken its new epoch over yet
-	}
-	if c.Spec.AllShared() && c.Node != node {
-		return true // taking the copy away leaves the files, which are the new owner's
-	}
-	return seen.Nodes[c.Node].Has(c)
 }
 
 // fingerprint is equal for equal directives.

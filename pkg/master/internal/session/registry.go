@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -124,8 +126,12 @@ func (l *Registry) near(st *store.State, node string) Snapshot {
 		return l.snapshotLocked()
 	}
 	s := Snapshot{Since: l.since, Nodes: map[string]*Report{node: n.last}}
+	ctids := slices.Collect(maps.Keys(n.last.Inventory.Records))
 	for _, c := range n.last.Copies {
-		if c, ok := st.Containers().Get(c.CTID); ok && c.Node != node {
+		ctids = append(ctids, c.CTID)
+	}
+	for _, ctid := range ctids {
+		if c, ok := st.Containers().Get(ctid); ok && c.Node != node {
 			if owner := l.nodes[c.Node]; owner != nil {
 				s.Nodes[c.Node] = owner.last
 			}

@@ -5,13 +5,15 @@ import (
 	"encoding/json"
 	"slices"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // replicaOrders is the part of a node's directive that is about replicas and kept copies.
-func replicaOrders(st *store.State, node string, reportOf func(string) *Report) (o cluster.ReplicaOrders) {
+func replicaOrders(g gates) (o cluster.ReplicaOrders) {
+	st, node, reportOf := g.st, g.node, g.reportOf
 	r := reportOf(node)
 	if r == nil || !r.Info.Replicas {
 		return o
@@ -31,19 +33,18 @@ func replicaOrders(st *store.State, node string, reportOf func(string) *Report) 
 		}
 	}
 	for _, cp := range r.Copies {
-		if c, ok := st.Containers().Get(cp.CTID); ok && !c.Adopt && cp.Epoch < c.Epoch && kept(c, node, cp) && !reportsMove(st, r, c.CTID) {
+		if g.of(cp.CTID).Container(cp.CopyInfo) == takeover.SetAside && !reportsMove(st, r, cp.CTID) {
 			o.Keep = append(o.Keep, cluster.CopyName{CTID: cp.CTID, Epoch: cp.Epoch})
 		}
 	}
 	for _, h := range r.Replicas.Held {
-		if spare(st, node, h, reportOf) {
+		if g.of(h.CTID).Replica(h) == takeover.Remove {
 			o.Drop = append(o.Drop, h.CopyName)
 		}
 	}
-	for ctid, all := range r.Replicas.Kept {
-		c, _ := st.Containers().Get(ctid)
+	for _, all := range r.Replicas.Kept {
 		for _, k := range all {
-			if i := c.KeptAs(node, k.Epoch); i >= 0 && c.Kept[i].Drop && Settled(st, c, reportOf(c.Node)) || c.CTID == "" && destroyed(st, k.CopyName) {
+			if g.of(k.CTID).Kept(k.Epoch) == takeover.Remove {
 				o.DropKept = append(o.DropKept, k.CopyName)
 			}
 		}
@@ -53,7 +54,7 @@ func replicaOrders(st *store.State, node string, reportOf func(string) *Report) 
 
 // Dropping lists the containers of which a node still reports a copy of any kind that it is told to delete.
 func Dropping(st *store.State, node string, seen Snapshot) (ctids []string) {
-	o := replicaOrders(st, node, func(name string) *Report { return seen.Nodes[name] })
+	o := replicaOrders(seen.gates(st, node))
 	for _, name := range slices.Concat(o.Drop, o.DropKept) {
 		ctids = append(ctids, name.CTID)
 	}
@@ -79,31 +80,6 @@ func encodeOrders(o cluster.ReplicaOrders) ([]byte, error) {
 // replicates tells whether rounds may run. there is the report of the replica's node, which must first be rid of any other copy.
 func replicates(st *store.State, c cluster.Container, there *Report) bool {
 	m := record.OpenMigration(st.Migrations(), c)
-	return !c.Adopt && !c.Replica.Promote && (m == nil || m.Phase == cluster.PhasePending) && c.Spec.SharedStorage() == "" &&
+	return !c.Adopt && !c.Missing && !c.Replica.Promote && (m == nil || m.Phase == cluster.PhasePending) && c.Spec.SharedStorage() == "" &&
 		(c.State == cluster.ContainerRunning || c.State == cluster.ContainerStopped) && len(there.CopiesOf(c.CTID)) == 0
-}
-
-// kept tells whether a copy of an earlier epoch is to be set aside. A staged one has never run, and a retired one is being deleted.
-func kept(c cluster.Container, node string, cp CopyReport) bool {
-	return cp.State != cluster.CopyStaged && cp.State != cluster.CopyRetired && c.Keeps(node, cp.Epoch)
-}
-
-// spare tells whether a replica is proven to be of no use.
-func spare(st *store.State, node string, h cluster.HeldReplica, reportOf func(string) *Report) bool {
-	c, ok := st.Containers().Get(h.CTID)
-	if !ok {
-		return destroyed(st, h.CopyName)
-	}
-	return !slices.Contains(c.Replica.Nodes(), node) && !c.KeepsReplica(node, h) && h.Epoch <= c.Epoch && Settled(st, c, reportOf(c.Node))
-}
-
-// Settled tells whether c is known to be whole on its node, whose report is r, and stays there. Only then may it lose a standby copy.
-func Settled(st *store.State, c cluster.Container, r *Report) bool {
-	owner, _ := st.Nodes().Get(c.Node)
-	return !c.Adopt && !c.Replica.Promote && c.Migration == "" && owner.State == cluster.NodeOnline && r.Has(c)
-}
-
-func destroyed(st *store.State, name cluster.CopyName) bool {
-	gone, known := st.Gone().Get(name.CTID)
-	return known && name.Epoch <= gone.Epoch
 }

@@ -2,6 +2,7 @@ package session
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
@@ -65,6 +66,8 @@ func (s Snapshot) nodeFault(st *store.State, c cluster.Container) (cluster.Repli
 	switch n, known := st.Nodes().Get(name); {
 	case !owner.Info.Replicas:
 		return cluster.ReplicaOldAgent, "the agent of node " + c.Node + " is too old for replicas"
+	case c.Replica.Node == "" && slices.ContainsFunc(c.KeptOn(), func(node string) bool { return c.KeepsStandby(node) && (name == "" || name == node) }):
+		return cluster.ReplicaUnplaced, "no node can take it while an earlier replica is kept in its place"
 	case name == "":
 		return cluster.ReplicaUnplaced, "no node can take it now"
 	case !known:

@@ -68,6 +68,7 @@ type Report struct {
 	Prunes     map[string]PruneReport           // by repository
 	Gateways   map[uint64]cluster.GatewayReport // by network ID
 	Replicas   Replicas
+	Inventory  Inventory
 	Templates  map[string]bool // digests
 	MaxTerm    uint64
 	Host       cluster.HostNow
@@ -139,6 +140,9 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		return nil, err
 	}
 	if out.Replicas, err = decodeReplicas(r.ReplicasJson); err != nil {
+		return nil, err
+	}
+	if out.Inventory, err = decodeInventory(r.InventoryJson); err != nil {
 		return nil, err
 	}
 	for _, d := range r.Templates {

@@ -169,7 +169,7 @@ func (h *Hub) directive(ctx context.Context, node string) (d *vzpb.Directive, pr
 		d.ReservedJson, err = h.reserved.of(st)
 	}
 	if err == nil {
-		d.ReplicasJson, err = encodeOrders(replicaOrders(st, node, h.Registry.Report))
+		d.ReplicasJson, err = encodeOrders(replicaOrders(gates{st, node, h.Registry.Report, time.Now()}))
 	}
 	if err == nil {
 		print, err = fingerprint(d)

@@ -30,9 +30,21 @@ type Record struct {
 	Warning cluster.Warning `json:"warning,omitzero"`
 }
 
+// ErrNoRecord says that a copy's record is gone or damaged. Its epoch then counts as 0.
+var ErrNoRecord = errors.New("no readable record")
+
 // RecordOf is the record of a copy that has carried out all of c's orders.
 func RecordOf(c cluster.Container) Record {
 	return Record{CTID: c.CTID, Epoch: c.Epoch, RunGen: c.RunGen, SpecGen: c.SpecGen, Spec: c}
+}
+
+// Unapplied is the record of files that are c's, but on which none of its orders is known to be carried out.
+func Unapplied(c cluster.Container) Record {
+	if c.RevertAttachments(); c.DiskBefore != nil {
+		c.Spec, c.DiskBefore = c.Spec.WithDisk(*c.DiskBefore), nil
+	}
+	c.RunGen, c.SpecGen = 0, 0
+	return RecordOf(c)
 }
 
 // WriteRecord replaces a record's file; when it returns the record survives a crash of the host.
@@ -60,7 +72,7 @@ func ReadRecord(path string) (Record, error) {
 		return rec, err
 	}
 	if err := json.Unmarshal(b, &rec); err != nil {
-		return rec, fmt.Errorf("read record %s: %w", path, err)
+		return Record{}, fmt.Errorf("read record %s: %w: %w", path, ErrNoRecord, err)
 	}
 	return rec, nil
 }
@@ -75,7 +87,7 @@ func (s *Store) Held(ctid string) (rec Record, ok bool, err error) {
 	}
 	rec, err = ReadRecord(s.ConfPath(ctid))
 	if errors.Is(err, fs.ErrNotExist) {
-		return rec, false, fmt.Errorf("%s has a root but no record", ctid)
+		return rec, false, fmt.Errorf("%s has a root but %w", ctid, ErrNoRecord)
 	}
 	return rec, err == nil, err
 }
@@ -161,4 +173,31 @@ func CheckIDs(c cluster.Container) error {
 		return fmt.Errorf("container %s: privileged is %t, but its range of ids begins at %d", c.CTID, c.Spec.Privileged, c.IDBase)
 	}
 	return nil
+}
+
+// NoteSnapshots stores c's snapshots and latest task in its record, so that restored masters learn of them. A list that is out of date changes nothing.
+func (s *Store) NoteSnapshots(c cluster.Container) error {
+	defer s.Lock(c.CTID)()
+	rec, ok, err := s.Held(c.CTID)
+	was := &rec.Spec
+	if !ok || c.Task.ID < was.Task.ID {
+		return err
+	}
+	if c.Task.ID == was.Task.ID && !was.Task.Open && len(c.SnapshotFiles()) >= len(was.SnapshotFiles()) { // between tasks the list only shrinks
+		return nil
+	}
+	was.Task, was.Snapshots, was.Suspended, was.LastBackup = c.Task, c.Snapshots, c.Suspended, c.LastBackup
+	return WriteRecord(s.ConfPath(c.CTID), rec)
+}
+
+// Describe is the record as the masters get it. A change of the files counts as pending only while it is.
+func (r Record) Describe(role cluster.CopyRole) cluster.CopyRecord {
+	out, c := cluster.CopyRecord{CopyName: cluster.CopyName{CTID: r.CTID, Epoch: r.Epoch}, Role: role}, r.Spec
+	if r.SpecGen >= c.SpecGen {
+		c.DiskBefore, c.AttachmentsBefore = nil, nil
+	}
+	if r.Epoch != 0 {
+		out.Container = &c
+	}
+	return out
 }

@@ -33,6 +33,9 @@ func (s *Store) Create(ctx context.Context, c cluster.Container, fill Filler) er
 	if here, err := s.heldAs(c); here || err != nil {
 		return err
 	}
+	if err := s.MakeWay(c.CTID); err != nil { // before anything that a failure cleans up
+		return err
+	}
 	stage := s.StageDir(c.CTID, CreateAttempt)
 	if err := s.RemoveStage(stage); err != nil {
 		return err
@@ -101,6 +104,9 @@ func CreateFor(ctx context.Context, c cluster.Container, v storage.Volume) error
 
 // Stage makes the staging directory of a container that has no copy here, without its volumes. Idempotent.
 func (s *Store) Stage(rec Record, stage string) error {
+	if err := s.MakeWay(rec.CTID); err != nil {
+		return err
+	}
 	if err := s.removeVolumes(s.VolumeDir(rec.CTID)); err != nil { // of a copy whose removal was cut short
 		return err
 	}
@@ -149,6 +155,9 @@ func (s *Store) Attach(ctx context.Context, c cluster.Container) error {
 	}
 	if !c.Spec.AllShared() {
 		return errors.New("some of its volumes are on another node's own disk")
+	}
+	if err := s.MakeWay(c.CTID); err != nil {
+		return err
 	}
 	if err := errors.Join(s.Storage.Reach(c), s.removeVolumes(s.VolumeDir(c.CTID))); err != nil {
 		return err

@@ -2,7 +2,7 @@
 //
 // A copy counts from the moment when its root has its place, private/CTID, and no longer from the moment when that is renamed away. The
 // record and the other volumes are there before the first, and go after the second. So a crash leaves a staging or retired directory, or a
-// record or volumes without a root, none of which counts.
+// record or volumes without a root, none of which counts. Those are removed only if such a directory explains them: the root's disk may be late.
 package copies
 
 import (
@@ -21,21 +21,29 @@ import (
 // Store has the copies below a data directory.
 type Store struct {
 	Storage *storage.Store
+	// MakeWay is called before a container arrives, for what is left of an earlier copy whose root is missing.
+	MakeWay func(ctid string) error
 
 	cfg      hostconfig.Config
 	log      *slog.Logger
 	locks    sync.Map // *sync.Mutex by CTID
 	readOnly sync.Map // the directories of disks, images and shared storages that take no writes
+	setAside sync.Map // []string by the directory of a shared storage
 }
 
 // Open makes the store's directories. No user of the host but root may enter them: a guest's files have its modes, and may be set-uid.
 func Open(cfg hostconfig.Config) (s *Store, err error) {
-	s = &Store{cfg: cfg, log: cfg.Log}
-	if err := sys.MakeDirs(0o700, s.PrivateDir(), s.StagingBase(), s.RetiredBase(), s.formerBase(), s.volumeBase(), s.ConfDir()); err != nil {
+	s = &Store{cfg: cfg, log: cfg.Log, MakeWay: func(string) error { return nil }}
+	if err := s.MakeDirs(); err != nil {
 		return nil, err
 	}
 	s.Storage, err = storage.Open(s.PrivateDir(), cfg)
 	return s, err
+}
+
+// MakeDirs makes the directories that the store needs.
+func (s *Store) MakeDirs() error {
+	return sys.MakeDirs(0o700, s.PrivateDir(), s.StagingBase(), s.RetiredBase(), s.formerBase(), s.volumeBase(), s.ConfDir())
 }
 
 // Lock locks one container, so that the clean-up after an exit never meets an order of the agent.

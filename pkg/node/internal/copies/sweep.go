@@ -6,9 +6,11 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
@@ -37,31 +39,42 @@ func (s *Store) SweepStaging(keep map[string]bool) (busy map[string]bool, err er
 	return busy, err
 }
 
-// sweepRecords removes records without a root.
-func (s *Store) sweepRecords(busy map[string]bool, forget func(ctid string) error) error {
+// Arriving tells whether a whole copy of the container is staged.
+func (s *Store) Arriving(ctid string) bool {
+	return len(entries(s.StagingBase(), StageRecord(ctid+".*"))) > 0
+}
+
+// SweepRecords ends the arrivals and removals that a crash has cut short. Each has left proof: a staging directory of an attempt that is not
+// kept, a retired root, or a standby copy that took names. forget has to call [Store.Forget].
+func (s *Store) SweepRecords(keep map[string]bool, took func(cluster.CopyName) bool, forget func(ctid string) error) error {
 	es, err := os.ReadDir(s.ConfDir())
-	if err != nil {
-		return err
-	}
-	var errs []error
 	for _, e := range es {
 		ctid, ok := strings.CutSuffix(e.Name(), ".json")
 		if !ok { // a temporary name
-			errs = append(errs, os.Remove(filepath.Join(s.ConfDir(), e.Name())))
+			err = errors.Join(err, os.Remove(filepath.Join(s.ConfDir(), e.Name())))
 			continue
 		}
-		if _, err := os.Lstat(s.RootDir(ctid)); errors.Is(err, fs.ErrNotExist) && !busy[ctid] {
-			s.log.Info("remove a record without a root", "ctid", ctid)
-			errs = append(errs, forget(ctid))
+		if _, missing := os.Lstat(s.RootDir(ctid)); !errors.Is(missing, fs.ErrNotExist) {
+			continue
+		}
+		rec, _ := ReadRecord(s.ConfPath(ctid)) // a damaged one matches nothing
+		switch stages := entries(s.StagingBase(), ctid+".*"); {
+		case slices.ContainsFunc(stages, func(dir string) bool { return keep[filepath.Ext(dir)[1:]] }):
+		case s.Arriving(ctid), sys.Exists(s.RetiredDir(ctid, rec.Epoch)), took(cluster.CopyName{CTID: ctid, Epoch: rec.Epoch}):
+			for _, stage := range stages {
+				err = errors.Join(err, s.Storage.Remove(StageRoot(stage)))
+			}
+			err = errors.Join(err, forget(ctid))
+		default:
+			s.log.Error("a container's root is missing; is its disk mounted?", "ctid", ctid, "root", s.RootDir(ctid))
 		}
 	}
-	return errors.Join(errs...)
+	return err
 }
 
-// Sweep removes what counts as no copy, but for the containers that are busy, and mounts all images. forget has to call [Store.Forget].
-func (s *Store) Sweep(ctx context.Context, busy map[string]bool, forget func(ctid string) error) error {
-	err := errors.Join(sys.Sweep(s.RetiredBase(), s.Storage.Remove, nil), s.Storage.Sweep(), sys.Sweep(s.formerBase(), s.Storage.Remove, nil),
-		s.sweepRecords(busy, forget))
+// Sweep removes what counts as no copy, and mounts all images. [Store.SweepRecords] comes first.
+func (s *Store) Sweep(ctx context.Context) error {
+	err := errors.Join(sys.Sweep(s.RetiredBase(), s.Storage.Remove, nil), s.Storage.Sweep(), sys.Sweep(s.formerBase(), s.Storage.Remove, nil))
 	for _, path := range append(s.entries(), entries(s.StagingBase(), "*/root", "*/volumes/*")...) {
 		if _, err := s.Storage.Of(path).Mount(ctx, path); err != nil { // it fails again at its next use
 			s.log.Error("an image cannot be mounted", "root", path, "err", err)

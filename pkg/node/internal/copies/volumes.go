@@ -41,7 +41,7 @@ func (s *Store) AddNewVolumes(ctx context.Context, c cluster.Container) error {
 		case isNew(c, v.Name):
 			err = s.addVolume(ctx, c, v.Volume)
 		default:
-			err = fmt.Errorf("volume %s is missing on this node; restore %s, or delete the volume", v.Name, v.Path)
+			err = fmt.Errorf("volume %s is missing on this node; restore %s, see 'copies %s' for a copy that has it, or delete the volume", v.Name, v.Path, c.CTID)
 		}
 		if err != nil {
 			return err
@@ -78,8 +78,8 @@ func isEmpty(dir string) bool {
 	return err == io.EOF
 }
 
-// CheckListed refuses a copy with files in a volume that its record lacks, as after the cluster's state was restored: a migration would
-// leave them behind.
+// CheckListed refuses a copy with files in a volume that its record lacks, as after the cluster's state was restored: a migration or a
+// backup would leave them out.
 func (s *Store) CheckListed(c cluster.Container) error {
 	for _, path := range entries(s.VolumeDir(c.CTID), "*") {
 		if _, listed := c.Spec.Volume(filepath.Base(path)); !listed && !isEmpty(path) {

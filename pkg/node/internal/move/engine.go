@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/standby"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
 )
 
@@ -50,6 +51,8 @@ type Lifecycle struct {
 	// Demote and Keep end a copy as Remove does, but make its files a replica as of a time, or set them aside.
 	Demote func(ctx context.Context, name cluster.CopyName, since time.Time, needed bool) error
 	Keep   func(context.Context, cluster.CopyName) error
+	// KeepStaged sets aside volumes that have never been the container's. The caller has its lock.
+	KeepStaged func(context.Context, cluster.Container, []storage.Volume) error
 	// Forget removes what the host has of a container without a root.
 	Forget func(ctid string) error
 }

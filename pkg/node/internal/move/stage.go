@@ -163,9 +163,14 @@ func (e *Engine) Discard(ctx context.Context, a migrate.Attempt) error {
 	}
 	_, ok, err := e.copies.Held(ctid)
 	errs := []error{err, e.checkpoints.EndRestore(ctx, a.ID)}
+	if keep := a.Container.KeepBelow > a.Epoch; keep && !ok && !other && err == nil && !a.Arrived().Spec.AllShared() {
+		if err := cmp.Or(e.boxes.Clean(ctid), e.keepStaged(ctx, a)); err != nil {
+			return failed("set aside "+a.ID+" of", a, err)
+		}
+	}
 	// Names of processes, devices and mounts carry no attempt: they are another's if another attempt is open, or if the container has
-	// come here by another.
-	if !ok && !other && err == nil {
+	// come here by another, even if its root is missing now.
+	if ours := sys.Exists(e.stage(a)) || !sys.Exists(e.copies.ConfPath(ctid)); !ok && !other && err == nil && ours {
 		errs = append(errs, e.boxes.Clean(ctid), e.lifecycle.Forget(ctid))
 	}
 	if a.Standby && !other {

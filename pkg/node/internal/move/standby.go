@@ -34,3 +34,11 @@ func (e *Engine) Demote(ctx context.Context, a migrate.Attempt, age time.Duratio
 func (e *Engine) SetAside(ctx context.Context, a migrate.Attempt) error {
 	return e.end(ctx, a, func(name cluster.CopyName) error { return e.lifecycle.Keep(ctx, name) })
 }
+
+// keepStaged sets aside what a committed migration has brought, since the container has gone on from older files. A replica's trees stay that replica.
+func (e *Engine) keepStaged(ctx context.Context, a migrate.Attempt) error {
+	if _, staged := e.Staged(a); !staged || e.copies.Borrows(a.Container.CTID) {
+		return nil
+	}
+	return e.lifecycle.KeepStaged(ctx, arriving(a), e.staged(a))
+}

@@ -109,7 +109,7 @@ func (k *keeper) Commit(ctx context.Context, trees rootcopy.Trees, since time.Ti
 	}
 	before := k.state.Trees
 	err := failpoint.Do(ctx, failpoint.ReplicaCommit, func() error {
-		return k.write(state{Container: k.c, Trees: k.trees, Complete: true, Instant: k.instantOf(since)})
+		return k.write(k.withGiven(state{Container: k.c, Trees: k.trees, Complete: true, Instant: k.instantOf(since)}))
 	})
 	if err != nil {
 		return err
@@ -123,10 +123,21 @@ func (k *keeper) Commit(ctx context.Context, trees rootcopy.Trees, since time.Ti
 	if time.Since(k.saved) > saveEvery {
 		k.save()
 	}
-	if !maps.Equal(before, k.trees) {
-		return k.sweepTrees(k.trees)
+	if !maps.Equal(before, k.state.Trees) {
+		return k.sweepTrees(k.state.Trees)
 	}
 	return nil
+}
+
+// withGiven adds the volumes that have moved to another container, whose replica does not have them yet.
+func (k *keeper) withGiven(next state) state {
+	for _, g := range k.c.Given {
+		if name := g.Volume.Name; k.state.Complete && k.state.Trees[name] != "" && next.Trees[name] == "" {
+			next.Trees, next.Container.Spec = maps.Clone(next.Trees), next.Container.Spec.WithVolume(g.Volume)
+			next.Trees[name] = k.state.Trees[name]
+		}
+	}
+	return next
 }
 
 // save stores the caches of the replica's trees. Call it after a commit, or when the receivers are closed.

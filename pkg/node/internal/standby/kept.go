@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,8 +15,12 @@ import (
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
+
+// droppedFile is the record of a kept copy once its removal has begun.
+const droppedFile = "dropped.json"
 
 // keptDirs returns where a kept copy is, and its snapshots, which may be on another file system.
 func (s *Store) keptDirs(name cluster.CopyName) (files, snapshots string) {
@@ -32,12 +37,19 @@ func (s *Store) SetAside(ctx context.Context, rec copies.Record, snapshots strin
 	return errors.Join(err, s.findKept(ctx))
 }
 
-func (s *Store) setAside(rec copies.Record, snapshots string) error {
-	dir, keptSnapshots := s.keptDirs(cluster.CopyName{CTID: rec.CTID, Epoch: rec.Epoch})
+// beginKept makes the directory of a kept copy, with its record.
+func (s *Store) beginKept(rec copies.Record) (dir string, err error) {
+	dir, _ = s.keptDirs(cluster.CopyName{CTID: rec.CTID, Epoch: rec.Epoch})
 	if sys.Exists(copies.StageRoot(dir)) {
-		return fmt.Errorf("another copy is kept in %s; drop that first", dir)
+		return "", fmt.Errorf("another copy is kept in %s; drop that first", dir)
 	}
-	if err := errors.Join(sys.MakeDirs(0o700, s.path(".kept"), dir), durable.SyncDir(s.path()), copies.WriteRecord(copies.StageRecord(dir), rec)); err != nil {
+	return dir, errors.Join(sys.MakeDirs(0o700, s.path(".kept"), dir), durable.SyncDir(s.path()), copies.WriteRecord(copies.StageRecord(dir), rec))
+}
+
+func (s *Store) setAside(rec copies.Record, snapshots string) error {
+	_, keptSnapshots := s.keptDirs(cluster.CopyName{CTID: rec.CTID, Epoch: rec.Epoch})
+	dir, err := s.beginKept(rec)
+	if err != nil {
 		return err
 	}
 	for _, v := range s.copies.Volumes(rec.Spec) {
@@ -56,8 +68,31 @@ func (s *Store) setAside(rec copies.Record, snapshots string) error {
 	})
 }
 
+// SetStagedAside is SetAside for a copy that is complete in its staging directory. A commit may have taken some of its volumes.
+func (s *Store) SetStagedAside(ctx context.Context, rec copies.Record, staged []storage.Volume, snapshots string) error {
+	_, keptSnapshots := s.keptDirs(cluster.CopyName{CTID: rec.CTID, Epoch: rec.Epoch})
+	dir, err := s.beginKept(rec)
+	if err != nil {
+		return err
+	}
+	moves := []move{{snapshots, keptSnapshots}, {s.copies.VolumeDir(rec.CTID), filepath.Join(dir, "volumes")}}
+	for _, v := range staged[1:] {
+		moves = append(moves, move{v.Path, filepath.Join(dir, "volumes", v.Name)})
+	}
+	if !staged[0].Shared() {
+		moves = append(moves, move{staged[0].Path, copies.StageRoot(dir)})
+	}
+	return errors.Join(s.moveAll(rec.CTID, moves), s.findKept(ctx))
+}
+
 // findKept lists the kept copies, and mounts their images.
 func (s *Store) findKept(ctx context.Context) error {
+	_, known := s.List()
+	for _, k := range known {
+		if !sys.Exists(k.Path) {
+			s.forgetKept(k.CopyName)
+		}
+	}
 	dirs, err := names(s.path(".kept"))
 	for _, base := range dirs {
 		ctid, number, _ := strings.Cut(base, ".")
@@ -88,14 +123,21 @@ func (s *Store) addKept(k cluster.KeptReport) (isNew bool) {
 // DropKept removes a kept copy.
 func (s *Store) DropKept(name cluster.CopyName) error {
 	dir, snapshots := s.keptDirs(name)
+	if err := sys.RenameDurably(copies.StageRecord(dir), filepath.Join(dir, droppedFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
 	if err := fstree.RemoveAll(snapshots); err != nil {
 		return err
 	}
 	if err := s.copies.RemoveStage(dir); err != nil {
 		return err
 	}
+	s.forgetKept(name)
+	return nil
+}
+
+func (s *Store) forgetKept(name cluster.CopyName) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept = slices.DeleteFunc(s.kept, func(k cluster.KeptReport) bool { return k.CopyName == name })
-	return nil
 }

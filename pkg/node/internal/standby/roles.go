@@ -44,6 +44,9 @@ func (r *replica) promote(ctx context.Context, c cluster.Container) error {
 	case r.copies.Borrows(c.CTID):
 		return errLent
 	}
+	if err := r.copies.MakeWay(c.CTID); err != nil {
+		return err
+	}
 	if err := errors.Join(r.rollBack(ctx), r.copies.Forget(c.CTID)); err != nil {
 		return err
 	}
@@ -61,7 +64,7 @@ func (r *replica) promote(ctx context.Context, c cluster.Container) error {
 		moves = append(moves, move{r.tree(id), v.Path})
 	}
 	then := c
-	then.Spec, then.SpecGen = r.state.Container.Spec, r.state.Container.SpecGen
+	then.Spec, then.SpecGen = r.state.Container.Spec, min(r.state.Container.SpecGen, c.SpecGen)
 	if err := r.copies.Record(ctx, copies.RecordOf(then)); err != nil {
 		return err
 	}

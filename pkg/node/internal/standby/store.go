@@ -5,6 +5,7 @@
 //	.replicas/CTID/trees/ID         one volume: see package storage
 //	.replicas/CTID/undo/TOKEN-ID    that tree's undo log. It is rolled back if the state names the token, and else discarded
 //	.kept/CTID.EPOCH/               root, volumes/ and record.json
+//	.displaced/CTID.json            see missing.go
 //	.hashes/CTID/                   the caches of the replica, or of the container itself
 //	.moves/CTID.json                renames that have to be finished
 package standby
@@ -124,14 +125,20 @@ func names(dir string) (list []string, err error) {
 	return list, err
 }
 
-// Recover runs before the sweep, which would take the volumes of a copy that changes its role for remains.
+// Recover runs before the sweep, which would take the volumes of a copy that changes its role for remains. It runs again when another
+// disk is mounted.
 func (s *Store) Recover(ctx context.Context) error {
-	if err := errors.Join(s.finishAllMoves(), s.findKept(ctx)); err != nil {
+	if err := errors.Join(s.finishAllMoves(), s.keepReturned(), s.findKept(ctx)); err != nil {
 		return err
 	}
 	ctids, err := names(s.path(".replicas"))
+	held, _ := s.List() // on a disk that has gone
+	for _, h := range held {
+		ctids = append(ctids, h.CTID)
+	}
 	for _, ctid := range ctids {
 		r := s.acquire(ctid)
+		r.endSession()
 		if err := r.load(ctx); err != nil {
 			s.log.Error("a replica cannot be read", "ctid", ctid, "err", err)
 			r.set(&state{}, err)

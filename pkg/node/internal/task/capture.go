@@ -36,6 +36,9 @@ func (t *taskRun) copyDir() string { return filepath.Join(t.dir, "copy") }
 // them, and it is frozen only for the last round. With memory, its processes are dumped in that freeze. A stopped one's are read in place,
 // unless reflinks can make a snapshot of them. reflinked: they are in copyDir, and all share their blocks.
 func (t *taskRun) capture(ctx context.Context, memory bool) (files capture.Files, reflinked bool, err error) {
+	if err := t.copies.CheckListed(t.c); err != nil {
+		return files, false, err
+	}
 	if files, err = t.liveFiles(ctx); err != nil {
 		return files, false, err
 	}

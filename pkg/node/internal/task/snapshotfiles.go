@@ -202,6 +202,12 @@ func (r *Runner) PutSnapshotFile(c cluster.Container, name string, content io.Re
 
 // PruneSnapshots implements [node.TaskRunner]. It leaves what later tasks have made, so a record that is out of date does no harm.
 func (r *Runner) PruneSnapshots(c cluster.Container) error {
+	if rec, held, err := r.copies.Held(c.CTID); !held || rec.Epoch < c.Epoch { // the files are another copy's
+		return err
+	}
+	if err := r.copies.NoteSnapshots(c); err != nil {
+		r.log.Warn("the list of snapshots was not stored", "ctid", c.CTID, "err", err) // deleting them may make room
+	}
 	dir, err := r.snapshotDir(c)
 	if err != nil {
 		return err

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -91,6 +90,11 @@ func (r *Runner) RunTask(ctx context.Context, c cluster.Container, env node.Task
 	_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID})
 	err := t.run(ctx)
 	result := t.outcome(ctx, err)
+	if kind := c.Task.Kind; err == nil && (kind == cluster.TaskSnapshot || c.Task.Stops()) {
+		done := c
+		done.CloseTask(result, c.Task.Began)
+		_ = r.copies.NoteSnapshots(done) // it is noted again when the masters list it
+	}
 	if !errors.Is(err, errSwapPending) {
 		_ = sys.WriteJSON(r.journalPath(c.CTID), taskJournal{ID: c.Task.ID, Done: true, Result: result})
 	}
@@ -193,25 +197,28 @@ func (r *Runner) Recover(ctx context.Context) error {
 			r.log.Error("recover from an interrupted task", "file", file, "err", err)
 		}
 	}
+	if err := r.FinishSwaps(ctx); err != nil {
+		return err
+	}
+	return sys.Sweep(r.scratchBase(), func(dir string) error { r.removeScratch(dir); return nil }, nil)
+}
+
+// FinishSwaps ends the rollbacks that were cut short. One whose disk is not there waits for it.
+func (r *Runner) FinishSwaps(ctx context.Context) error {
 	journals, _ := filepath.Glob(r.journalPath("*"))
 	for _, file := range journals {
 		var j taskJournal
 		if sys.ReadJSON(file, &j) != nil || j.Swap == nil {
 			continue
 		}
+		if !sys.Exists(r.copies.RootDir(j.Swap.CTID)) && !sys.Exists(r.scratchDir(j.Swap.CTID, j.ID)) {
+			continue
+		}
 		if err := r.swapVolumes(ctx, *j.Swap, j.Result); err != nil {
 			return fmt.Errorf("finish restoring a snapshot of %s: %w", j.Swap.CTID, err) // its only files may be in the scratch space
 		}
 	}
-	return sys.Sweep(r.scratchBase(), func(dir string) error { r.removeScratch(dir); return nil }, nil)
-}
-
-// SweepSnapshots removes the snapshots of containers that are neither here nor on their way.
-func (r *Runner) SweepSnapshots(busy map[string]bool) error {
-	return sys.RemoveEntries(r.snapshotBase(), func(ctid string) bool {
-		_, err := os.Lstat(r.copies.RootDir(ctid))
-		return busy[ctid] || !errors.Is(err, fs.ErrNotExist)
-	})
+	return os.MkdirAll(r.scratchBase(), 0o700)
 }
 
 // Forget removes what a container that has left this host had of tasks.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failover"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -50,7 +51,7 @@ func (ctl *Controller) Failovers(st *store.State, seen session.Snapshot, now tim
 	var down []cluster.Container
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Spec.HA }) {
 		owner, _ := st.Nodes().Get(c.Node)
-		yes, _, w := failover.Doomed(c, owner, record.OpenMigration(st.Migrations(), c), seen.LastHeard(c.Node), now, ctl.Leases.Takeover())
+		yes, w := ctl.doomed(c, owner, record.OpenMigration(st.Migrations(), c), seen, now)
 		wake = reconcile.Soonest(wake, w)
 		if yes {
 			down = append(down, c)
@@ -65,10 +66,23 @@ func (ctl *Controller) Failovers(st *store.State, seen session.Snapshot, now tim
 	}
 	slices.SortFunc(down, byPriority)
 	for _, c := range down {
-		steps = append(steps, reconcile.Step{What: "fail-over of container " + c.CTID, Fence: map[string]time.Time{c.Node: seen.LastHeard(c.Node)},
-			Reserve: func(tx *placement.Txn) (func(), error) { return ctl.failOverTx(tx, c.CTID, seen, now) }})
+		step := reconcile.Step{What: "fail-over of container " + c.CTID, Reserve: func(tx *placement.Txn) (func(), error) { return ctl.failOverTx(tx, c.CTID, seen, now) }}
+		if owner, _ := st.Nodes().Get(c.Node); owner.State == cluster.NodeOffline {
+			step.Fence = map[string]time.Time{c.Node: seen.LastHeard(c.Node)}
+		}
+		steps = append(steps, step)
 	}
 	return steps, reconcile.Soonest(wake, now.Add(again))
+}
+
+// doomed is [failover.Doomed]. A node that has confirmed that it lacks the container is as good as long dead.
+func (ctl *Controller) doomed(c cluster.Container, owner cluster.Node, m *cluster.Migration, seen session.Snapshot, now time.Time) (yes bool, wake time.Time) {
+	heard := seen.LastHeard(c.Node)
+	if c.Missing && seen.Nodes[c.Node].HoldsDown(c) {
+		owner.State, heard, c.HAPending = cluster.NodeOffline, time.Time{}, false
+	}
+	yes, _, wake = failover.Doomed(c, owner, m, heard, now, ctl.Leases.Takeover())
+	return yes, wake
 }
 
 func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.Snapshot, now time.Time) (func(), error) {
@@ -77,12 +91,15 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 		return nil, nil
 	}
 	owner, _ := tx.Nodes().Get(c.Node)
-	if yes, _, _ := failover.Doomed(c, owner, record.OpenMigration(tx.Migrations(), c), seen.LastHeard(c.Node), now, ctl.Leases.Takeover()); !yes {
+	if yes, _ := ctl.doomed(c, owner, record.OpenMigration(tx.Migrations(), c), seen, now); !yes {
 		return nil, nil
 	}
 	to, p, err := ctl.automatic(tx, c, seen, now)
 	if rpcerr.Refused(err) {
 		why := fmt.Sprintf("its node %s died, and no other can start it now: %v", c.Node, err)
+		if c.Missing {
+			why = fmt.Sprintf("%s. No other node starts it: %v", record.MissingFiles(c), err)
+		}
 		if c.Reason == why {
 			return nil, nil
 		}
@@ -94,7 +111,8 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 		return nil, err
 	}
 	was := c
-	if err := ctl.give(tx, &c, to, p, now); err != nil {
+	Give(&c, to, &p, seen, now)
+	if err := ctl.Store(tx, c, now); err != nil {
 		return nil, err
 	}
 	ctx := failpoint.About(ctl.Context, ctid)
@@ -116,21 +134,27 @@ func (ctl *Controller) automatic(tx *placement.Txn, c cluster.Container, seen se
 	return to, p, err
 }
 
-// give stores c as another node's.
-func (ctl *Controller) give(tx *placement.Txn, c *cluster.Container, to cluster.Node, p failover.Promotion, now time.Time) error {
-	if p.Source == cluster.FromReplica {
-		failover.Promote(c, to, p, now)
-	} else {
+// Give makes c another node's, with the files that [Source] has found.
+func Give(c *cluster.Container, to cluster.Node, p *failover.Promotion, seen session.Snapshot, now time.Time) {
+	if p.Source != cluster.FromReplica {
 		failover.Give(c, to, now)
+		return
 	}
+	c.RevertAttachments()
+	p.Warnings = append(p.Warnings, takeover.TakeGiven(c, seen.Nodes[to.Name].ReplicaOf(c.CTID, now).Volumes)...)
+	failover.Promote(c, to, *p, now)
+}
+
+// Store writes a container that was taken from its node, and ends the migration that was bringing it there.
+func (ctl *Controller) Store(tx *placement.Txn, c cluster.Container, now time.Time) error {
 	c.Changed = now
-	if m := record.OpenMigration(tx.Migrations(), *c); m != nil && m.Phase == cluster.PhaseCommitted {
-		if err := migrate.Apply(m, c, migrate.Overtake(*m, to.Name, now, ctl.Timeouts), now); err != nil {
+	if m := record.OpenMigration(tx.Migrations(), c); m != nil && m.Phase == cluster.PhaseCommitted {
+		if err := migrate.Apply(m, &c, migrate.Overtake(*m, c.Node, now, ctl.Timeouts), now); err != nil {
 			return err
 		}
 		tx.Migrations().Put(*m)
 	}
-	tx.PutContainer(*c)
+	tx.PutContainer(c)
 	return nil
 }
 

@@ -1,8 +1,6 @@
 package ha
 
 import (
-	"maps"
-	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -13,11 +11,11 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// source finds the files from which c would go on if its node were dead since its last report. To is empty for shared storage.
+// Source finds the files from which c would go on if its node were dead since its last report. To is empty for shared storage.
 //
 // The container counts as running until the takeover, although the guard freezes it at the end of the lease. The difference allows for
 // the time that the report of the replica's age was under way.
-func source(st *store.State, c cluster.Container, seen session.Snapshot, now time.Time, l session.Leases) (failover.Promotion, error) {
+func Source(st *store.State, c cluster.Container, seen session.Snapshot, now time.Time, l session.Leases) (failover.Promotion, error) {
 	if c.Spec.AllShared() {
 		return failover.Promotion{FailoverPlan: cluster.FailoverPlan{CTID: c.CTID, From: c.Node, Source: cluster.FromStorage}}, nil
 	}
@@ -25,7 +23,7 @@ func source(st *store.State, c cluster.Container, seen session.Snapshot, now tim
 		return failover.Promotion{}, rpcerr.Refuse("only a part of it is on shared storage")
 	}
 	down := now.Sub(seen.LastHeard(c.Node)) - l.Takeover()
-	if owner, _ := st.Nodes().Get(c.Node); failover.Unfenced(c, owner) != "" {
+	if owner, _ := st.Nodes().Get(c.Node); failover.Unfenced(c, owner) != "" || c.Missing {
 		down = 0
 	}
 	if m := record.OpenMigration(st.Migrations(), c); m != nil && m.Phase == cluster.PhaseCommitted && m.Standby {
@@ -33,12 +31,8 @@ func source(st *store.State, c cluster.Container, seen session.Snapshot, now tim
 			return failover.Back(c, *m, max(now.Sub(m.Changed), now.Sub(seen.LastHeard(c.Node))), down), nil
 		}
 	}
-	nodes := c.Replica.Nodes()
-	if c.Adopt { // the record may name the wrong ones
-		nodes = slices.Sorted(maps.Keys(seen.Nodes))
-	}
 	var all []failover.Standby
-	for _, node := range nodes {
+	for _, node := range c.Replica.Nodes() {
 		all = append(all, standby(st, c, node, seen, now))
 	}
 	p, err := failover.Choose(c, all, down)
@@ -54,9 +48,9 @@ func standby(st *store.State, c cluster.Container, node string, seen session.Sna
 	return failover.Standby{Node: node, Silent: r == nil || !n.State.Reporting() || !r.Info.Replicas, Busy: len(r.CopiesOf(c.CTID)) > 0, Held: r.ReplicaOf(c.CTID, now)}
 }
 
-// unattended is source, but refuses what only an operator may decide.
+// unattended is Source, but refuses what only an operator may decide.
 func unattended(st *store.State, c cluster.Container, seen session.Snapshot, now time.Time, l session.Leases) (failover.Promotion, error) {
-	p, err := source(st, c, seen, now, l)
+	p, err := Source(st, c, seen, now, l)
 	if err == nil && p.Manual != "" {
 		err = rpcerr.RefuseForNow("%s; only 'failover %s' starts it from that", p.Manual, c.CTID)
 	}

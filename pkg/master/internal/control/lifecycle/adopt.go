@@ -23,7 +23,7 @@ import (
 //	it runs nowhere, and all nodes reported  it is the node's that has its newest complete copy, stopped; if that host has booted since and
 //	                                        the container was to run, it starts
 //	only a frozen copy of a migration       the migration is aborted, which thaws it; nobody has released the target, or it would run
-//	nobody has it                           it stays as a record, stopped
+//	nobody has it, or only an outdated copy it stays as a record, stopped, and an operator chooses among its copies
 //	some node has not reported              wait: it may run there
 //
 // A migration that somebody still reports goes on under its own id with the verdict that the facts give it: committed if the container
@@ -48,6 +48,8 @@ type holder struct {
 type adoption struct {
 	c cluster.Container
 	m *cluster.Migration // to be stored too
+	// from has the copy that is the container; its node is empty if none is.
+	from holder
 }
 
 // adopt is the adoption reconciler for one container. m is the migration that its record names, nil if there is none.
@@ -55,6 +57,7 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 	var running, complete, frozen []holder
 	for _, h := range holders(c.CTID, seen) {
 		switch {
+		case h.c.State != cluster.CopyRunning && outdated(c, h, seen):
 		case h.frozen:
 			frozen = append(frozen, h)
 		case h.c.State == cluster.CopyRunning:
@@ -74,13 +77,17 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		return wait(fmt.Sprintf("not adopted: it runs on %s and on %s; stop one by hand", running[0].node, running[1].node))
 	case len(running) == 1:
 		return take(c, m, running[0], a, now, finish)
+	case len(frozen) == 1 && frozen[0].c.Guarded && a == nil: // by its guard, which would have killed it before any failover
+		return take(c, m, frozen[0], a, now, finish)
 	case len(silent) > 0 || len(nodes) == 0:
 		return wait("not adopted yet: it may run on a node that has not reported since the restore: " + cmp.Or(strings.Join(silent, ", "), "none has"))
 	case len(complete) > 0:
 		newest := slices.MaxFunc(complete, func(x, y holder) int { return cmp.Compare(x.c.Epoch, y.c.Epoch) })
 		return take(c, m, newest, a, now, finish)
 	case len(frozen) == 1 && a != nil && a.source == frozen[0].node:
-		return take(c, m, frozen[0], a, now, finish)
+		if c.Spec.SharedStorage() == "" || seen.Nodes[a.target] != nil { // else its target may have written to the disk since the freeze
+			return take(c, m, frozen[0], a, now, finish)
+		}
 	case len(frozen) > 0:
 		return wait("not adopted: there is only a frozen copy, on " + frozen[0].node + ", and no node knows of a migration of it")
 	}
@@ -89,7 +96,13 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		// A new beginning, not an edge: the record was of another time.
 		c.State, c.Want, c.Reason = cluster.ContainerStopped, cluster.WantStopped, "no node has it any more"
 	}
-	return adoption{c, closed(m, now)}
+	out := ruling(m, a, c, holder{node: "nobody"}, now, finish)
+	if a != nil { // its sides learn of the end as after any absence
+		if out.Closed, out.Phase = true, cluster.PhaseFailed; a.source != "" {
+			out.Phase = cluster.PhaseDone
+		}
+	}
+	return adoption{c: c, m: out}
 }
 
 // take makes the container the holder's.
@@ -101,7 +114,7 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 	if h.c.SpecGen > c.SpecGen {
 		c.SpecGen = h.c.SpecGen + 1 // what the record says is what is to be applied
 	}
-	out := adoption{m: ruling(m, a, c, h, now, finish)}
+	out := adoption{m: ruling(m, a, c, h, now, finish), from: h}
 	if out.m != nil && !out.m.Closed {
 		c.Migration = out.m.ID
 	}
@@ -111,7 +124,7 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 	switch {
 	case c.State == cluster.ContainerDestroying, h.c.State == cluster.CopyCreating, h.c.State == cluster.CopyFailed:
 		// The order stands; who has to carry it out is known now.
-	case h.c.State == cluster.CopyRunning, h.frozen:
+	case h.c.State == cluster.CopyRunning, h.frozen, h.c.Fenced: // one that its guard has killed is restarted as usual
 		c.State, c.Want, c.BootID = cluster.ContainerRunning, cluster.WantRunning, h.boot
 	case wasWant == cluster.WantRunning && c.Spec.OnBoot && wasBoot != "" && wasBoot != h.boot:
 		c.State, c.BootID, c.Reason = cluster.ContainerStopped, h.boot, "its host has booted"
@@ -223,14 +236,14 @@ func silentNodes(nodes []cluster.Node, seen session.Snapshot) []string {
 // Adoptions is the reconciler that finds the containers of a restored state again.
 func (ctl *Controller) Adoptions(st *store.State, seen session.Snapshot, now time.Time) (steps []reconcile.Step, wake time.Time) {
 	var nodes []cluster.Node
-	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Adopt }) {
+	for c := range st.Containers().Where(func(c *cluster.Container) bool { return sought(*c, seen) }) {
 		if nodes == nil {
 			nodes = []cluster.Node{}
 			for n := range st.Nodes().All() {
 				nodes = append(nodes, n)
 			}
 		}
-		if a := adopt(c, record.OpenMigration(st.Migrations(), c), nodes, seen, now, ctl.finish()); a.c.Adopt && a.c.Reason == c.Reason {
+		if next, _, _ := ctl.Find(st, c, nodes, seen, now); c.Adopt && next.Adopt && next.Reason == c.Reason {
 			continue
 		}
 		steps = append(steps, reconcile.Step{What: "adoption of container " + c.CTID, Do: func(tx *store.Tx) (func(), error) {
@@ -249,17 +262,15 @@ func (ctl *Controller) finish() time.Duration {
 
 func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) (func(), error) {
 	c, ok := tx.Containers().Get(ctid)
-	if !ok || !c.Adopt {
+	if !ok || !sought(c, seen) {
 		return nil, nil
 	}
-	a := adopt(c, record.OpenMigration(tx.Migrations(), c), slices.Collect(tx.Nodes().All()), seen, now, ctl.finish())
-	if !a.c.Adopt && tx.State().FormatInForce() >= cluster.Format5 {
-		adoptReplicas(&a.c, c, seen)
-	}
+	var a adoption
+	a.c, a.m, _ = ctl.Find(tx.State(), c, slices.Collect(tx.Nodes().All()), seen, now)
 	a.c.Changed = now
 	tx.Containers().Put(a.c)
-	if a.m != nil {
-		tx.Migrations().Put(*a.m)
+	if !a.c.Adopt {
+		StoreRuling(tx, c, a.m, now)
 	}
 	return func() {
 		slog.Info("container after the restore", "ctid", ctid, "adopted", !a.c.Adopt, "node", a.c.Node, "state", a.c.State, "epoch", a.c.Epoch,
@@ -267,15 +278,11 @@ func (ctl *Controller) adoptTx(tx *store.Tx, ctid string, seen session.Snapshot,
 	}, nil
 }
 
-// adoptReplicas allows for failovers that the restored record was does not know of: any other copy may hold writes that the container
-// lacks, and any replica another history.
-func adoptReplicas(c *cluster.Container, was cluster.Container, seen session.Snapshot) {
-	replicated := was.Spec.Replica != "" || was.Replica != cluster.Replica{}
-	if c.Spec.AllShared() || len(seen.Nodes[c.Node].CopiesOf(c.CTID)) == 0 || !replicated && (c.Node == was.Node && c.SpecGen == was.SpecGen || c.Migration != "") {
-		return
+// StoreRuling ends the migration in the record was, and writes the one that an adoption has found, if any.
+func StoreRuling(tx *store.Tx, was cluster.Container, found *cluster.Migration, now time.Time) {
+	for _, m := range []*cluster.Migration{closed(record.OpenMigration(tx.Migrations(), was), now), found} {
+		if m != nil {
+			tx.Migrations().Put(*m)
+		}
 	}
-	c.KeepBelow = c.Epoch
-	c.Kept = slices.DeleteFunc(slices.Clone(c.Kept), func(k cluster.KeptCopy) bool { return k.Node == c.Node })
-	c.Replica.Forget(c.Node)
-	c.Replica.Since, c.Replica.Promote = c.Epoch, false
 }

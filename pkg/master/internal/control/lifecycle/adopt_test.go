@@ -146,8 +146,9 @@ func TestAdoptKeepsWhatAFailoverLeft(t *testing.T) {
 	for _, r := range []cluster.Replica{{}, {Node: "n2", Since: 1}} {
 		was := restored()
 		was.Replica = r
-		c := adopt(was, nil, adoptNodes, seen, adoptNow, adoptFinish).c
-		adoptReplicas(&c, was, seen)
+		a := adopt(was, nil, adoptNodes, seen, adoptNow, adoptFinish)
+		c := a.c
+		adoptCopies(&c, a.from, nil, seen, adoptNow)
 		if !c.Keeps("n1", 4) || c.Keeps("n2", 5) || c.Replica != (cluster.Replica{Since: c.Epoch}) {
 			t.Errorf("with %+v: %+v", r, c)
 		}
@@ -160,7 +161,7 @@ func TestAdoptionKeepsLocalVolumes(t *testing.T) {
 	c := was
 	c.Node, c.Epoch = "n2", 2
 	found := reporting("boot", session.CopyReport{CopyInfo: cluster.CopyInfo{CTID: "101", Epoch: 2, State: cluster.CopyRunning}})
-	if adoptReplicas(&c, was, session.Snapshot{Nodes: map[string]*session.Report{"n2": found}}); !c.Keeps("n1", 1) {
+	if adoptCopies(&c, holder{node: "n2"}, nil, session.Snapshot{Nodes: map[string]*session.Report{"n2": found}}, adoptNow); !c.Keeps("n1", 1) {
 		t.Errorf("the copy on n1 would be discarded: %+v", c)
 	}
 }

@@ -106,7 +106,7 @@ func storable(r *session.Report, format int) *session.Report {
 		return r
 	}
 	older := *r
-	if older.Info.Paths = nil; format == cluster.Format5 {
+	if older.Info.Paths, older.Inventory.Lacks = nil, nil; format == cluster.Format5 {
 		return &older
 	}
 	older.Info.Net.Addresses, older.Info.Net.AntiSpoofing = "", false

@@ -34,6 +34,9 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	if m != nil && !m.Phase.Decided() {
 		return out // the verdict comes first: until then nobody may give the container another epoch or order
 	}
+	if r != nil && r.BootID == owner.BootID && !c.Task.Open && !rebooted(c, owner) && observeMissing(&out.c, r) {
+		return out
+	}
 	if m != nil && m.Phase == cluster.PhaseCommitted {
 		observeCommitted(&out.c, owner, m, r)
 		return out
@@ -59,7 +62,7 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 		}
 		return out
 	}
-	if !there {
+	if !there || cp.Epoch < c.Epoch && c.Keeps(c.Node, cp.Epoch) {
 		return out
 	}
 	out.wake = observeCopy(&out.c, cp, now)
@@ -132,14 +135,12 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 	}
 	observeError(c, cp)
 	if cp.Epoch >= c.Replica.Since && (cp.State == cluster.CopyRunning || cp.State == cluster.CopyStopped) {
-		c.Replica.Promote = false
+		c.Replica.Promote, c.Replica.Kept = false, cluster.CopyName{}
 	}
 	if cp.State == cluster.CopyRunning {
 		c.Suspended = cluster.Snapshot{} // it was resumed
 	}
-	if c.HAPending && cp.Guarded && cp.SpecGen >= c.SpecGen {
-		c.HAPending = false
-	}
+	c.ConfirmGuard(cp.Guarded, cp.SpecGen)
 	ordered := c.Want == cluster.WantRunning && cp.RunGen == c.RunGen // the last start order is carried out
 	if ordered && cp.Fenced && cp.State == cluster.CopyStopped {
 		fenced(c)
@@ -224,7 +225,7 @@ func (ctl *Controller) Containers(st *store.State, seen session.Snapshot, now ti
 			}})
 		}
 		owner, _ := st.Nodes().Get(c.Node)
-		o := observe(c, owner, record.OpenMigration(st.Migrations(), c), seen.Nodes[c.Node], now)
+		o := observe(c, owner, record.OpenMigration(st.Migrations(), c), storable(seen.Nodes[c.Node], st.FormatInForce()), now)
 		observeRemarks(&o.c, st, seen.Nodes[c.Node])
 		wake = reconcile.Soonest(wake, o.wake)
 		if !o.gone && record.SameContainer(c, o.c) {
@@ -243,11 +244,11 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 		return nil, nil
 	}
 	owner, _ := tx.Nodes().Get(c.Node)
-	o := observe(c, owner, record.OpenMigration(tx.Migrations(), c), seen.Nodes[c.Node], now)
+	o := observe(c, owner, record.OpenMigration(tx.Migrations(), c), storable(seen.Nodes[c.Node], tx.State().FormatInForce()), now)
 	observeRemarks(&o.c, tx.State(), seen.Nodes[c.Node])
 	if o.gone {
 		tx.Containers().Delete(c.CTID)
-		tx.Gone().Put(cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now, Failure: record.RestoreFailure(c)})
+		tx.Gone().Put(cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now, Failure: record.RestoreFailure(c), FirstEpoch: c.FirstEpoch})
 		return func() {
 			slog.Info("container destroyed", "ctid", c.CTID, "name", c.Name, "node", c.Node, "epoch", c.Epoch)
 		}, nil

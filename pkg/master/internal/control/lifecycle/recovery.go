@@ -3,6 +3,7 @@ package lifecycle
 import (
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failover"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
@@ -27,6 +28,9 @@ func endRecovery(c *cluster.Container, to cluster.Node, result cluster.TaskResul
 	c.Node = c.Task.Lost.Node
 	c.Keep(c.Node, now)
 	c.Kept[len(c.Kept)-1].From = c.Replica.Since
+	if c.Given = nil; c.Node == to.Name { // the new copy has the present epoch
+		c.Kept[len(c.Kept)-1].Epoch--
+	}
 	c.DiskBefore, c.AttachmentsBefore = nil, nil // the new copy was made by the present spec
 	failover.Give(c, to, now)
 	if len(c.Replica.Nodes()) > 0 || c.Replica.Since != 0 {
@@ -47,8 +51,8 @@ func Returns(st *store.State, seen session.Snapshot, now time.Time) (steps []rec
 			return false
 		}
 		n, _ := st.Nodes().Get(c.Task.Lost.Node)
-		_, has := seen.Nodes[n.Name].Find(c.CTID)
-		return has && n.State == cluster.NodeOnline
+		cp, has := seen.Nodes[n.Name].Find(c.CTID)
+		return has && takeover.Whole(cp.CopyInfo) && cp.Epoch < c.Epoch && n.State == cluster.NodeOnline
 	}
 	for c := range st.Containers().Where(returned) {
 		steps = append(steps, reconcile.Step{What: "recovery of container " + c.CTID, Do: func(tx *store.Tx) (func(), error) {

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"slices"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -25,9 +26,29 @@ func endMove(tx *store.Tx, receiver cluster.Container, now time.Time) {
 	}
 	if giver.CloseTask(cluster.TaskResult{Error: receiver.Task.Error}, now.UTC()); receiver.Task.Error == "" {
 		giver.OpenTask(cluster.Task{Kind: cluster.TaskDeleteVolume, Volume: giver.Task.Volume}, now.UTC())
+		noteGiven(tx, &giver, receiver, now.UTC())
 	}
 	giver.Changed = now
 	tx.Containers().Put(giver)
+}
+
+// noteGiven has the replica that has a moved volume keep it, until the receiver's has it.
+func noteGiven(tx *store.Tx, giver *cluster.Container, receiver cluster.Container, now time.Time) {
+	if tx.State().FormatInForce() < cluster.Format6 || receiver.Spec.Replica == "" {
+		return
+	}
+	g := cluster.GivenVolume{Volume: *giver.Task.Volume, To: receiver.CTID, As: receiver.Task.Volume.Name, At: now}
+	passedOn := func(o cluster.GivenVolume) bool { return o.To == giver.CTID && o.As == g.Volume.Name && !o.Lost }
+	for earlier := range tx.State().Containers().Where(func(c *cluster.Container) bool { return slices.ContainsFunc(c.Given, passedOn) }) {
+		earlier, _ = tx.Containers().Get(earlier.CTID)
+		if i := slices.IndexFunc(earlier.Given, passedOn); i >= 0 {
+			earlier.Given[i].To, earlier.Given[i].As, earlier.Given[i].At = g.To, g.As, now
+			tx.Containers().Put(earlier)
+		}
+	}
+	if g.Volume.MountPoint = ""; giver.Spec.Replica != "" {
+		giver.Given = append(slices.DeleteFunc(giver.Given, func(o cluster.GivenVolume) bool { return o.Volume.Name == g.Volume.Name }), g)
+	}
 }
 
 // giverNeedsStep tells whether c gives a volume away, and has lost its receiver or has a cancellation to pass on.

@@ -20,6 +20,8 @@ func checkStorage(st *store.State, c cluster.Container, arrived cluster.Spec, r 
 		return nil, rpcerr.Refuse("container %s: it is on the storage %s already; leave --storage out", name, cmp.Or(to, cluster.StorageLocal))
 	case to == c.Spec.SharedStorage():
 		return nil, rpcerr.Refuse("container %s: a part of it is on the storage %s already; migrate it with --storage local first", name, to)
+	case c.Spec.Replica != "" && c.Spec.HA:
+		return nil, rpcerr.Refuse("container %s: it has high availability with a replica, which cannot hold files of a shared storage; 'set %s --ha no --replica none' first", name, c.CTID)
 	case c.Spec.Replica != "":
 		return nil, rpcerr.Refuse("container %s: it has a replica, which cannot hold files of a shared storage; 'set %s --replica none' first", name, c.CTID)
 	case c.Spec.HA:

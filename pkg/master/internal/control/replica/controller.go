@@ -32,7 +32,7 @@ func (ctl *Controller) Reconcile(st *store.State, seen session.Snapshot, now tim
 	}
 	keepers, due := keepersOf(seen), now.Sub(ctl.placed) >= again
 	for c := range st.Containers().Where(func(c *cluster.Container) bool {
-		return !c.Adopt && (c.Spec.Replica != "" || len(c.Replica.Nodes())+len(c.Kept)+len(keepers[c.CTID]) > 0)
+		return !c.Adopt && (c.Spec.Replica != "" || len(c.Replica.Nodes())+len(c.Kept)+len(c.Given)+len(keepers[c.CTID]) > 0)
 	}) {
 		next, place, at := review(st, c, seen, keepers[c.CTID], now)
 		if wake = reconcile.Soonest(wake, at); place && due {
@@ -77,6 +77,15 @@ func review(st *store.State, c cluster.Container, seen session.Snapshot, keepers
 	}
 	if !session.Settled(st, c, seen.Nodes[c.Node]) {
 		return c, false, wake
+	}
+	if given := stillGiven(st, c, seen, now); record.DiskSettled(c) == nil && !c.Task.Open {
+		if len(given) < len(c.Given) {
+			c.SpecGen++ // the rounds begin anew, without them
+		}
+		c.Given = given
+	}
+	if len(c.Given) > 0 { // its replica stays where it is
+		return c, false, now.Add(again)
 	}
 	shared := c.Spec.SharedStorage() != ""
 	if n, _ := st.Nodes().Get(r.Retained); n.Maintenance.State == "" || shared {

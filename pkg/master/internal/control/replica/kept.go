@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -10,16 +9,18 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
-// keepersOf lists, by CTID, the nodes that report a copy which was set aside.
+// keepersOf lists, by CTID, the nodes that report a standby copy of any kind.
 func keepersOf(seen session.Snapshot) map[string][]string {
 	out := map[string][]string{}
 	for node, r := range seen.Nodes {
 		if r == nil {
 			continue
 		}
-		for ctid := range r.Replicas.Kept {
-			out[ctid] = append(out[ctid], node)
-			slices.Sort(out[ctid])
+		for _, name := range r.Standby() {
+			if ctid := name.CTID; !slices.Contains(out[ctid], node) {
+				out[ctid] = append(out[ctid], node)
+				slices.Sort(out[ctid])
+			}
 		}
 	}
 	return out
@@ -31,7 +32,7 @@ func keptCopies(st *store.State, c cluster.Container, seen session.Snapshot, kee
 	for i, k := range c.Kept {
 		n, known := st.Nodes().Get(k.Node)
 		r := seen.Nodes[k.Node]
-		absent := n.State == cluster.NodeOnline && r != nil && r.Info.Replicas && c.Migration == "" && !holds(r, c, i)
+		absent := n.State == cluster.NodeOnline && r != nil && r.Info.Replicas && c.Migration == "" && !c.Replica.Promote && !holds(r, c, i)
 		if !absent && (known || !k.Drop) {
 			out = append(out, k)
 		}
@@ -39,14 +40,9 @@ func keptCopies(st *store.State, c cluster.Container, seen session.Snapshot, kee
 	for _, node := range keepers {
 		for _, k := range seen.Nodes[node].Replicas.Kept[c.CTID] {
 			if c.KeptAs(node, k.Epoch) < 0 && k.Epoch < c.Epoch {
-				out = append(out, cluster.KeptCopy{Node: node, Epoch: k.Epoch, At: now.UTC()})
+				out = append(out, cluster.KeptCopy{Node: node, Epoch: k.Epoch, At: now.UTC(), Found: st.FormatInForce() >= cluster.Format6})
 			}
 		}
-	}
-	if len(c.Kept) == 0 {
-		return out
-	}
-	for _, node := range slices.Sorted(maps.Keys(seen.Nodes)) {
 		if h := seen.Nodes[node].ReplicaOf(c.CTID, now); c.KeepsReplica(node, h) && !c.KeepsStandby(node) {
 			out = append(out, cluster.KeptCopy{Node: node, Epoch: h.Epoch, At: now.UTC(), Standby: true})
 		}
@@ -58,7 +54,8 @@ func keptCopies(st *store.State, c cluster.Container, seen session.Snapshot, kee
 func holds(r *session.Report, c cluster.Container, i int) bool {
 	meant := func(e cluster.Epoch) bool { return c.KeptAs(c.Kept[i].Node, e) == i }
 	h := r.Replicas.Held[c.CTID]
-	return c.Kept[i].Standby && h.Complete && h.Epoch <= c.Kept[i].Epoch ||
+	late, isLate := r.RecordOf(c.CTID, cluster.HeldWithoutRoot)
+	return isLate && meant(late.Epoch) || c.Kept[i].Standby && h.Complete && h.Epoch <= c.Kept[i].Epoch ||
 		slices.ContainsFunc(r.CopiesOf(c.CTID), func(cp cluster.CopyInfo) bool { return meant(cp.Epoch) }) ||
 		slices.ContainsFunc(r.Replicas.Kept[c.CTID], func(k cluster.KeptReport) bool { return meant(k.Epoch) })
 }

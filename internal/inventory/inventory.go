@@ -1,0 +1,34 @@
+// Package inventory is the part of a container runtime through which its agent learns what the node's disk says of its copies.
+package inventory
+
+import (
+	"context"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Keeper knows the records of a node's copies.
+type Keeper interface {
+	// Records describes the copies that want asks for. It runs once a second.
+	Records(want func(role cluster.CopyRole, ctid string) bool) ([]cluster.CopyRecord, error)
+	// Rebuild writes the record of a root that has none.
+	Rebuild(ctx context.Context, c cluster.Container) error
+	// Halt kills the processes of a container whose root is missing.
+	Halt(ctx context.Context, c cluster.Container) error
+}
+
+// Provider gives the runtime that embeds it a [Keeper], and adds nothing to its exported methods.
+type Provider struct{ k Keeper }
+
+// Provide returns the provider of k.
+func Provide(k Keeper) Provider { return Provider{k} }
+
+func (p Provider) keeper() Keeper { return p.k }
+
+// Of returns a runtime's keeper, or nil.
+func Of(runtime any) Keeper {
+	if p, ok := runtime.(interface{ keeper() Keeper }); ok {
+		return p.keeper()
+	}
+	return nil
+}

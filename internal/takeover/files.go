@@ -1,0 +1,111 @@
+package takeover
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// FirstID is the lowest host ID of an unprivileged container's root.
+const FirstID = 1000000
+
+// confirmed is c without the changes of its files that its node has not confirmed.
+func confirmed(c cluster.Container) cluster.Container {
+	if c.RevertAttachments(); c.DiskBefore != nil {
+		c.Spec, c.DiskBefore = c.Spec.WithDisk(*c.DiskBefore), nil
+	}
+	return c
+}
+
+// Check refuses a node's record that the masters would not have written.
+func Check(rec cluster.Container) error {
+	if ids := rec.IDBase; rec.Spec.Privileged != (ids == 0) || ids != 0 && (ids < FirstID || (ids-FirstID)%cluster.IDRange != 0) {
+		return fmt.Errorf("its range of IDs begins at %d", ids)
+	}
+	if len(rec.Snapshots) > cluster.MaxSnapshots {
+		return fmt.Errorf("it has %d snapshots", len(rec.Snapshots))
+	}
+	err := cmp.Or(rec.Spec.Validate(), confirmed(rec).Spec.Validate())
+	for _, s := range rec.Snapshots {
+		err = cmp.Or(err, cluster.ValidateSnapshot(s.Name, s.Description))
+	}
+	return err
+}
+
+// TakeFiles gives c all that describes the files of the copy whose record is rec.
+func TakeFiles(c *cluster.Container, rec cluster.Container) error {
+	if err := Check(rec); err != nil {
+		return fmt.Errorf("its node's record is not valid: %w", err)
+	}
+	if rec.Spec.Privileged != c.Spec.Privileged {
+		return errors.New("its node has another container with this CTID, and only one of the two is privileged")
+	}
+	s := c.Spec.WithDisk(rec.Spec.Disk())
+	s.Template, s.Storage, s.Volumes = rec.Spec.Template, rec.Spec.Storage, slices.Clone(rec.Spec.Volumes)
+	c.Spec, c.SpecGen, c.Digest, c.IDBase = s, max(c.SpecGen, rec.SpecGen)+1, rec.Digest, rec.IDBase
+	c.DiskBefore, c.AttachmentsBefore, c.Snapshots, c.Suspended = nil, nil, rec.Snapshots, rec.Suspended
+	if rec.Task.ID > c.Task.ID { // later snapshots need higher IDs
+		if c.Task = rec.Task; c.Task.Open {
+			c.CloseTask(cluster.TaskResult{Error: "its end is not known"}, c.Task.Began)
+		}
+	}
+	return nil
+}
+
+// takeOlderFiles is TakeFiles for a copy that the container has left behind: its volumes keep today's mount points, those that it lacks stay in the
+// spec, and those that only it has are detached.
+func takeOlderFiles(c *cluster.Container, cp Copy) (notes []string, err error) {
+	today := c.Spec
+	if cp.Record != nil {
+		if err := TakeFiles(c, confirmed(*cp.Record)); err != nil {
+			return nil, err
+		}
+	}
+	then := c.Spec
+	c.Spec.Volumes = nil
+	for _, name := range cp.Volumes {
+		v, described := then.Volume(name)
+		now, still := today.Volume(name)
+		if !described && !still {
+			notes = append(notes, "its volume "+name+" is in no record; 'set --volume' adds it")
+			continue
+		}
+		if v = cmp.Or(v, now); !still {
+			notes = append(notes, "its volume "+name+" comes back, detached")
+		}
+		v.MountPoint = now.MountPoint
+		c.Spec.Volumes = append(c.Spec.Volumes, v)
+	}
+	if len(cp.Missing) > 0 && cp.Role != cluster.HeldAsReplica { // a replica's promotion makes them
+		c.AttachmentsBefore = new(c.Spec.Attachments())
+	}
+	for _, name := range cp.Missing {
+		v, _ := today.Volume(name)
+		c.Spec = c.Spec.WithVolume(v)
+	}
+	if s := &c.Spec; today.Storage != s.Storage {
+		notes = append(notes, "it is on the storage "+cmp.Or(s.Storage, cluster.StorageLocal)+" again")
+	}
+	if s := &c.Spec; s.Validate() != nil && (s.HA || s.Replica != "") {
+		s.HA, s.Replica, s.MaxDataLoss, s.ReplicaInterval = false, "", 0, 0
+		notes = append(notes, "--ha and --replica do not fit its storage, and are switched off")
+	}
+	c.SpecGen++
+	return notes, c.Spec.Validate()
+}
+
+// TakeGiven returns to c, detached, the volumes that it has given away and that its promoted replica still has.
+func TakeGiven(c *cluster.Container, has []string) (notes []string) {
+	for _, g := range c.Given {
+		if _, again := c.Spec.Volume(g.Volume.Name); !again && slices.Contains(has, g.Volume.Name) {
+			c.Spec = c.Spec.WithVolume(g.Volume)
+			c.SpecGen++
+			notes = append(notes, fmt.Sprintf("the volume %s comes back, detached, as it was before its move to container %s", g.Volume.Name, g.To))
+		}
+	}
+	c.Given = nil
+	return notes
+}

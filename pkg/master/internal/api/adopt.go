@@ -1,0 +1,77 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/internal/takeover"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// AdoptContainer implements the Cluster service. The new record is then looked for among the nodes, as a restored one is.
+func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzpb.ContainerResponse, error) {
+	if err := cluster.ValidateCTID(r.Name); err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
+	st, ctid, _, err := s.reserve(ctx, "AdoptContainer", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
+		if err := record.RequireFormat(tx.State(), cluster.Format6, "adopt"); err != nil {
+			return "", err
+		}
+		if c, exists := tx.Containers().Get(r.Name); exists && (!c.Adopt || c.Migration != "") {
+			return "", rpcerr.Refuse("container %s has a record; 'copies %s' lists what nodes have of it", record.Label(c), c.CTID)
+		}
+		gone, wasKnown := tx.Gone().Get(r.Name)
+		seen, _ := t.Registry.Snapshot()
+		c, err := recordFromNodes(r.Name, gone, seen)
+		if err == nil {
+			err = cmp.Or(tx.CheckName(c.CTID, c.Name), tx.CheckAddresses(c.CTID, c.Spec.Net), tx.CheckNetworks(c, c.Spec.Net))
+		}
+		if err != nil {
+			return "", rpcerr.Refuse("container %s cannot be adopted: %s", r.Name, rpcerr.Message(err))
+		}
+		if c.Changed = now; wasKnown {
+			tx.Gone().Delete(c.CTID)
+		}
+		tx.PutContainer(c)
+		return c.CTID, nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	return s.containerNow(st, ctid)
+}
+
+// recordFromNodes makes a container's record from the newest that a node has.
+func recordFromNodes(ctid string, gone cluster.Gone, seen session.Snapshot) (c cluster.Container, err error) {
+	var best cluster.CopyRecord
+	var node string
+	for _, name := range slices.Sorted(maps.Keys(seen.Nodes)) {
+		for _, rec := range cmp.Or(seen.Nodes[name], &session.Report{}).Inventory.Records[ctid] {
+			newer := rec.Epoch > best.Epoch || rec.Epoch == best.Epoch && best.Role == cluster.HeldAsReplica
+			if rec.Container != nil && !gone.Condemns(rec.Epoch) && newer {
+				best, node = rec, name
+			}
+		}
+	}
+	if best.Container == nil {
+		return c, rpcerr.Refuse("no upgraded node reports a record of it; 'verify' lists the copies that have none here")
+	}
+	if best.Cut {
+		return c, rpcerr.Refuse("the report of node %s has no room for its user data; adopt its containers with lower CTIDs first", node)
+	}
+	rec := *best.Container
+	c = cluster.Container{CTID: ctid, Name: rec.Name, Node: node, Epoch: max(best.Epoch, gone.Epoch) + 1, Spec: rec.Spec, SpecGen: rec.SpecGen, IDBase: rec.IDBase,
+		Digest: rec.Digest, Created: rec.Created, Want: cluster.WantStopped, State: cluster.ContainerStopped, RunGen: 1, Adopt: true}
+	if c.Name != "" {
+		err = cluster.ValidateName(c.Name)
+	}
+	return c, cmp.Or(err, takeover.Check(rec))
+}

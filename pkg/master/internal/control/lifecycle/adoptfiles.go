@@ -1,0 +1,175 @@
+package lifecycle
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/vzcluster/vzcluster/internal/takeover"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/store/snapfile"
+)
+
+// sought tells whether c has to be looked for: the records were restored, or it runs on a node that has reported only after the search.
+func sought(c cluster.Container, seen session.Snapshot) bool {
+	return c.Adopt || c.Missing && c.Migration == "" && slices.ContainsFunc(holders(c.CTID, seen), func(h holder) bool {
+		return h.node != c.Node && h.c.State == cluster.CopyRunning && h.c.Epoch >= c.FirstEpoch && c.KeptAs(h.node, h.c.Epoch) < 0
+	})
+}
+
+// Find is c after its adoption, if the cluster had only these nodes, with the record of its migration. found: a node has it. While next.Adopt
+// is still set, its reason says why.
+func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluster.Node, seen session.Snapshot, now time.Time) (next cluster.Container, m *cluster.Migration, found bool) {
+	c.Adopt = true
+	open := record.OpenMigration(st.Migrations(), c)
+	a := adopt(c, open, nodes, seen, now, ctl.finish())
+	if a.c.Adopt {
+		return a.c, nil, false
+	}
+	newer := c
+	best, node, err := newestRecord(c, a.from, seen)
+	if err == nil {
+		err = adoptFiles(&newer, best, node)
+	}
+	if err == nil {
+		err = record.RequireSpecFormat(st, newer.Spec)
+	}
+	if err != nil {
+		c.Reason = "not adopted yet: " + rpcerr.Message(err)
+		return c, nil, false
+	}
+	a = adopt(newer, open, nodes, seen, now, ctl.finish())
+	next, found = a.c, a.from.node != ""
+	if newer.SpecGen != c.SpecGen { // the node's record knows better than the migration's where the files are
+		next.Spec = newer.Spec
+	}
+	if next.Task.Open && found && takeover.Whole(a.from.c.CopyInfo) { // an import
+		next.CloseTask(cluster.TaskResult{}, now)
+	}
+	next.HAPending = next.Spec.HA && !a.from.c.Guarded
+	missing := !found && !next.Spec.AllShared() && next.State == cluster.ContainerStopped
+	if next.Missing = missing && st.FormatInForce() >= cluster.Format6; next.Missing && c.Spec.OnBoot && !c.Spec.HA {
+		next.Want, next.BootID = c.Want, c.BootID // its disk may only be late
+	}
+	if st.FormatInForce() >= cluster.Format5 && (found || missing) {
+		adoptCopies(&next, a.from, a.m, seen, now.UTC())
+	}
+	if st.FormatInForce() >= cluster.Format6 && best.Container != nil {
+		next.Adopted = cluster.Lineage{From: best.Container.Replica.Since, To: best.Epoch, At: next.Epoch}
+	}
+	return next, a.m, found
+}
+
+// outdated tells whether the container is known to have gone on elsewhere since it had h's files.
+func outdated(c cluster.Container, h holder, seen session.Snapshot) bool {
+	if h.c.Epoch == 0 && h.node == c.Node {
+		return false
+	}
+	for _, r := range seen.Nodes {
+		late, _ := r.RecordOf(c.CTID, cluster.HeldWithoutRoot)
+		if standby := r.ReplicaOf(c.CTID, time.Time{}); standby.Complete && standby.Epoch > h.c.Epoch || late.Epoch > h.c.Epoch {
+			return true
+		}
+	}
+	left := h.node != c.Node && c.Migration == "" && h.c.Epoch+snapfile.Jump < c.Epoch && !c.Missing
+	return left || h.c.Epoch == 0 || c.KeptAs(h.node, h.c.Epoch) >= 0
+}
+
+// newestRecord finds the record of from's copy, or without one that of the newest replica or missing root.
+func newestRecord(c cluster.Container, from holder, seen session.Snapshot) (best cluster.CopyRecord, node string, err error) {
+	if r := seen.Nodes[from.node]; r != nil {
+		rec, _ := r.RecordOf(c.CTID, cluster.HeldAsContainer)
+		switch format := r.Info.Features.Format; {
+		case !takeover.Whole(from.c.CopyInfo) || from.c.Epoch == 0:
+			return best, "", nil
+		case r.Inventory.Taken && rec.Epoch != from.c.Epoch:
+			err = fmt.Errorf("node %s has yet to describe it", from.node)
+		case from.c.SpecGen > c.SpecGen && (format == cluster.Format4 || format == cluster.Format5):
+			err = fmt.Errorf("its parameters have changed since, and the agent of node %s is too old to tell how; upgrade that agent", from.node)
+		}
+		return rec, from.node, err
+	}
+	for _, name := range slices.Sorted(maps.Keys(seen.Nodes)) {
+		r := seen.Nodes[name]
+		standby, described := r.RecordOf(c.CTID, cluster.HeldAsReplica)
+		if r.ReplicaOf(c.CTID, time.Time{}).Complete && r.Inventory.Taken && !described {
+			return best, "", fmt.Errorf("node %s has yet to describe its replica", name)
+		}
+		if standby.Container != nil && (standby.Epoch > best.Epoch || standby.Epoch == best.Epoch && best.Role == standby.Role && standby.Container.SpecGen > best.Container.SpecGen) {
+			best, node = standby, name
+		}
+		if late, _ := r.RecordOf(c.CTID, cluster.HeldWithoutRoot); late.Container != nil && late.Epoch >= best.Epoch &&
+			!outdated(c, holder{node: name, c: session.CopyReport{CopyInfo: cluster.CopyInfo{Epoch: late.Epoch}}}, seen) {
+			best, node = late, name
+		}
+	}
+	return best, node, nil
+}
+
+// adoptFiles takes from a node's record all that describes the container's files, and what protects them.
+func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) error {
+	if best.Container == nil || best.Role == cluster.HeldAsReplica && best.Container.SpecGen <= c.SpecGen && best.Container.Created.Equal(c.Created) {
+		return nil
+	}
+	was, rec := *c, *best.Container
+	if err := takeover.TakeFiles(c, rec); err != nil {
+		return fmt.Errorf("%w; 'adopt %s' replaces the masters' record", err, c.CTID)
+	}
+	s := &c.Spec
+	s.Binds, s.Devices, c.DiskBefore, c.AttachmentsBefore = rec.Spec.Binds, rec.Spec.Devices, rec.DiskBefore, rec.AttachmentsBefore
+	if rec.SpecGen >= was.SpecGen || s.Validate() != nil {
+		s.Replica, s.ReplicaInterval, s.MaxDataLoss, s.HA = rec.Spec.Replica, rec.Spec.ReplicaInterval, rec.Spec.MaxDataLoss, rec.Spec.HA
+		s.Protect, c.Given = s.Protect || rec.Spec.Protect, rec.Given
+	}
+	if rec.LastBackup.Taken.After(c.LastBackup.Taken) {
+		c.LastBackup = rec.LastBackup
+	}
+	if c.Replica.Promote, c.Replica.Kept = false, (cluster.CopyName{}); !rec.Created.Equal(was.Created) || was.State == cluster.ContainerCreating {
+		c.Created, c.State = rec.Created, cluster.ContainerStopped // an order to destroy was about an earlier container
+	}
+	if best.Role == cluster.HeldWithoutRoot {
+		c.Node = node
+	}
+	return s.Validate()
+}
+
+// adoptCopies allows for failovers that the restored records do not know of: any other copy may hold writes that the container lacks.
+func adoptCopies(c *cluster.Container, from holder, m *cluster.Migration, seen session.Snapshot, now time.Time) {
+	if c.Spec.AllShared() {
+		return
+	}
+	c.Kept = slices.DeleteFunc(slices.Clone(c.Kept), func(k cluster.KeptCopy) bool { return k.Node == from.node && (k.Standby || k.Epoch >= from.c.Epoch) })
+	var newest cluster.HeldReplica
+	for _, node := range slices.Sorted(maps.Keys(seen.Nodes)) {
+		r := seen.Nodes[node]
+		if r == nil {
+			continue
+		}
+		for _, rec := range r.Inventory.Records[c.CTID] { // the same snapshot may have been restored before
+			c.Epoch = max(c.Epoch, rec.Epoch+1)
+		}
+		if cp, has := r.Find(c.CTID); has && node == c.Node && node != from.node {
+			c.Kept = append(c.Kept, cluster.KeptCopy{Node: node, Epoch: cp.Epoch, At: now, Found: true})
+		}
+		h := r.ReplicaOf(c.CTID, now)
+		if !h.Complete || node == c.Node || c.KeepsStandby(node) || c.Spec.Replica == "" || node == c.Replica.Retained {
+			continue
+		}
+		if h.Epoch > newest.Epoch || h.Epoch == newest.Epoch && uint64(h.Age) < uint64(newest.Age) {
+			c.Replica.Forget(node)
+			newest, c.Replica.Node = h, node
+		}
+	}
+	if c.KeepBelow = c.Epoch; c.Migration != "" {
+		c.KeepBelow = m.Epoch // its source's copy has a successor
+	}
+	if from.node != "" {
+		c.Replica.Forget(c.Node)
+		c.Replica.Since, c.Replica.Promote, c.Replica.Kept = c.Epoch, false, cluster.CopyName{}
+	}
+}

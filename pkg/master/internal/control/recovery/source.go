@@ -1,0 +1,105 @@
+package recovery
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/takeover"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/failover"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+)
+
+// named goes on from the copy that an operator has chosen.
+func (p Planner) named(tx *placement.Txn, t Takeover, name string) (Takeover, error) {
+	cp, err := pick(t.next, t.copies, name)
+	if err != nil {
+		return t, err
+	}
+	if usual, err := p.present(tx, t); usual.Copy == cp.ID {
+		return usual, err
+	}
+	if err := t.refuseOthers(); err != nil {
+		return t, err
+	}
+	return p.from(tx, t, cp)
+}
+
+// present goes on from the newest state of the container's present files that is no backup. Copy is set if there is one, even if no node can start it.
+func (p Planner) present(tx *placement.Txn, t Takeover) (Takeover, error) {
+	c := t.next
+	if t.found {
+		t.To, t.Source, t.Copy = c.Node, cluster.FromFound, t.foundID()
+		t.Age, t.Loss, t.Warnings = -1, -1, []string{"it lacks what it has written on " + strings.Join(t.Silent, " or ") + ", if it was there later"}
+		return t, nil
+	}
+	m := record.OpenMigration(tx.State().Migrations(), c)
+	source, none := pick(c, t.copies, cluster.FromSource)
+	if committed := m != nil && m.Phase == cluster.PhaseCommitted; committed && none == nil && (m.Storage != nil || !m.Standby || len(c.SnapshotFiles()) > 0 && p.revives(tx, source)) {
+		return p.from(tx, t, source)
+	} else if committed && m.Storage != nil {
+		return t, rpcerr.RefuseForNow("its migration %s was changing its storage, and node %s has not reported its former files", m.ID, m.Source)
+	}
+	c.Adopt = t.restored // nothing has fenced it
+	found, err := ha.Source(tx.State(), c, p.Seen, p.Now, p.HA.Leases)
+	if err != nil {
+		return t, err
+	}
+	return p.give(tx, t, found)
+}
+
+// give is the failover that the masters also make of their own accord.
+func (p Planner) give(tx *placement.Txn, t Takeover, found failover.Promotion) (Takeover, error) {
+	var cp takeover.Copy
+	if i := slices.IndexFunc(t.copies, func(o takeover.Copy) bool { return o.Node == found.To && o.Problem == "" && o.Kind != cluster.FromKept }); i >= 0 {
+		cp = t.copies[i]
+	}
+	r := placement.Request{Container: t.next, Node: found.To}
+	if t.OwnerReports && !t.restored {
+		r.Exclude = map[string]string{t.From: "its present node"}
+	}
+	to, err := tx.Choose(r)
+	if found.Source == cluster.FromStorage && t.next.Spec.UsesHost() {
+		found.Warnings = append(found.Warnings, "it gets the bind mounts and devices of "+to.Name)
+	}
+	if found.Source == cluster.FromStorage && t.restored {
+		found.Warnings = append(found.Warnings, "the restored records lack the volumes and snapshots that it has got since; 'set --volume' takes such a volume over")
+	}
+	t.next.Kept = slices.Clone(t.next.Kept)
+	ha.Give(&t.next, to, &found, p.Seen, p.Now.UTC())
+	found.From, found.To, found.Copy, found.Unfenced = t.From, to.Name, cp.ID, t.Unfenced
+	t.FailoverPlan = found.FailoverPlan
+	t.Warnings = append(t.Warnings, alternatives(t.copies, cp)...)
+	return t, err
+}
+
+func (p Planner) revives(tx *placement.Txn, cp takeover.Copy) bool {
+	return p.Seen.Nodes[cp.Node].Inventory.Taken && tx.State().FormatInForce() >= cluster.Format6
+}
+
+// from goes on from any usable copy.
+func (p Planner) from(tx *placement.Txn, t Takeover, cp takeover.Copy) (_ Takeover, err error) {
+	c := t.next
+	switch t.Copy = cp.ID; {
+	case cp.Kind == cluster.FromStorage:
+		return p.give(tx, t, failover.Promotion{FailoverPlan: cluster.FailoverPlan{CTID: c.CTID, Source: cluster.FromStorage, Warnings: cp.Notes}})
+	case cp.Kind == cluster.FromBackup:
+		err = p.restore(tx, &t, p.Backups[slices.IndexFunc(p.Backups, func(b cluster.StoredBackup) bool { return backupID(b.BackupRef) == cp.ID })], "")
+	case cp.Role != cluster.HeldAsReplica && !p.revives(tx, cp):
+		return t, rpcerr.Refuse("its copy %s: %s", cp.ID, takeover.TooOld(cp.Node))
+	default:
+		to, _ := tx.Nodes().Get(cp.Node)
+		plan, unfit := takeover.Start(&t.next, cp, t.copies, to, p.Now.UTC())
+		if unfit != nil {
+			return t, rpcerr.Refuse("its copy %s: %v", cp.ID, unfit)
+		}
+		plan.From, plan.Unfenced, c.Spec = t.From, t.Unfenced, t.next.Spec
+		t.FailoverPlan = plan
+		_, err = tx.Choose(placement.Request{Container: c, Node: cp.Node})
+	}
+	t.Warnings = append(t.Warnings, alternatives(t.copies, cp)...)
+	return t, err
+}

@@ -1,0 +1,72 @@
+package container
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/opencontainers/runc/libcontainer"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// records is the runtime as an [inventory.Keeper].
+type records struct{ r *Runtime }
+
+func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.CopyRecord, error) {
+	r := k.r
+	recorded, err := os.ReadDir(r.copies.ConfDir())
+	if err != nil && !diskLost(err) {
+		return nil, err
+	}
+	started, err := os.ReadDir(r.boxes.StateRoot())
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	var ctids []string
+	for _, e := range append(recorded, started...) {
+		if ctid := strings.TrimSuffix(e.Name(), ".json"); sys.IsCTID(ctid) {
+			ctids = append(ctids, ctid)
+		}
+	}
+	slices.Sort(ctids)
+	all := r.standby.Records(func(ctid string) bool { return want(cluster.HeldAsReplica, ctid) })
+	for _, ctid := range slices.Compact(ctids) {
+		role := cluster.HeldWithoutRoot
+		if !want(role, ctid) {
+			if role = cluster.HeldAsContainer; !want(role, ctid) {
+				continue
+			}
+		}
+		rec, unread := copies.ReadRecord(r.copies.ConfPath(ctid))
+		one := rec.Describe(role)
+		if one.CTID = ctid; role == cluster.HeldWithoutRoot {
+			_, st, _, err := r.boxes.Running(ctid)
+			one.Runs = err != nil || st != libcontainer.Stopped
+		}
+		if unread == nil || one.Runs {
+			all = append(all, one)
+		}
+	}
+	return append(all, r.copies.SetAside()...), nil
+}
+
+func (k records) Rebuild(ctx context.Context, c cluster.Container) error {
+	defer k.r.copies.Lock(c.CTID)()
+	if _, _, err := k.r.copies.Held(c.CTID); !errors.Is(err, copies.ErrNoRecord) {
+		return err
+	}
+	k.r.log.Warn("a root has no record, and gets the masters'", "ctid", c.CTID, "epoch", c.Epoch)
+	return cmp.Or(k.r.copies.MakeDirs(), k.r.copies.Record(ctx, copies.Unapplied(c)))
+}
+
+func (k records) Halt(_ context.Context, c cluster.Container) error {
+	defer k.r.copies.Lock(c.CTID)()
+	return k.r.boxes.Clean(c.CTID)
+}

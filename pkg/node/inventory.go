@@ -1,0 +1,103 @@
+package node
+
+import (
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/inventory"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// userDataBudget bounds the only large part of the records in one report.
+const userDataBudget = 1 << 20
+
+// takeInventory reads the records that the masters may need. found are the copies of the same look.
+func (a *Agent) takeInventory(found []Copy) ([]cluster.CopyRecord, error) {
+	keeper := inventory.Of(a.cfg.Runtime)
+	if keeper == nil {
+		return nil, nil
+	}
+	here := make(map[string]bool, len(found))
+	for _, c := range found {
+		here[c.CTID] = true
+	}
+	records, err := keeper.Records(func(role cluster.CopyRole, ctid string) bool {
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		switch role {
+		case cluster.HeldWithoutRoot:
+			return !here[ctid]
+		case cluster.HeldAsReplica:
+			return a.directed && !slices.ContainsFunc(a.replicaOrders.Hold, func(c cluster.Container) bool { return c.CTID == ctid })
+		case cluster.HeldAsContainer:
+			_, owned := a.wanted[ctid]
+			return a.directed && !owned && a.busy[ctid] == nil && a.running[ctid] == nil // else its record may still change
+		}
+		return true
+	})
+	left := userDataBudget
+	for i, r := range records {
+		if r.Container == nil {
+			continue
+		}
+		if size := len(r.Container.Spec.UserData); size <= left {
+			left -= size
+		} else {
+			r.Container.Spec.UserData, records[i].Cut = "", true
+		}
+	}
+	return records, err
+}
+
+// inventoryReport is called with mu held.
+func (a *Agent) inventoryReport() ([]byte, error) {
+	if inventory.Of(a.cfg.Runtime) == nil {
+		return nil, nil
+	}
+	out, moving := cluster.Inventory{Records: a.records}, map[string]bool{}
+	for _, m := range a.migrations {
+		if !m.over {
+			moving[m.begin.Attempt.Container.CTID] = true
+		}
+	}
+	for ctid, w := range a.wanted {
+		if _, have := a.liveCopy(ctid); !have && a.looked && a.busy[ctid] == nil && !moving[ctid] && shouldHave(w.c) {
+			out.Lacks = append(out.Lacks, cluster.CopyName{CTID: ctid, Epoch: w.c.Epoch})
+		}
+	}
+	slices.SortFunc(out.Lacks, func(a, b cluster.CopyName) int { return strings.Compare(a.CTID, b.CTID) })
+	return json.Marshal(out)
+}
+
+// shouldHave tells whether a container's node has had its files, and has no order to get them.
+func shouldHave(c cluster.Container) bool {
+	return (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning) && !c.Spec.AllShared() && !c.Replica.Promote
+}
+
+// rootless finds what is left of a copy whose root is missing. Called with mu held.
+func (a *Agent) rootless(ctid string) (cluster.CopyRecord, bool) {
+	for _, r := range a.records {
+		if r.CTID == ctid && r.Role == cluster.HeldWithoutRoot {
+			return r, true
+		}
+	}
+	return cluster.CopyRecord{}, false
+}
+
+// nextHalt stops a container that has lost its root while it ran.
+func (a *Agent) nextHalt(c cluster.Container) *action {
+	if r, _ := a.rootless(c.CTID); !r.Runs || c.Want != cluster.WantStopped {
+		return nil
+	}
+	return &action{"stop", orderRemove, 0, bind(inventory.Of(a.cfg.Runtime).Halt, c)}
+}
+
+// nextRebuild gives a root without a record the masters' one.
+func (a *Agent) nextRebuild(c cluster.Container) *action {
+	keeper := inventory.Of(a.cfg.Runtime)
+	if keeper == nil || c.State == cluster.ContainerCreating || a.failed(c.CTID, orderRun, c.RunGen) {
+		return nil
+	}
+	return &action{"rebuild", orderRun, c.RunGen, bind(keeper.Rebuild, c)}
+}
