@@ -413,6 +413,13 @@ suites:
     tests: [TestPowerCutAtEveryStep, TestRolesChangeAfterCrashes, TestTargetDiesAfterCommit, TestRemovedNode]
     needs: [failpoints, debian-postgres]
     guards: [pkg/node/internal/standby, pkg/node/internal/replicate, pkg/master/internal/control/replica]
+  - name: models-long
+    groups: [long]
+    minutes: 1
+    load: computes
+    packages: [./model/recovery]
+    tests: [TestEveryPromiseHoldsWithMoreFaults]
+    guards: [internal/takeover, pkg/failover]
   - name: balance-long
     groups: [long]
     minutes: 1.3

@@ -16,7 +16,8 @@ func (a *app) adoptCommand() *cobra.Command {
 		Use:   "adopt CTID",
 		Short: "make the record of a container that only nodes know",
 		Long: "make the record of a container from that of a node: one that is newer than restored records, or was forgotten with its node. 'verify' lists\n" +
-			"them as orphans. One that runs keeps running. Its parameters are the node's, so adopt only from hosts that you trust.",
+			"them as orphans. One that runs keeps running. Its parameters are the node's, so adopt only from hosts that you trust.\n" +
+			"For a container that restored masters know, it accepts the bind mounts and host devices that its node names.",
 		Args: operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error { return a.adopt(cmd.Context(), &o, args[0]) }),
 	}
@@ -32,7 +33,7 @@ func (a *app) adopt(ctx context.Context, o *order, ctid string) error {
 	if err != nil {
 		return err
 	}
-	a.warn("forwarded ports and a backup schedule of its own are not adopted")
+	a.warn("nodes do not know its forwarded ports and its backup schedule; check them")
 	if d.Adopt || d.Missing {
 		return a.done(o, d, "", fmt.Sprintf("has a record again (%s); 'copies %s' lists what it can go on from", d.Reason, d.CTID))
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -33,6 +34,29 @@ func Check(rec cluster.Container) error {
 		err = cmp.Or(err, cluster.ValidateSnapshot(s.Name, s.Description))
 	}
 	return err
+}
+
+// MoreAccess names what of its host a node's record gives the container, and the masters' record c does not. Only an admin may grant that.
+func MoreAccess(c, rec cluster.Container) string {
+	var more []string
+	if rec.Spec.Privileged != c.Spec.Privileged {
+		more = append(more, fmt.Sprintf("--privileged=%t", rec.Spec.Privileged))
+	}
+	granted := confirmed(c).Spec
+	for _, s := range []cluster.Spec{rec.Spec, confirmed(rec).Spec} {
+		for _, b := range s.Binds {
+			if !slices.Contains(c.Spec.Binds, b) && !slices.Contains(granted.Binds, b) {
+				more = append(more, fmt.Sprintf("a bind mount of %.80q", b.Source))
+			}
+		}
+		for _, d := range s.HostDevices() {
+			if !slices.Contains(c.Spec.Devices, d) && !slices.Contains(granted.Devices, d) {
+				more = append(more, fmt.Sprintf("the device %.80q", d))
+			}
+		}
+	}
+	slices.Sort(more)
+	return strings.Join(slices.Compact(more), ", ")
 }
 
 // TakeFiles gives c all that describes the files of the copy whose record is rec.

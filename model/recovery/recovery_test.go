@@ -5,14 +5,16 @@ import (
 	"testing"
 )
 
-var (
-	plain      = Bounds{Faults: 2, Orders: 1}
-	replicated = Bounds{Faults: 1, Orders: 2, Replica: true}
-	guarded    = Bounds{Faults: 2, Orders: 1, Replica: true, HA: true}
-)
+func TestEveryPromiseHolds(t *testing.T) {
+	explore(t, Bounds{Faults: 1, Orders: 1}, Bounds{Faults: 1, Orders: 1, Replica: true, HA: true})
+}
 
-func TestEveryStateHasAWayOut(t *testing.T) {
-	for _, b := range []Bounds{plain, replicated, guarded} {
+func TestEveryPromiseHoldsWithMoreFaults(t *testing.T) {
+	explore(t, Bounds{Faults: 2, Orders: 2}, Bounds{Faults: 1, Orders: 2, Replica: true}, Bounds{Faults: 2, Orders: 1, Replica: true, HA: true})
+}
+
+func explore(t *testing.T, all ...Bounds) {
+	for _, b := range all {
 		r := Explore(b, NoMutant)
 		if t.Logf("%+v: %v", b, r); r.Violation != "" {
 			t.Error(r.Trace)
@@ -26,7 +28,7 @@ func TestEveryRuleIsNeeded(t *testing.T) {
 		Bounds
 		promise string
 	}{
-		StopBelieved: {replicated, "W1"}, LackBelieved: {small, "W1"}, SourceTrusted: {plain, "W2"},
+		StopBelieved: {Bounds{Faults: 1, Orders: 2, Replica: true}, "W1"}, LackBelieved: {small, "W1"}, SourceTrusted: {Bounds{Orders: 1}, "W2"},
 		OnlyOffline: {small, "L"}, OnlyReplicas: {small, "L"}, AwaitsAll: {small, "L"},
 	} {
 		t.Run(string(m), func(t *testing.T) {

@@ -170,6 +170,8 @@ type Container struct {
 	Missing bool          `json:"missing,omitempty"`
 	Given   []GivenVolume `json:"given,omitempty"`
 	Adopted Lineage       `json:"adopted,omitzero"`
+	// Unlisted are the tasks of which restored masters have not learnt. Their snapshots are not removed.
+	Unlisted TaskRange `json:"unlisted,omitzero"`
 }
 
 // IDRange is how many user and group ids each container has.

@@ -82,6 +82,12 @@ type TaskResult struct {
 	ResticID string `json:"restic_id,omitempty"`
 }
 
+// TaskRange is the task IDs between two others.
+type TaskRange struct {
+	After  uint64 `json:"after"`
+	Before uint64 `json:"before"`
+}
+
 // TaskCancelled begins the error of a task that was cancelled.
 const TaskCancelled = "it was cancelled"
 

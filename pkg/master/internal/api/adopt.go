@@ -25,13 +25,17 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 		if err := record.RequireFormat(tx.State(), cluster.Format6, "adopt"); err != nil {
 			return "", err
 		}
-		if c, exists := tx.Containers().Get(r.Name); exists && (!c.Adopt || c.Migration != "") {
-			return "", rpcerr.Refuse("container %s has a record; 'copies %s' lists what nodes have of it", record.Label(c), c.CTID)
-		}
 		gone, wasKnown := tx.Gone().Get(r.Name)
 		seen, _ := t.Registry.Snapshot()
 		c, err := recordFromNodes(r.Name, gone, seen)
-		if err == nil {
+		if was, exists := tx.Containers().Get(r.Name); exists {
+			if err != nil || !was.Adopt || takeover.MoreAccess(was, c) == "" {
+				return "", rpcerr.Refuse("container %s has a record; 'copies %s' lists what nodes have of it", record.Label(was), was.CTID)
+			}
+			was.Spec.Privileged, was.Spec.Binds, was.Spec.Devices = c.Spec.Privileged, c.Spec.Binds, c.Spec.Devices
+			was.IDBase, was.AttachmentsBefore, was.Reason = c.IDBase, c.AttachmentsBefore, ""
+			c = was
+		} else if err == nil {
 			err = cmp.Or(tx.CheckName(c.CTID, c.Name), tx.CheckAddresses(c.CTID, c.Spec.Net), tx.CheckNetworks(c, c.Spec.Net))
 		}
 		if err != nil {
@@ -69,7 +73,8 @@ func recordFromNodes(ctid string, gone cluster.Gone, seen session.Snapshot) (c c
 	}
 	rec := *best.Container
 	c = cluster.Container{CTID: ctid, Name: rec.Name, Node: node, Epoch: max(best.Epoch, gone.Epoch) + 1, Spec: rec.Spec, SpecGen: rec.SpecGen, IDBase: rec.IDBase,
-		Digest: rec.Digest, Created: rec.Created, Want: cluster.WantStopped, State: cluster.ContainerStopped, RunGen: 1, Adopt: true}
+		Digest: rec.Digest, Created: rec.Created, Want: cluster.WantStopped, State: cluster.ContainerStopped, RunGen: 1, Adopt: true,
+		AttachmentsBefore: rec.AttachmentsBefore}
 	if c.Name != "" {
 		err = cluster.ValidateName(c.Name)
 	}

@@ -230,7 +230,7 @@ func pruneDir(dir string, c cluster.Container, keep []string) error {
 	err := sys.RemoveEntries(dir, func(name string) bool {
 		digits, _, _ := strings.Cut(name, ".")
 		id, err := strconv.ParseUint(digits, 10, 64)
-		return err != nil || id > c.Task.ID || slices.Contains(keep, name)
+		return err != nil || id > c.Task.ID || c.Unlisted.After < id && id < c.Unlisted.Before || slices.Contains(keep, name)
 	})
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -40,7 +41,7 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		err = record.RequireSpecFormat(st, newer.Spec)
 	}
 	if err != nil {
-		c.Reason = "not adopted yet: " + rpcerr.Message(err)
+		c.Reason = record.ClipText("not adopted yet: " + rpcerr.Message(err))
 		return c, nil, false
 	}
 	a = adopt(newer, open, nodes, seen, now, ctl.finish())
@@ -61,6 +62,9 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 	}
 	if st.FormatInForce() >= cluster.Format6 && best.Container != nil {
 		next.Adopted = cluster.Lineage{From: best.Container.Replica.Since, To: best.Epoch, At: next.Epoch}
+		next.Unlisted = cmp.Or(best.Container.Unlisted, c.Unlisted)
+	} else if st.FormatInForce() >= cluster.Format6 {
+		next.Unlisted = cluster.TaskRange{After: c.Task.ID, Before: uint64(max(now.UnixMilli(), 0))}
 	}
 	return next, a.m, found
 }
@@ -117,11 +121,17 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 		return nil
 	}
 	was, rec := *c, *best.Container
+	if more := takeover.MoreAccess(was, rec); more != "" {
+		return fmt.Errorf("node %s says that it has %s; if that is right, an admin accepts it with 'adopt %s'", node, more, c.CTID)
+	}
 	if err := takeover.TakeFiles(c, rec); err != nil {
-		return fmt.Errorf("%w; 'adopt %s' replaces the masters' record", err, c.CTID)
+		return err
 	}
 	s := &c.Spec
 	s.Binds, s.Devices, c.DiskBefore, c.AttachmentsBefore = rec.Spec.Binds, rec.Spec.Devices, rec.DiskBefore, rec.AttachmentsBefore
+	if len(rec.Directories) > 0 && len(rec.Directories) <= len(s.Binds) {
+		c.Directories = rec.Directories
+	}
 	if rec.SpecGen >= was.SpecGen || s.Validate() != nil {
 		s.Replica, s.ReplicaInterval, s.MaxDataLoss, s.HA = rec.Spec.Replica, rec.Spec.ReplicaInterval, rec.Spec.MaxDataLoss, rec.Spec.HA
 		s.Protect, c.Given = s.Protect || rec.Spec.Protect, rec.Given
