@@ -87,7 +87,7 @@ suites:
     minutes: 1.5
     load: computes
     packages: [./e2e/sim]
-    tests: [TestScenarios, TestRecoveryTable, TestReplicasInMaintenance, TestRemovalOfANodeWithCopies, TestRollingStopsAndResumes]
+    tests: [TestScenarios, TestDisasters, TestRecoveryTable, TestReplicasInMaintenance, TestRemovalOfANodeWithCopies, TestRollingStopsAndResumes]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: provider
     groups: [test, unit]

@@ -135,10 +135,11 @@ func (w *World) finish() error {
 	w.mu.Lock()
 	w.traps = nil
 	w.mu.Unlock()
-	if err := w.settle(); err != nil {
+	if w.lineage != nil {
+		w.wayOut()
+	} else if err := w.settle(); err != nil {
 		w.broken("%v", err)
-	}
-	if err := w.verify(); err != nil {
+	} else if err := w.verify(); err != nil {
 		w.broken("verify: %v", err)
 	}
 	w.mu.Lock()

@@ -70,11 +70,14 @@ func (c *client) key() string {
 	return fmt.Sprintf("op-%d", c.w.keys)
 }
 
+// maxDataLoss is that of each container with a replica.
+const maxDataLoss = 45 * time.Second
+
 // create makes a container on a node.
 func (c *client) create(name, on string, words []string) error {
 	spec := cluster.Spec{Template: "t", OnBoot: true, Resources: cluster.Resources{CPUMilli: 100, MemoryBytes: 256 << 20, DiskBytes: 1 << 30}}
 	if slices.Contains(words, "replica") {
-		spec.Replica, spec.ReplicaInterval, spec.MaxDataLoss, spec.HA = cluster.ReplicaAuto, 5*time.Second, 45*time.Second, slices.Contains(words, "ha")
+		spec.Replica, spec.ReplicaInterval, spec.MaxDataLoss, spec.HA = cluster.ReplicaAuto, 5*time.Second, maxDataLoss, slices.Contains(words, "ha")
 	} else if slices.Contains(words, "ha") {
 		spec.HA, spec.Storage = true, storageName
 	}

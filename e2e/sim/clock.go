@@ -27,7 +27,7 @@ func (w *World) stamped(host string, t store.Txn) store.Txn {
 	w.mu.Lock()
 	ahead := w.clocks[host]
 	w.mu.Unlock()
-	if ahead == 0 {
+	if ahead == 0 && w.lineage == nil {
 		return t
 	}
 	t.Put = maps.Clone(t.Put)
@@ -37,8 +37,22 @@ func (w *World) stamped(host string, t store.Txn) store.Txn {
 			if err != nil || at.IsZero() {
 				return quoted
 			}
+			if l := w.lineage; l != nil && l.copied(at, ahead) {
+				return quoted
+			}
 			return at.Add(ahead).AppendFormat(nil, `"`+time.RFC3339Nano+`"`)
 		})
 	}
 	return t
+}
+
+// copied tells a moment that was stored before from a new reading of a clock. It must stay, since that of its creation identifies a container.
+func (l *lineage) copied(at time.Time, ahead time.Duration) bool {
+	l.mu.Lock()
+	known := l.marked("moment", at.UnixNano())
+	l.mu.Unlock()
+	if !known {
+		l.mark("moment", at.Add(ahead).UnixNano())
+	}
+	return known
 }

@@ -7,6 +7,8 @@
 //	truth.go      what runs where, from the fake kernels: two copies, or a workload that goes back, are noticed at that very instant
 //	replica.go    replicas and kept copies of such a host; history.go notices a failover that loses too much, and a newer copy that is deleted
 //	gateway.go    an overlay's gateway in those kernels: two that answer are noticed likewise
+//	tasks.go      snapshots, rollbacks, suspension and backups; vault.go: their repository; inventory.go: the records on a disk
+//	disasters.go  faults that last; lineage.go notices writes whose last copy is deleted; rescue.go looks for a way out by commands
 //	checks.go     what has to hold when everything is over
 //	script.go     the language of the scenarios; scenario.go runs one
 //
@@ -45,6 +47,16 @@
 //	after 5s: ...                        wait 5s; settle: until nothing is left to do
 //
 // At the end every fault is over, and everything must come to rest with one copy of each container, nothing left behind, and a clean `verify`.
+//
+// After "cluster tasks" nothing is destroyed, and at the end commands must instead get each container to run of which a whole copy is left.
+// There is more to say then. "@web" is the node of web.
+//
+//	snapshot web a [memory]              also rollback and delete-snapshot
+//	backup web                           with --keep-last 1; also restore-backup, suspend, cancel, drop-kept, and set-ha web yes
+//	lose-host n1 | remove n1             it never returns; 'node remove --force'
+//	lose-disk n1 | late-disk n1 30s      it boots with an empty disk; without one
+//	save-masters | restore-masters       a snapshot of the store
+//	rescue web                           an operator starts it, or else takes any of its copies
 //
 // The phases of the recovery table (recovery_test.go) are those of a migration, cut where something becomes durable: planned and copying are
 // Prepare and Copy; arming, dumping and shipping are Switch; ready is the moment of the commit; committed and releasing are Committed.

@@ -30,7 +30,7 @@ var took = map[string]time.Duration{
 	"source.dump": 60 * time.Millisecond, "source.thaw": time.Millisecond, "source.forward": time.Millisecond, "source.destroy": 200 * time.Millisecond,
 	"target.reserve": 5 * time.Millisecond, "target.arm": 40 * time.Millisecond, "target.restore": 30 * time.Millisecond,
 	"target.release": 15 * time.Millisecond, "target.discard": 50 * time.Millisecond,
-	"round": 40 * time.Millisecond, "promote": 80 * time.Millisecond, "keep": 60 * time.Millisecond, "drop": 100 * time.Millisecond,
+	"task": time.Second, "round": 40 * time.Millisecond, "promote": 80 * time.Millisecond, "keep": 60 * time.Millisecond, "drop": 100 * time.Millisecond,
 	"gateway.serve": 60 * time.Millisecond, "gateway.renew": 100 * time.Microsecond, "gateway.resign": 60 * time.Millisecond,
 }
 
@@ -101,7 +101,7 @@ func (e *engine) Copies(ctx context.Context) ([]node.Copy, error) {
 }
 
 func recordOf(c cluster.Container) *record {
-	return &record{ctid: c.CTID, epoch: c.Epoch, runGen: c.RunGen, specGen: c.SpecGen, storage: c.Spec.Storage, ha: c.Spec.HA}
+	return &record{ctid: c.CTID, epoch: c.Epoch, runGen: c.RunGen, specGen: c.SpecGen, storage: c.Spec.Storage, ha: c.Spec.HA, stored: c}
 }
 
 // Create implements [node.Runtime].
@@ -153,7 +153,7 @@ func (e *engine) Start(ctx context.Context, c cluster.Container) error {
 		if t := m.tasks[c.CTID]; t != nil && !t.runs() {
 			return errors.New("it is frozen")
 		}
-		r.before, r.starting = r.runGen, true
+		r.before, r.starting, r.stored = r.runGen, true, c
 		r.epoch, r.runGen, r.specGen, r.ha, r.fenced, r.torn = c.Epoch, c.RunGen, c.SpecGen, c.Spec.HA, false, false
 		return nil
 	}); err != nil {
@@ -228,7 +228,7 @@ func (e *engine) Apply(ctx context.Context, c cluster.Container) error {
 		if r == nil || r.epoch > c.Epoch {
 			return errors.New("this host holds no copy of that epoch")
 		}
-		r.epoch, r.specGen, r.ha = c.Epoch, c.SpecGen, c.Spec.HA
+		r.epoch, r.specGen, r.ha, r.stored = c.Epoch, c.SpecGen, c.Spec.HA, c
 		if t := m.tasks[c.CTID]; t != nil {
 			t.epoch, t.guarded = c.Epoch, c.Spec.HA
 		}
@@ -255,6 +255,7 @@ func (m *machine) remove(ctid string, epoch cluster.Epoch, all bool) error {
 	m.end(ctid)
 	root := m.root(ctid)
 	delete(m.disk, ctid)
+	m.takeArchives(ctid)
 	if r.storage != "" && (!all || !m.w.storage.owned(m, ctid, epoch)) {
 		return nil // the disk is another node's by now
 	}

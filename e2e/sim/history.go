@@ -42,6 +42,11 @@ func (t *truth) promotes(m *machine, c cluster.Container, s standby) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	h, name := t.historyOf(c.CTID), t.w.nameOf(c.CTID)
+	t.w.events.add("%s: %s is made from its replica", m.name, name)
+	if l := t.w.lineage; l != nil {
+		l.mark("promoted", c.CTID, s.count)
+		return
+	}
 	lost := time.Duration(max(t.seen[c.CTID], s.count)-s.count) * beat
 	if lost > c.Spec.MaxDataLoss && !h.byHand {
 		t.w.broken("%s has lost %v on %s, and may lose %v", name, lost, m.name, c.Spec.MaxDataLoss)
@@ -53,11 +58,14 @@ func (t *truth) promotes(m *machine, c cluster.Container, s standby) {
 		h.lost = append(h.lost, fork{c.Epoch, t.seen[c.CTID]})
 	}
 	t.seen[c.CTID], h.forks = s.count, append(h.forks, fork{c.Epoch, s.count})
-	t.w.events.add("%s: %s is made from its replica", m.name, name)
 }
 
 // deletes is called when files of a container are removed or overwritten.
 func (t *truth) deletes(m *machine, ctid string, epoch cluster.Epoch, count uint64) {
+	if l := t.w.lineage; l != nil {
+		l.deletes(m, ctid, count)
+		return
+	}
 	c, known := t.w.records.View().Containers().Get(ctid)
 	t.mu.Lock()
 	defer t.mu.Unlock()

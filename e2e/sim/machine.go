@@ -39,6 +39,11 @@ type machine struct {
 	oldAgent bool                        // its next agent knows no replicas
 	refuses  map[string]error            // by call: "round", "promote" or "drop"
 
+	keptWith map[cluster.CopyName]keptRecord
+	rootless map[string]*record // by CTID: their roots have gone with a disk
+	away     *rootsDisk         // while it is late
+	lost     atomic.Bool        // it never boots again
+
 	shutsDown bool // why its agent was last told to end
 
 	alter    func(*cluster.NodeInfo) // makes it unlike the others
@@ -61,6 +66,9 @@ type record struct {
 	// before is the start order before one that is under way.
 	before   uint64
 	starting bool
+
+	stored  cluster.Container // as of the last order
+	journal cluster.Task      // the last that has begun
 }
 
 // tasks are a container's processes. They count, and make each number durable before they show it to anybody: it must never go back.

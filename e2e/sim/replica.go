@@ -27,11 +27,11 @@ var (
 
 // standby is a complete replica.
 type standby struct {
-	epoch   cluster.Epoch
-	count   uint64
-	at      time.Time // no later than its instant
-	boot    int       // its age is known only in this one
-	volumes []string
+	epoch  cluster.Epoch
+	count  uint64
+	at     time.Time // no later than its instant
+	boot   int       // its age is known only in this one
+	stored cluster.Container
 }
 
 func volumesOf(c cluster.Container) (names []string) {
@@ -116,7 +116,7 @@ func (e replicator) ServeReplica(c cluster.Container, _ *vzpb.TransferOpen, stre
 		if m.standby[c.CTID].epoch < c.Epoch {
 			m.dropStandby(c.CTID)
 		}
-		m.standby[c.CTID] = standby{c.Epoch, f.GetRoundEnd().GetLast(), at, m.boots, volumesOf(c)}
+		m.standby[c.CTID] = standby{c.Epoch, f.GetRoundEnd().GetLast(), at, m.boots, c}
 		return nil
 	}); err != nil {
 		return err
@@ -138,7 +138,7 @@ func (e replicator) Replicas() (held []cluster.HeldReplica, kept []cluster.KeptR
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for ctid, s := range m.standby {
-		h := cluster.HeldReplica{CopyName: cluster.CopyName{CTID: ctid, Epoch: s.epoch}, Complete: true, Age: -1, Volumes: s.volumes}
+		h := cluster.HeldReplica{CopyName: cluster.CopyName{CTID: ctid, Epoch: s.epoch}, Complete: true, Age: -1, Volumes: volumesOf(s.stored)}
 		if s.boot == m.boots {
 			h.Age = time.Since(s.at)
 		}
@@ -158,9 +158,9 @@ func (e replicator) Promote(ctx context.Context, c cluster.Container) error {
 			return cmp.Or(err, errors.New("this host holds no replica"))
 		}
 		delete(m.standby, c.CTID)
-		m.disk[c.CTID] = recordOf(c)
+		m.takeArchives(c.CTID)
 		m.w.truth.promotes(m, c, s)
-		return errors.Join(os.MkdirAll(m.root(c.CTID), 0o755), writeCount(m.root(c.CTID), s.count))
+		return m.put(c, s.count)
 	})
 }
 
@@ -196,6 +196,7 @@ func (e replicator) retire(ctx context.Context, name cluster.CopyName, save func
 		m.end(name.CTID)
 		count, err := readCount(root)
 		save(r.epoch, count)
+		m.keptWith[cluster.CopyName{CTID: name.CTID, Epoch: r.epoch}] = keptRecord{r.stored, m.takeArchives(name.CTID)}
 		delete(m.disk, name.CTID)
 		return errors.Join(err, os.RemoveAll(root))
 	})
@@ -218,7 +219,7 @@ func (e replicator) SetAside(ctx context.Context, a migrate.Attempt) error {
 func (e replicator) Demote(ctx context.Context, a migrate.Attempt, age time.Duration) error {
 	ctid, at := a.Container.CTID, time.Now().Add(-age)
 	return e.retire(ctx, cluster.CopyName{CTID: ctid, Epoch: a.Epoch}, func(_ cluster.Epoch, count uint64) {
-		s := standby{a.Epoch, count, at, e.m.boots, volumesOf(a.Container)}
+		s := standby{a.Epoch, count, at, e.m.boots, a.Container}
 		if age < 0 {
 			s.boot = 0
 		}

@@ -66,6 +66,8 @@ func (top *Topology) parse(text string) error {
 			top.Shared = true
 		case word == "replicas":
 			top.Replicas = true
+		case word == "tasks":
+			top.Tasks = true
 		case word == "overlay":
 			top.Overlay = true
 		case err != nil:

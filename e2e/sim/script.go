@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -55,6 +56,9 @@ func (s *script) one(line string) error {
 	for i, a := range args {
 		if a == "leader" {
 			args[i] = s.w.leader()
+		} else if name, ok := strings.CutPrefix(a, "@"); ok {
+			c, _ := s.w.records.View().FindContainer(name)
+			args[i] = cmp.Or(c.Node, "n1")
 		}
 	}
 	return c.do(s.w, args)

@@ -32,7 +32,9 @@ func (t *truth) starts(m *machine, ctid string, k *tasks) {
 		t.w.broken("two copies of %s run: on %s, and now on %s", t.w.nameOf(ctid), other, m.name)
 	}
 	on[m.name] = true
-	if n := k.count; n < t.seen[ctid] {
+	if l := t.w.lineage; l != nil {
+		l.starts(m, ctid, k)
+	} else if n := k.count; n < t.seen[ctid] {
 		t.w.broken("%s has gone back in time on %s: it has shown %d, and goes on from %d", t.w.nameOf(ctid), m.name, t.seen[ctid], n)
 	}
 	t.w.events.add("%s: %s runs", m.name, t.w.nameOf(ctid))
@@ -43,6 +45,9 @@ func (t *truth) stops(m *machine, ctid string, k *tasks) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.runs[ctid], m.name)
+	if l := t.w.lineage; l != nil {
+		l.stops(ctid, k.now())
+	}
 	t.seen[ctid] = max(t.seen[ctid], k.now())
 	t.w.events.add("%s: %s stands still", m.name, t.w.nameOf(ctid))
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
@@ -34,6 +35,7 @@ type Topology struct {
 	Shared         bool // all nodes reach a shared storage
 	Overlay        bool // there is a network with a gateway
 	Replicas       bool // the runtime keeps replicas
+	Tasks          bool // it also runs tasks, and faults may last for good
 	Seed           uint64
 }
 
@@ -50,6 +52,9 @@ type World struct {
 	overlay  *overlay     // nil: there is none
 	replicas bool
 	truth    *truth
+	lineage  *lineage // nil without Topology.Tasks
+	vault    vault
+	saved    map[string]store.KV // the masters' snapshot
 	events   *events
 	illusion time.Duration // for how long a deposed leader takes itself for one
 
@@ -87,7 +92,10 @@ var (
 func New(t testing.TB, dir string, top Topology) *World {
 	w := &World{t: t, seed: top.Seed, started: time.Now(), dir: dir, net: newNetwork(top.Seed), log: memlog.New(top.Masters), events: &events{begin: time.Now()},
 		illusion: leaderFor, names: map[string]string{}, clocks: map[string]time.Duration{}}
-	w.truth, w.replicas = newTruth(w), top.Replicas
+	w.truth, w.replicas = newTruth(w), top.Replicas || top.Tasks
+	if top.Tasks {
+		w.lineage = newLineage(w)
+	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	if top.Shared {
 		w.storage = &storage{dir: filepath.Join(dir, storageName), owners: map[string]owner{}}
@@ -123,7 +131,7 @@ func New(t testing.TB, dir string, top Topology) *World {
 func (w *World) addMachine(name string) *machine {
 	m := &machine{w: w, name: name, dir: filepath.Join(w.dir, name), disk: map[string]*record{}, staged: map[string]*record{}, tasks: map[string]*tasks{},
 		held: map[string]*tasks{}, dumps: map[string]bool{}, standby: map[string]standby{}, kept: map[cluster.CopyName]uint64{}}
-	m.guard = newGuard(m)
+	m.guard, m.rootless, m.keptWith = newGuard(m), map[string]*record{}, map[cluster.CopyName]keptRecord{}
 	templates := filepath.Join(m.dir, "vz", "template")
 	w.must(os.MkdirAll(templates, 0o755), os.MkdirAll(filepath.Join(m.dir, "nothing"), 0o755), os.WriteFile(filepath.Join(templates, templateDigest+".tar"), templateTar, 0o600))
 	w.machines = append(w.machines, m)
@@ -216,7 +224,7 @@ func (w *World) bootMaster(h *masterHost) {
 
 // boot starts a machine's agent, if none runs, and the machine if it is off.
 func (w *World) boot(m *machine) {
-	if m.proc() != nil && !m.proc().isDead() || w.ctx.Err() != nil {
+	if m.proc() != nil && !m.proc().isDead() || m.lost.Load() || w.ctx.Err() != nil {
 		return
 	}
 	m.mu.Lock()
@@ -237,6 +245,9 @@ func (w *World) boot(m *machine) {
 		}}
 	if w.replicas && !m.oldAgent {
 		cfg.Runtime = replicator{e}
+	}
+	if w.lineage != nil {
+		cfg.Runtime = tasker{replicator{e}, inventory.Provide(keeper{m})}
 	}
 	if w.storage != nil || w.replicas {
 		cfg.Guard = guardClient{e}
