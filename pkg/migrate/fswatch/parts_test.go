@@ -94,7 +94,7 @@ func TestSilentWritesAreFound(t *testing.T) {
 	expect("while in use", nil, []string{"mapped"}, []string{"aio"})
 	must(t, unix.Munmap(memory))
 	aio.Close()
-	expect("after the last use", []string{"aio", "mapped"}, nil, nil)
+	expect("after the last use", []string{"aio", "mapped"}, []string{"mapped"}, []string{"aio"})
 	expect("after nothing", nil, nil, nil)
 }
 
@@ -218,32 +218,17 @@ func TestMappingsBothWays(t *testing.T) {
 	b, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
 	defer unix.Munmap(b)
-	var got [2][]uint64
-	for i, find := range []func(int, func(start, end uint64) error) error{sharedMappings, printedMappings} {
+	var got [2][]mapping
+	for i, find := range []func(int, func(mapping) error) error{fileMappings, printedMappings} {
 		maps, err := os.Open("/proc/self/maps")
 		must(t, err)
-		must(t, find(int(maps.Fd()), func(start, end uint64) error {
-			got[i] = append(got[i], start, end)
+		must(t, find(int(maps.Fd()), func(m mapping) error {
+			got[i] = append(got[i], m)
 			return nil
 		}))
 		maps.Close()
 	}
-	if !slices.Equal(got[0], got[1]) || !slices.Contains(got[0], uint64(uintptr(unsafe.Pointer(&b[0])))) {
-		t.Errorf("asked: %x, printed: %x", got[0], got[1])
+	if !slices.Equal(got[0], got[1]) || !slices.ContainsFunc(got[0], func(m mapping) bool { return m.shared && m.start == uint64(uintptr(unsafe.Pointer(&b[0]))) }) {
+		t.Errorf("asked: %v, printed: %v", got[0], got[1])
 	}
-}
-
-func FuzzEvents(f *testing.F) {
-	f.Add([]byte{})
-	event := make([]byte, metadataLen+12+8+8)
-	event[0], event[4], event[6] = byte(len(event)), unix.FANOTIFY_METADATA_VERSION, metadataLen
-	event[24], event[26], event[36] = unix.FAN_EVENT_INFO_TYPE_FID, 28, 8
-	f.Add(event)
-	f.Fuzz(func(t *testing.T, b []byte) {
-		_ = events(b, func(_ uint64, info []byte) {
-			if s, err := parse(info); err == nil && s.dir == "" && s.file == "" {
-				t.Error("an event about nothing")
-			}
-		})
-	})
 }

@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/fanotify"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"golang.org/x/sys/unix"
 )
@@ -20,6 +20,9 @@ type inode struct{ dev, ino uint64 }
 type changes struct {
 	names  map[string]bool // true: with everything below
 	inodes map[inode]struct{}
+
+	visited  bool // a process of the host has opened a file
+	overlaid bool // an overlay was mounted
 }
 
 func newChanges() changes {
@@ -73,6 +76,7 @@ func sorted(set map[inode]struct{}) []inode {
 type tree struct {
 	root    int
 	dev     uint64
+	kind    int64 // of its file system
 	overlay bool
 	btrfs   bool // files with any device number may be in it
 }
@@ -88,7 +92,7 @@ func openTree(root string) (tree, error) {
 		unix.Close(fd)
 		return tree{}, err
 	}
-	return tree{root: fd, dev: st.Dev, overlay: fs.Type == unix.OVERLAYFS_SUPER_MAGIC, btrfs: fs.Type == unix.BTRFS_SUPER_MAGIC}, nil
+	return tree{root: fd, dev: st.Dev, kind: fs.Type, overlay: fs.Type == unix.OVERLAYFS_SUPER_MAGIC, btrfs: fs.Type == unix.BTRFS_SUPER_MAGIC}, nil
 }
 
 func (t tree) close() { unix.Close(t.root) }
@@ -99,39 +103,39 @@ var errMoving = errors.New("the tree is being moved")
 // resolve turns events into names and inodes. What is outside of the tree is left out. Doing it twice does no harm.
 func (t tree) resolve(raw map[string]uint64, to *changes) error {
 	type event struct {
-		subject
+		fanotify.Subject
 		mask uint64
 	}
 	all := make([]event, 0, len(raw))
 	for info, mask := range raw {
-		s, err := parse([]byte(info))
+		s, err := fanotify.Parse([]byte(info))
 		if err != nil {
 			return err
 		}
 		all = append(all, event{s, mask})
 	}
 	// One look at each directory.
-	slices.SortFunc(all, func(a, b event) int { return cmp.Compare(a.dir, b.dir) })
+	slices.SortFunc(all, func(a, b event) int { return cmp.Compare(a.Dir, b.Dir) })
 	for range 3 {
-		before, _, err := fdPath(t.root)
+		before, _, err := fanotify.Path(t.root)
 		if err != nil {
 			return err
 		}
 		d := dir{fd: -1}
 		for i, e := range all {
-			if i == 0 || e.dir != all[i-1].dir {
+			if i == 0 || e.Dir != all[i-1].Dir {
 				d.close()
-				if d, err = t.dir(e.dir, before); err != nil {
+				if d, err = t.dir(e.Dir, before); err != nil {
 					return err
 				}
 			}
-			if err := t.event(d, e.subject, e.mask, to); err != nil {
+			if err := t.event(d, e.Subject, e.mask, to); err != nil {
 				d.close()
 				return err
 			}
 		}
 		d.close()
-		after, _, err := fdPath(t.root)
+		after, _, err := fanotify.Path(t.root)
 		if err != nil {
 			return err
 		}
@@ -156,18 +160,18 @@ func (d dir) close() {
 }
 
 // dir opens the directory h and finds its place below root.
-func (t tree) dir(h handle, root string) (dir, error) {
+func (t tree) dir(h fanotify.Handle, root string) (dir, error) {
 	if h == "" {
 		return dir{fd: -1}, nil
 	}
-	fd, err := h.open(t.root)
+	fd, err := h.Open(t.root)
 	if err == unix.ESTALE {
 		return dir{fd: -1}, nil // removed, which has raised an event of its parent's
 	}
 	if err != nil {
 		return dir{fd: -1}, fmt.Errorf("open a directory by its handle: %w", err)
 	}
-	path, exists, err := fdPath(fd)
+	path, exists, err := fanotify.Path(fd)
 	if err != nil {
 		unix.Close(fd)
 		return dir{fd: -1}, err
@@ -177,23 +181,21 @@ func (t tree) dir(h handle, root string) (dir, error) {
 		return dir{fd: -1}, nil
 	}
 	d := dir{fd: fd}
-	d.path, d.inTree = below(path, root)
+	d.path, d.inTree = fanotify.Below(path, root)
 	return d, nil
 }
 
-// below returns path relative to root, if it is root or below it.
-func below(path, root string) (string, bool) {
-	if path == root {
-		return "", true
+func (t tree) event(d dir, s fanotify.Subject, mask uint64, to *changes) error {
+	if mask&unix.FAN_OPEN != 0 {
+		if to.visited = to.visited || d.inTree; mask == unix.FAN_OPEN {
+			return nil
+		}
 	}
-	return strings.CutPrefix(path, strings.TrimSuffix(root, "/")+"/")
-}
-
-func (t tree) event(d dir, s subject, mask uint64, to *changes) error {
 	if d.inTree {
+		to.overlaid = to.overlaid || mask&unix.FAN_CREATE != 0 && overlayWork(d.fd, s.Name)
 		name := d.path
-		if s.name != "." {
-			name = strings.TrimPrefix(d.path+"/"+s.name, "/")
+		if s.Name != "." {
+			name = strings.TrimPrefix(d.path+"/"+s.Name, "/")
 		}
 		// A new directory can have the name and the inode number of one that was just removed: nothing that is known of that is true of it.
 		to.name(name, mask&unix.FAN_ONDIR != 0 && mask&(unix.FAN_CREATE|unix.FAN_MOVED_TO) != 0)
@@ -201,16 +203,16 @@ func (t tree) event(d dir, s subject, mask uint64, to *changes) error {
 			to.name(d.path, false) // its times
 		}
 	}
-	if s.file == "" || mask&unix.FAN_ONDIR != 0 {
+	if s.File == "" || mask&unix.FAN_ONDIR != 0 {
 		return nil
 	}
 	// If the event's name is the only one of the file, it says all. Else it could be any name.
 	var named, st unix.Stat_t
-	only := d.fd >= 0 && unix.Fstatat(d.fd, s.name, &named, unix.AT_SYMLINK_NOFOLLOW) == nil && named.Nlink == 1
-	if ino, ok := s.file.inode(); only && ok && ino == named.Ino {
+	only := d.fd >= 0 && unix.Fstatat(d.fd, s.Name, &named, unix.AT_SYMLINK_NOFOLLOW) == nil && named.Nlink == 1
+	if ino, ok := s.File.Inode(); only && ok && ino == named.Ino {
 		return nil
 	}
-	fd, err := s.file.open(t.root)
+	fd, err := s.File.Open(t.root)
 	if err == unix.ESTALE {
 		return nil // its last name was removed
 	}
@@ -239,14 +241,14 @@ func (t tree) closed(raw map[string]uint64) (map[inode]struct{}, error) {
 		if mask&unix.FAN_CLOSE_WRITE == 0 {
 			continue
 		}
-		s, err := parse([]byte(info))
+		s, err := fanotify.Parse([]byte(info))
 		if err != nil {
 			return nil, err
 		}
-		if s.file == "" {
+		if s.File == "" {
 			continue
 		}
-		fd, err := s.file.open(t.root)
+		fd, err := s.File.Open(t.root)
 		if err == unix.ESTALE {
 			continue
 		}
@@ -268,28 +270,3 @@ func (t tree) closed(raw map[string]uint64) (map[inode]struct{}, error) {
 
 // errLayers: such an overlay shows files with other device numbers than directories.
 var errLayers = errors.New("the overlay's layers are on several file systems")
-
-const deleted = " (deleted)"
-
-// fdPath returns where an opened directory is now, and whether it still exists.
-func fdPath(fd int) (path string, exists bool, err error) {
-	buf := make([]byte, unix.PathMax)
-	n, err := unix.Readlink("/proc/self/fd/"+strconv.Itoa(fd), buf)
-	if err != nil {
-		return "", false, fmt.Errorf("path of a directory: %w", err)
-	}
-	path = string(buf[:n])
-	if !strings.HasSuffix(path, deleted) {
-		return path, true, nil
-	}
-	var st unix.Stat_t // it may be its name
-	if err := unix.Fstat(fd, &st); err != nil {
-		return "", false, err
-	}
-	return path, st.Nlink > 0, nil
-}
-
-func sameFile(a, b int) bool {
-	var x, y unix.Stat_t
-	return unix.Fstat(a, &x) == nil && unix.Fstat(b, &y) == nil && x.Dev == y.Dev && x.Ino == y.Ino
-}

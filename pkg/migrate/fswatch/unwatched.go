@@ -10,10 +10,9 @@ import (
 // Unwatched is the [rootsync.Tracker] for where Start fails. It always answers that everything must be looked at, and names the files
 // that have to be compared whatever their times say.
 type Unwatched struct {
-	tree   tree
-	pids   func() ([]int, error)
-	why    string
-	mapped map[inode]struct{} // at the last call
+	tree  tree
+	users *users
+	why   string
 }
 
 var _ rootsync.Tracker = (*Unwatched)(nil)
@@ -24,7 +23,7 @@ func NewUnwatched(root string, pids func() ([]int, error), why error) (*Unwatche
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", root, err)
 	}
-	return &Unwatched{tree: t, pids: pids, why: why.Error()}, nil
+	return &Unwatched{tree: t, users: newUsers(t, pids), why: why.Error()}, nil
 }
 
 // Changed implements [rootsync.Tracker].
@@ -32,18 +31,18 @@ func (u *Unwatched) Changed(ctx context.Context) (rootsync.Dirty, error) {
 	if err := ctx.Err(); err != nil {
 		return rootsync.Dirty{}, err
 	}
-	used, err := u.tree.inUse(u.pids)
+	used, err := u.users.look()
 	if err != nil {
 		return rootsync.Dirty{}, fmt.Errorf("files in use: %w", err)
 	}
-	d := changes{inodes: u.mapped}.dirty(used, u.tree.dev)
+	d := changes{}.dirty(used, u.tree.dev)
 	d.Lost, d.Reason = true, u.why
-	u.mapped = used.mapped
 	return d, nil
 }
 
 // Close implements [rootsync.Tracker].
 func (u *Unwatched) Close() error {
+	u.users.close()
 	u.tree.close()
 	return nil
 }

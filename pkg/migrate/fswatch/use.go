@@ -1,19 +1,14 @@
 package fswatch
 
 import (
-	"bufio"
-	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
-	"strconv"
-	"strings"
-	"unsafe"
+	"sync"
 
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -21,289 +16,124 @@ import (
 
 // use is what processes can change without an event, by inode.
 type use struct {
-	mapped map[inode]struct{} // shared, from a file that is open for writing
-	open   map[inode]struct{} // for writing
-	lost   string             // why that can't be told
+	mapped   map[inode]struct{}            // and without a time stamp: mostly shared mappings of files that are open for writing
+	open     map[inode]struct{}            // perhaps for writing
+	quiet    map[inode]unix.StatxTimestamp // while a file has this ctime, no direct write to it is under way
+	lost     string                        // why there may be more
+	overlaid string                        // the same, from now on
 }
+
+func newUse() use {
+	return use{mapped: map[inode]struct{}{}, open: map[inode]struct{}{}, quiet: map[inode]unix.StatxTimestamp{}}
+}
+
+func (u *use) add(o use) {
+	maps.Copy(u.mapped, o.mapped)
+	maps.Copy(u.open, o.open)
+	maps.Copy(u.quiet, o.quiet)
+	u.lost, u.overlaid = cmp.Or(u.lost, o.lost), cmp.Or(u.overlaid, o.overlaid)
+}
+
+// users follows who can write to a tree.
+type users struct {
+	tree    tree
+	pids    func() ([]int, error)
+	barrier barrier
+
+	known      map[int]bool    // the container's processes at the last look
+	last       use             // and what they used
+	overlay    string          // see use.overlaid
+	namespaces map[string]bool // of mounts, in which there was no overlay
+	devices    sync.Map        // see onOverlay
+
+	hostFiles map[inode]struct{}
+	hostAgain bool // the next look includes the host
+}
+
+func newUsers(t tree, pids func() ([]int, error)) *users {
+	if pids == nil {
+		pids = func() ([]int, error) { return nil, nil }
+	}
+	return &users{tree: t, pids: pids, barrier: barrier{tree: t}, namespaces: map[string]bool{}, hostAgain: true}
+}
+
+func (s *users) close() { s.barrier.close() }
 
 // mostLists bounds how often the processes are listed for one look.
 const mostLists = 16
 
-// inUse looks at the processes' descriptors and mappings. Those that end meanwhile have closed their files.
-func (t tree) inUse(pids func() ([]int, error)) (use, error) {
-	u := use{mapped: make(map[inode]struct{}), open: make(map[inode]struct{})}
-	if pids == nil {
-		return u, nil
-	}
+// look returns what the container's processes use now, or used at the last look: no event tells of the end of a mapping. Processes that end
+// meanwhile have closed their files.
+func (s *users) look() (use, error) {
+	now := newUse()
 	// A process can leave a mapping to a child that was not listed yet, and end before it is looked at: list until there are no new ones.
-	known, namespaces := make(map[int]bool), make(map[string]bool)
-	for range mostLists {
-		all, err := pids()
+	s.known = map[int]bool{}
+	for lists := 0; ; lists++ {
+		all, err := s.pids()
 		if err != nil {
-			return u, err
+			return now, err
 		}
-		all = slices.DeleteFunc(slices.Clone(all), func(pid int) bool { return known[pid] })
-		if len(all) == 0 {
-			return u, nil
+		if all = slices.DeleteFunc(slices.Clone(all), func(pid int) bool { return s.known[pid] }); len(all) == 0 {
+			break
 		}
-		if err := t.look(all, namespaces, &u); err != nil {
-			return u, err
+		if lists == mostLists {
+			now.lost = "processes are started faster than they can be inspected"
+			break
+		}
+		if err := errors.Join(s.findOverlay(all), s.inspectAll(all, false, &now)); err != nil {
+			return now, err
 		}
 		for _, pid := range all {
-			known[pid] = true
+			s.known[pid] = true
 		}
 	}
-	u.lost = "processes are started faster than they can be inspected"
-	return u, nil
+	for i := range now.mapped {
+		delete(now.quiet, i)
+	}
+	both := use{mapped: maps.Clone(now.mapped), open: maps.Clone(now.open), lost: now.lost}
+	maps.Copy(both.mapped, s.last.mapped)
+	maps.Copy(both.open, s.last.open) // a descriptor that moves during a look can be missed
+	s.last, s.overlay = now, cmp.Or(s.overlay, now.overlaid)
+	return both, nil
 }
 
-// look adds what the processes use to u. namespaces are the mount namespaces that were looked at.
-func (t tree) look(pids []int, namespaces map[string]bool, u *use) error {
-	found := make([]use, len(pids))
-	var g errgroup.Group
-	g.SetLimit(runtime.GOMAXPROCS(0))
-	for i, pid := range pids {
-		proc := "/proc/" + strconv.Itoa(pid)
-		ns, err := os.Readlink(proc + "/ns/mnt")
-		first := err == nil && !namespaces[ns]
-		namespaces[ns] = true
-		g.Go(func() (err error) {
-			found[i], err = t.process(proc)
-			if errors.Is(err, unix.EACCES) || errors.Is(err, unix.EPERM) {
-				found[i].lost = fmt.Sprintf("no permission to inspect process %d", pid)
-				return nil
-			}
-			if err == nil && first && found[i].lost == "" {
-				found[i].lost, err = t.mounts(proc)
-			}
-			return err
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return err
-	}
-	for _, f := range found {
-		maps.Copy(u.mapped, f.mapped)
-		maps.Copy(u.open, f.open)
-		if f.lost != "" {
-			u.lost = f.lost
+// findOverlay reads each list of mounts once. An event tells of a later overlay.
+func (s *users) findOverlay(pids []int) error {
+	for _, pid := range pids {
+		ns, err := os.Readlink(procDir(pid) + "/ns/mnt")
+		if err != nil || s.namespaces[ns] || s.overlay != "" {
+			continue
 		}
+		if s.overlay, err = s.tree.mounts(procDir(pid)); err != nil && !ended(err) {
+			return err
+		}
+		s.namespaces[ns] = err == nil
 	}
 	return nil
 }
 
-// process looks at one process. Its first thread may have ended before the others; then one of those has the files and the memory.
-func (t tree) process(proc string) (use, error) {
-	u := use{mapped: make(map[inode]struct{}), open: make(map[inode]struct{})}
-	found, err := t.thread(proc, &u)
-	if found || err != nil {
-		return u, err
-	}
-	threads, err := filepath.Glob(proc + "/task/*")
-	if err != nil {
-		return u, err
-	}
-	for _, thread := range threads {
-		// map_files exists for processes only, but any thread's number names one.
-		if found, err := t.thread("/proc/"+filepath.Base(thread), &u); found || err != nil {
-			return u, err
-		}
-	}
-	return u, nil
-}
-
-// thread tells whether there is still memory to look at.
-func (t tree) thread(proc string, u *use) (bool, error) {
-	if err := t.descriptors(proc, u); err != nil && !ended(err) {
-		return false, err
-	}
-	err := t.mappings(proc, u)
-	if ended(err) {
-		return false, nil
-	}
-	return err == nil, err
-}
-
-func ended(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) }
-
-// openProc opens something below /proc. The package os would cost more than all the rest: it asks whether the file can be waited for.
-func openProc(path string, flags int) (int, error) {
-	for {
-		if fd, err := unix.Open(path, flags|unix.O_CLOEXEC, 0); err != unix.EINTR {
-			return fd, err
-		}
-	}
-}
-
-func (t tree) descriptors(proc string, u *use) error {
-	dir, err := openProc(proc+"/fd", unix.O_RDONLY|unix.O_DIRECTORY)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(dir)
-	buf := make([]byte, 4096)
-	for {
-		n, err := unix.Getdents(dir, buf)
-		if err != nil || n == 0 {
-			return err
-		}
-		_, _, names := unix.ParseDirent(buf[:n], -1, nil)
-		for _, name := range names {
-			if ino, ok := t.writable(dir, name, u); ok {
-				u.open[ino] = struct{}{}
-			}
-		}
-	}
-}
-
-// writable looks at one of the links in /proc/PID/fd or map_files, whose mode tells how the file was opened.
-func (t tree) writable(dir int, name string, u *use) (ino inode, ok bool) {
-	var link, st unix.Stat_t
-	if unix.Fstatat(dir, name, &link, unix.AT_SYMLINK_NOFOLLOW) != nil || link.Mode&0o200 == 0 || unix.Fstatat(dir, name, &st, 0) != nil {
-		return ino, false
-	}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 {
-		return ino, false
-	}
-	if st.Dev != t.dev && t.overlay {
-		u.lost = errLayers.Error()
-	}
-	return inode{st.Dev, st.Ino}, st.Dev == t.dev || t.btrfs
-}
-
-// procmapQuery is struct procmap_query of linux/fs.h (Linux 6.11): it finds one mapping without printing all of them.
-type procmapQuery struct {
-	size, flags, addr            uint64
-	start, end, perms            uint64
-	pageSize, offset, inode      uint64
-	major, minor, nameLen, idLen uint32
-	nameAddr, idAddr             uint64
-}
-
-const (
-	procmapQueryIoctl = 0xc0686611 // _IOWR('f', 17, struct procmap_query)
-
-	queryShared     = 0x08
-	queryNext       = 0x10 // the one that covers the address, or the next
-	queryFileBacked = 0x20
-)
-
-// mappings finds the files that are mapped shared and were opened for writing; the mapping may be write-protected by now.
-func (t tree) mappings(proc string, u *use) error {
-	maps, err := openProc(proc+"/maps", unix.O_RDONLY)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(maps)
-	files := -1
-	defer func() {
-		if files >= 0 {
-			unix.Close(files)
-		}
-	}()
-	return sharedMappings(maps, func(start, end uint64) error {
-		if files < 0 {
-			if files, err = openProc(proc+"/map_files", unix.O_PATH|unix.O_DIRECTORY); err != nil {
-				return err
-			}
-		}
-		if ino, ok := t.writable(files, fmt.Sprintf("%x-%x", start, end), u); ok {
-			u.mapped[ino] = struct{}{}
-		}
-		return nil
-	})
-}
-
-// sharedMappings calls f for each shared mapping of a file, with its addresses. maps is an opened /proc/PID/maps.
-func sharedMappings(maps int, f func(start, end uint64) error) error {
-	q := procmapQuery{size: uint64(unsafe.Sizeof(procmapQuery{})), flags: queryShared | queryFileBacked | queryNext}
-	for {
-		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(maps), procmapQueryIoctl, uintptr(unsafe.Pointer(&q)))
-		switch errno {
-		case 0:
-			if err := f(q.start, q.end); err != nil {
-				return err
-			}
-			q.addr = q.end
-		case unix.ENOENT:
-			return nil
-		case unix.EINTR:
-		case unix.ENOTTY:
-			return printedMappings(maps, f)
-		default:
-			return errno
-		}
-	}
-}
-
-// printedMappings is for older kernels.
-func printedMappings(maps int, f func(start, end uint64) error) error {
-	lines := bufio.NewReader(reader(maps))
-	any := false
-	for {
-		line, err := lines.ReadString('\n')
-		if line == "" {
-			if !any {
-				return unix.ESRCH // no memory: it has ended
+// inspectAll adds what the processes use to u.
+func (s *users) inspectAll(pids []int, host bool, u *use) error {
+	found := make([]use, min(len(pids), runtime.GOMAXPROCS(0)))
+	var g errgroup.Group
+	for i := range found {
+		found[i] = newUse()
+		g.Go(func() error {
+			p := process{users: s, use: &found[i], host: host, buf: make([]byte, 4096)}
+			for k := i; k < len(pids); k += len(found) {
+				p.pid = pids[k]
+				if err := p.inspect(); errors.Is(err, os.ErrPermission) {
+					p.lost = fmt.Sprintf("no permission to inspect process %d", p.pid)
+				} else if err != nil {
+					return err
+				}
 			}
 			return nil
-		}
-		if err != nil {
-			return err
-		}
-		any = true
-		// START-END PERMS OFFSET MAJOR:MINOR INODE PATH
-		field := strings.Fields(line)
-		if len(field) < 5 || len(field[1]) != 4 || field[1][3] != 's' || field[4] == "0" {
-			continue
-		}
-		from, to, _ := strings.Cut(field[0], "-")
-		start, err1 := strconv.ParseUint(from, 16, 64)
-		end, err2 := strconv.ParseUint(to, 16, 64)
-		if err := errors.Join(err1, err2); err != nil {
-			return err
-		}
-		if err := f(start, end); err != nil {
-			return err
-		}
+		})
 	}
-}
-
-// reader reads a descriptor.
-type reader int
-
-func (r reader) Read(b []byte) (int, error) {
-	for {
-		switch n, err := unix.Read(int(r), b); {
-		case err == unix.EINTR:
-		case err != nil:
-			return 0, err
-		case n == 0:
-			return 0, io.EOF
-		default:
-			return n, nil
-		}
+	err := g.Wait()
+	for _, f := range found {
+		u.add(f)
 	}
-}
-
-// mounts looks for an overlay in the processes' mount namespace that could write into the tree: what is mapped through an overlay is
-// changed and closed without an event.
-func (t tree) mounts(proc string) (lost string, err error) {
-	b, err := os.ReadFile(proc + "/mountinfo")
-	if err != nil {
-		if ended(err) || errors.Is(err, unix.EINVAL) {
-			err = nil
-		}
-		return "", err
-	}
-	self := fmt.Sprintf("%d:%d", unix.Major(t.dev), unix.Minor(t.dev))
-	for line := range bytes.Lines(b) {
-		if !bytes.Contains(line, []byte(" - overlay ")) || !bytes.Contains(line, []byte("upperdir=")) {
-			continue
-		}
-		if f := bytes.Fields(line); len(f) > 4 && string(f[2]) != self {
-			return fmt.Sprintf("an overlay is mounted on %s in the container", f[4]), nil
-		}
-	}
-	return "", nil
+	return err
 }

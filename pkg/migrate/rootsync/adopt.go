@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -25,28 +23,17 @@ func (s *Sender) Hashes(ctx context.Context) *Hashes {
 	if !s.accounted || unix.Fstat(s.root, &root) != nil {
 		return s.cache
 	}
-	dirty := Dirty{Lost: true}
-	if s.tracker != nil {
-		var err error
-		if dirty, err = s.tracker.Changed(ctx); err != nil {
-			return nil
-		}
+	if _, err := s.gather(ctx, root.Dev); err != nil {
+		return nil
 	}
-	changed, open := dirty.inodes(root.Dev)
-	unsure := s.inodes(dirty.Names)
-	for _, i := range changed {
-		unsure[i] = true
-	}
-	// A time stamp that was young at its look is proof by now if the tracker has seen no change since.
-	young := time.Now().Add(-racyWindow).UnixNano()
-	settled := func(n *node) bool {
-		return s.complete && !dirty.Lost && n.meta.ctimeNs < young && !slices.Contains(open, n.meta.inode())
-	}
+	s.resolveNames()
+	s.round++
+	s.review(nil)
 	h := NewHashes(s.seed)
 	for i, first := range s.names {
-		sure := first.meta.regular() && i.dev == root.Dev && !unsure[i] && first.file != nil
+		sure := first.meta.regular() && i.dev == root.Dev && first.file != nil
 		for n := first; n != nil && sure; n = n.next {
-			sure = n.seq != 0 && (!n.racy || settled(n)) && n.file == first.file
+			sure = n.seq != 0 && s.proven(n) && n.file == first.file
 		}
 		if sure {
 			h.files[i.ino] = &hashed{stamp: first.meta.stamp(), file: first.file}
@@ -66,6 +53,7 @@ func (s *Sender) Listed(ctx context.Context, listing []*vzpb.TreeListing) error 
 	}
 	s.index, s.names, s.round, s.seq = &node{}, map[inode]*node{}, 0, listedBatch
 	s.accounted, s.complete, s.undelivered, s.pending, s.changed, s.again = false, false, nil, nil, nil, nil
+	s.doubted = nil
 	s.hashes.Store(0)
 	s.sums.truncate(0)
 	s.sums.set(listedBatch, nil)
@@ -130,13 +118,14 @@ func (w *look) adopt(n *node, m meta, forced bool) {
 	if !keep {
 		w.replace(n)
 	}
-	n.listed, n.meta, n.racy, n.round = false, m, m.ctimeNs >= w.racy, w.round
+	n.listed, n.round = false, w.round
+	w.s.observe(n, m)
 	if !m.dir() {
 		w.s.addName(n)
 	}
-	if keep && m.regular() && !forced && m.dev == w.dev && had.size == m.size && had.mtime == m.mtime && had.mode == m.mode && had.uid == m.uid && had.gid == m.gid {
+	if keep && m.regular() && !forced && !w.s.evidence.named[m.inode()] && m.dev == w.dev && had.size == m.size && had.mtime == m.mtime && had.mode == m.mode && had.uid == m.uid && had.gid == m.gid {
 		if own := w.s.cache.current(m); own != nil && own.sameAs(n.file, m.size) {
-			if n.racy = false; w.s.watches(m) { // it needs a mark
+			if n.racy, n.exposed = false, false; w.s.watches(m) { // it needs a mark
 				n.same, n.cachedIn = true, w.round
 				w.list(n)
 			}

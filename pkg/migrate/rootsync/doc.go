@@ -6,11 +6,7 @@
 //
 // What makes it right:
 //
-//   - An entry counts as changed when any of dev, ino, mode, uid, gid, size, mtime, ctime, nlink, rdev differs from what was sent. A change of
-//     content, owner, mode, links or xattrs always moves ctime, which no process can set back.
-//   - A time stamp that is younger than one second at the start of its look proves nothing (more may have happened within the clock's tick), so
-//     such an entry is looked at again in the next round.
-//   - Files that a process has mapped shared and writable can change without a trace; the tracker names them and their content is compared.
+//   - An entry is compared unless it is proven to be unchanged. proof.go decides that.
 //   - Files that vanish, grow or turn into something else while they are read are normal: the next round sees it.
 //   - The index knows for each name in which batch it became what it is. After a cut, what came behind the last applied batch counts as never
 //     sent.

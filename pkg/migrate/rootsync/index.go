@@ -18,6 +18,7 @@ type node struct {
 	round      uint32 // of the last look
 	cachedIn   uint32 // the round in which the caches have shown its content to be the target's
 	racy       bool   // its times prove nothing until it was looked at again
+	exposed    bool   // its content may have changed since it was read, without its times
 	same       bool   // the last look proved that nothing but its content may have changed
 	listed     bool   // meta is the target's, from its listing: no look has seen the name yet
 	dropped    bool   // it is not in the index any more

@@ -51,6 +51,7 @@ func (w *worker) findParts(it *item) error {
 		return err
 	}
 	defer opened.Close()
+	w.r.seal(it.n, opened.FD)
 	w.s.findUnchanged(it, opened.FD)
 	for number := range f.parts {
 		if number*partSize < size {

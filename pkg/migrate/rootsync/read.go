@@ -128,6 +128,7 @@ func (w *worker) whole(ctx context.Context, it *item) error {
 	}
 	defer f.Close()
 	m := &n.meta
+	w.r.seal(n, f.FD)
 	if m.regular() && w.s.lent != nil {
 		return w.lend(ctx, it, f)
 	}
@@ -247,6 +248,7 @@ func (w *worker) link(ctx context.Context, it *item) error {
 	if lead.file == nil {
 		return w.r.left(it)
 	}
+	n.exposed = lead.exposed
 	if n.file == lead.file {
 		w.p.done = append(w.p.done, n) // it is one already
 		return nil

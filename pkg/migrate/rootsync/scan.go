@@ -6,15 +6,11 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 )
-
-// racyWindow: a time stamp younger than this at the start of a look does not prove that nothing changed since.
-const racyWindow = time.Second
 
 // changes are what a look at the tree found, before they are brought into an order.
 type changes struct {
@@ -37,8 +33,6 @@ type look struct {
 	ctx   context.Context
 	round uint32
 	dev   uint64 // of the root
-	racy  int64  // ctime in ns from which on an entry is racy
-	force map[inode]bool
 	slots chan struct{}
 
 	mu   sync.Mutex
@@ -57,22 +51,15 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 		return nil, fmt.Errorf("look at the root: %w", err)
 	}
 	s.accounted = false
-	dirty := Dirty{Lost: true}
-	if s.tracker != nil {
-		var err error
-		if dirty, err = s.tracker.Changed(ctx); err != nil {
-			return nil, fmt.Errorf("change tracker: %w", err)
-		}
+	e, err := s.gather(ctx, st.Dev)
+	if err != nil {
+		return nil, fmt.Errorf("change tracker: %w", err)
 	}
 	s.round++
-	w := &look{s: s, ctx: ctx, round: s.round, dev: st.Dev, racy: time.Now().Add(-racyWindow).UnixNano(), slots: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1))}
-	changed, open := dirty.inodes(st.Dev)
-	all := dirty.Lost || !s.complete || slices.Contains(dirty.Trees, "")
-	if all || len(dirty.Trees) > 0 { // a look at a tree comes upon them by itself
-		w.force = s.inodes(dirty.Names)
-		for _, i := range changed {
-			w.force[i] = true
-		}
+	w := &look{s: s, ctx: ctx, round: s.round, dev: st.Dev, slots: make(chan struct{}, max(runtime.GOMAXPROCS(0)-1, 1))}
+	all := e.Lost || !s.complete || slices.Contains(e.Trees, "")
+	if all || len(e.Trees) > 0 { // a look at a tree comes upon them by itself
+		s.resolveNames()
 	}
 	c := fstree.NewCursor(s.root)
 	defer c.Close()
@@ -80,7 +67,7 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 		w.entry(s.index, &st, false)
 		w.tree(c, s.index)
 	} else {
-		w.some(c, s.wanted(dirty, changed, open), &st)
+		w.some(c, s.wanted(e), &st)
 	}
 	w.wait.Wait()
 	if w.err != nil {
@@ -89,6 +76,7 @@ func (s *Sender) look(ctx context.Context) (*changes, error) {
 		s.index.walk(func(n *node) { n.racy = true })
 		return nil, w.err
 	}
+	s.review(w.out.nodes)
 	s.accounted, s.cache = true, nil
 	return &w.out, nil
 }
@@ -115,7 +103,7 @@ type todo struct {
 
 // wanted lists what the tracker named, what the last round could not deliver, and the directories that these are in: their times have moved.
 // A directory comes before what is in it.
-func (s *Sender) wanted(d Dirty, changed, open []inode) []todo {
+func (s *Sender) wanted(d *evidence) []todo {
 	var list []todo
 	listed := make(map[place]int, 2*len(d.Names))
 	at := func(p place) *todo {
@@ -143,9 +131,9 @@ func (s *Sender) wanted(d Dirty, changed, open []inode) []todo {
 	for _, p := range s.undelivered {
 		add(p, true, false)
 	}
-	for k, i := range slices.Concat(changed, open) {
+	for i := range d.held {
 		for n := s.names[i]; n != nil; n = n.next {
-			add(placeOf(n), k < len(changed), false)
+			add(placeOf(n), false, false)
 		}
 	}
 	fstree.Sort(list, func(t *todo) *fstree.Path { return t.path })
@@ -196,22 +184,6 @@ func (w *look) name(c *fstree.Cursor, t todo) error {
 	return nil
 }
 
-func (s *Sender) inodes(paths []string) map[inode]bool {
-	out := make(map[inode]bool, len(paths))
-	for _, p := range paths {
-		fd, err := fstree.OpenBeneath(s.root, "./"+p, unix.O_PATH)
-		if err != nil {
-			continue
-		}
-		var st unix.Stat_t
-		if unix.Fstat(fd, &st) == nil {
-			out[inode{st.Dev, st.Ino}] = true
-		}
-		unix.Close(fd)
-	}
-	return out
-}
-
 func (w *look) fail(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -250,13 +222,12 @@ func (w *look) retry(n *node) {
 // nothing is known of what is below.
 func (w *look) entry(n *node, st *unix.Stat_t, forced bool) (isNew bool) {
 	m := metaOf(st)
-	forced = forced || w.force[m.inode()]
 	if n.listed {
 		w.adopt(n, m, forced)
 		return true
 	}
 	same := n.seq != 0 && n.meta == m
-	if same && !n.racy && !forced {
+	if same && !forced && w.s.proven(n) {
 		n.round = w.round
 		return false
 	}
@@ -267,7 +238,8 @@ func (w *look) entry(n *node, st *unix.Stat_t, forced bool) (isNew bool) {
 		isNew = true
 		w.replace(n)
 	}
-	n.meta, n.same, n.racy, n.round = m, same && !n.racy, m.ctimeNs >= w.racy, w.round
+	n.same, n.round = same && !n.racy, w.round
+	w.s.observe(n, m)
 	if isNew && !m.dir() {
 		w.s.addName(n)
 	}

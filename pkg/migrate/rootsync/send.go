@@ -46,6 +46,9 @@ type Sender struct {
 	watchFrom  int64      // see WatchBlocks; 0: no file is watched
 	device     *blockwatch.Device
 
+	evidence *evidence // of the last look
+	doubted  []*node   // see review
+
 	cache *Hashes // until the first look: see UseHashes
 	// accounted: the index has all that the tracker has said.
 	accounted bool

@@ -71,7 +71,7 @@ func must(t tb, err error) {
 
 // age moves the index out of the racy window: as if the round had run later.
 func age(n *node) {
-	n.racy = false
+	n.racy, n.exposed = false, false
 	for _, c := range n.children {
 		age(c)
 	}

@@ -23,14 +23,15 @@ type Dirty struct {
 
 	// Inodes are files, no directories, by their inode number on the root's file system: look again at every name that is known for them.
 	// The kernel names a changed file by the name through which it was opened, which may have been removed since, may be outside of the tree,
-	// or may never have existed (O_TMPFILE). Files that are mapped shared and writable are here, too: no store to them is reported.
+	// or may never have existed (O_TMPFILE). Files that are mapped shared and writable, or were at the last call, are here too: no store to
+	// them is reported.
 	Inodes []uint64
-	// Open are files that some process has open for writing, like Inodes; but their times prove whether they have changed.
+	// Open are files that some process may have open for writing, like Inodes; but once they were written back, their times tell of each change.
 	Open []uint64
 	// Subvolumes has those two for files with another device number than the root's, by that number: each btrfs subvolume has its own.
 	Subvolumes map[uint64]Subvolume
 
-	Lost   bool   // everything must be looked at; Names and Trees are not complete, but Inodes has all that times say nothing about
+	Lost   bool   // everything must be looked at; the lists are not complete, and any file may be open
 	Reason string // why it was lost
 }
 

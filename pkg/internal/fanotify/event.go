@@ -1,17 +1,14 @@
-package fswatch
+package fanotify
 
 import (
 	"bytes"
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"os"
 
 	"golang.org/x/sys/unix"
 )
-
-// watched is what counts as a change. FAN_CLOSE_WRITE is for the stores to a mapping and the asynchronous writes that came before it.
-const watched = unix.FAN_MODIFY | unix.FAN_ATTRIB | unix.FAN_CLOSE_WRITE | unix.FAN_CREATE | unix.FAN_DELETE |
-	unix.FAN_MOVED_FROM | unix.FAN_MOVED_TO | unix.FAN_ONDIR
 
 // An event as fanotify(7) defines it: metadata, then information records, each with a header.
 const (
@@ -23,8 +20,17 @@ const (
 
 var errEvent = errors.New("the kernel's event is malformed")
 
-// events splits what one read returned and calls f with each event's mask and its information records.
-func events(buf []byte, f func(mask uint64, info []byte)) error {
+// Event is one or more changes of one subject by one process.
+type Event struct {
+	Mask uint64
+	Own  bool   // this process has caused it
+	Info []byte // for [Parse]; valid until the next event
+}
+
+var self = uint32(os.Getpid())
+
+// events splits what one read returned and calls f with each.
+func events(buf []byte, f func(Event)) error {
 	for len(buf) > 0 {
 		if len(buf) < metadataLen {
 			return errEvent
@@ -38,17 +44,17 @@ func events(buf []byte, f func(mask uint64, info []byte)) error {
 		if size > len(buf) || meta < metadataLen || meta > size {
 			return errEvent
 		}
-		f(binary.NativeEndian.Uint64(buf[8:]), buf[meta:size])
+		f(Event{binary.NativeEndian.Uint64(buf[8:]), binary.NativeEndian.Uint32(buf[20:]) == self, buf[meta:size]})
 		buf = buf[size:]
 	}
 	return nil
 }
 
-// handle is a struct file_handle without its length: type and bytes. The empty one is none.
-type handle string
+// Handle is a struct file_handle without its length: type and bytes. The empty one is none.
+type Handle string
 
-// open opens the file, with the error ESTALE if it does not exist any more.
-func (h handle) open(mount int) (int, error) {
+// Open opens the file, with the error ESTALE if it does not exist any more.
+func (h Handle) Open(mount int) (int, error) {
 	kind := int32(binary.NativeEndian.Uint32([]byte(h[:4])))
 	for try := 0; ; try++ {
 		fd, err := unix.OpenByHandleAt(mount, unix.NewFileHandle(kind, []byte(h[4:])), unix.O_PATH|unix.O_CLOEXEC)
@@ -63,8 +69,8 @@ func (h handle) open(mount int) (int, error) {
 	}
 }
 
-// inode is the file's number, if the handle is of a type that tells: those of ext4, xfs and btrfs begin with it.
-func (h handle) inode() (ino uint64, ok bool) {
+// Inode is the file's number, if the handle is of a type that tells: those of ext4, xfs and btrfs begin with it.
+func (h Handle) Inode() (ino uint64, ok bool) {
 	const ino32, ino64, btrfs = 0x1, 0x81, 0x4d // enum fid_type of linux/exportfs.h
 	b := []byte(h)
 	switch kind := binary.NativeEndian.Uint32(b); {
@@ -85,17 +91,17 @@ func memory() bool {
 	return err == nil
 }
 
-// subject is what an event is about: name in the directory dir, and the file itself. A change of a directory itself has name "." and no
+// Subject is what an event is about: Name in the directory Dir, and the file itself. A change of a directory itself has name "." and no
 // file; a change of a file's link count has no directory.
-type subject struct {
-	dir  handle
-	name string
-	file handle
+type Subject struct {
+	Dir  Handle
+	Name string
+	File Handle
 }
 
-// parse reads an event's information records.
-func parse(info []byte) (subject, error) {
-	var s subject
+// Parse reads an event's information records.
+func Parse(info []byte) (Subject, error) {
+	var s Subject
 	for len(info) > 0 {
 		if len(info) < infoHeaderLen {
 			return s, errEvent
@@ -117,21 +123,21 @@ func parse(info []byte) (subject, error) {
 		if end > int64(len(body)) {
 			return s, errEvent
 		}
-		h := handle(body[4:end])
+		h := Handle(body[4:end])
 		if kind == unix.FAN_EVENT_INFO_TYPE_FID {
-			s.file = h
+			s.File = h
 			continue
 		}
-		s.dir, s.name = h, "."
+		s.Dir, s.Name = h, "."
 		if kind == unix.FAN_EVENT_INFO_TYPE_DFID_NAME {
 			name, _, ok := bytes.Cut(body[end:], []byte{0})
 			if !ok || len(name) == 0 || bytes.IndexByte(name, '/') >= 0 {
 				return s, errEvent
 			}
-			s.name = string(name)
+			s.Name = string(name)
 		}
 	}
-	if s.dir == "" && s.file == "" {
+	if s.Dir == "" && s.File == "" {
 		return s, errEvent
 	}
 	return s, nil

@@ -1,0 +1,22 @@
+package fanotify
+
+import (
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+func FuzzEvents(f *testing.F) {
+	f.Add([]byte{})
+	event := make([]byte, metadataLen+12+8+8)
+	event[0], event[4], event[6] = byte(len(event)), unix.FANOTIFY_METADATA_VERSION, metadataLen
+	event[24], event[26], event[36] = unix.FAN_EVENT_INFO_TYPE_FID, 28, 8
+	f.Add(event)
+	f.Fuzz(func(t *testing.T, b []byte) {
+		_ = events(b, func(e Event) {
+			if s, err := Parse(e.Info); err == nil && s.Dir == "" && s.File == "" {
+				t.Error("an event about nothing")
+			}
+		})
+	})
+}

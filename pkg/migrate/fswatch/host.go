@@ -1,0 +1,53 @@
+package fswatch
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// lookAtHost adds to u the files that the host's processes and loop devices can write. They are looked for only at the beginning and after
+// a visit to the tree, and the result tells whether they were.
+func (s *users) lookAtHost(u *use, visited bool) bool {
+	if maps.Copy(u.open, s.hostFiles); !visited && !s.hostAgain {
+		return false
+	}
+	found := newUse()
+	pids, err := s.hostProcesses()
+	if err = errors.Join(err, s.inspectAll(pids, true, &found)); err != nil {
+		u.lost = cmp.Or(u.lost, "the host's processes: "+err.Error())
+	}
+	loops, _ := filepath.Glob("/sys/block/loop*/loop/backing_file") // the pattern is valid
+	for _, file := range loops {
+		var st unix.Statx_t
+		if path, err := os.ReadFile(file); err == nil && follow(unix.AT_FDCWD, strings.TrimSuffix(string(path), "\n"), &st) {
+			found.open[inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}] = struct{}{}
+		}
+	}
+	maps.Copy(u.open, found.open)
+	s.hostFiles, s.hostAgain = found.open, visited || err != nil // the event of an open comes before its descriptor
+	return true
+}
+
+// hostProcesses lists the others in this process's PID namespace.
+func (s *users) hostProcesses() (pids []int, err error) {
+	own, err := os.Readlink("/proc/self/ns/pid")
+	if err != nil {
+		return nil, err
+	}
+	all, err := os.ReadDir("/proc")
+	for _, e := range all {
+		if pid, err := strconv.Atoi(e.Name()); err == nil && pid != os.Getpid() && !s.known[pid] {
+			if ns, _ := os.Readlink(procDir(pid) + "/ns/pid"); ns == own {
+				pids = append(pids, pid)
+			}
+		}
+	}
+	return pids, err
+}

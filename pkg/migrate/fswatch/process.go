@@ -1,0 +1,197 @@
+package fswatch
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+)
+
+// process is one look at the files of a process.
+type process struct {
+	*users
+	*use
+	pid  int
+	host bool // it is not the container's
+	buf  []byte
+}
+
+func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
+
+// inspect looks at the memory, and at each table of descriptors. The first thread may have ended before the others.
+func (p *process) inspect() error {
+	threads := []int{p.pid}
+	var st unix.Stat_t
+	if task := procDir(p.pid) + "/task"; unix.Stat(task, &st) == nil && st.Nlink > 3 { // two, and one for each thread
+		if err := p.each(task, func(_ int, name string) {
+			if tid, _ := strconv.Atoi(name); tid != p.pid {
+				threads = append(threads, tid)
+			}
+		}); err != nil && !ended(err) {
+			return err
+		}
+	}
+	memory, table := false, 0
+	for _, tid := range threads {
+		var err error
+		if table == 0 || !sameDescriptors(table, tid) {
+			table, err = tid, p.descriptors(tid)
+		}
+		if err == nil && !memory { // map_files exists for processes only, but any thread's number names one
+			err = p.mappings(procDir(tid))
+			memory = err == nil
+		}
+		if err != nil && !ended(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+func sameDescriptors(a, b int) bool {
+	const files = 2 // KCMP_FILES
+	order, _, errno := unix.Syscall(unix.SYS_KCMP, uintptr(a), uintptr(b), files)
+	return errno == 0 && order == 0
+}
+
+func ended(err error) bool { return errors.Is(err, unix.ENOENT) || errors.Is(err, unix.ESRCH) }
+
+// openProc opens something below /proc. The package os would cost more than all the rest: it asks whether the file can be waited for.
+func openProc(path string, flags int) (int, error) {
+	for {
+		if fd, err := unix.Open(path, flags|unix.O_CLOEXEC, 0); err != unix.EINTR {
+			return fd, err
+		}
+	}
+}
+
+// each calls f for the names in a directory.
+func (p *process) each(path string, f func(dir int, name string)) error {
+	dir, err := openProc(path, unix.O_RDONLY|unix.O_DIRECTORY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(dir)
+	for {
+		n, err := unix.Getdents(dir, p.buf)
+		if err != nil || n == 0 {
+			return err
+		}
+		_, _, names := unix.ParseDirent(p.buf[:n], -1, nil)
+		for _, name := range names {
+			f(dir, name)
+		}
+	}
+}
+
+func (p *process) descriptors(tid int) error {
+	return p.each(procDir(tid)+"/fd", func(dir int, name string) {
+		var st unix.Statx_t
+		if !follow(dir, name, &st) {
+			return
+		}
+		if i, ok := p.writable(dir, name, &st); ok {
+			if p.open[i] = struct{}{}; !p.host && !p.writesEnded(tid, name, i, &st) {
+				p.mapped[i] = struct{}{}
+			}
+		} else if !p.host && p.lost == "" && p.hides(dir, name, &st) {
+			p.lost = fmt.Sprintf("process %d keeps descriptors in a socket or an io_uring", p.pid)
+		}
+	})
+}
+
+// follow asks no server, which may be dead or frozen.
+func follow(dir int, name string, st *unix.Statx_t) bool {
+	return unix.Statx(dir, name, unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, st) == nil
+}
+
+// forWriting looks at one of the links in /proc/PID/fd or map_files, whose mode tells how the file was opened.
+func forWriting(dir int, name string) bool {
+	var link unix.Stat_t
+	return unix.Fstatat(dir, name, &link, unix.AT_SYMLINK_NOFOLLOW) == nil && link.Mode&0o200 != 0
+}
+
+// writable tells whether such a link leads to a file that may be in the tree, and is open for writing.
+func (p *process) writable(dir int, name string, st *unix.Statx_t) (inode, bool) {
+	i := inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
+	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 || !forWriting(dir, name) {
+		return i, false
+	}
+	switch {
+	case i.dev == p.tree.dev:
+		return i, true
+	case p.host:
+	case p.tree.overlay:
+		p.lost = errLayers.Error()
+	case p.onOverlay(i.dev, dir, name):
+		p.overlaid = overlaid
+	}
+	return i, p.tree.btrfs && st.Dev_major == 0
+}
+
+// hides tells whether a descriptor holds others, of which /proc does not tell the files.
+func (p *process) hides(dir int, name string, st *unix.Statx_t) bool {
+	key := "\nscm_fds:"
+	if kind := st.Mode & unix.S_IFMT; kind != unix.S_IFSOCK {
+		if kind != 0 {
+			return false
+		}
+		if n, err := unix.Readlinkat(dir, name, p.buf); err != nil || string(p.buf[:n]) != "anon_inode:[io_uring]" {
+			return false
+		}
+		key = "\nUserFiles:"
+	}
+	info, err := unix.Openat(dir, "../fdinfo/"+name, unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return !ended(err)
+	}
+	defer unix.Close(info)
+	n, _ := reader(info).Read(p.buf) // it may be closed by now
+	_, count, found := bytes.Cut(p.buf[:n], []byte(key))
+	if !found { // a socket of another family, or a ring that is too busy to tell
+		return st.Mode&unix.S_IFMT == 0
+	}
+	return !bytes.HasPrefix(bytes.TrimSpace(count), []byte("0"))
+}
+
+// mappings finds the files that are mapped and were opened for writing. A shared mapping may be write-protected by now. A private one
+// changes nothing, but keeps the file from being closed.
+func (p *process) mappings(proc string) error {
+	maps, err := openProc(proc+"/maps", unix.O_RDONLY)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(maps)
+	files := -1
+	defer func() {
+		if files >= 0 {
+			unix.Close(files)
+		}
+	}()
+	return fileMappings(maps, func(m mapping) error {
+		if !m.shared && !p.tree.btrfs { // one look at the file costs less than one at each of its mappings
+			if m.file.dev == p.tree.dev {
+				p.open[m.file] = struct{}{}
+			}
+			return nil
+		}
+		if files < 0 {
+			if files, err = openProc(proc+"/map_files", unix.O_PATH|unix.O_DIRECTORY); err != nil {
+				return err
+			}
+		}
+		var st unix.Statx_t
+		name := fmt.Sprintf("%x-%x", m.start, m.end)
+		if !forWriting(files, name) || !follow(files, name, &st) {
+			return nil
+		}
+		if i, ok := p.writable(files, name, &st); ok && m.shared && !p.host {
+			p.mapped[i] = struct{}{}
+		} else if ok {
+			p.open[i] = struct{}{}
+		}
+		return nil
+	})
+}
