@@ -10,6 +10,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/migrate/internal/haste"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
@@ -275,7 +276,11 @@ func (r *receiving) roundEnd(end *vzpb.TransferRoundEnd) error {
 		return errors.New("the end of no round")
 	}
 	r.round = nil
-	if err := r.tree.EndRound(r.ctx, end); err != nil {
+	ctx := r.ctx
+	if !round.Final {
+		ctx = haste.With(ctx)
+	}
+	if err := r.tree.EndRound(ctx, end); err != nil {
 		return err
 	}
 	if round.Final && r.tree.Pinned() { // the restore must not see the pins

@@ -152,6 +152,7 @@ const (
 	TreeUndo_OBJECT      TreeUndo_Kind = 2 // inode was at spot, with the metadata of entry
 	TreeUndo_CONTENT     TreeUndo_Kind = 3 // inode had a hole from offset on, and then data. Of two records, the earlier one counts
 	TreeUndo_NAME        TreeUndo_Kind = 4 // spot may have been replaced. It was a name of inode; 0: of nothing
+	TreeUndo_SHELF       TreeUndo_Kind = 5 // further pins are in a directory. An agent that would not look there refuses the log
 )
 
 // Enum value maps for TreeUndo_Kind.
@@ -162,6 +163,7 @@ var (
 		2: "OBJECT",
 		3: "CONTENT",
 		4: "NAME",
+		5: "SHELF",
 	}
 	TreeUndo_Kind_value = map[string]int32{
 		"UNSPECIFIED": 0,
@@ -169,6 +171,7 @@ var (
 		"OBJECT":      2,
 		"CONTENT":     3,
 		"NAME":        4,
+		"SHELF":       5,
 	}
 )
 
@@ -344,7 +347,7 @@ type TreeEntry struct {
 	Uid     uint32                 `protobuf:"varint,4,opt,name=uid,proto3" json:"uid,omitempty"`   // as on disk at the sender
 	Gid     uint32                 `protobuf:"varint,5,opt,name=gid,proto3" json:"gid,omitempty"`
 	MtimeNs int64                  `protobuf:"fixed64,6,opt,name=mtime_ns,json=mtimeNs,proto3" json:"mtime_ns,omitempty"`
-	Size    uint64                 `protobuf:"varint,7,opt,name=size,proto3" json:"size,omitempty"` // of a regular file, in bytes
+	Size    uint64                 `protobuf:"varint,7,opt,name=size,proto3" json:"size,omitempty"` // of a regular file, in bytes; with BEGIN an estimate, or 0
 	Rdev    uint64                 `protobuf:"varint,8,opt,name=rdev,proto3" json:"rdev,omitempty"`
 	Link    []byte                 `protobuf:"bytes,9,opt,name=link,proto3" json:"link,omitempty"` // of a symbolic link: its text; of LINK: a path as above
 	Xattrs  []*TreeXattr           `protobuf:"bytes,10,rep,name=xattrs,proto3" json:"xattrs,omitempty"`
@@ -890,7 +893,7 @@ const file_tree_proto_rawDesc = "" +
 	"\x06xattrs\x18\x04 \x01(\x06R\x06xattrs\x12\x12\n" +
 	"\x04part\x18\x05 \x01(\x04R\x04part\x12\x16\n" +
 	"\x06hashes\x18\x06 \x01(\fR\x06hashes\x12\x19\n" +
-	"\bctime_ns\x18\a \x01(\x10R\actimeNs\"\xa4\x02\n" +
+	"\bctime_ns\x18\a \x01(\x10R\actimeNs\"\xaf\x02\n" +
 	"\bTreeUndo\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.vz.v1.TreeUndo.KindR\x04kind\x12\x12\n" +
 	"\x04spot\x18\x02 \x01(\x04R\x04spot\x12\x14\n" +
@@ -899,14 +902,15 @@ const file_tree_proto_rawDesc = "" +
 	"\x06linked\x18\x05 \x01(\bR\x06linked\x12\x16\n" +
 	"\x06offset\x18\x06 \x01(\x04R\x06offset\x12\x12\n" +
 	"\x04hole\x18\a \x01(\x04R\x04hole\x12\x12\n" +
-	"\x04data\x18\b \x01(\fR\x04data\"D\n" +
+	"\x04data\x18\b \x01(\fR\x04data\"O\n" +
 	"\x04Kind\x12\x0f\n" +
 	"\vUNSPECIFIED\x10\x00\x12\b\n" +
 	"\x04SPOT\x10\x01\x12\n" +
 	"\n" +
 	"\x06OBJECT\x10\x02\x12\v\n" +
 	"\aCONTENT\x10\x03\x12\b\n" +
-	"\x04NAME\x10\x04\"P\n" +
+	"\x04NAME\x10\x04\x12\t\n" +
+	"\x05SHELF\x10\x05\"P\n" +
 	"\tTreeXattr\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\x12\x19\n" +

@@ -85,7 +85,21 @@ func (t *Taker) Commit(ctx context.Context) error {
 	if err := errors.Join(trees.CheckInodes(), trees.Sync(ctx)); err != nil || t.Keeper == nil {
 		return err
 	}
-	return t.Keeper.Commit(ctx, trees, since)
+	// A commit frees the inode numbers of what was deleted. Entries that have waited for one take it in a round of their own.
+	const mostCommits = 4
+	for commits := 1; ; commits++ {
+		if err := t.Keeper.Commit(ctx, trees, since); err != nil {
+			return err
+		}
+		if err := trees.CheckInodes(); err == nil || commits == mostCommits {
+			return err
+		}
+		for _, tree := range trees {
+			if err := errors.Join(tree.EndRound(ctx, tree.Sum().Batches), tree.Sync(ctx)); err != nil {
+				return about(tree.Name, err)
+			}
+		}
+	}
 }
 
 // Pinned is [rootsync.Receiver.Pinned] for any of the trees.

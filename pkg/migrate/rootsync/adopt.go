@@ -53,7 +53,7 @@ func (s *Sender) Listed(ctx context.Context, listing []*vzpb.TreeListing) error 
 	}
 	s.index, s.names, s.round, s.seq = &node{}, map[inode]*node{}, 0, listedBatch
 	s.accounted, s.complete, s.undelivered, s.pending, s.changed, s.again = false, false, nil, nil, nil, nil
-	s.doubted = nil
+	s.doubted, s.standby = nil, true
 	s.hashes.Store(0)
 	s.sums.truncate(0)
 	s.sums.set(listedBatch, nil)

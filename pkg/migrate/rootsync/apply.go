@@ -87,7 +87,10 @@ func (a *applier) change(path *fstree.Path, e *vzpb.TreeEntry) error {
 	if err == nil && e.Action == vzpb.TreeAction_TREE_ACTION_LINK {
 		return a.link(parent, path, e)
 	}
-	if err != nil || a.rehearsal {
+	if err == nil && a.rehearsal {
+		return a.r.undo.vacate(e, true)
+	}
+	if err != nil {
 		return err
 	}
 	switch e.Action {
@@ -189,6 +192,9 @@ func (a *applier) numbered(path *fstree.Path, e *vzpb.TreeEntry, c creation) fun
 	return func() error {
 		if !a.r.keepInodes {
 			return errors.New("inode numbers are kept only in an image")
+		}
+		if err := a.r.undo.vacate(e, false); err != nil {
+			return err
 		}
 		return a.r.numbers.create(a.r.root, path, e.Inode, c)
 	}

@@ -12,7 +12,7 @@
 //     sent.
 //
 // What makes it fast: small files go whole, hundreds in a batch; of large files only the blocks that differ from what was sent, found by XXH3
-// with a secret seed, 4 KiB each where the index can afford it; a renamed large file keeps its content; holes cost nothing. Batches are applied
+// with a secret seed, 4 KiB each where the index can afford it; a renamed file keeps its content; holes cost nothing. Batches are applied
 // in any order except where one says that it has to wait.
 //
 // The sender opens what it sends without following any symbolic link and takes everything it says from the opened file. The receiver trusts

@@ -126,11 +126,15 @@ func (n *numbering) create(root int, path *fstree.Path, want uint64, c creation)
 }
 
 // aside makes an entry of the receiver's own, out of the way of the sender's.
-func (n *numbering) aside(c creation) error {
+func (r *Receiver) aside(c creation) error {
+	n := &r.numbers
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if n.goal == nil {
+	if !r.keepInodes {
 		return c.create()
+	}
+	if err := n.open(r.root); err != nil {
+		return err
 	}
 	_, err := n.at(n.nextSpare(), c)
 	return err
@@ -158,8 +162,12 @@ func (n *numbering) close() error {
 	return errors.Join(n.aim(0), n.goal.Close())
 }
 
-// CheckInodes returns an error unless every entry has the number that the sender has named. Call it after the last round.
+// CheckInodes returns an error unless every entry has the number that the sender has named. Call it after the last round, and again
+// after a commit: until then pins may have some of the numbers.
 func (r *Receiver) CheckInodes() error {
+	if r.Pinned() {
+		return nil
+	}
 	r.numbers.mu.Lock()
 	defer r.numbers.mu.Unlock()
 	for _, m := range r.numbers.misplaced {

@@ -14,16 +14,11 @@ const (
 )
 
 // begin makes the target ready for the parts of a large file, and finds those that have to be compared.
-func (w *worker) begin(ctx context.Context, it *item, moved move) error {
+func (w *worker) begin(ctx context.Context, it *item) error {
 	n, s := it.n, w.s
 	if n.file == nil {
-		e := &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_BEGIN, Inode: s.inodeOf(n)}
+		e := &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_BEGIN, Inode: s.inodeOf(n), Size: uint64(n.meta.size)}
 		f := &file{blockLog: s.blockLogFor(n.meta.size)}
-		if moved.number != 0 {
-			e.Action, e.Parked = vzpb.TreeAction_TREE_ACTION_UNPARK, moved.number
-			f = &file{blockLog: moved.file.blockLog, parts: moved.file.parts, size: moved.file.size, mark: moved.file.mark}
-		}
-		f.doubted.Store(moved.number != 0)
 		if err := w.r.announce(ctx, w.p, it.path(), e); err != nil {
 			return err
 		}

@@ -32,7 +32,7 @@ func (r *Receiver) parking(f func(*parking) error) error {
 		if err := r.undo.making(p.root, (*fstree.Path)(nil).Join(p.name)); err != nil {
 			return err
 		}
-		if err := r.numbers.aside(creation{p.root, p.name, func() error { return unix.Mkdirat(p.root, p.name, 0o700) }, nil}); err != nil {
+		if err := r.aside(creation{p.root, p.name, func() error { return unix.Mkdirat(p.root, p.name, 0o700) }, nil}); err != nil {
 			return err
 		}
 		var err error

@@ -231,7 +231,8 @@ func (r *Receiver) apply(ctx context.Context, b *vzpb.TreeBatch) error {
 	a := r.applier(payload[:b.DataSize])
 	defer a.close()
 	for _, e := range entries.Entries {
-		if err := a.entry(e); err != nil {
+		data := a.data
+		if err := r.undo.withRoom(func() error { a.data = data; return a.entry(e) }); err != nil {
 			return fmt.Errorf("receive %w", err)
 		}
 	}
@@ -318,13 +319,17 @@ func (r *Receiver) EndRound(ctx context.Context, last uint64) error {
 	if err := park.close(); err != nil {
 		return err
 	}
-	if some, err := r.undo.release(); err != nil {
+	if err := r.undo.lighten(ctx); err != nil {
 		return err
-	} else if some {
-		r.touched[nil] = struct{}{}
 	}
-	if err := r.renumber(); err != nil {
+	if err := r.protectMisplaced(); err != nil {
 		return err
+	}
+	if err := r.undo.withRoom(r.renumber); err != nil {
+		return err
+	}
+	if r.undo != nil && r.undo.pinned {
+		r.touched[nil] = struct{}{}
 	}
 	touched := slices.Collect(maps.Keys(r.touched))
 	fstree.SortPaths(touched)

@@ -137,7 +137,7 @@ func (h *Hashes) renamed(from uint64, stat func(*unix.Stat_t) error) {
 	}
 	f := h.files[from]
 	delete(h.files, from)
-	if delete(h.files, st.Ino); f == nil || !metaOf(&st).regular() {
+	if delete(h.files, st.Ino); f == nil || st.Nlink == 0 || !metaOf(&st).regular() {
 		return
 	}
 	h.files[st.Ino], h.recent[st.Ino] = f, struct{}{}

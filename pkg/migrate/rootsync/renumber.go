@@ -13,7 +13,30 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
+
+// protectMisplaced logs the misplaced entries that a commit has made part of the base. Called as renumber is.
+func (r *Receiver) protectMisplaced() error {
+	if r.undo == nil {
+		return nil
+	}
+	c := fstree.NewCursor(r.root)
+	defer c.Close()
+	for have, m := range r.numbers.misplaced {
+		paths, _ := r.namesOf(have, m.paths)
+		for _, path := range paths {
+			parent, err := c.To(path.Parent())
+			if err == nil {
+				err = r.undo.protect(parent, path, &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_DELETE}, false)
+			}
+			if err != nil {
+				return &fstree.Error{Path: path, Err: err}
+			}
+		}
+	}
+	return r.undo.sync()
+}
 
 // renumber copies each misplaced entry to its own number, if that is free by now. Called with mu held, when no batch is being applied.
 func (r *Receiver) renumber() error {
@@ -60,7 +83,9 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 		delete(n.misplaced, have)
 		return true, nil
 	}
-	m.paths = paths
+	if m.paths = paths; !aside && r.undo != nil && r.undo.pins[m.want] != nil {
+		return false, nil
+	}
 	dir, name := paths[0].Parent(), paths[0].Name()
 	parent, err := r.open(dir, unix.O_RDONLY|unix.O_DIRECTORY)
 	if err != nil {
@@ -85,11 +110,14 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 		return false, c.undo()
 	}
 	if err := takeOver(parent, name, temp, &st); err != nil {
-		return false, err
+		if metaOf(&st).dir() { // it may have some of the entries, so this is no error to try again after
+			return false, errors.New(err.Error())
+		}
+		return false, errors.Join(err, c.undo())
 	}
 	for _, path := range paths[1:] {
 		if err := r.relink(parent, temp, path); err != nil {
-			return false, err
+			return false, errors.New(err.Error()) // likewise
 		}
 	}
 	if delete(n.misplaced, have); got != m.want {

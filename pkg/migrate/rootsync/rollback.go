@@ -88,6 +88,7 @@ func (b *rollback) read() error {
 			o.content = append(o.content, at)
 		case rec.Kind == vzpb.TreeUndo_NAME && path != nil && (o != nil || rec.Inode == 0):
 			b.names[path] = o
+		case rec.Kind == vzpb.TreeUndo_SHELF:
 		default:
 			return fmt.Errorf("the record at %d is not understood", at)
 		}
@@ -139,17 +140,19 @@ func (b *rollback) remove(ctx context.Context, a *applier) error {
 
 // locate finds the inodes that have lost one name and still have another.
 func (b *rollback) locate(ctx context.Context, _ *applier) error {
-	search := false
+	search, shelf := false, (*fstree.Path)(nil).Join(shelfName(b.log.Name()))
 	var st unix.Stat_t
 	for ino, o := range b.objects {
 		if _, o.gone = b.names[o.path]; !o.gone {
 			continue
 		}
-		pin := pinName(b.log.Name(), ino)
-		if err := statAt(b.r.root, pin)(&st); err == nil {
-			o.path, o.gone = (*fstree.Path)(nil).Join(pin), false
-		} else if err != unix.ENOENT {
-			return err
+		for _, dir := range []*fstree.Path{nil, shelf} {
+			pin := dir.Join(pinName(b.log.Name(), ino))
+			if err := statAt(b.r.root, pin.Text())(&st); err == nil {
+				o.path, o.gone = pin, false
+			} else if err != unix.ENOENT {
+				return err
+			}
 		}
 		search = search || o.gone && o.linked
 	}

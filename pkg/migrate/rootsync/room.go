@@ -46,8 +46,9 @@ type room struct {
 	root   int
 	limits Limits
 
-	mu   sync.Mutex
-	used Limits
+	mu    sync.Mutex
+	used  Limits
+	extra Limits // see allow
 }
 
 func newRoom(root int, l Limits) *room {
@@ -71,12 +72,25 @@ func (r *room) bytes(off, size uint64) error {
 // inode is asked before something is made.
 func (r *room) inode() error { return r.take(Limits{Inodes: 1}) }
 
+// allow raises the limits by what only a rollback needs, until revoke.
+func (r *room) allow(n Limits) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.extra.Bytes, r.extra.Inodes = r.extra.Bytes+n.Bytes, r.extra.Inodes+n.Inodes
+}
+
+func (r *room) revoke() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.extra = Limits{}
+}
+
 func (r *room) take(n Limits) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.used.Bytes += n.Bytes
 	r.used.Inodes += n.Inodes
-	if r.used.Bytes <= r.limits.Bytes && r.used.Inodes <= r.limits.Inodes {
+	if r.check() == nil {
 		return nil
 	}
 	used, err := fstree.Measure(context.Background(), r.root)
@@ -84,10 +98,14 @@ func (r *room) take(n Limits) error {
 		return fmt.Errorf("measure the tree: %w", err)
 	}
 	r.used = Limits{Bytes: used.Bytes + n.Bytes, Inodes: used.Inodes - 1 + n.Inodes} // the root was there
+	return r.check()
+}
+
+func (r *room) check() error {
 	switch {
-	case r.used.Bytes > r.limits.Bytes:
+	case r.used.Bytes-min(r.extra.Bytes, r.used.Bytes) > r.limits.Bytes:
 		return &LimitError{"bytes", r.limits.Bytes, r.limits.Volume}
-	case r.used.Inodes > r.limits.Inodes:
+	case r.used.Inodes-min(r.extra.Inodes, r.used.Inodes) > r.limits.Inodes:
 		return &LimitError{"files", r.limits.Inodes, r.limits.Volume}
 	}
 	return nil

@@ -20,13 +20,6 @@ type changes struct {
 	bytes   uint64 // of content in nodes
 }
 
-// lostFile is a large file that lost a name: it may have got another one.
-type lostFile struct {
-	path  *fstree.Path
-	inode inode
-	file  *file
-}
-
 // look is one look at the tree, or at parts of it.
 type look struct {
 	s     *Sender
@@ -199,13 +192,13 @@ func (w *look) drop(n *node) {
 	w.lose(n)
 }
 
-// lose takes n and what is below it out of the names, and remembers the large files: they may have got other ones. Called with mu held.
+// lose takes n and what is below it out of the names, and remembers the regular files: they may have got other ones. Called with mu held.
 func (w *look) lose(n *node) {
 	n.walk(func(n *node) {
 		n.dropped = true
 		w.s.dropName(n)
-		if f := n.file; f != nil && f.blockLog != 0 && n.meta.nlink == 1 {
-			w.out.lost = append(w.out.lost, lostFile{n.path(), n.meta.inode(), f})
+		if f := n.file; f != nil && n.meta.regular() && (n.meta.nlink == 1 || !n.listed) { // another name of a listed one may stay
+			w.out.lost = append(w.out.lost, lostFile{n.path(), n.meta, f})
 		}
 	})
 }

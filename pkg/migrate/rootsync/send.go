@@ -39,6 +39,7 @@ type Sender struct {
 	known   *known       // nil: nothing
 	hashes  atomic.Int64 // in the index
 
+	standby    bool // the target may log what it destroys
 	keepInodes bool
 	privileged bool
 	hashBudget int64
@@ -243,6 +244,7 @@ func (r *sending) run(ctx context.Context, c *changes) error {
 	}
 	for i := range r.items {
 		it := &r.items[i]
+		r.startOver(it)
 		it.large = r.s.lent == nil && it.n.meta.regular() && it.link == nil && (it.n.meta.size > inlineMax || it.n.file != nil && it.n.file.blockLog != 0)
 	}
 
@@ -419,41 +421,16 @@ func (r *sending) head(ctx context.Context, p *packer, c *changes) error {
 			err = r.left(it)
 		case it.n.meta.dir():
 			err = w.whole(ctx, it)
-		case it.large:
-			err = w.begin(ctx, it, moved[it.n])
+		default:
+			if err = w.unpark(ctx, it, moved[it.n]); err == nil && it.large {
+				err = w.begin(ctx, it)
+			}
 		}
 		if err != nil {
 			return it.failed(err)
 		}
 	}
 	return nil
-}
-
-// move is a large file that has another name than in the last round.
-type move struct {
-	lostFile
-	number uint32 // under which it is parked; 0: there is none
-}
-
-// moved finds large files under new names among those that lost theirs: log rotation sends nothing.
-func (r *sending) moved(lost []lostFile) map[*node]move {
-	if len(lost) == 0 {
-		return nil
-	}
-	byInode := make(map[inode]*node)
-	for _, it := range r.items {
-		if it.n.meta.regular() && it.n.file == nil && it.n.meta.nlink == 1 {
-			byInode[it.n.meta.inode()] = it.n
-		}
-	}
-	out := map[*node]move{}
-	for _, l := range lost {
-		if n := byInode[l.inode]; n != nil {
-			out[n] = move{l, uint32(len(out) + 1)}
-			delete(byInode, l.inode)
-		}
-	}
-	return out
 }
 
 // tail sends what needs the rest: hard links, and the metadata of large files.

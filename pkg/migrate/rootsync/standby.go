@@ -25,7 +25,7 @@ func OpenReceiver(root string, limits Limits, s Standby) (*Receiver, error) {
 }
 
 // Commit makes the tree the base of the log next, and discards the present one. Before that, call Sync, and durably note that the present log
-// must not be rolled back.
+// must not be rolled back. If CheckInodes fails afterwards, end the round again, and commit that too.
 func (r *Receiver) Commit(next string) (err error) {
 	if r.Pinned() {
 		err = unpin(r.root, r.undo.path, r.hashes)
@@ -33,6 +33,7 @@ func (r *Receiver) Commit(next string) (err error) {
 	if r.undo.close(); r.undo != nil && err == nil {
 		err = removeLog(r.undo.path)
 	}
+	r.room.revoke()
 	r.undo, r.hashes.recent = r.newUndo(next), map[uint64]struct{}{}
 	return err
 }

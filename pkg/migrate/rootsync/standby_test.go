@@ -90,6 +90,9 @@ func (p *standby) connect() (equal bool) {
 	link := &link{}
 	lanes := []rootsync.Lane{&cutLane{rootsync.Direct(r), link}, &cutLane{rootsync.Direct(r), link}}
 	for range rapid.IntRange(1, 4).Draw(t, "rounds") {
+		if rapid.Bool().Draw(t, "all is pinned") {
+			r.PinAll()
+		}
 		p.steps("between")
 		link.left.Store(int64(rapid.IntRange(-12, 3).Draw(t, "batches before a cut")))
 		var sent rootsync.Sent
@@ -122,6 +125,11 @@ func (p *standby) connect() (equal bool) {
 		if instant != nil {
 			p.commits++
 			must(t, errors.Join(r.CheckInodes(), r.Commit(p.log())))
+			for tries := 0; r.CheckInodes() != nil && tries < 3; tries++ {
+				p.commits++
+				must(t, errors.Join(r.EndRound(t.Context(), sent.Last), r.Commit(p.log())))
+			}
+			must(t, r.CheckInodes())
 			p.base = instant
 			p.isBase()
 			must(t, hashes.Verify(p.dst.dir))

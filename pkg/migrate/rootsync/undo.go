@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"golang.org/x/sys/unix"
 
@@ -26,6 +27,9 @@ type undo struct {
 	path       string
 	room       func(bytes uint64) error
 	attributes fstree.Attributes
+	limits     *room
+	aside      func(creation) error
+	evictions  atomic.Uint64 // see withRoom
 
 	mu       sync.Mutex
 	file     *os.File // nil: nothing was logged
@@ -36,7 +40,12 @@ type undo struct {
 	spots    uint64
 	dirs     map[*fstree.Path]*spot
 	objects  map[uint64]*object // by inode number
-	pins     map[uint64]*object
+
+	pins    map[uint64]*object
+	shelf   int   // where the next pin goes
+	pinned  bool  // there has been one
+	newPins bool  // some are not durable
+	copied  int64 // of copyBudget
 }
 
 // spot is a name that the log has numbered.
@@ -50,6 +59,8 @@ type spot struct {
 type object struct {
 	ino    uint64
 	size   int64
+	bytes  int64 // on the disk
+	pinDir int
 	whole  bool // and all its content: the number may be another file's by now
 	ranges map[[2]int64]struct{}
 }
@@ -60,7 +71,7 @@ func (r *Receiver) newUndo(path string) *undo {
 		return nil
 	}
 	return &undo{
-		root: r.root, path: path, room: r.disk, attributes: fstree.Attributes{Privileged: r.privileged},
+		root: r.root, shelf: r.root, limits: r.room, aside: r.aside, path: path, room: r.disk, attributes: fstree.Attributes{Privileged: r.privileged},
 		dirs: map[*fstree.Path]*spot{}, objects: map[uint64]*object{}, pins: map[uint64]*object{},
 	}
 }
@@ -68,7 +79,7 @@ func (r *Receiver) newUndo(path string) *undo {
 func (u *undo) log(rec *vzpb.TreeUndo) {
 	if u.err == nil && u.file == nil {
 		if u.file, u.err = os.OpenFile(u.path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600); u.err == nil {
-			u.out, u.err = bufio.NewWriterSize(u.file, readSize), durable.SyncDir(filepath.Dir(u.path))
+			u.out, u.err = bufio.NewWriterSize(u, readSize), durable.SyncDir(filepath.Dir(u.path))
 		}
 	}
 	if u.err == nil && u.room != nil && len(rec.Data) > 0 {
@@ -92,6 +103,10 @@ func (u *undo) sync() error {
 func (u *undo) close() {
 	if u != nil && u.file != nil {
 		u.file.Close() // what is not synced was not acted on
+	}
+	if u != nil && u.shelf != u.root {
+		unix.Close(u.shelf)
+		u.shelf = u.root
 	}
 }
 
@@ -141,7 +156,7 @@ func (u *undo) protect(parent int, path *fstree.Path, e *vzpb.TreeEntry, sync bo
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	if err := u.entry(parent, path, e); err != nil || !sync {
+	if err := u.entry(parent, path, e, !sync); err != nil || !sync {
 		return err
 	}
 	return u.sync()
@@ -157,7 +172,7 @@ func (u *undo) linking(parent int, path *fstree.Path, sync bool) error {
 	return u.protect(parent, path, &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_WRITE}, sync)
 }
 
-func (u *undo) entry(parent int, path *fstree.Path, e *vzpb.TreeEntry) error {
+func (u *undo) entry(parent int, path *fstree.Path, e *vzpb.TreeEntry, rehearsal bool) error {
 	dir, name := u.directory(path.Parent()), path.Name()
 	if _, _, err := u.object(dir, parent, "."); err != nil || path == nil {
 		return err
@@ -170,10 +185,11 @@ func (u *undo) entry(parent int, path *fstree.Path, e *vzpb.TreeEntry) error {
 	case err != nil:
 		return err
 	case patch && o != nil && m.regular():
+		if rehearsal && s == nil { // the name may be another file's by then, and this one is not cut
+			m.size = 0
+		}
 		return u.saveRanges(o, parent, name, overwritten(e, m.size)...)
 	case patch, s == nil, m.dir() && e.Action == vzpb.TreeAction_TREE_ACTION_PUT && e.Mode&unix.S_IFMT == unix.S_IFDIR:
-	case e.Action == vzpb.TreeAction_TREE_ACTION_PARK && m.regular():
-		return u.pin(s, o, parent, name)
 	case m.dir():
 		return u.saveTree(s, parent, name)
 	default:
@@ -221,7 +237,7 @@ func (u *undo) object(s *spot, dir int, name string) (*object, meta, error) {
 		return nil, m, err
 	}
 	u.log(&vzpb.TreeUndo{Kind: vzpb.TreeUndo_OBJECT, Spot: s.number, Inode: m.ino, Entry: e, Linked: !m.dir() && m.nlink > 1})
-	u.objects[m.ino] = &object{ino: m.ino, size: m.size, whole: !m.regular()}
+	u.objects[m.ino] = &object{ino: m.ino, size: m.size, bytes: max(st.Blocks*512, min(m.size, blockBytes)), whole: !m.regular()}
 	return u.objects[m.ino], m, nil
 }
 
@@ -281,7 +297,7 @@ func (u *undo) saveName(s *spot, ino uint64) {
 func (u *undo) saveEntry(s *spot, dir int, name string) error {
 	o, _, err := u.object(s, dir, name)
 	if err == nil {
-		err = u.saveWhole(o, dir, name)
+		err = u.keep(o, dir, name)
 	}
 	if err == nil {
 		u.saveName(s, o.ino)
