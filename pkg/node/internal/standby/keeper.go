@@ -57,6 +57,7 @@ func (k *keeper) Open(ctx context.Context, places []rootcopy.Place, seeds []uint
 		}
 		return nil, err
 	}
+	k.watch()
 	return trees, nil
 }
 

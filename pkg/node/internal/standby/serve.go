@@ -50,6 +50,7 @@ func (r *replica) endSession() {
 		s.keeper.save()
 		r.session = nil
 	}
+	r.unwatch()
 }
 
 // Serve takes the rounds of c's owner, until the stream ends or somebody else needs the replica.
@@ -67,6 +68,7 @@ func (s *Store) Serve(c cluster.Container, open *vzpb.TransferOpen, stream grpc.
 	if r.session == nil || !bytes.Equal(r.session.id, open.Session) {
 		r.endSession()
 		r.session = r.newSession(c, open.Session)
+		r.watch()
 	}
 	err := r.session.taker.Serve(ctx, stream, open)
 	if err != nil {
@@ -107,6 +109,7 @@ func (r *replica) failed(ctx context.Context, cause error) error {
 		cause = fmt.Errorf("the disk of the replica's node is full; free space there, or choose another node with --replica (%w)", cause)
 	}
 	r.set(r.state, cause)
+	r.watch()
 	return cause
 }
 

@@ -27,6 +27,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/fanotify"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
@@ -39,6 +40,7 @@ type Store struct {
 	copies *copies.Store
 	log    *slog.Logger
 	boot   string // changes when the host boots
+	sentry fanotify.Sentry
 
 	mu       sync.Mutex
 	replicas map[string]*replica
@@ -163,6 +165,7 @@ func (r *replica) load(ctx context.Context) error {
 		}
 	}
 	r.set(st, failure)
+	r.watch()
 	return nil
 }
 
