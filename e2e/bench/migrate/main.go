@@ -14,6 +14,8 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/beside"
 )
 
 // options are the command line.
@@ -25,6 +27,7 @@ type options struct {
 	json string
 	only string
 	lab  string
+	turn beside.Turn
 }
 
 func main() {
@@ -45,6 +48,8 @@ func main() {
 	flag.StringVar(&o.json, "json", "", "write all figures to this `FILE`, too")
 	flag.StringVar(&o.only, "only", "", "measure one `WAY` only: "+strings.Join(wayNames, " or "))
 	flag.StringVar(&o.lab, "lab", "bench", "`NAME` of the lab; runs with different names can share a machine")
+	var sides beside.Options
+	sides.Flags()
 	flag.Parse()
 	sizes := allSizes
 	if o.Workload != "" {
@@ -61,7 +66,10 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	if err := run(ctx, o); err != nil {
+	if err := sides.Run(ctx, func(t beside.Turn) error {
+		o.turn = t
+		return run(ctx, o)
+	}); err != nil {
 		fmt.Fprintf(os.Stderr, "error: %v\n", err)
 		os.Exit(1)
 	}
@@ -158,6 +166,11 @@ func run(ctx context.Context, o options) (err error) {
 		}
 		for _, text := range r.Trouble[oursName] {
 			broken = append(broken, fmt.Errorf("%s: %s", p, text))
+		}
+		for _, m := range r.Moves[oursName] {
+			if m.good() && !m.Refused {
+				o.turn.Note(fmt.Sprintf("%s: gap, ms", p), m.Gap.Seconds()*1000)
+			}
 		}
 		report.Results = append(report.Results, r)
 		if err := r.write(os.Stdout); err != nil {

@@ -12,7 +12,7 @@ import (
 
 // up builds the lab and the ways. Whoever calls it closes b.c.
 func (b *bench) up(ctx context.Context, o options, template string) (err error) {
-	build := harness.Up
+	build := o.turn.Up
 	if o.only != "" && o.only != oursName { // that needs no cluster
 		build = harness.Bare
 	}

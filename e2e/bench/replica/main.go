@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/beside"
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
@@ -27,6 +28,7 @@ type bench struct {
 	layout string
 	mib    int
 	pairs  int
+	turn   beside.Turn
 	err    error
 }
 
@@ -37,6 +39,8 @@ func main() {
 	flag.StringVar(&b.layout, "layout", "image", "of the containers")
 	rate := flag.String("rate", "1gbit", "of each node's link")
 	parts := flag.String("parts", "moves,files,pgbench", "what is measured")
+	var sides beside.Options
+	sides.Flags()
 	flag.Parse()
 	if flag.NArg() > 0 || b.mib < 5 || b.pairs < 1 {
 		flag.Usage()
@@ -45,7 +49,10 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
 	b.ctx = ctx
-	if err := b.run(*rate, strings.Split(*parts, ",")); err != nil {
+	if err := sides.Run(ctx, func(t beside.Turn) error {
+		b.turn = t
+		return b.run(*rate, strings.Split(*parts, ","))
+	}); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
 	}
@@ -53,7 +60,7 @@ func main() {
 
 func (b *bench) run(rate string, parts []string) (err error) {
 	cfg := lab.Config{Name: "benchreplica", Masters: 1, Nodes: 2, Ephemeral: true}
-	if b.Cluster, err = harness.Up(b.ctx, cfg); err != nil {
+	if b.Cluster, err = b.turn.Up(b.ctx, cfg); err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, b.Close(err != nil)) }()
@@ -94,6 +101,9 @@ func (b *bench) sh(script string) { b.do("exec ct -- sh -ec", script) }
 
 func (b *bench) compare(what string, took, baseline time.Duration, goal float64) {
 	const unit = 100 * time.Microsecond
+	first, second, _ := strings.Cut(what, ", and ")
+	b.turn.Note(first+", ms", took.Seconds()*1000)
+	b.turn.Note(first+": "+second+" instead, ms", baseline.Seconds()*1000)
 	b.judge(fmt.Sprintf("%s: %v beside %v", what, took.Round(unit), baseline.Round(unit)), float64(took)/float64(baseline), goal)
 }
 

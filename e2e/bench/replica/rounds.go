@@ -77,6 +77,8 @@ func (b *bench) pgbench() {
 		pauses = append(pauses, s.Last.Pause)
 	}
 	with, without := stats.Median(tps[true]), stats.Median(tps[false])
+	b.turn.Note("pgbench with a replica, tps", with)
+	b.turn.Note("pgbench without, tps", without)
 	b.judge(fmt.Sprintf("share of the throughput that is lost: %.0f tps beside %.0f", with, without), 1-with/without, 0.1)
 	b.compare("pause of a round, and of a backup", stats.Median(pauses), b.backupPause(), 1)
 	b.do("destroy ct --force")
