@@ -16,12 +16,8 @@ import (
 // writesEnded waits for the direct writes through a descriptor. They move the time stamp when they begin; an asynchronous one ends without an
 // event, also under the freeze. If the result is false, the file's time stamp proves nothing.
 func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) bool {
-	switch p.tree.kind {
-	case unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC:
-	case unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC: // a read waits for them
-		return true
-	default:
-		return false
+	if !p.tree.stamps() {
+		return p.tree.kind == unix.NFS_SUPER_MAGIC || p.tree.kind == unix.CEPH_SUPER_MAGIC // there a read waits for them
 	}
 	if time.Since(time.Unix(st.Ctime.Sec, int64(st.Ctime.Nsec))) > time.Second { // the next write gets another
 		p.quiet[i] = st.Ctime
@@ -30,13 +26,11 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 		return true
 	}
 	// Opening it for writing would raise events in the container, and break its leases.
-	pidfd, err := unix.PidfdOpen(tid, 0)
-	if err != nil {
-		return false
+	if p.pidfd < 0 {
+		p.pidfd, _ = unix.PidfdOpen(tid, 0) // the next call fails too
 	}
-	defer unix.Close(pidfd)
 	number, _ := strconv.Atoi(name)
-	fd, err := unix.PidfdGetfd(pidfd, number, 0)
+	fd, err := unix.PidfdGetfd(p.pidfd, number, 0)
 	if err != nil {
 		return false
 	}
@@ -46,7 +40,7 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 		return false
 	}
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
-	return err == nil && (flags&unix.O_DIRECT == 0 || p.barrier.wait(fd, &now))
+	return err == nil && (flags&unix.O_DIRECT == 0 || flags&unix.O_ACCMODE == unix.O_RDONLY || p.barrier.wait(fd, &now))
 }
 
 // barrier waits for direct writes. No system call is made for that, but those that exchange or share blocks do it before they find out that

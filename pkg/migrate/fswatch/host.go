@@ -20,13 +20,16 @@ func (s *users) lookAtHost(u *use, visited bool) bool {
 	}
 	found := newUse()
 	pids, err := s.hostProcesses()
-	if err = errors.Join(err, s.inspectAll(pids, true, &found)); err != nil {
+	if err = errors.Join(err, s.inspectAll(pids, process{users: s, host: true, brief: true}, &found)); err != nil {
 		u.lost = cmp.Or(u.lost, "the host's processes: "+err.Error())
 	}
-	loops, _ := filepath.Glob("/sys/block/loop*/loop/backing_file") // the pattern is valid
-	for _, file := range loops {
+	devices, _ := os.ReadFile("/proc/partitions") // only those in use; a kernel without it has none
+	for name := range strings.FieldsSeq(string(devices)) {
+		if !strings.HasPrefix(name, "loop") {
+			continue
+		}
 		var st unix.Statx_t
-		if path, err := os.ReadFile(file); err == nil && follow(unix.AT_FDCWD, strings.TrimSuffix(string(path), "\n"), &st) {
+		if path, err := os.ReadFile(filepath.Join("/sys/block", name, "loop/backing_file")); err == nil && follow(unix.AT_FDCWD, strings.TrimSuffix(string(path), "\n"), &st) {
 			found.open[inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}] = struct{}{}
 		}
 	}

@@ -36,8 +36,11 @@ const (
 )
 
 // fileMappings calls f for each mapping of a file. maps is an opened /proc/PID/maps.
-func fileMappings(maps int, f func(mapping) error) error {
+func fileMappings(maps int, onlyShared bool, f func(mapping) error) error {
 	q := procmapQuery{size: uint64(unsafe.Sizeof(procmapQuery{})), flags: queryFileBacked | queryNext}
+	if onlyShared {
+		q.flags |= queryShared
+	}
 	for {
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(maps), procmapQueryIoctl, uintptr(unsafe.Pointer(&q)))
 		switch errno {
@@ -50,7 +53,7 @@ func fileMappings(maps int, f func(mapping) error) error {
 			return nil
 		case unix.EINTR:
 		case unix.ENOTTY:
-			return printedMappings(maps, f)
+			return printedMappings(maps, onlyShared, f)
 		default:
 			return errno
 		}
@@ -58,7 +61,7 @@ func fileMappings(maps int, f func(mapping) error) error {
 }
 
 // printedMappings is for older kernels.
-func printedMappings(maps int, f func(mapping) error) error {
+func printedMappings(maps int, onlyShared bool, f func(mapping) error) error {
 	lines := bufio.NewReader(reader(maps))
 	any := false
 	for {
@@ -75,7 +78,7 @@ func printedMappings(maps int, f func(mapping) error) error {
 		any = true
 		// START-END PERMS OFFSET MAJOR:MINOR INODE PATH
 		field := strings.Fields(line)
-		if len(field) < 5 || len(field[1]) != 4 || field[4] == "0" {
+		if len(field) < 5 || len(field[1]) != 4 || onlyShared && field[1][3] != 's' || field[4] == "0" {
 			continue
 		}
 		from, to, _ := strings.Cut(field[0], "-")

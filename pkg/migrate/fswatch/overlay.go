@@ -18,9 +18,15 @@ func overlayWork(dir int, name string) bool {
 	return name == "work" && unix.Fstatat(dir, name, &st, unix.AT_SYMLINK_NOFOLLOW) == nil && st.Mode&^unix.S_ISGID == unix.S_IFDIR
 }
 
+// noOverlay tells whether a device is known to be no further overlay.
+func (s *users) noOverlay(dev uint64) bool {
+	_, asked := s.devices.Load(dev)
+	return asked || unix.Major(dev) != 0
+}
+
 // onOverlay asks once for each device whether a file on it is an overlay's.
 func (s *users) onOverlay(dev uint64, dir int, name string) bool {
-	if _, asked := s.devices.Load(dev); asked || unix.Major(dev) != 0 {
+	if s.noOverlay(dev) {
 		return false
 	}
 	fd, err := unix.Openat(dir, name, unix.O_PATH|unix.O_CLOEXEC, 0)

@@ -219,10 +219,10 @@ func TestMappingsBothWays(t *testing.T) {
 	must(t, err)
 	defer unix.Munmap(b)
 	var got [2][]mapping
-	for i, find := range []func(int, func(mapping) error) error{fileMappings, printedMappings} {
+	for i, find := range []func(int, bool, func(mapping) error) error{fileMappings, printedMappings} {
 		maps, err := os.Open("/proc/self/maps")
 		must(t, err)
-		must(t, find(int(maps.Fd()), func(m mapping) error {
+		must(t, find(int(maps.Fd()), false, func(m mapping) error {
 			got[i] = append(got[i], m)
 			return nil
 		}))

@@ -2,6 +2,7 @@ package fswatch
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -13,15 +14,22 @@ import (
 type process struct {
 	*users
 	*use
-	pid  int
-	host bool // it is not the container's
-	buf  []byte
+	pid   int
+	host  bool // it is not the container's
+	brief bool // only one thread's descriptors of files, and shared mappings
+	pidfd int  // see writesEnded
+	buf   []byte
 }
 
 func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
 
 // inspect looks at the memory, and at each table of descriptors. The first thread may have ended before the others.
 func (p *process) inspect() error {
+	if p.brief {
+		if err := cmp.Or(p.descriptors(p.pid), p.mappings(procDir(p.pid))); !ended(err) {
+			return err
+		}
+	}
 	threads := []int{p.pid}
 	var st unix.Stat_t
 	if task := procDir(p.pid) + "/task"; unix.Stat(task, &st) == nil && st.Nlink > 3 { // two, and one for each thread
@@ -87,6 +95,12 @@ func (p *process) each(path string, f func(dir int, name string)) error {
 }
 
 func (p *process) descriptors(tid int) error {
+	p.pidfd = -1
+	defer func() {
+		if p.pidfd >= 0 {
+			unix.Close(p.pidfd)
+		}
+	}()
 	return p.each(procDir(tid)+"/fd", func(dir int, name string) {
 		var st unix.Statx_t
 		if !follow(dir, name, &st) {
@@ -96,7 +110,7 @@ func (p *process) descriptors(tid int) error {
 			if p.open[i] = struct{}{}; !p.host && !p.writesEnded(tid, name, i, &st) {
 				p.mapped[i] = struct{}{}
 			}
-		} else if !p.host && p.lost == "" && p.hides(dir, name, &st) {
+		} else if !p.brief && p.lost == "" && p.hides(dir, name, &st) {
 			p.lost = fmt.Sprintf("process %d keeps descriptors in a socket or an io_uring", p.pid)
 		}
 	})
@@ -116,7 +130,8 @@ func forWriting(dir int, name string) bool {
 // writable tells whether such a link leads to a file that may be in the tree, and is open for writing.
 func (p *process) writable(dir int, name string, st *unix.Statx_t) (inode, bool) {
 	i := inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
-	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 || !forWriting(dir, name) {
+	_, was := p.last.open[i] // one too many costs less than asking again
+	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 || !(was && p.tree.stamps()) && !forWriting(dir, name) {
 		return i, false
 	}
 	switch {
@@ -170,11 +185,14 @@ func (p *process) mappings(proc string) error {
 			unix.Close(files)
 		}
 	}()
-	return fileMappings(maps, func(m mapping) error {
+	return fileMappings(maps, p.brief, func(m mapping) error {
 		if !m.shared && !p.tree.btrfs { // one look at the file costs less than one at each of its mappings
 			if m.file.dev == p.tree.dev {
 				p.open[m.file] = struct{}{}
 			}
+			return nil
+		}
+		if !p.tree.btrfs && !p.tree.overlay && m.file.dev != p.tree.dev && p.noOverlay(m.file.dev) {
 			return nil
 		}
 		if files < 0 {

@@ -95,6 +95,11 @@ func openTree(root string) (tree, error) {
 	return tree{root: fd, dev: st.Dev, kind: fs.Type, overlay: fs.Type == unix.OVERLAYFS_SUPER_MAGIC, btrfs: fs.Type == unix.BTRFS_SUPER_MAGIC}, nil
 }
 
+// stamps tells whether it is known when the file system moves time stamps.
+func (t tree) stamps() bool {
+	return t.kind == unix.EXT4_SUPER_MAGIC || t.kind == unix.XFS_SUPER_MAGIC || t.btrfs
+}
+
 func (t tree) close() { unix.Close(t.root) }
 
 // errMoving: a parent of the tree was renamed meanwhile.

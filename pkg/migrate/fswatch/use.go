@@ -63,11 +63,15 @@ func (s *users) close() { s.barrier.close() }
 const mostLists = 16
 
 // look returns what the container's processes use now, or used at the last look: no event tells of the end of a mapping. Processes that end
-// meanwhile have closed their files.
-func (s *users) look() (use, error) {
-	now := newUse()
+// meanwhile have closed their files. opened, if not nil, are all files that were opened since the last look.
+func (s *users) look(opened map[inode]struct{}) (use, error) {
+	now, how := newUse(), process{users: s, brief: opened != nil && s.last.lost == ""}
 	// A process can leave a mapping to a child that was not listed yet, and end before it is looked at: list until there are no new ones.
+	before := s.known
 	s.known = map[int]bool{}
+	if len(s.namespaces) == 0 {
+		before = nil
+	}
 	for lists := 0; ; lists++ {
 		all, err := s.pids()
 		if err != nil {
@@ -80,7 +84,7 @@ func (s *users) look() (use, error) {
 			now.lost = "processes are started faster than they can be inspected"
 			break
 		}
-		if err := errors.Join(s.findOverlay(all), s.inspectAll(all, false, &now)); err != nil {
+		if err := errors.Join(s.findOverlay(all, before), s.inspectAll(all, how, &now)); err != nil {
 			return now, err
 		}
 		for _, pid := range all {
@@ -93,13 +97,17 @@ func (s *users) look() (use, error) {
 	both := use{mapped: maps.Clone(now.mapped), open: maps.Clone(now.open), lost: now.lost}
 	maps.Copy(both.mapped, s.last.mapped)
 	maps.Copy(both.open, s.last.open) // a descriptor that moves during a look can be missed
+	maps.Copy(both.open, opened)
 	s.last, s.overlay = now, cmp.Or(s.overlay, now.overlaid)
 	return both, nil
 }
 
 // findOverlay reads each list of mounts once. An event tells of a later overlay.
-func (s *users) findOverlay(pids []int) error {
+func (s *users) findOverlay(pids []int, done map[int]bool) error {
 	for _, pid := range pids {
+		if done[pid] {
+			continue
+		}
 		ns, err := os.Readlink(procDir(pid) + "/ns/mnt")
 		if err != nil || s.namespaces[ns] || s.overlay != "" {
 			continue
@@ -113,13 +121,14 @@ func (s *users) findOverlay(pids []int) error {
 }
 
 // inspectAll adds what the processes use to u.
-func (s *users) inspectAll(pids []int, host bool, u *use) error {
+func (s *users) inspectAll(pids []int, how process, u *use) error {
 	found := make([]use, min(len(pids), runtime.GOMAXPROCS(0)))
 	var g errgroup.Group
 	for i := range found {
 		found[i] = newUse()
 		g.Go(func() error {
-			p := process{users: s, use: &found[i], host: host, buf: make([]byte, 4096)}
+			p := how
+			p.use, p.buf = &found[i], make([]byte, 4096)
 			for k := i; k < len(pids); k += len(found) {
 				p.pid = pids[k]
 				if err := p.inspect(); errors.Is(err, os.ErrPermission) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/internal/fanotify"
+	"github.com/vzcluster/vzcluster/pkg/migrate/internal/haste"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"golang.org/x/sys/unix"
 )
@@ -29,10 +30,11 @@ type Watcher struct {
 	stop   chan struct{}
 	ended  sync.WaitGroup
 
-	mu   sync.Mutex
-	raw  map[string]uint64 // an event's information records -> what happened
-	seen changes
-	lost string // why nothing can be said before the next answer
+	mu    sync.Mutex
+	raw   map[string]uint64 // an event's information records -> what happened
+	opens opens
+	seen  changes
+	lost  string // why nothing can be said before the next answer
 }
 
 var _ rootsync.Tracker = (*Watcher)(nil)
@@ -67,13 +69,14 @@ func start(root string, pids func() ([]int, error), queue uint) (_ *Watcher, err
 		events.Close()
 		return nil, err
 	}
-	return &Watcher{tree: t, users: newUsers(t, pids), events: events, stop: make(chan struct{}), raw: make(map[string]uint64), seen: newChanges()}, nil
+	return &Watcher{tree: t, users: newUsers(t, pids), events: events, opens: opens{tree: t}, stop: make(chan struct{}), raw: make(map[string]uint64), seen: newChanges()}, nil
 }
 
 // Close implements [rootsync.Tracker].
 func (w *Watcher) Close() error {
 	close(w.stop)
 	w.ended.Wait()
+	w.opens.stop()
 	w.users.close()
 	w.tree.close()
 	return w.events.Close()
@@ -88,6 +91,7 @@ func (w *Watcher) read() {
 			return
 		case <-tick.C:
 			w.mu.Lock()
+			w.opens.expire()
 			w.drain()
 			w.fold() // now, and not when somebody waits for it: most of a busy host's events are about other trees
 			w.mu.Unlock()
@@ -102,9 +106,16 @@ func (w *Watcher) Changed(ctx context.Context) (rootsync.Dirty, error) {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	var opened map[inode]struct{}
+	if haste.In(ctx) {
+		opened = w.opens.take()
+	} else {
+		w.opens.restart()
+	}
 	// Processes first: a file that one closes after this look raises an event, which is read below.
-	used, err := w.users.look()
+	used, err := w.users.look(opened)
 	if err != nil {
+		w.opens.stop()
 		return rootsync.Dirty{}, fmt.Errorf("files in use: %w", err)
 	}
 	w.catchUp()

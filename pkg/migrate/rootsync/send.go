@@ -15,6 +15,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/internal/blockwatch"
+	"github.com/vzcluster/vzcluster/pkg/migrate/internal/haste"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
@@ -146,7 +147,11 @@ func (s *Sender) Round(ctx context.Context, lanes []Lane, final bool) (Sent, err
 }
 
 func (s *Sender) send(ctx context.Context, r *sending) (Sent, error) {
-	c, err := s.look(ctx)
+	asking := ctx
+	if r.final {
+		asking = haste.With(ctx)
+	}
+	c, err := s.look(asking)
 	if err != nil {
 		return Sent{}, err
 	}

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/mman.h>
 #include <sys/mount.h>
 #include <sys/socket.h>
@@ -100,6 +101,8 @@ static long act(const char *word)
 	ON("splice", splice_in());
 	ON("copy", copy_in());
 	ON("punch", fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, 0, PAGE));
+	ON("ext4-swap", ioctl(fd, 0xc028660f, NULL));
+	ON("xfs-swap", ioctl(fd, 0xc0c0586d, NULL));
 	ON("backdate", futimens(fd, (struct timespec[2]){0}));
 	ON("overlay", overlay());
 	ON("detach", umount2("merged", MNT_DETACH));
