@@ -42,6 +42,12 @@ func seccompFilter(fullSandbox bool) *configs.Seccomp {
 		}
 	}
 	deny(deniedSyscalls, unix.EPERM)
+	// EXT4_IOC_MOVE_EXT and XFS_IOC_SWAPEXT exchange the blocks of two files without an event or a time stamp, so no copy would follow.
+	for _, request := range []uint64{0xc000660f, 0xc000586d} {
+		const anySize = 0xc000ffff
+		deny([]string{"ioctl"}, unix.EPERM)
+		f.Syscalls[len(f.Syscalls)-1].Args = []*configs.Arg{{Index: 1, Op: configs.MaskEqualTo, Value: anySize, ValueTwo: request}}
+	}
 	if fullSandbox {
 		return f
 	}

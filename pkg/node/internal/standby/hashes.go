@@ -6,15 +6,23 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
+	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
 
 // A cache begins with a line that names the boot in which it was written, and says whether it lasts beyond that. Only a complete replica's does:
-// nothing changes its files but through an undo log.
+// nothing changes its files but through an undo log. Last comes the wall clock's time of that boot. Caches without it may have wrong hashes of
+// files that were mapped.
+
+// bootedAt goes back when the clock is set back. Time stamps can then be given a second time.
+func bootedAt() int64 { return time.Now().Add(-node.BootTime()).UnixMilli() }
+
+const clockSlack = 500 // ms
 
 func (s *Store) hashDir(ctid string) string { return s.path(".hashes", ctid) }
 
@@ -29,8 +37,8 @@ func (s *Store) loadHashes(ctid, volume string, complete bool) (h *rootsync.Hash
 		return nil
 	}
 	defer f.Close()
-	in, boot, lasting := bufio.NewReader(f), "", false
-	if _, err := fmt.Fscanln(in, &boot, &lasting); err == nil && (boot == s.boot || lasting && complete) {
+	in, boot, lasting, booted := bufio.NewReader(f), "", false, int64(0)
+	if _, err := fmt.Fscanln(in, &boot, &lasting, &booted); err == nil && (boot == s.boot && bootedAt() > booted-clockSlack || lasting && complete) {
 		h, _ = rootsync.LoadHashes(in) // it was not synced
 	}
 	if h == nil {
@@ -50,7 +58,7 @@ func (s *Store) saveHashes(ctid, volume string, h *rootsync.Hashes, lasting bool
 		f, err = os.OpenFile(file, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
 	}
 	if err == nil {
-		_, err = fmt.Fprintln(f, s.boot, lasting)
+		_, err = fmt.Fprintln(f, s.boot, lasting, bootedAt())
 		err = errors.Join(err, h.Save(f), f.Close())
 	}
 	if err != nil {
