@@ -420,6 +420,14 @@ suites:
     packages: [./model/recovery]
     tests: [TestEveryPromiseHoldsWithMoreFaults]
     guards: [internal/takeover, pkg/failover]
+  - name: replica-files
+    groups: [long]
+    minutes: 3
+    load: waits
+    packages: [./e2e/replica]
+    tests: [TestStoreBeforeTheFreezeIsInASnapshot, TestDeletionNeedsNoRoom, TestChangeOnTheReplicasHost, TestRoundsWithAReleasedAgent]
+    needs: [failpoints, releases]
+    guards: [pkg/node/internal/standby, pkg/migrate/rootsync]
   - name: balance-long
     groups: [long]
     minutes: 1.3
