@@ -63,8 +63,8 @@ func (m *mirror) read(name string) {
 	}
 }
 
-// look reads a name anew, and all below it only if it is a directory that was not known.
-func (m *mirror) look(name string) {
+// look reads a name anew, and all below it only on request or if it is a directory that was not known.
+func (m *mirror) look(name string, below bool) {
 	for up := name; up != ""; {
 		up = parent(up)
 		if e, ok := m.tree[up]; !ok || !isDir(e) {
@@ -73,7 +73,7 @@ func (m *mirror) look(name string) {
 	}
 	e, err := treetest.Stat(m.root + "/" + name)
 	old, known := m.tree[name]
-	if err != nil || !known || isDir(old) != isDir(e) || isDir(e) && old.Ino != e.Ino {
+	if below || err != nil || !known || isDir(old) != isDir(e) || isDir(e) && old.Ino != e.Ino {
 		m.walk(name)
 		return
 	}
@@ -87,21 +87,21 @@ func (m *mirror) apply(d rootsync.Dirty) {
 		return
 	}
 	for _, name := range d.Trees {
-		m.walk(name)
+		m.look(name, true)
 	}
 	for _, name := range d.Names {
-		m.look(name)
+		m.look(name, false)
 	}
 	for name, e := range maps.Clone(m.tree) {
 		if isDir(e) {
 			continue
 		}
 		if slices.Contains(d.Inodes, e.Ino) {
-			m.look(name)
+			m.look(name, false)
 		}
 		var st unix.Stat_t
 		if slices.Contains(d.Open, e.Ino) && unix.Lstat(m.root+"/"+name, &st) == nil && (st.Ctim.Nano() != e.Ctime || st.Mtim.Nano() != e.Mtime) {
-			m.look(name)
+			m.look(name, false)
 		}
 	}
 }
@@ -135,4 +135,13 @@ func must(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+// A directory in an answer's path may be a symbolic link by now. A sender follows none.
+func TestMirrorFollowsNoLink(t *testing.T) {
+	dir := t.TempDir()
+	must(t, errors.Join(os.Mkdir(dir+"/d", 0o755), os.Symlink(".", dir+"/a")))
+	m := newMirror(dir)
+	m.apply(rootsync.Dirty{Trees: []string{"a/d"}, Names: []string{"a"}})
+	must(t, m.check())
 }
