@@ -39,12 +39,12 @@ func (c *Cluster) KernelCopies(ctid string) ([]Copy, error) {
 		if !ok {
 			continue
 		}
-		n, err := tasks(dir)
+		pids, err := tasks(dir)
 		if err != nil {
 			return nil, err
 		}
-		if n > 0 {
-			out = append(out, Copy{Host: h.Name, Tasks: n, Frozen: frozen(dir)})
+		if len(pids) > 0 {
+			out = append(out, Copy{Host: h.Name, Tasks: len(pids), Frozen: frozen(dir)})
 		}
 	}
 	return out, nil
@@ -78,17 +78,26 @@ func (c *Cluster) CPUQuota(host, ctid string) (int, error) {
 	return strconv.Atoi(quota)
 }
 
-// tasks counts the processes of a cgroup and those below it.
-func tasks(dir string) (n int, err error) {
+// Processes lists the machine's pids of a container's copy on a host.
+func (c *Cluster) Processes(host, ctid string) ([]string, error) {
+	dir, ok := cgroupDir(c.Lab.CgroupParent(host), ctid)
+	if !ok {
+		return nil, nil
+	}
+	return tasks(dir)
+}
+
+// tasks lists the processes of a cgroup and those below it.
+func tasks(dir string) (pids []string, err error) {
 	err = filepath.WalkDir(dir, func(p string, d os.DirEntry, err error) error {
 		if err != nil || d.IsDir() || d.Name() != "cgroup.procs" {
 			return ignoreGone(err)
 		}
 		b, err := os.ReadFile(p)
-		n += len(strings.Fields(string(b)))
+		pids = append(pids, strings.Fields(string(b))...)
 		return ignoreGone(err)
 	})
-	return n, err
+	return pids, err
 }
 
 // ignoreGone: a cgroup that goes away while it is read has no tasks.

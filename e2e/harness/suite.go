@@ -24,6 +24,7 @@ type Suite struct {
 	Traps     string   // if set, the daemons have failpoints, and look for them in this directory below /run
 	Templates []string // of scripts/deps.sh
 	Built     string   // a further template, which the package's testdata/template.sh makes from busybox
+	Programs  string   // if set, the daemons and the CLI are those of this directory
 	// Up replaces [Up].
 	Up func(context.Context, lab.Config) (*Cluster, error)
 	// Run replaces [testing.M.Run].
@@ -41,7 +42,7 @@ func (s Suite) Main(m *testing.M, c **Cluster) {
 }
 
 func (s Suite) run(m *testing.M, into **Cluster) (code int, err error) {
-	c, err := s.up()
+	c, err := s.Open()
 	if err != nil {
 		return 1, err
 	}
@@ -55,7 +56,7 @@ func (s Suite) run(m *testing.M, into **Cluster) (code int, err error) {
 // Start brings the lab up for one test, which fails if the lab leaves anything behind.
 func (s Suite) Start(t testing.TB) *Cluster {
 	t.Helper()
-	c, err := s.up()
+	c, err := s.Open()
 	Check(t, err)
 	t.Cleanup(func() {
 		if err := c.Close(t.Failed()); err != nil {
@@ -65,7 +66,8 @@ func (s Suite) Start(t testing.TB) *Cluster {
 	return c
 }
 
-func (s Suite) up() (*Cluster, error) {
+// Open brings the lab up for a caller that closes it.
+func (s Suite) Open() (*Cluster, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Minute)
 	defer cancel()
 	bin, err := BinDir()
@@ -76,6 +78,7 @@ func (s Suite) up() (*Cluster, error) {
 	if s.Traps != "" {
 		s.Lab.BinDir, s.Lab.Env = filepath.Join(bin, cmp.Or(os.Getenv(daemonsEnv), "failpoints")), append(s.Lab.Env, failpoint.Env+"=/run/"+s.Traps)
 	}
+	s.Lab.BinDir = cmp.Or(s.Programs, s.Lab.BinDir)
 	if s.Up == nil {
 		s.Up = Up
 	}
@@ -83,6 +86,7 @@ func (s Suite) up() (*Cluster, error) {
 	if err != nil {
 		return nil, err
 	}
+	c.cliDir = cmp.Or(s.Programs, c.cliDir)
 	if err = c.ImportTemplates(ctx, s.Templates...); err == nil && s.Built != "" {
 		err = c.buildTemplate(ctx, s.Built)
 	}
