@@ -163,9 +163,10 @@ func (w *world) create(name string, content saved, args []string) answer {
 	if w.guests[name] != nil {
 		return answer{}
 	}
-	if _, ok := w.records[name]; ok {
+	if r, ok := w.records[name]; ok {
 		w.cli("drop-kept", name)
 		w.cli("destroy", name, "--force", "--wait", "2s")
+		w.command("node", "remove", r.Node, "--force") // the name is taken until then, if the host is lost
 		if w.look(); w.records[name].CTID != "" {
 			return answer{}
 		}

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -54,8 +55,14 @@ func (w *world) harm(f fault, host string, operands []string) bool {
 	switch f {
 	case killed:
 		w.check(w.Lab.KillNow(host))
-	case poweredOff, lost:
+	case poweredOff:
 		w.check(w.Lab.Poweroff(host))
+	case lost:
+		w.check(w.Lab.Poweroff(host))
+		locks, _ := filepath.Glob(filepath.Join(w.dir, "repository/locks", strings.Repeat("[0-9a-f]", 64)))
+		for _, lock := range locks { // as `restic unlock --remove-all`, which the manual advises against a wait of 30 minutes
+			w.check(os.RemoveAll(lock))
+		}
 	case cutOff:
 		w.check(w.Lab.Cut(w.ctx, []string{host}, nil))
 	case lostDisk:

@@ -24,7 +24,7 @@ func (w *world) settle() {
 		attempt := 0
 		if !w.persist(func() bool { attempt++; return w.revive(g, attempt) }) {
 			w.cli("show", g.name)
-			w.cli("verify", "--settle", "0s")
+			w.cli("verify")
 			r := w.records[g.name]
 			w.fail(deadEnd, "%s stays %s on %s (%s); its whole copies: %v", g.name, r.State, r.Node, r.Reason, w.wholeCopies(g))
 		}
@@ -134,7 +134,7 @@ func (w *world) heed(commands [][]string, ctid string, depth int) bool {
 			a := w.command(args...)
 			switch {
 			case a.is(cli.Usage):
-				w.fail(badAdvice, "'%s' is no command: %s", strings.Join(args, " "), a)
+				w.fail(badAdvice, "'%s' is wrong usage: %s", strings.Join(args, " "), a)
 			case readOnly(args):
 				unreadable = unreadable || a.is(cli.NotFound)
 			case a.given:

@@ -88,7 +88,11 @@ func play(ctx context.Context, name string, steps []string, log io.Writer) (o ou
 			o.failure = &failure{brokenLab, err.Error()}
 		}
 	}()
-	w.up(name)
+	var masterArgs []string
+	if args := strings.Fields(steps[0]); args[0] == "masters" {
+		masterArgs, steps, o.reached = args[1:], steps[1:], 1
+	}
+	w.up(name, masterArgs)
 	watcher.Go(func() { cancel(w.watch()) })
 	for _, line := range steps {
 		if o.reached++; w.step(line) {
@@ -99,7 +103,7 @@ func play(ctx context.Context, name string, steps []string, log io.Writer) (o ou
 	return o
 }
 
-func (w *world) up(name string) {
+func (w *world) up(name string, masterArgs []string) {
 	var err error
 	w.dir, err = os.MkdirTemp("/var/tmp", name)
 	w.check(err)
@@ -109,7 +113,7 @@ func (w *world) up(name string) {
 	w.Cluster, err = harness.Suite{
 		Lab: lab.Config{
 			Name: name, Masters: len(masters), Nodes: len(nodes), Unlike: true, SharedStorage: true, DiskSize: 4 << 30,
-			MasterArgs: []string{"--lease", "3s", "--report-period", "500ms", "--fence-grace", "1s", "--disk-limit", "5m"},
+			MasterArgs: append([]string{"--lease", "3s", "--report-period", "500ms", "--fence-grace", "1s", "--disk-limit", "5m"}, masterArgs...),
 			NodeArgs:   []string{"--restic-dir", w.dir, "--lxcfs="},
 		},
 		Traps: "failpoints", Built: "scribe", Programs: *programs,
@@ -212,6 +216,7 @@ func (w *world) perform(args []string, advised bool) result {
 	case "restore-masters":
 		return doneIf(w.restoreMasters())
 	case "save-masters":
+		w.check(os.RemoveAll(w.storeSnapshot()))
 		return w.cli("store", "snapshot", "save", w.storeSnapshot()).result()
 	case "release":
 		w.release()
