@@ -176,7 +176,6 @@ func (w *world) findings() []cluster.Finding {
 	var all []cluster.Finding
 	if a := w.quietly("verify", "--settle", "500ms", "-j"); a.Code == 0 || a.is(cli.Findings) {
 		w.check(json.Unmarshal([]byte(a.Stdout), &all))
-		w.said = a.Stdout
 	}
 	return slices.DeleteFunc(all, func(f cluster.Finding) bool { return f.Severity == cluster.Note })
 }

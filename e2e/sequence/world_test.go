@@ -232,14 +232,11 @@ func (w *world) perform(args []string, advised bool) result {
 		d, err := time.ParseDuration(args[1])
 		w.check(err)
 		w.pause(d)
+		return skipped
 	case "on":
 		out, err := w.Lab.Exec(w.ctx, args[1], "sh", "-ec", strings.Join(args[2:], " "))
 		w.said = fmt.Sprint(string(out), err)
 		return doneIf(err == nil)
-	case "says":
-		if pattern := strings.Join(args[1:], " "); !regexp.MustCompile(pattern).MatchString(w.said) {
-			w.fail(unexpected, "%q lacks %q", w.said, pattern)
-		}
 	default:
 		a := w.command(args...)
 		if w.said = a.Stdout + a.Stderr; advised && a.Code > 0 {
