@@ -170,6 +170,14 @@ suites:
     packages: [./e2e/replica]
     needs: [failpoints]
     guards: [pkg/node/internal/standby, pkg/node/internal/replicate, pkg/master/internal/control/replica]
+  - name: sequence
+    groups: [test]
+    minutes: 1.5
+    load: computes
+    packages: [./e2e/sequence]
+    args: [-shrink, 0s]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
   - name: backup-core
     groups: [test]
     minutes: 2
@@ -428,6 +436,16 @@ suites:
     tests: [TestStoreBeforeTheFreezeIsInASnapshot, TestDeletionNeedsNoRoom, TestChangeOnTheReplicasHost, TestRoundsWithAReleasedAgent]
     needs: [failpoints, releases]
     guards: [pkg/node/internal/standby, pkg/migrate/rootsync]
+  - name: sequence-written
+    groups: [long]
+    minutes: 5
+    load: computes
+    packages: [./e2e/sequence]
+    tests: [TestWritten]
+    flags: [-parallel, "3"]
+    args: [-shrink, 0s]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
   - name: balance-long
     groups: [long]
     minutes: 1.3
@@ -530,6 +548,39 @@ suites:
     tests: [TestRandom, TestRandomReplicas, TestRandomEvacuations, TestRandomGateways, TestPlannerIsComplete, TestRoomHints, TestPlansFromDisorder]
     args: [-seeds, "2000", -fleets, "1000"]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
+  - name: sequence-1
+    groups: [sequences]
+    minutes: 12
+    load: alone
+    packages: [./e2e/sequence]
+    again: true
+    tests: [TestDrawn]
+    flags: [-parallel, "4"]
+    args: [-first, "1", -seeds, "24"]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
+  - name: sequence-2
+    groups: [sequences]
+    minutes: 12
+    load: alone
+    packages: [./e2e/sequence]
+    again: true
+    tests: [TestDrawn]
+    flags: [-parallel, "4"]
+    args: [-first, "25", -seeds, "24"]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
+  - name: sequence-3
+    groups: [sequences]
+    minutes: 12
+    load: alone
+    packages: [./e2e/sequence]
+    again: true
+    tests: [TestDrawn]
+    flags: [-parallel, "4"]
+    args: [-first, "49", -seeds, "24"]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
   - name: soak
     minutes: 32
     load: alone
