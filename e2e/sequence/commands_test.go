@@ -216,7 +216,9 @@ func (w *world) failover(g *guest, args []string) answer {
 		Plan cluster.FailoverPlan `json:"failover_plan"`
 	}
 	w.check(json.Unmarshal([]byte(a.Stdout), &doc))
-	if w.faults[doc.Plan.From].off() {
+	// With restored records that word is about every node that has not reported.
+	unreachable := slices.ContainsFunc(nodes, func(n string) bool { return w.faults[n].silent() && !w.faults[n].off() })
+	if adopt := w.records[g.name].Adopt; adopt && !unreachable || !adopt && w.faults[doc.Plan.From].off() {
 		args = append(args, "--host-is-off")
 	}
 	if a = w.cli(args...); a.result() != refused {
@@ -257,6 +259,9 @@ func (w *world) recoverNode(args []string) answer {
 // accept permits the loss that a plan has announced.
 func (w *world) accept(g *guest, p cluster.FailoverPlan, asked time.Time) {
 	w.logf("    %s accepts %+v", g.name, p)
+	if p.Source == "found" && !g.exposed && slices.Contains(g.places, p.To) { // the masters cannot know that these files are current
+		return
+	}
 	if p.Age < 0 {
 		g.rewind(time.Time{})
 	} else if p.Source != cluster.FromStorage {
@@ -265,6 +270,16 @@ func (w *world) accept(g *guest, p cluster.FailoverPlan, asked time.Time) {
 	for v, h := range g.volumes {
 		if v != "root" && strings.Contains(strings.Join(p.Warnings, " "), v) {
 			h.become(false, nil)
+		}
+	}
+	g.regain(strings.Join(p.Warnings, " "))
+}
+
+// regain permits the former contents of a volume that was moved away, if a failover says that it brings it back.
+func (g *guest) regain(said string) {
+	for v, h := range g.volumes {
+		if strings.Contains(said, v+" comes back") {
+			h.rewind(time.Time{})
 		}
 	}
 }

@@ -86,6 +86,7 @@ func (w *world) follow(g *guest, r client.ContainerStatus, asked time.Time) {
 		w.logf("    %s has failed over from %s to %s: %s", g.name, r.Failover.From, r.Node, r.Failover.Data)
 		g.failedOver = r.Failover.At
 		g.mayFailOver(r.Spec)
+		g.regain(r.Failover.Data)
 	}
 	if s := r.ReplicaStatus; s != nil && s.Ready && s.Age > 0 && w.faults[s.Node] == "" {
 		g.replica, g.replicated = s.Node, asked.Add(-s.Age)
@@ -139,7 +140,8 @@ func (w *world) read(g *guest) map[string]files {
 		if !h.permits(found[v]) {
 			w.fail(wrongFiles, "%s on %s has %v in %s (mounted: %v), and should have one of %v", g.name, r.Node, found[v], v, found[v] != nil, h.possible())
 		}
-		h.become(true, found[v])
+		detached := slices.ContainsFunc(r.Spec.Volumes, func(o cluster.Volume) bool { return o.Name == v && o.MountPoint == "" })
+		h.become(!detached, found[v])
 	}
 	g.seen, g.exposed = asked, g.exposed && r.Migration != ""
 	return found

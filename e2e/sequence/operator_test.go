@@ -53,13 +53,9 @@ func (w *world) revive(g *guest, attempt int) bool {
 	if gone && w.command("node", "recover", r.Node).result() == done && attempt == 1 {
 		return false
 	}
-	if (gone || g.exposed) && attempt > 1 && w.command("failover", g.name).result() != done && attempt > 8 {
-		if slices.ContainsFunc(w.sources(g), func(s source) bool { return w.command("failover", g.name, "--from", s.ID).result() == done }) {
-			return false
-		}
-		if gone {
-			w.command("node", "recover", r.Node, "--accept-older")
-		}
+	unsure := r.Adopt && slices.ContainsFunc(nodes, func(n string) bool { return w.faults[n] == lost })
+	if (gone || g.exposed || unsure) && attempt > 1 && w.takeOver(g, r.Node, attempt > 8) {
+		return false
 	}
 	if r.Want != cluster.WantRunning || r.State != cluster.ContainerRunning && attempt > 4 {
 		w.cli("start", g.name, "--detach")
@@ -72,6 +68,24 @@ func (w *world) revive(g *guest, attempt int) bool {
 		}
 	}
 	return false
+}
+
+// takeOver fails a container over: from the copy that the masters choose, or else from any.
+func (w *world) takeOver(g *guest, node string, fromAny bool) bool {
+	a := w.command("failover", g.name)
+	if a.result() == done || !fromAny {
+		return a.result() == done
+	}
+	if strings.Contains(a.Stderr, "power the host off") && w.faults[node] == "" {
+		w.faults[node] = poweredOff
+		w.check(w.Lab.Poweroff(node))
+		w.awaitOffline()
+		taken := w.takeOver(g, node, true)
+		w.mend()
+		return taken
+	}
+	return slices.ContainsFunc(w.sources(g), func(s source) bool { return w.command("failover", g.name, "--from", s.ID).result() == done }) ||
+		w.faults[node] == lost && w.command("node", "recover", node, "--accept-older").result() == done
 }
 
 var (
