@@ -66,7 +66,7 @@ var grammar = map[string][]string{
 	"copy": {"snapshot create X NEW", "backup X --repository vault {|--keep-last 1}", "backup X --repository vault", "clone X c; read c"},
 	"volume": {
 		"set X --volume V,mp=/V,size=32M; write X V F",
-		"migrate Y --to @X; <stop>; volume move X V Y; start X; read Y",
+		"set X --volume V,mp=/V,size=32M; write X V F; migrate Y --to @X; <stop>; volume move X V Y; start X; read Y",
 		"<stop>; volume delete X V; start X",
 	},
 }

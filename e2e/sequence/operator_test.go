@@ -146,7 +146,12 @@ func (w *world) heed(commands [][]string, ctid string, depth int) bool {
 			}
 			w.look()
 			a := w.command(args...)
+			if a.Code < 0 && !w.troubled {
+				w.unended++
+			}
 			switch {
+			case w.unended == 3:
+				w.fail(badAdvice, "%q does not end", args)
 			case a.is(cli.Usage):
 				w.fail(badAdvice, "'%s' is wrong usage: %s", strings.Join(args, " "), a)
 			case readOnly(args):
@@ -162,6 +167,7 @@ func (w *world) heed(commands [][]string, ctid string, depth int) bool {
 
 // insist heeds a message until its advice works or is no longer given. During an outage the masters cannot know what will work.
 func (w *world) insist(text, ctid string, again func() string) {
+	w.unended = 0
 	if !w.persist(func() bool {
 		if w.heed(advice(text), ctid, 2) || w.troubled {
 			return true

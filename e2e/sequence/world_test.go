@@ -54,6 +54,7 @@ type world struct {
 	records map[string]client.ContainerStatus // by name, as of the last look
 	ctids   sync.Map                          // of all guests, for the watcher
 	writes  int
+	unended int    // how often the present advice had to be ended
 	said    string // the answer to the last step's command
 
 	daemons  map[string][]lab.Daemon
