@@ -82,6 +82,12 @@ suites:
     load: computes
     packages: [./model/...]
     guards: [model, pkg/migrate, pkg/failover, pkg/master, pkg/node] # the mutants are patches of those
+  - name: model-recovery
+    groups: [test, unit]
+    minutes: 0.3
+    load: computes
+    packages: [./model/recovery]
+    guards: [internal/takeover, pkg/failover]
   - name: simulator-core
     groups: [test, unit]
     minutes: 1.5
