@@ -55,6 +55,9 @@ func (a *app) recoverNode(ctx context.Context, node string, r recoverFlags) erro
 	if err := decode(resp.Json, &plan); err != nil {
 		return err
 	}
+	for _, w := range plan.Warnings {
+		a.warn("%s", w)
+	}
 	if len(plan.Steps) == 0 {
 		return a.result(plan, "node %s has no containers to recover; 'job list' shows restores that are under way", node)
 	}
@@ -116,9 +119,6 @@ func dataSource(s cluster.RecoveryStep) string {
 }
 
 func (a *app) printRecovery(plan cluster.RecoveryPlan) error {
-	for _, w := range plan.Warnings {
-		a.warn("%s", w)
-	}
 	out := a.out
 	if a.json {
 		out = a.err

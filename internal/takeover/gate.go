@@ -33,6 +33,8 @@ type Gate struct {
 
 	// The container's node is online; it reports the container at its present epoch; it has done so since the last order.
 	OwnerOnline, OwnerHas, Fresh bool
+	// OwnerHolds: it reports a copy in any state. One that a migration has only just released still counts as staged.
+	OwnerHolds bool
 	// Replicated: the replica that the record names is complete.
 	Replicated bool
 }
@@ -90,7 +92,7 @@ func (g *Gate) Source(m cluster.Migration) Fate {
 	case c.Keeps(g.Node, m.Epoch), c.Demotes(g.Node):
 		return SetAside
 	}
-	justArrived := !m.Closed && g.OwnerOnline && c.Node == m.Target && c.Epoch == m.Epoch+1
+	justArrived := !m.Closed && g.OwnerOnline && g.OwnerHolds && c.Node == m.Target && c.Epoch == m.Epoch+1
 	onlyLinks := c.Spec.AllShared() && m.Storage == nil
 	return removeIf(c.State == cluster.ContainerDestroying || onlyLinks || justArrived || g.Whole())
 }

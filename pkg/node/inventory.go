@@ -57,7 +57,7 @@ func (a *Agent) inventoryReport() ([]byte, error) {
 	}
 	out, moving := cluster.Inventory{Records: a.records}, map[string]bool{}
 	for _, m := range a.migrations {
-		if !m.over {
+		if !m.over && !a.emptyHanded(m) {
 			moving[m.begin.Attempt.Container.CTID] = true
 		}
 	}
@@ -68,6 +68,16 @@ func (a *Agent) inventoryReport() ([]byte, error) {
 	}
 	slices.SortFunc(out.Lacks, func(a, b cluster.CopyName) int { return strings.Compare(a.CTID, b.CTID) })
 	return json.Marshal(out)
+}
+
+// emptyHanded tells whether a committed migration's target has lost both the processes and the files that it had received. If the files
+// return, only [Agent.coldStart] can start them.
+func (a *Agent) emptyHanded(m *migration) bool {
+	if m.target == nil || m.latest == nil || m.starting || len(a.copies[m.begin.Attempt.Container.CTID]) > 0 {
+		return false
+	}
+	planned := m.latest.Migration
+	return planned.Phase.Decided() && (!cluster.Live(planned.Mode) || planned.TargetBoot != "" && planned.TargetBoot != a.boot)
 }
 
 // shouldHave tells whether a container's node has had its files, and has no order to get them.

@@ -42,6 +42,7 @@ type migration struct {
 	settled  bool // the side's last action is done: the container is again what it looks like
 	over     bool // Run has returned
 	leaving  bool // its journal is being removed
+	starting bool // the target may be starting the container from its disk
 	quiesced bool // nobody may enter any more
 }
 
@@ -274,6 +275,9 @@ func (a *Agent) coldStart(ctx context.Context, at migrate.Attempt, epoch cluster
 	a.mu.Lock()
 	if m := a.migrations[at.ID]; m != nil && m.latest != nil && m.latest.Container.CTID == c.CTID {
 		c = m.latest.Container // as of the commit, or later
+		if m.starting = !c.Missing && c.Node == a.cfg.Name; !m.starting {
+			c.Want = cluster.WantStopped // the masters may be giving it to another node
+		}
 	}
 	a.mu.Unlock()
 	c.Node, c.Epoch = a.cfg.Name, epoch

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -126,10 +127,15 @@ func failed(s *Snapshot, f found) {
 
 // lost are containers that no node has reported since the records were restored.
 func lost(s *Snapshot, f found) {
+	do := "see the reason"
+	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return n.Live == nil }); i >= 0 {
+		do = fmt.Sprintf("bring back the hosts that are offline. If %s is lost, 'vzctl-cluster node recover %[1]s --host-is-off' and then "+
+			"'vzctl-cluster node remove %[1]s --force' end the wait for it", s.Nodes[i].Name)
+	}
 	for _, c := range s.Containers {
 		if c.Adopt {
 			f(cluster.Finding{Code: "not-found", Object: title(c), Passing: true, Text: "the records were restored, and it is not known where it is" + reason(c.Reason) + "; it was on " + c.Node,
-				Do: fmt.Sprintf("bring back the hosts that are offline. If they are lost, 'vzctl-cluster copies %s' lists what a failover can take", c.CTID)})
+				Do: fmt.Sprintf("%s; 'vzctl-cluster copies %s' lists what a failover can take", do, c.CTID)})
 		}
 	}
 }

@@ -215,6 +215,7 @@ func TestSweep(t *testing.T) {
 	}
 	h.must(copies.WriteRecord(copies.StageRecord(h.r.copies.StageDir("103", "7")), copies.RecordOf(moving)))
 	h.must(os.MkdirAll(h.r.copies.RetiredDir("105", 3)+"/x", 0o755))
+	h.must(copies.WriteRecord(h.r.copies.ConfPath("105"), copies.Record{CTID: "105", Epoch: 3}))
 	h.must(copies.WriteRecord(h.r.copies.ConfPath("106"), copies.RecordOf(h.container("106"))))
 	h.must(devdir.Make(h.r.boxes.DeviceDir("103"), moving.IDBase))
 	for _, a := range []string{"6", "7"} {
@@ -239,7 +240,7 @@ func TestSweep(t *testing.T) {
 	h.must(h.r.Sweep(t.Context(), map[string]bool{"7": true}))
 	for p, want := range map[string]bool{
 		h.r.copies.StageDir("103", "7"): true, h.r.copies.StageDir("103", "6"): false, h.r.copies.StageDir("104", copies.CreateAttempt): false,
-		h.r.copies.RetiredDir("105", 3): false, h.r.copies.ConfPath("106"): false, h.r.copies.ConfPath("101"): true,
+		h.r.copies.RetiredDir("105", 3): false, h.r.copies.ConfPath("105"): false, h.r.copies.ConfPath("106"): true, h.r.copies.ConfPath("101"): true,
 		h.r.checkpoints.ImageDir("7"): true, h.r.checkpoints.ImageDir("6"): false, h.r.boxes.DeviceDir("102"): false, h.r.boxes.DeviceDir("103") + "/dev/null": true,
 	} {
 		if _, err := os.Lstat(p); (err == nil) != want {

@@ -39,6 +39,9 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	backups, plan.Warnings = s.backupsOf(ctx, st, from, slices.DeleteFunc(slices.Collect(st.ContainersOn(r.Node)), func(c cluster.Container) bool {
 		return c.Spec.AllShared() && from[c.CTID] == ""
 	})...)
+	if waiting := slices.Collect(st.Containers().Where(func(c *cluster.Container) bool { return c.Adopt && c.Node != r.Node })); len(waiting) > 0 && !plan.Reports {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("since the restore of the records, %d containers of other nodes wait for this one too; 'node remove %s --force' ends that", len(waiting), r.Node))
+	}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
 		p := t.planner(backups)
 		p.AcceptOlder = r.AcceptOlder

@@ -37,7 +37,7 @@ func (all gates) fill(g *takeover.Gate, ctid string) {
 		g.OwnerOnline = owner.State == cluster.NodeOnline
 	}
 	r := all.reportOf(c.Node)
-	g.OwnerHas = r.Has(c)
+	g.OwnerHas, g.OwnerHolds = r.Has(c), r != nil && len(r.ByCTID[ctid]) > 0
 	g.Fresh = g.OwnerHas && (!r.At.Before(c.Changed) || c.Changed.After(all.now)) // another leader's clock may have been ahead
 	g.Replicated = c.Replica.Node != "" && all.reportOf(c.Replica.Node).ReplicaOf(ctid, all.now).Of(c)
 }

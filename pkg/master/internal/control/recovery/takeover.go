@@ -109,8 +109,8 @@ func (p Planner) heldDown(c cluster.Container, owner cluster.Node, named bool) e
 		return nil
 	case !owner.State.Reporting():
 		return rpcerr.RefuseForNow("its node %s is %s, not offline; try again when its lease has expired", c.Node, owner.State)
-	case c.Migration != "":
-		return rpcerr.RefuseForNow("its node %s is online, not offline, and its migration is open; if that cannot end, power the host off", c.Node)
+	case c.Migration != "" && !c.Missing:
+		return rpcerr.RefuseForNow("its node %s is online, not offline, and its migration is open; if that cannot end, reboot the host or power it off", c.Node)
 	case !named && !broken:
 		return rpcerr.RefuseForNow("its node %s is online, not offline; 'migrate' moves it from a node that works", c.Node)
 	case c.Want == cluster.WantRunning && (runs || !c.Missing):
