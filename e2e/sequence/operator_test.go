@@ -76,14 +76,6 @@ func (w *world) takeOver(g *guest, node string, fromAny bool) bool {
 	if a.result() == done || !fromAny {
 		return a.result() == done
 	}
-	if strings.Contains(a.Stderr, "power the host off") && w.faults[node] == "" {
-		w.faults[node] = poweredOff
-		w.check(w.Lab.Poweroff(node))
-		w.awaitOffline()
-		taken := w.takeOver(g, node, true)
-		w.mend()
-		return taken
-	}
 	return slices.ContainsFunc(w.sources(g), func(s source) bool { return w.command("failover", g.name, "--from", s.ID).result() == done }) ||
 		w.faults[node] == lost && w.command("node", "recover", node, "--accept-older").result() == done
 }

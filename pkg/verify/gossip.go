@@ -2,6 +2,7 @@ package verify
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -66,9 +67,12 @@ func keysOfRemoved(s *Snapshot, f found) {
 			know = append(know, r.Kind+" "+r.Name)
 		}
 	}
+	do := "'vzctl-cluster gossip key rotate'"
+	if i := slices.IndexFunc(s.Nodes, func(n Node) bool { return !n.State.Reporting() }); i >= 0 {
+		do = "bring node " + s.Nodes[i].Name + " back or remove it, and then rotate the gossip key: a rotation waits for every node"
+	}
 	if len(know) > 0 {
-		f(cluster.Finding{Code: "gossip-key-known", Object: "cluster", Text: "members that were removed still know a gossip key: " + list(know),
-			Do: "'vzctl-cluster gossip key rotate'"})
+		f(cluster.Finding{Code: "gossip-key-known", Object: "cluster", Text: "members that were removed still know a gossip key: " + list(know), Do: do})
 	}
 }
 

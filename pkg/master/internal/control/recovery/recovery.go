@@ -56,6 +56,7 @@ func (p Planner) Plan(tx *placement.Txn, node string, from map[string]string) []
 			continue // it was given up, never had files, or has them
 		}
 		t, err := p.step(tx, c, from[c.CTID])
+		t.notePaths(tx.State())
 		step := t.RecoveryStep
 		if err != nil {
 			step = cluster.RecoveryStep{FailoverPlan: cluster.FailoverPlan{Age: -1, Loss: -1}, Problem: rpcerr.Message(err)}

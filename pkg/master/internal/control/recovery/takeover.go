@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
 // Takeover is one container's way from a lost node, or from lost files, to one of its copies.
@@ -41,7 +42,16 @@ func (p Planner) Failover(tx *placement.Txn, c cluster.Container, from string) (
 			err = &rpcerr.Refusal{Text: fmt.Sprintf("%v; 'copies %s' lists what --from can name", err, c.CTID), Retryable: rpcerr.Retryable(err)}
 		}
 	}
+	t.notePaths(tx.State())
 	return t, cannot(c, err)
+}
+
+// notePaths warns of a bind mount or device without which the new node refuses the start.
+func (t *Takeover) notePaths(st *store.State) {
+	to, _ := st.Nodes().Get(t.To)
+	if why := cluster.UnmetPaths(t.next.HostPaths(), to.Info.Paths); why != "" {
+		t.Warnings = append(t.Warnings, "it will not start on "+t.To+" as it is: "+why)
+	}
 }
 
 // Restore is Failover for a backup that need not be c's own, and with the choice of a node.
