@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -71,7 +72,7 @@ func (a *app) failover(ctx context.Context, o *order, name, from string, hostOff
 		return err
 	}
 	data := cmp.Or(d.Failover.Data, "its files on shared storage")
-	if p := d.FailoverPlan; p != nil && p.Source == cluster.FromFound {
+	if p := d.FailoverPlan; p != nil && strings.HasPrefix(p.Copy, cluster.FromFound) {
 		data = p.Data()
 	}
 	return a.done(o, d, "failover", fmt.Sprintf("is %s on %s, with %s", d.State, d.Node, data))

@@ -112,7 +112,7 @@ func dataSource(s cluster.RecoveryStep) string {
 	if s.Source == cluster.FromBackup {
 		return fmt.Sprintf("backup %s/%.8s", s.Backup.Repository, s.Backup.ID)
 	}
-	if s.Source == cluster.FromKept {
+	if s.Copy != "" && !strings.HasPrefix(s.Copy, s.Source) {
 		return s.Copy
 	}
 	return s.Source

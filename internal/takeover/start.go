@@ -13,10 +13,7 @@ import (
 // Start has c go on from cp, which is one of all and lies on the node to. Every other copy that may be newer is kept.
 func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.Time) (cluster.FailoverPlan, error) {
 	was, isReplica := *c, cp.Role == cluster.HeldAsReplica
-	p := cluster.FailoverPlan{CTID: c.CTID, From: c.Node, To: to.Name, Source: cluster.FromKept, Copy: cp.ID, Age: cp.Age, Loss: cp.Age, Warnings: slices.Clone(cp.Notes)}
-	if isReplica {
-		p.Source = cluster.FromReplica
-	}
+	p := cluster.FailoverPlan{CTID: c.CTID, From: c.Node, To: to.Name, Source: cluster.FromReplica, Copy: cp.ID, Age: cp.Age, Loss: cp.Age, Warnings: slices.Clone(cp.Notes)}
 	for _, o := range all {
 		c.Epoch = max(c.Epoch, o.Epoch)
 	}

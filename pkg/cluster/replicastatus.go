@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -63,7 +64,7 @@ type FailoverPlan struct {
 	CTID   string `json:"ctid"`
 	From   string `json:"from"`
 	To     string `json:"to"`
-	Source string `json:"source"`         // [FromStorage], [FromReplica], [FromKept], [FromFound] or [FromBackup]
+	Source string `json:"source"`         // [FromStorage], [FromBackup], or [FromReplica] for any copy on a node
 	Copy   string `json:"copy,omitempty"` // its [ContainerCopy.ID]
 	// Age is that of the data now, and Loss for how long the container can have written since. Negative: not known.
 	Age  time.Duration `json:"age"`
@@ -77,12 +78,10 @@ type FailoverPlan struct {
 // Data describes what the container goes on with.
 func (p FailoverPlan) Data() string {
 	what := "a replica"
-	if p.Source == FromKept || p.Source == FromBackup {
+	if p.Copy != "" && !strings.HasPrefix(p.Copy, FromReplica) {
 		what = "a copy (" + p.Copy + ")"
 	}
 	switch {
-	case p.Source == FromFound:
-		return "the files that " + p.To + " has"
 	case p.Source == FromStorage:
 		return "its files on shared storage"
 	case p.Loss < 0:

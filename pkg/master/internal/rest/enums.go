@@ -91,7 +91,7 @@ var sets = map[string][]string{
 	"round":          {"files", "memory"},
 	"rule":           valuesOf(reflect.TypeFor[cluster.RuleKind]()),
 	"smtp-tls":       {"starttls", "tls", "none"},
-	"source":         {cluster.FromStorage, cluster.FromReplica, cluster.FromBackup, cluster.FromKept, cluster.FromFound},
+	"source":         {cluster.FromStorage, cluster.FromReplica, cluster.FromBackup},
 	"copy-kind":      {cluster.FromOwner, cluster.FromStorage, cluster.FromReplica, cluster.FromRetained, cluster.FromKept, cluster.FromSource, cluster.FromFound, cluster.FromVolume, cluster.FromBackup},
 	"status":         slices.Concat(valuesOf(reflect.TypeFor[cluster.ContainerState]()), []string{string(cluster.ContainerUnknown)}),
 	"topic":          enumOf(cluster.Topics()...).values,

@@ -32,7 +32,11 @@ func (p Planner) named(tx *placement.Txn, t Takeover, name string) (Takeover, er
 func (p Planner) present(tx *placement.Txn, t Takeover) (Takeover, error) {
 	c := t.next
 	if t.found {
-		t.To, t.Source, t.Copy = c.Node, cluster.FromFound, t.foundID()
+		t.To, t.Source, t.Copy = c.Node, cluster.FromReplica, t.foundID()
+		if c.Spec.AllShared() {
+			t.Source = cluster.FromStorage
+			return t, nil
+		}
 		t.Age, t.Loss, t.Warnings = -1, -1, []string{"it lacks what it has written on " + strings.Join(t.Silent, " or ") + ", if it was there later"}
 		return t, nil
 	}
