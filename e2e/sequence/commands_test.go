@@ -259,7 +259,7 @@ func (w *world) recoverNode(args []string) answer {
 // accept permits the loss that a plan has announced.
 func (w *world) accept(g *guest, p cluster.FailoverPlan, asked time.Time) {
 	w.logf("    %s accepts %+v", g.name, p)
-	if p.Source == "found" && !g.exposed && slices.Contains(g.places, p.To) { // the masters cannot know that these files are current
+	if strings.HasPrefix(p.Copy, cluster.FromFound) && !g.exposed && slices.Contains(g.places, p.To) { // the masters cannot know that these files are current
 		return
 	}
 	if p.Age < 0 {
