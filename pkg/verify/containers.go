@@ -37,7 +37,7 @@ func copies(s *Snapshot, f found) {
 			case !known:
 				f(cluster.Finding{Code: "orphan", Object: "container " + cp.CTID, Passing: true,
 					Text: fmt.Sprintf("node %s has a copy that no record explains (epoch %d, %s)", n.Name, cp.Epoch, cp.State),
-					Do:   orphanAdvice(cp.CTID)})
+					Do:   orphanAdvice(cp.CTID) + ". Its files are in /vz/private/" + cp.CTID})
 			case c.Migration != "" || c.Adopt || c.Missing:
 				// Its migration, or the search for it, is about just this.
 			case cp.Epoch < c.Epoch && c.Keeps(n.Name, cp.Epoch):
