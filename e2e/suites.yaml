@@ -554,6 +554,39 @@ suites:
     tests: [TestRandom, TestRandomReplicas, TestRandomEvacuations, TestRandomGateways, TestPlannerIsComplete, TestRoomHints, TestPlansFromDisorder]
     args: [-seeds, "2000", -fleets, "1000"]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
+  - name: sequence-1
+    groups: [sequences]
+    minutes: 12
+    load: alone
+    packages: [./e2e/sequence]
+    again: true
+    tests: [TestDrawn]
+    flags: [-parallel, "4"]
+    args: [-first, "1", -seeds, "24"]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
+  - name: sequence-2
+    groups: [sequences]
+    minutes: 12
+    load: alone
+    packages: [./e2e/sequence]
+    again: true
+    tests: [TestDrawn]
+    flags: [-parallel, "4"]
+    args: [-first, "25", -seeds, "24"]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
+  - name: sequence-3
+    groups: [sequences]
+    minutes: 12
+    load: alone
+    packages: [./e2e/sequence]
+    again: true
+    tests: [TestDrawn]
+    flags: [-parallel, "4"]
+    args: [-first, "49", -seeds, "24"]
+    needs: [failpoints, restic]
+    guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
   - name: soak
     minutes: 32
     load: alone
