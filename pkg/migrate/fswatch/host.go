@@ -5,16 +5,13 @@ import (
 	"errors"
 	"maps"
 	"os"
-	"path/filepath"
 	"strconv"
-	"strings"
-
-	"golang.org/x/sys/unix"
 )
 
-// lookAtHost adds to u the files that the host's processes and loop devices can write. They are looked for only at the beginning and after
+// lookAtHost adds to u the files that the host's processes and loop devices can write. Processes are looked at only at the beginning and after
 // a visit to the tree, and the result tells whether they were.
 func (s *users) lookAtHost(u *use, visited bool) bool {
+	s.loops.look(u.open)
 	if maps.Copy(u.open, s.hostFiles); !visited && !s.hostAgain {
 		return false
 	}
@@ -22,16 +19,6 @@ func (s *users) lookAtHost(u *use, visited bool) bool {
 	pids, err := s.hostProcesses()
 	if err = errors.Join(err, s.inspectAll(pids, process{users: s, host: true, brief: true}, &found)); err != nil {
 		u.lost = cmp.Or(u.lost, "the host's processes: "+err.Error())
-	}
-	devices, _ := os.ReadFile("/proc/partitions") // only those in use; a kernel without it has none
-	for name := range strings.FieldsSeq(string(devices)) {
-		if !strings.HasPrefix(name, "loop") {
-			continue
-		}
-		var st unix.Statx_t
-		if path, err := os.ReadFile(filepath.Join("/sys/block", name, "loop/backing_file")); err == nil && follow(unix.AT_FDCWD, strings.TrimSuffix(string(path), "\n"), &st) {
-			found.open[inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}] = struct{}{}
-		}
 	}
 	maps.Copy(u.open, found.open)
 	s.hostFiles, s.hostAgain = found.open, visited || err != nil // the event of an open comes before its descriptor

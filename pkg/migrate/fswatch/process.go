@@ -189,8 +189,11 @@ func (p *process) mappings(proc string) error {
 		if !m.shared && !p.tree.btrfs { // one look at the file costs less than one at each of its mappings
 			if m.file.dev == p.tree.dev {
 				p.open[m.file] = struct{}{}
+				return nil
 			}
-			return nil
+			if p.tree.overlay || p.overlay != "" { // else it may be all that shows an overlay
+				return nil
+			}
 		}
 		if !p.tree.btrfs && !p.tree.overlay && m.file.dev != p.tree.dev && p.noOverlay(m.file.dev) {
 			return nil

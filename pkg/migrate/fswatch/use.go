@@ -46,6 +46,7 @@ type users struct {
 	namespaces map[string]bool // of mounts, in which there was no overlay
 	devices    sync.Map        // see onOverlay
 
+	loops     loops
 	hostFiles map[inode]struct{}
 	hostAgain bool // the next look includes the host
 }

@@ -130,6 +130,9 @@ func (c *scene) play(t *testing.T, script string) {
 		case "LOOP":
 			c.loop = shell(t, c.src, "losetup --show -f dir/file")
 			t.Cleanup(func() { shell(t, "/", "losetup -d "+c.loop) })
+		case "GUESTLOOP": // by a path that the host does not have
+			c.loop = shell(t, c.src, "unshare -m sh -ec 'mount --bind dir $0; losetup --show -f $0/file' "+t.TempDir())
+			t.Cleanup(func() { shell(t, "/", "losetup -d "+c.loop) })
 		case "LOOPWRITE":
 			shell(t, "/", "echo new | dd conv=fsync of="+c.loop)
 		default:
@@ -168,6 +171,10 @@ var ways = map[string][2]string{
 	"mapping on the host":               {"open map close store", "HOST ROUND store"},
 	"later mapping on the host":         {"", "HOST ROUND open map close ROUND ROUND ROUND store"},
 	"loop device":                       {"", "ROUND LOOP ROUND ROUND ROUND LOOPWRITE"},
+	"guest's loop device":               {"", "ROUND ROUND ROUND GUESTLOOP ROUND ROUND ROUND LOOPWRITE"},
+	"guest's earlier loop device":       {"GUESTLOOP", "ROUND ROUND ROUND LOOPWRITE"},
+	"overlay in no list":                {"overlay enter", "ROUND open map private store msync unmap close ROUND"},
+	"overlay in no list, then a freeze": {"overlay enter", "ROUND open map private store msync unmap close"},
 	"asynchronous write":                {"direct", "ROUND IDLE submit reap"},
 	"splice":                            {"open", "ROUND splice"},
 	"copy or reflink":                   {"open", "ROUND copy"},

@@ -106,6 +106,7 @@ static long act(const char *word)
 	ON("backdate", futimens(fd, (struct timespec[2]){0}));
 	ON("overlay", overlay());
 	ON("detach", umount2("merged", MNT_DETACH));
+	ON("enter", (path = "file", chdir("merged") ?: umount2(".", MNT_DETACH)));
 	ON("thread", hand_over(0));
 	ON("leave", hand_over(1));
 	ON("unshare", unshare(CLONE_FILES));
