@@ -43,17 +43,21 @@ func Judge(all []cluster.StoredBackup, e cluster.Expiry, pinned []string, open f
 			keep[j] = keep[j] || also || j == i
 		}
 	}
-	var staying []*entry
+	var judged []*entry
 	for i := range series {
 		b := &entry{StoredBackup: series[i], open: open}
 		if !keep[i] && !slices.ContainsFunc(pinned, func(id string) bool { return named(series[i], id) }) {
-			if slices.ContainsFunc(staying, b.replacedBy) {
-				v.Remove = append(v.Remove, b.ID)
-				continue
+			if b.goes = b.succeeded(judged); !b.goes {
+				v.spare(series[i], b.whyIrreplaceable())
 			}
-			v.spare(series[i], b.whyIrreplaceable())
 		}
-		staying = append(staying, b)
+		judged = append(judged, b)
+	}
+	keepGaps(judged)
+	for _, b := range judged {
+		if b.goes {
+			v.Remove = append(v.Remove, b.ID)
+		}
 	}
 	return v
 }
@@ -83,6 +87,7 @@ func forgottenSchedule(series []cluster.StoredBackup, keep cluster.Retention) in
 type entry struct {
 	cluster.StoredBackup
 	open func(*cluster.StoredBackup)
+	goes bool
 }
 
 func (b *entry) known() bool {
