@@ -22,6 +22,9 @@ func (a *app) acceptBinds(cmd *cobra.Command, o *order, name string) error {
 	if err != nil {
 		return err
 	}
+	for _, w := range d.Warnings {
+		a.warn("%s", w)
+	}
 	return a.done(o, d, "set", "takes the shared directories that "+d.Node+" has now, from its next start on")
 }
 

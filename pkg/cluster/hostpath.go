@@ -14,7 +14,7 @@ type HostPath struct {
 	ID string `json:"id"`
 	// Options are those of a directory's mount that both nodes of a migration must share, such as ro,nosuid.
 	Options string `json:"options,omitempty"`
-	// Bare: it is empty, and nothing is mounted on it. Only a survey tells.
+	// Bare: it is empty, and nothing is mounted on it. Only a survey tells of one that was emptied.
 	Bare bool `json:"bare,omitempty"`
 }
 

@@ -69,12 +69,18 @@ func mark(dir int) string {
 }
 
 // inspect may wait for ever on a file server that is gone.
-func inspect(path string, survey bool) cluster.HostPath {
+func (in *Inspector) inspect(path string, survey bool) cluster.HostPath {
 	fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) // O_DIRECTORY triggers an automount
 	if err == nil {
 		defer unix.Close(fd)
 		found := Identify(fd, path)
-		found.Bare = survey && bare(fd)
+		if id, _ := in.used.Load(path); survey || id != found.ID {
+			if found.Bare = bare(fd); found.Bare {
+				in.used.Delete(path)
+			} else {
+				in.used.Store(path, found.ID)
+			}
+		}
 		return found
 	}
 	if err != unix.ENOENT && err != unix.ENOTDIR {

@@ -14,6 +14,7 @@ const Patience = 3 * time.Second
 // Inspector looks at paths side by side. One that hangs holds one thread, however often it is asked for.
 type Inspector struct {
 	running sync.Map // by question: *answer
+	used    sync.Map // by path: the ID of a directory that was not bare
 }
 
 type question struct {
@@ -26,7 +27,7 @@ type answer struct {
 	found cluster.HostPath
 }
 
-// Inspect describes each path. A survey also reads the directories, to tell which are bare.
+// Inspect describes each path. Only a survey reads a directory again that was not bare.
 func (in *Inspector) Inspect(ctx context.Context, paths []string, survey bool) (all []cluster.HostPath) {
 	ctx, cancel := context.WithTimeout(ctx, Patience)
 	defer cancel()
@@ -57,7 +58,7 @@ func (in *Inspector) ask(q question) *answer {
 		return earlier.(*answer)
 	}
 	go func() {
-		a.found = inspect(q.path, q.survey)
+		a.found = in.inspect(q.path, q.survey)
 		in.running.Delete(q)
 		close(a.done)
 	}()

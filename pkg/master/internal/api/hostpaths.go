@@ -3,6 +3,8 @@ package api
 import (
 	"cmp"
 	"context"
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -25,7 +27,25 @@ import (
 const pathSurveyPatience = 4 * time.Second
 
 // surveyPaths asks one node, or all of a spec's pool, for its directories and devices. Nodes report only those of existing containers.
+// If the one has a bare shared directory, the others tell whether that is a mount point.
 func (s *Server) surveyPaths(ctx context.Context, spec cluster.Spec, only string) placement.Survey {
+	found := s.askForPaths(ctx, spec, only)
+	if slices.ContainsFunc(spec.SharedDirectories(), func(path string) bool { return cluster.FindPath(found[only], path).Bare }) {
+		maps.Copy(found, s.askForPaths(ctx, spec, ""))
+	}
+	return found
+}
+
+// surveyChange is surveyPaths for a request that changes c's shared directories.
+func (s *Server) surveyChange(ctx context.Context, c cluster.Container, from cluster.Spec, r *vzpb.SetContainerRequest) placement.Survey {
+	spec, err := changedSpec(c, from, r)
+	if err != nil || c.Node == "" || slices.Equal(spec.SharedDirectories(), c.Spec.SharedDirectories()) || mayAttach(ctx, record.Label(c), c.Spec, spec) != nil {
+		return nil
+	}
+	return s.surveyPaths(ctx, spec, c.Node)
+}
+
+func (s *Server) askForPaths(ctx context.Context, spec cluster.Spec, only string) placement.Survey {
 	if len(spec.Binds)+len(spec.Devices) == 0 {
 		return nil
 	}
@@ -81,20 +101,28 @@ func (s *Server) acceptBinds(ctx context.Context, r *vzpb.SetContainerRequest) (
 	}
 	was, _ := st.FindContainer(r.Name)
 	survey := s.surveyPaths(ctx, was.Spec, was.Node)
-	return s.amend(ctx, "SetContainer", r, r.Name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
+	var replaced []string
+	out, err := s.amend(ctx, "SetContainer", r, r.Name, func(tx *store.Tx, c *cluster.Container, now time.Time) error {
 		if err := cmp.Or(record.RequireFormat(tx.State(), cluster.Format6, "--bind-accept"), record.Unlocked(tx, *c), record.Usable(*c), record.DiskSettled(*c)); err != nil {
 			return err
 		}
 		var found []cluster.HostPath
+		replaced = nil
 		for _, path := range c.Spec.SharedDirectories() {
-			p := cluster.FindPath(survey[c.Node], path)
+			p, ok := survey.Identity(c.Node, path)
 			if p.ID == "" {
 				return rpcerr.RefuseForNow("container %s: its node %s does not answer, or is not upgraded; try again when it can look at %s", record.Label(*c), c.Node, path)
 			}
 			if !p.IsDirectory() {
 				return rpcerr.Refuse("container %s: %v", record.Label(*c), c.PathBlockers(p))
 			}
-			found = append(found, cluster.HostPath{Path: path, ID: p.ID})
+			before := cluster.FindPath(c.Directories, path)
+			if !ok && before.ID != p.ID {
+				return placement.RefuseMountPoint(*c, path)
+			}
+			if found = append(found, p); before.UnmetBy(p) != "" {
+				replaced = append(replaced, path+" is another directory than before")
+			}
 		}
 		if len(found) == 0 {
 			return rpcerr.Refuse("container %s: it has no shared bind mount, so there is nothing to accept", record.Label(*c))
@@ -103,4 +131,8 @@ func (s *Server) acceptBinds(ctx context.Context, r *vzpb.SetContainerRequest) (
 		c.Changed = now
 		return nil
 	})
+	if err == nil {
+		out.Warnings = append(out.Warnings, replaced...)
+	}
+	return out, err
 }

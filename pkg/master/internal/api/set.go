@@ -35,6 +35,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
+	survey := s.surveyChange(ctx, before, from, r)
 	st, ctid, _, err := s.reserve(ctx, "SetContainer", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, ok := tx.FindContainer(r.Name)
 		if !ok {
@@ -73,10 +74,10 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		c.AwaitGuard(spec.HA)
 		was := c.Spec
 		c.Spec, c.Changed = spec, now
-		if err := tx.AdmitReplica(&c, was); err != nil {
+		if err := cmp.Or(tx.CheckNewDirectories(c, was, survey), tx.AdmitReplica(&c, was)); err != nil {
 			return "", err
 		}
-		tx.IdentifyDirectories(&c, was, nil)
+		tx.IdentifyDirectories(&c, was, survey)
 		c.SpecGen++
 		tx.PutContainer(c)
 		return c.CTID, nil

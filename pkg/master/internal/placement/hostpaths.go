@@ -15,16 +15,12 @@ func (s Survey) of(n *cluster.Node) []cluster.HostPath { return slices.Concat(s[
 
 // mountPoints lists the nodes that seem to have only the mount point of a directory which another node has: a bare one of their own.
 func (s Survey) mountPoints(path string) (nodes []string) {
-	count, directories := map[string]int{}, 0
-	for _, have := range s {
-		if p := cluster.FindPath(have, path); p.IsDirectory() {
-			count[p.ID]++
-			directories++
-		}
-	}
-	for node, have := range s {
-		if p := cluster.FindPath(have, path); p.Bare && count[p.ID] == 1 {
-			nodes = append(nodes, node)
+	directories := 0
+	for node := range s {
+		if p, ok := s.Identity(node, path); p.IsDirectory() {
+			if directories++; !ok {
+				nodes = append(nodes, node)
+			}
 		}
 	}
 	if len(nodes) == directories {
@@ -88,11 +84,11 @@ func (tx *Txn) IdentifyDirectories(c *cluster.Container, was cluster.Spec, s Sur
 		if slices.Contains(had, path) {
 			continue
 		}
-		p := cluster.FindPath(s[c.Node], path)
+		p, ok := s.Identity(c.Node, path)
 		if known := tx.inUse(*c, path); len(known) > 0 {
-			p = known[max(firstMet(known, s.of(&n)), 0)]
+			p, ok = known[max(firstMet(known, s.of(&n)), 0)], true
 		}
-		if p.IsDirectory() {
+		if ok {
 			c.Directories = append(c.Directories, cluster.HostPath{Path: path, ID: p.ID})
 		}
 	}

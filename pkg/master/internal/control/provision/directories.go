@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -39,8 +40,15 @@ func learned(c *cluster.Container, seen session.Snapshot) (found []cluster.HostP
 		return nil
 	}
 	for _, path := range c.Spec.SharedDirectories() {
-		if p := cluster.FindPath(seen.Nodes[c.Node].Info.Paths, path); p.IsDirectory() && cluster.FindPath(c.Directories, path).ID == "" {
-			found = append(found, cluster.HostPath{Path: path, ID: p.ID})
+		if cluster.FindPath(c.Directories, path).ID != "" {
+			continue
+		}
+		reports := placement.Survey{}
+		for name, n := range seen.Nodes {
+			reports[name] = n.Info.Paths
+		}
+		if p, ok := reports.Identity(c.Node, path); ok {
+			found = append(found, p)
 		}
 	}
 	return found
