@@ -60,7 +60,7 @@ func (all Trees) Apply(ctx context.Context, b *vzpb.TreeBatch) error {
 // fail ends all waiting: the stream that brought the error ends, and with it what it had of the other trees.
 func (all Trees) fail(err error) error {
 	for _, t := range all {
-		t.Fail(err)
+		t.Fail(fmt.Errorf("%w", err)) // so the tree that has caused it is the one whose error wraps no other's
 	}
 	return err
 }

@@ -227,6 +227,11 @@ func (a *applier) patch(parent int, path *fstree.Path, e *vzpb.TreeEntry) (err e
 		return errors.New("content for something that is no regular file")
 	}
 	defer func() { err = a.r.hashes.follow(fd, e, err) }()
+	if e.Action != vzpb.TreeAction_TREE_ACTION_WRITE && int64(e.Size) > st.Size { // before the holes: btrfs allocates the last block of a file that grows
+		if err := unix.Ftruncate(fd, int64(e.Size)); err != nil {
+			return err
+		}
+	}
 	if err := a.write(fd, e); err != nil || e.Action == vzpb.TreeAction_TREE_ACTION_WRITE {
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/migrate/internal/haste"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -87,12 +88,44 @@ func (u *undo) withRoom(f func() error) error {
 func (u *undo) makeRoom() error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	list, _ := u.smallest(4 * maxPayload)
+	const step = 2 * maxPayload
+	list, _ := u.smallest(step)
 	if len(list) == 0 {
 		return nil
 	}
 	defer u.evictions.Add(1)
+	if last := len(list) - 1; list[last].bytes > step {
+		if err := u.evictPart(list[last], step); err != nil {
+			return err
+		}
+		list = list[:last]
+	}
 	return cmp.Or(u.evict(list...), unix.Syncfs(u.root)) // blocks are free when the journal says so
+}
+
+// evictPart moves the first bytes that a pinned file still has into the log.
+func (u *undo) evictPart(o *object, bytes int64) error {
+	name := pinName(u.path, o.ino)
+	fd, err := fstree.OpenBeneath(o.pinDir, name, unix.O_RDWR)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	o.bytes -= bytes
+	var ranges [][2]int64
+	for _, x := range (fstree.File{FD: fd}).Extents(o.size) {
+		if n := min(x.Length, bytes); n > 0 {
+			ranges, bytes = append(ranges, [2]int64{x.Offset, x.Offset + n}), bytes-n
+		}
+	}
+	if len(ranges) == 0 {
+		return u.evict(o)
+	}
+	end := ranges[len(ranges)-1][1]
+	if err := cmp.Or(u.saveRanges(o, o.pinDir, name, ranges...), u.sync()); err != nil {
+		return err
+	}
+	return punch(fd, 0, end)
 }
 
 // lighten evicts all that it can before a hasty commit, if there is plenty of room.

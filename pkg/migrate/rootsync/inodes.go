@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"sync"
 
@@ -46,14 +45,10 @@ func (n *numbering) open(root int) error {
 	if n.goal != nil {
 		return nil
 	}
-	var st unix.Stat_t
 	var fs unix.Statfs_t
-	if err := errors.Join(unix.Fstat(root, &st), unix.Fstatfs(root, &fs)); err != nil {
-		return err
-	}
-	device, err := os.Readlink(fmt.Sprintf("/sys/dev/block/%d:%d", unix.Major(st.Dev), unix.Minor(st.Dev)))
-	if err == nil {
-		n.goal, err = os.OpenFile(filepath.Join("/sys/fs/ext4", filepath.Base(device), "inode_goal"), os.O_WRONLY, 0)
+	path, err := ext4Setting(root, "inode_goal")
+	if err = errors.Join(err, unix.Fstatfs(root, &fs)); err == nil {
+		n.goal, err = os.OpenFile(path, os.O_WRONLY, 0)
 	}
 	if err != nil {
 		return fmt.Errorf("inode numbers cannot be kept here: %w", err)

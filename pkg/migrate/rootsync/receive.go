@@ -1,6 +1,7 @@
 package rootsync
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,7 @@ type Receiver struct {
 
 	keepInodes bool
 	numbers    numbering
+	reserve    reserve
 	uncached   bool
 	ids        fstree.IDRange
 	privileged bool
@@ -61,7 +63,7 @@ func NewReceiver(root string, limits Limits) (*Receiver, error) {
 		return nil, err
 	}
 	if err := fstree.Empty(r.root); err != nil {
-		unix.Close(r.root)
+		r.Close()
 		return nil, fmt.Errorf("empty %s: %w", root, err)
 	}
 	return r, nil
@@ -75,6 +77,9 @@ func openReceiver(root string, limits Limits) (*Receiver, error) {
 	r := &Receiver{root: fd, keepInodes: limits.OwnFileSystem, uncached: limits.Uncached, room: newRoom(fd, limits), ahead: map[uint64]bool{}, times: map[*fstree.Path]time.Time{}, touched: map[*fstree.Path]struct{}{}, syncDirs: map[*fstree.Path]struct{}{}}
 	r.ids, r.privileged, r.dirs.index.Max = fstree.IDRange{Base: limits.IDBase, Count: limits.IDCount}, limits.Privileged, int(limits.Inodes)
 	r.changed = sync.NewCond(&r.mu)
+	if limits.OwnFileSystem {
+		r.reserve = borrowReserve(fd)
+	}
 	return r, nil
 }
 
@@ -119,7 +124,7 @@ func (r *Receiver) Close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.abandon()
-	return errors.Join(r.park.close(), r.numbers.close(), r.endOffer(), unix.Close(r.root))
+	return errors.Join(r.park.close(), r.numbers.close(), r.reserve.set(), r.endOffer(), unix.Close(r.root))
 }
 
 // Sum names everything up to the first gap: what a sender would not send again after a cut.
@@ -326,6 +331,7 @@ func (r *Receiver) EndRound(ctx context.Context, last uint64) error {
 		return err
 	}
 	if err := r.undo.withRoom(r.renumber); err != nil {
+		r.err = cmp.Or(r.err, err)
 		return err
 	}
 	if r.undo != nil && r.undo.pinned {

@@ -109,8 +109,14 @@ func (r *Receiver) relocate(have uint64, m *misplaced, aside bool) (freed bool, 
 	if got != m.want && !aside {
 		return false, c.undo()
 	}
-	if err := takeOver(parent, name, temp, &st); err != nil {
-		if metaOf(&st).dir() { // it may have some of the entries, so this is no error to try again after
+	spoiled := metaOf(&st).dir()
+	release := func(off, end int64) error {
+		spoiled = true
+		return r.release(parent, paths[0], off, end)
+	}
+	if err := takeOver(parent, name, temp, &st, release); err != nil {
+		if spoiled { // each may have a part, so this is no error to try again after
+			r.hashes.renamed(0, statAt(parent, name)) // forgets it
 			return false, errors.New(err.Error())
 		}
 		return false, errors.Join(err, c.undo())
@@ -176,7 +182,7 @@ func makeLike(parent int, old, name string, st *unix.Stat_t) error {
 }
 
 // takeOver gives the entry name the content and metadata of old.
-func takeOver(parent int, old, name string, st *unix.Stat_t) error {
+func takeOver(parent int, old, name string, st *unix.Stat_t, release func(off, end int64) error) error {
 	kind := st.Mode & unix.S_IFMT
 	read, write := unix.O_PATH, unix.O_PATH
 	switch kind {
@@ -197,19 +203,22 @@ func takeOver(parent int, old, name string, st *unix.Stat_t) error {
 	}
 	dst := os.NewFile(uintptr(to), name)
 	defer dst.Close()
+	attributes := fstree.Attributes{Privileged: true}
+	xattrs, err := attributes.Read(fstree.File{FD: from, PathOnly: read == unix.O_PATH}) // first: a release drops capabilities
+	if err != nil {
+		return err
+	}
 	switch kind {
 	case unix.S_IFDIR:
 		err = moveEntries(src, dst)
 	case unix.S_IFREG:
-		err = copyData(src, dst, st.Size)
+		err = copyData(src, dst, st.Size, release)
 	}
 	if err != nil {
 		return err
 	}
-	attributes := fstree.Attributes{Privileged: true}
-	xattrs, err := attributes.Read(fstree.File{FD: from, PathOnly: read == unix.O_PATH})
 	made := fstree.File{FD: to, PathOnly: write == unix.O_PATH}
-	return errors.Join(err, made.SetOwnerAndMode(st.Uid, st.Gid, st.Mode), attributes.Replace(made, xattrs), made.SetMtime(time.Unix(st.Mtim.Unix())))
+	return errors.Join(made.SetOwnerAndMode(st.Uid, st.Gid, st.Mode), attributes.Replace(made, xattrs), made.SetMtime(time.Unix(st.Mtim.Unix())))
 }
 
 func moveEntries(from, to *os.File) error {
@@ -220,12 +229,40 @@ func moveEntries(from, to *os.File) error {
 	return err
 }
 
-// copyData keeps holes.
-func copyData(from, to *os.File, size int64) error {
+// copyData keeps holes. If there is no room for both files, it has what is copied released from the original.
+func copyData(from, to *os.File, size int64, release func(off, end int64) error) error {
+	released := int64(0)
 	for _, x := range (fstree.File{FD: int(from.Fd())}).Extents(size) {
-		if _, err := io.Copy(io.NewOffsetWriter(to, x.Offset), io.NewSectionReader(from, x.Offset, x.Length)); err != nil {
+		for off, end := x.Offset, x.Offset+x.Length; ; released = off {
+			n, err := io.Copy(io.NewOffsetWriter(to, off), io.NewSectionReader(from, off, end-off))
+			if err == nil {
+				break
+			}
+			if off += n; !NoRoom(err) || (fstree.File{FD: int(from.Fd())}).NextData(released, off) >= off {
+				return err
+			}
+			if err := release(released, off); err != nil {
+				return err
+			}
+		}
+	}
+	if released > 0 { // the metadata may need a block
+		if err := release(released, size); err != nil {
 			return err
 		}
 	}
 	return to.Truncate(size)
+}
+
+// release frees a part of a file that is being replaced by its copy.
+func (r *Receiver) release(parent int, path *fstree.Path, off, end int64) error {
+	hole := &vzpb.TreeEntry{Action: vzpb.TreeAction_TREE_ACTION_WRITE, Extents: []uint64{uint64(off), uint64(end-off)<<1 | 1}}
+	if err := r.undo.protect(parent, path, hole, true); err != nil {
+		return err
+	}
+	fd, err := fstree.OpenBeneath(parent, path.Name(), unix.O_WRONLY)
+	if err != nil {
+		return err
+	}
+	return errors.Join(punch(fd, off, end-off), unix.Close(fd), unix.Syncfs(r.root))
 }

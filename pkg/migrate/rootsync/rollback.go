@@ -168,11 +168,16 @@ func (b *rollback) locate(ctx context.Context, _ *applier) error {
 	}, nil)
 }
 
-// shrink frees what was appended, before anything needs room.
+// shrink frees what was appended, and in an image what was written into holes, before anything needs room.
 func (b *rollback) shrink(ctx context.Context, a *applier) error {
 	return b.eachObject(ctx, a, func(fd int, o *former) error {
 		if o.is(unix.S_IFDIR) {
 			return nil
+		}
+		for i := 0; b.r.keepInodes && i < len(o.content); i++ {
+			if err := b.content(fd, o.content[i], int64(o.entry.Size), true); err != nil {
+				return err
+			}
 		}
 		return unix.Ftruncate(fd, int64(o.entry.Size))
 	})
@@ -201,7 +206,7 @@ func (b *rollback) name(ctx context.Context, a *applier) error {
 func (b *rollback) fill(ctx context.Context, a *applier) error {
 	return b.eachObject(ctx, a, func(fd int, o *former) error {
 		for _, at := range slices.Backward(o.content) {
-			if err := b.content(fd, at, int64(o.entry.Size)); err != nil {
+			if err := b.content(fd, at, int64(o.entry.Size), false); err != nil {
 				return err
 			}
 		}
@@ -210,7 +215,7 @@ func (b *rollback) fill(ctx context.Context, a *applier) error {
 	})
 }
 
-func (b *rollback) content(fd int, at, size int64) error {
+func (b *rollback) content(fd int, at, size int64, onlyHoles bool) error {
 	var rec vzpb.TreeUndo
 	if _, err := readRecord(io.NewSectionReader(b.log, at, recordHeader+maxPayload), &rec); err != nil {
 		return err
@@ -234,7 +239,7 @@ func (b *rollback) content(fd int, at, size int64) error {
 		}
 		if empty {
 			err = hole(off, off+int64(n))
-		} else {
+		} else if !onlyHoles {
 			err = fstree.File{FD: fd}.WriteAt(data[:n], off)
 		}
 		data, off = data[n:], off+int64(n)

@@ -26,10 +26,11 @@ type keeper struct {
 	migration bool
 	staged    bool // the trees are the migration's own, and only their hashes are kept
 
-	trees  map[string]string // nil: not chosen yet
-	hashes map[string]*rootsync.Hashes
-	dirs   []string
-	saved  time.Time
+	trees     map[string]string // nil: not chosen yet
+	hashes    map[string]*rootsync.Hashes
+	dirs      []string
+	receivers rootcopy.Trees
+	saved     time.Time
 
 	roomMu   sync.Mutex
 	unsynced uint64
@@ -57,6 +58,7 @@ func (k *keeper) Open(ctx context.Context, places []rootcopy.Place, seeds []uint
 		}
 		return nil, err
 	}
+	k.receivers = trees
 	k.watch()
 	return trees, nil
 }

@@ -95,6 +95,12 @@ func (r *replica) admit(preempt context.CancelFunc) error {
 
 // failed gives back the room that a round has taken, and puts its error into words for the operator.
 func (r *replica) failed(ctx context.Context, cause error) error {
+	cramped := r.session.keeper.crampedTrees()
+	if len(cramped) > 0 {
+		r.cramped = append(r.cramped, cramped...)
+	} else if rootsync.NoRoom(cause) { // no successor has helped
+		r.cramped = nil
+	}
 	r.endSession()
 	err := r.mend(ctx)
 	if st := r.state; st != nil && st.Complete {
@@ -105,7 +111,9 @@ func (r *replica) failed(ctx context.Context, cause error) error {
 	if err != nil {
 		r.log.Error("a failed round is not undone yet", "ctid", r.ctid, "err", err)
 	}
-	if rootsync.NoRoom(cause) {
+	if len(cramped) > 0 {
+		cause = fmt.Errorf("an image is too full to be updated in place, so the next round sends it whole; a larger size avoids that (%w)", cause)
+	} else if rootsync.NoRoom(cause) {
 		cause = fmt.Errorf("the disk of the replica's node is full; free space there, or choose another node with --replica (%w)", cause)
 	}
 	r.set(r.state, cause)

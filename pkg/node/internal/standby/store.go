@@ -55,6 +55,7 @@ type replica struct {
 	turn    sync.Mutex
 	session *session // of the owner's rounds
 	lent    *keeper  // of a migration
+	cramped []string // see crampedTrees
 
 	// Changed with the store's mu held too.
 	state    *state // nil: there is none

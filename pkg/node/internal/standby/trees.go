@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
@@ -32,7 +33,7 @@ func (r *replica) mount(ctx context.Context, v storage.Volume) (string, error) {
 	return dir, v.Named(err)
 }
 
-// choose returns a tree for each of c's volumes. One that cannot take a new layout or size gets a successor beside it, and stays until the commit.
+// choose returns a tree for each of c's volumes. One that cannot take a new layout, size or round gets a successor beside it, and stays until the commit.
 func (r *replica) choose(ctx context.Context, c cluster.Container) (map[string]string, error) {
 	var old state
 	if r.state != nil {
@@ -46,7 +47,8 @@ func (r *replica) choose(ctx context.Context, c cluster.Container) (map[string]s
 		if v.Storage != "" {
 			return nil, errors.New("a container with files on shared storage has no replica")
 		}
-		if id := old.Trees[v.Name]; id != "" && r.fits(ctx, r.volume(c, v.Name, id)) {
+		id := old.Trees[v.Name]
+		if cramped := slices.Contains(r.cramped, id) && r.hasRoom(need+v.Bytes); id != "" && !cramped && r.fits(ctx, r.volume(c, v.Name, id)) {
 			trees[v.Name] = id
 		} else {
 			trees[v.Name], need = rand.Text(), need+v.Bytes
