@@ -107,6 +107,23 @@ func TestFailedBackupIsNotRecorded(t *testing.T) {
 	})
 }
 
+func TestPruneThatIsInterruptedAtOnceLeavesNoLock(t *testing.T) {
+	eachVersion(t, func(b bench) {
+		r := b.create()
+		ctx, cancel := context.WithCancel(b.Context())
+		defer cancel()
+		go func() {
+			for ; ctx.Err() == nil; time.Sleep(time.Millisecond) {
+				if locks, _ := filepath.Glob(b.dir + "/repo/locks/" + strings.Repeat("?", 64)); len(locks) > 0 {
+					cancel()
+				}
+			}
+		}()
+		b.Log(r.Prune(ctx))
+		b.has("locks", 0)
+	})
+}
+
 // TestAgent is the process that TestKilledAgent kills in the middle of a backup.
 func TestAgent(t *testing.T) {
 	dir := os.Getenv("VZ_TEST_REPOSITORY")

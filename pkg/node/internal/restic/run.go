@@ -11,6 +11,7 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -43,6 +44,12 @@ func (r *Repository) runTo(ctx context.Context, args []string, write func(io.Wri
 		err = cmd.Run()
 	} else {
 		writeErr, err = feed(cmd, write, interrupt, stderr.interrupted)
+	}
+	if life.Err() != nil && cmd.Process != nil && !slices.Contains(args, "--no-lock") && args[0] != "unlock" {
+		// restic leaves a lock that it was just taking, and other hosts cannot tell that its holder is gone.
+		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), exitPatience)
+		defer cancel()
+		_ = r.RemoveStaleLocks(after) // else it expires
 	}
 	said := stderr.String()
 	switch {
