@@ -103,3 +103,11 @@ func must(t testing.TB, err error) {
 		t.Fatal(err)
 	}
 }
+
+func TestMemoryBeforeItsStoreIsRefused(t *testing.T) {
+	var pages memory.Builder
+	pages.Add(memory.Space{ID: 1}, 0, bytes.Repeat([]byte("x"), memory.PageSize))
+	if new(comingMemory).take(pages.Take(1)) == nil {
+		t.Error("it was taken")
+	}
+}

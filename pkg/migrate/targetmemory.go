@@ -3,6 +3,7 @@ package migrate
 import (
 	"bytes"
 	"context"
+	"errors"
 	"sync"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
@@ -42,7 +43,11 @@ func (m *comingMemory) open(path string, limit uint64, session []byte) (round ui
 
 // take takes a batch; from any stream.
 func (m *comingMemory) take(b *vzpb.MemoryBatch) error {
-	if err := m.now().Apply(b); err != nil {
+	r := m.now()
+	if r == nil {
+		return errors.New("memory has come before the first stream was answered")
+	}
+	if err := r.Apply(b); err != nil {
 		return err
 	}
 	return m.grown()
