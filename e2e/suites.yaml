@@ -439,7 +439,7 @@ suites:
     minutes: 3
     load: waits
     packages: [./e2e/replica]
-    tests: [TestStoreBeforeTheFreezeIsInASnapshot, TestDeletionNeedsNoRoom, TestRoundThatDoesNotFitInPlace, TestChangeOnTheReplicasHost, TestRoundsWithAReleasedAgent]
+    tests: [TestStoreBeforeTheFreezeIsInASnapshot, TestDeletionNeedsNoRoom, TestRoundThatDoesNotFitInPlace, TestChangeOnTheReplicasHost, TestChangedReplicaStartsOnlyByName, TestRoundsWithAReleasedAgent]
     needs: [failpoints, releases]
     guards: [pkg/node/internal/standby, pkg/migrate/rootsync]
   - name: sequence-written

@@ -84,6 +84,23 @@ func TestChangeOnTheReplicasHost(t *testing.T) {
 	}
 }
 
+func TestChangedReplicaStartsOnlyByName(t *testing.T) {
+	g := create(t, small+"--replica-interval 1s --replica n2")
+	g.sh("mkdir /d; echo f >/d/f; echo g >/d/g")
+	g.replicated()
+	g.check(c.Lab.Poweroff("n1"))
+	defer g.boot("n1")
+	g.onHost("n2", "rm /vz/private/.replicas/"+g.ctid+"/trees/*/d/f")
+	g.awaitNode("n1", cluster.NodeOffline)
+	if out, err := c.Must(g.ctx, "failover", "ct", "--host-is-off"); err == nil || !strings.Contains(err.Error(), "may be damaged") {
+		t.Errorf("%s: %v", out, err)
+	}
+	g.run("failover ct --from replica --host-is-off")
+	if got := g.sh("cat /d/*"); strings.TrimSpace(got) != "g" || !strings.Contains(g.record().Failover.Data, "another program") {
+		t.Errorf("%q, after a failover with %s", got, g.record().Failover.Data)
+	}
+}
+
 func TestStoreBeforeTheFreezeIsInASnapshot(t *testing.T) {
 	g := create(t, small+"--layout image")
 	g.mapFile()

@@ -39,6 +39,8 @@ type Copy struct {
 	Role   cluster.CopyRole // empty: no node has reported it
 	Epoch  cluster.Epoch
 	Record *cluster.Container // nil: not known
+	// Damaged: it is taken only if an operator names it.
+	Damaged bool
 }
 
 // List names every copy of c on the hosts, of which the owner must be one. moved is the time since the commit of c's migration, or negative.
@@ -117,6 +119,10 @@ func replica(c cluster.Container, h Host) []Copy {
 		cp.Age, cp.Problem = -1, "it is not complete"
 	case len(h.Copies) > 0 && h.Name != c.Node:
 		cp.Problem = "its node has not cleaned up after its last move yet"
+	case h.Held.Damage != "":
+		if cp.Damaged, cp.Notes = true, []string{"it may be damaged: " + h.Held.Damage}; !h.Revives {
+			cp.Problem = TooOld(h.Name)
+		}
 	case !h.Held.Of(c) && !c.Adopt:
 		cp.Notes = []string{"it is from before the last failover or restore"}
 	}

@@ -38,7 +38,7 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 	}
 	notes, err := takeOlderFiles(c, cp)
 	if c.Given = nil; isReplica {
-		c.Snapshots, c.Suspended = nil, cluster.Snapshot{}
+		c.Snapshots, c.Suspended, c.Replica.Damaged = nil, cluster.Snapshot{}, cp.Damaged
 	} else {
 		c.Replica.Kept = cluster.CopyName{CTID: c.CTID, Epoch: cp.Epoch}
 	}

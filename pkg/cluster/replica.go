@@ -36,7 +36,12 @@ type Replica struct {
 	Promote bool `json:"promote,omitempty"`
 	// Kept is promoted in the place of the replica. Store format 6.
 	Kept CopyName `json:"kept,omitzero"`
+	// Damaged: an operator has chosen the replica in spite of its [HeldReplica.Damage]. Store format 6.
+	Damaged bool `json:"damaged,omitempty"`
 }
+
+// EndPromotion takes the order to promote a copy back.
+func (r *Replica) EndPromotion() { r.Promote, r.Kept, r.Damaged = false, CopyName{}, false }
 
 // On tells whether a node is to have a standby copy.
 func (r Replica) On(node string) bool { return node != "" && (r.Node == node || r.Retained == node) }

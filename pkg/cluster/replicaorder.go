@@ -51,11 +51,13 @@ type HeldReplica struct {
 	// Volumes are those that it has beside the root.
 	Volumes []string `json:"volumes,omitempty"`
 	Error   string   `json:"error,omitempty"` // why the last round failed here
+	// Damage says what else than a round has changed it since that instant. Only an operator who names it starts it then.
+	Damage string `json:"damage,omitempty"`
 }
 
 // Of tells whether the replica is an earlier state of c's present files.
 func (h HeldReplica) Of(c Container) bool {
-	return h.Complete && h.Epoch >= c.Replica.Since && h.Epoch <= c.Epoch
+	return h.Complete && h.Damage == "" && h.Epoch >= c.Replica.Since && h.Epoch <= c.Epoch
 }
 
 // Lacks lists the volumes of a spec that the replica does not have.

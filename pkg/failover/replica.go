@@ -56,6 +56,8 @@ func Choose(c cluster.Container, all []Standby, down time.Duration) (Promotion, 
 			return Promotion{}, fmt.Errorf("node %s has not cleaned up after its last move yet", s.Node)
 		case !s.Held.Complete:
 			why = "its replica on " + s.Node + " is not complete"
+		case s.Held.Damage != "":
+			why = "its replica on " + s.Node + " may be damaged: " + s.Held.Damage
 		case !s.Held.Of(c):
 			why = "its replica on " + s.Node + " is from before its last failover or restore"
 		case best == nil || !newer(best.Held, s.Held):

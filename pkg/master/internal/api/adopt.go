@@ -36,7 +36,7 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 			was.IDBase, was.AttachmentsBefore, was.Reason = c.IDBase, c.AttachmentsBefore, ""
 			c = was
 		} else if err == nil {
-			err = cmp.Or(tx.CheckName(c.CTID, c.Name), tx.CheckAddresses(c.CTID, c.Spec.Net), tx.CheckNetworks(c, c.Spec.Net))
+			err = tx.CheckOrphan(c)
 		}
 		if err != nil {
 			return "", rpcerr.Refuse("container %s cannot be adopted: %s", r.Name, rpcerr.Message(err))

@@ -17,9 +17,9 @@ import (
 
 // AssignAddresses completes and checks a container's network parameters: it takes addresses from pools, adds prefix lengths and
 // chooses the MAC addresses of further interfaces. What old has already is not judged again.
-func (tx *Txn) AssignAddresses(ctid string, old, n cluster.Network) (cluster.Network, error) {
+func (tx *Txn) AssignAddresses(ctid string, old, n cluster.Network, avoid ...netip.Addr) (cluster.Network, error) {
 	r := resolver{tx: tx, used: map[netip.Addr]bool{}}
-	for _, a := range addressesOf(n) {
+	for _, a := range append(addressesOf(n), avoid...) {
 		r.used[a] = true
 	}
 	all := n.Clone().All()

@@ -126,7 +126,8 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		c.Epoch = cluster.Epoch(meta.TermBase) // the records were restored, so a silent node may have another container with this CTID
 		c.FirstEpoch = c.Epoch
 	}
-	slot, err := a.freeSlot()
+	slots, addresses := tx.orphanClaims(held)
+	slot, err := a.freeSlot(slots)
 	if err != nil {
 		return err
 	}
@@ -137,7 +138,7 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		meta, _ := st.Meta()
 		c.Spec.Net.MAC = macAddr(meta.ClusterID, slot)
 	}
-	c.Spec.Net, err = tx.AssignAddresses(c.CTID, cluster.Network{}, c.Spec.Net)
+	c.Spec.Net, err = tx.AssignAddresses(c.CTID, cluster.Network{}, c.Spec.Net, addresses...)
 	return err
 }
 
@@ -162,8 +163,8 @@ func (a *Allocator) freeCTID(held map[string]session.HeldCopy) (string, error) {
 }
 
 // freeSlot returns the lowest slot that no container uses.
-func (a *Allocator) freeSlot() (int, error) {
-	n, ok := a.taken.slots.lowest(maxSlots, func(int) bool { return true })
+func (a *Allocator) freeSlot(avoid map[int]bool) (int, error) {
+	n, ok := a.taken.slots.lowest(maxSlots, func(slot int) bool { return !avoid[slot] })
 	if !ok {
 		return 0, rpcerr.Refuse("all %d id ranges are in use; destroy a container", maxSlots)
 	}

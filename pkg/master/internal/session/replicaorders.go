@@ -24,7 +24,7 @@ func replicaOrders(g gates) (o cluster.ReplicaOrders) {
 		}
 		to, _ := st.Nodes().Get(c.Replica.Node)
 		if there := reportOf(to.Name); to.Info.Replicas && to.State != cluster.NodeOffline && replicates(st, c, there) {
-			o.Send = append(o.Send, cluster.ReplicaSend{CTID: c.CTID, Node: to.Name, Address: to.Info.Address, Initial: there != nil && !there.Replicas.Held[c.CTID].Complete})
+			o.Send = append(o.Send, cluster.ReplicaSend{CTID: c.CTID, Node: to.Name, Address: to.Info.Address, Initial: there != nil && (!there.Replicas.Held[c.CTID].Complete || there.Replicas.Held[c.CTID].Damage != "")})
 		}
 	}
 	for c := range st.ReplicasOn(node) {

@@ -33,7 +33,7 @@ func decodeReplicas(raw []byte) (Replicas, error) {
 	out := Replicas{map[string]cluster.HeldReplica{}, map[string]cluster.SentReplica{}, map[string][]cluster.KeptReport{}}
 	var err error
 	for _, h := range r.Held {
-		h.Error = record.ClipText(h.Error)
+		h.Error, h.Damage = record.ClipText(h.Error), record.ClipText(h.Damage)
 		out.Held[h.CTID], err = h, cmp.Or(err, cluster.ValidateCTID(h.CTID))
 	}
 	for _, s := range r.Sent {

@@ -86,6 +86,8 @@ func roundFault(c cluster.Container, h cluster.HeldReplica, failure string) (clu
 	switch lacks := h.Lacks(c.Spec); {
 	case strings.Contains(failure, "no space left") || strings.Contains(failure, "disk quota exceeded"):
 		return cluster.ReplicaDiskFull, "the last round found a disk full: " + failure
+	case h.Damage != "":
+		return cluster.ReplicaFailing, "it needs the next round's repair: " + h.Damage
 	case failure != "":
 		return cluster.ReplicaFailing, "the last round failed: " + failure
 	case !h.Of(c):

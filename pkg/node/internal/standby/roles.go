@@ -41,6 +41,8 @@ func (r *replica) promote(ctx context.Context, c cluster.Container) error {
 	switch {
 	case r.state == nil || !r.state.Complete:
 		return errors.New("this node has no complete replica of it")
+	case r.state.Damage != "" && !c.Replica.Damaged:
+		return fmt.Errorf("its replica may be damaged: %s; after 'stop %s', 'failover %[2]s --from replica' takes it as it is", r.state.Damage, c.CTID)
 	case r.copies.Borrows(c.CTID):
 		return errLent
 	}

@@ -72,6 +72,7 @@ type state struct {
 	Complete  bool              `json:"complete"`
 	Instant   instant           `json:"instant,omitzero"`
 	Undo      string            `json:"undo"`
+	Damage    string            `json:"damage,omitempty"` // see [replica.unwatch]
 }
 
 // instant is by the boot clock, which cannot be set, and by the wall clock for later boots.
@@ -301,7 +302,7 @@ func (s *Store) List() (held []cluster.HeldReplica, kept []cluster.KeptReport) {
 	for ctid, r := range s.replicas {
 		if st := r.state; st != nil {
 			held = append(held, cluster.HeldReplica{
-				CopyName: cluster.CopyName{CTID: ctid, Epoch: st.Container.Epoch}, Complete: st.Complete, Age: s.age(st.Instant), Error: r.failure,
+				CopyName: cluster.CopyName{CTID: ctid, Epoch: st.Container.Epoch}, Complete: st.Complete, Age: s.age(st.Instant), Error: r.failure, Damage: st.Damage,
 				Volumes: slices.DeleteFunc(slices.Sorted(maps.Keys(st.Trees)), func(name string) bool { return name == "" }),
 			})
 		} else if r.dropping != nil {

@@ -1,6 +1,12 @@
 package standby
 
-import "fmt"
+import (
+	"errors"
+	"os"
+	"time"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
 
 // Rounds send only what has changed at the owner, so they would never repair what another program on this host does to a replica.
 
@@ -33,17 +39,22 @@ func (s *Store) alarm(ctid string) {
 	}
 }
 
-// unwatch makes a replica that was changed incomplete. The owner's next connection compares all its files.
+// unwatch notes a change as damage, which the next commit ends: the owner's next connection compares all files. The replica loses its age, so
+// that not even masters that know nothing of damage start it on their own.
 func (r *replica) unwatch() {
 	change := r.sentry.Release(r.ctid)
 	if change == nil || r.state == nil {
 		return
 	}
-	st := state{Container: r.state.Container, Trees: r.state.Trees}
-	err := r.write(st)
-	if err == nil {
-		st = *r.state
+	st := *r.state // with its undo logs
+	if st.Complete && st.Damage == "" {
+		st.Damage = "on its node " + change.Error()
+		if !st.Instant.Wall.IsZero() {
+			st.Damage += "; its last round was at " + st.Instant.Wall.UTC().Format(time.RFC3339)
+		}
+		st.Instant = instant{}
 	}
+	err := errors.Join(os.RemoveAll(r.hashDir(r.ctid)), sys.WriteJSON(r.stateFile(), st))
 	r.log.Error("a replica was changed on this host", "ctid", r.ctid, "change", change, "err", err)
-	r.set(&st, fmt.Errorf("the replica cannot be used until the next round has repaired it: on its node %w", change))
+	r.set(&st, err)
 }

@@ -139,7 +139,7 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 	if rec.LastBackup.Taken.After(c.LastBackup.Taken) {
 		c.LastBackup = rec.LastBackup
 	}
-	if c.Replica.Promote, c.Replica.Kept = false, (cluster.CopyName{}); !rec.Created.Equal(was.Created) || was.State == cluster.ContainerCreating {
+	if c.Replica.EndPromotion(); !rec.Created.Equal(was.Created) || was.State == cluster.ContainerCreating {
 		c.Created, c.State = rec.Created, cluster.ContainerStopped // an order to destroy was about an earlier container
 	}
 	if best.Role == cluster.HeldWithoutRoot {
@@ -180,6 +180,7 @@ func adoptCopies(c *cluster.Container, from holder, m *cluster.Migration, seen s
 	}
 	if from.node != "" {
 		c.Replica.Forget(c.Node)
-		c.Replica.Since, c.Replica.Promote, c.Replica.Kept = c.Epoch, false, cluster.CopyName{}
+		c.Replica.EndPromotion()
+		c.Replica.Since = c.Epoch
 	}
 }

@@ -135,7 +135,7 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 	}
 	observeError(c, cp)
 	if cp.Epoch >= c.Replica.Since && (cp.State == cluster.CopyRunning || cp.State == cluster.CopyStopped) {
-		c.Replica.Promote, c.Replica.Kept = false, cluster.CopyName{}
+		c.Replica.EndPromotion()
 	}
 	if cp.State == cluster.CopyRunning {
 		c.Suspended = cluster.Snapshot{} // it was resumed

@@ -66,7 +66,7 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 	if !t.OwnerReports {
 		t.Unfenced = cmp.Or(t.Unfenced, "a restore does not wait for fencing")
 	}
-	c.Replica.Promote, c.Replica.Kept = false, cluster.CopyName{}
+	c.Replica.EndPromotion()
 	c.BeginRecovery(to.Name, record.RestoreTask(cluster.TaskImport, b), p.Now.UTC())
 	c.Task.Lost.Adopt = t.restored && st.FormatInForce() >= cluster.Format6
 	return err

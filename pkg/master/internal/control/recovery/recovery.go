@@ -93,7 +93,7 @@ func (p Planner) step(tx *placement.Txn, c cluster.Container, from string) (Take
 		return taken, nil
 	case taken.Copy == "" && !p.mayHaveNewer(tx, t):
 	case err != nil:
-		err = refused
+		err = withChoice(refused, c)
 	default:
 		err = p.passOver(&older, rpcerr.Message(refused))
 	}
@@ -105,7 +105,7 @@ func (p Planner) mayHaveNewer(tx *placement.Txn, t Takeover) bool {
 	return slices.ContainsFunc(t.copies, func(cp takeover.Copy) bool { return cp.Kind == cluster.FromSource && cp.Problem != "" }) || slices.ContainsFunc(c.Replica.Nodes(), func(name string) bool {
 		n, _ := tx.State().Nodes().Get(name)
 		r := p.Seen.Nodes[name]
-		return r == nil || !n.State.Reporting() || r.ReplicaOf(c.CTID, p.Now).Of(c)
+		return r == nil || !n.State.Reporting() || r.ReplicaOf(c.CTID, p.Now).Of(c) || r.ReplicaOf(c.CTID, p.Now).Damage != ""
 	})
 }
 
@@ -132,7 +132,7 @@ func (p Planner) fallBack(tx *placement.Txn, t Takeover) (_ Takeover, whole bool
 	missing := fmt.Sprintf("its backup of %s was not found in %s", last.Taken.UTC().Format(time.RFC3339), last.Repository)
 	cp, noBackup := pick(c, t.copies, cluster.FromBackup)
 	behind := slices.DeleteFunc(Usable(t.copies), func(o takeover.Copy) bool {
-		return o.Node == "" || o.Epoch < c.FirstEpoch || o.Role == cluster.HeldAsReplica && len(o.Notes) == 0 && c.Replica.On(o.Node)
+		return o.Node == "" || o.Damaged || o.Epoch < c.FirstEpoch || o.Role == cluster.HeldAsReplica && len(o.Notes) == 0 && c.Replica.On(o.Node)
 	})
 	switch {
 	case len(behind) > 0 && (noBackup != nil || behind[0].Age >= 0 && behind[0].Age < cp.Age):

@@ -39,11 +39,15 @@ func (p Planner) Failover(tx *placement.Txn, c cluster.Container, from string) (
 		t, err = p.named(tx, t, from)
 	} else if err == nil {
 		if t, err = p.present(tx, t); rpcerr.Refused(err) && t.Copy == "" {
-			err = &rpcerr.Refusal{Text: fmt.Sprintf("%v; 'copies %s' lists what --from can name", err, c.CTID), Retryable: rpcerr.Retryable(err)}
+			err = withChoice(err, c)
 		}
 	}
 	t.notePaths(tx.State())
 	return t, cannot(c, err)
+}
+
+func withChoice(refusal error, c cluster.Container) error {
+	return &rpcerr.Refusal{Text: fmt.Sprintf("%s; 'copies %s' lists what --from can name", rpcerr.Message(refusal), c.CTID), Retryable: rpcerr.Retryable(refusal)}
 }
 
 // notePaths warns of a bind mount or device without which the new node refuses the start.
