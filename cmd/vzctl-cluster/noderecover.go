@@ -69,7 +69,7 @@ func (a *app) recoverNode(ctx context.Context, node string, r recoverFlags) erro
 		if err := a.confirmRecovery(node, r.hostOff || plan.Reports); err != nil {
 			return err
 		}
-		if a.runRecovery(ctx, plan); ctx.Err() != nil {
+		if a.runRecovery(ctx, plan, r.hostOff || !plan.Reports); ctx.Err() != nil {
 			return cli.Errorf(cli.UnknownOutcome, "interrupted; what has begun continues (see 'job list'), and 'node recover %s' does the rest", node)
 		}
 		outcome, code = "were recovered", cli.Partial
@@ -132,14 +132,14 @@ func (a *app) printRecovery(plan cluster.RecoveryPlan) error {
 }
 
 // runRecovery begins all steps and then waits for each. It writes the outcomes into them.
-func (a *app) runRecovery(ctx context.Context, plan cluster.RecoveryPlan) {
+func (a *app) runRecovery(ctx context.Context, plan cluster.RecoveryPlan, hostOff bool) {
 	var waits []func()
 	for i := range plan.Steps {
 		s, o := &plan.Steps[i], &order{}
 		if s.Problem != "" || ctx.Err() != nil {
 			continue
 		}
-		d, err := a.beginRecovery(ctx, o, *s, !plan.Reports)
+		d, err := a.beginRecovery(ctx, o, *s, hostOff)
 		waits = append(waits, func() {
 			if err == nil && s.Source == cluster.FromBackup {
 				d, err = a.awaitRestore(ctx, o, d)

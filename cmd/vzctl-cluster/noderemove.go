@@ -48,6 +48,9 @@ func (a *app) nodeRemoveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			for _, text := range resp.GetWarnings() {
+				a.warn("%s", text)
+			}
 			doc := removedDoc{args[0], resp.GetForgotten(), resp.GetCopiesLeft(), resp.GetCopiesUnknown(), o.key()}
 			if copies := doc.Left; len(copies) > 0 || doc.Unknown {
 				if doc.Unknown {

@@ -164,6 +164,8 @@ func (a *app) finishMove(ctx context.Context, o *order, d containerDoc) (contain
 		a.warn("container %s has no replica, so the volume no longer has one", cli.Title(&d.Container))
 	} else if len(giver.Given) > 0 {
 		a.warn("until the replica of %s has the volume, only that of %s does; 'copies %s' shows both", d.CTID, giver.CTID, d.CTID)
+	} else if giver.Spec.Replica != "" && (d.ReplicaStatus == nil || !d.ReplicaStatus.Ready) {
+		a.warn("the volume has no replica until that of %s has it", d.CTID)
 	}
 	asked := d.Container // its node may have answered already
 	asked.Spec, asked.AttachmentsBefore = d.Spec.WithVolume(*d.Task.Volume), &cluster.Attachments{}

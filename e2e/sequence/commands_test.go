@@ -1,6 +1,7 @@
 package sequence
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -67,6 +68,16 @@ func (w *world) cli(args ...string) answer {
 	return a
 }
 
+// ask gives a command past the model. Its answer must match the pattern after "=>", or else be a success.
+func (w *world) ask(args []string) bool {
+	line, pattern, _ := strings.Cut(strings.Join(args, " "), " => ")
+	a := w.cli(strings.Fields(strings.NewReplacer("DIR", w.dir, "SMALL", small).Replace(line))...)
+	w.said = fmt.Sprintf("exit %d: %s%s", a.Code, a.Stderr, a.Stdout)
+	return regexp.MustCompile(cmp.Or(pattern, "^exit 0")).MatchString(w.said)
+}
+
+const small = "--ostemplate scribe --cpus 0.5 --ram 64M --diskspace 128M"
+
 // named returns the guests that a command names.
 func (w *world) named(args []string) (named []*guest) {
 	for _, arg := range args {
@@ -99,7 +110,7 @@ func (w *world) command(args ...string) answer {
 	case slices.Contains(args, "--dry-run"):
 		return w.cli(args...)
 	case begins(args, "create"):
-		return w.create(args[1], nil, append(args, strings.Fields("--ostemplate scribe --cpus 0.5 --ram 64M --diskspace 128M")...))
+		return w.create(args[1], nil, append(args, strings.Fields(small)...))
 	case begins(args, "node recover"):
 		return w.recoverNode(args)
 	case begins(args, "node remove"):
@@ -218,7 +229,7 @@ func (w *world) failover(g *guest, args []string) answer {
 	w.check(json.Unmarshal([]byte(a.Stdout), &doc))
 	// With restored records that word is about every node that has not reported.
 	unreachable := slices.ContainsFunc(nodes, func(n string) bool { return w.faults[n].silent() && !w.faults[n].off() })
-	if adopt := w.records[g.name].Adopt; adopt && !unreachable || !adopt && w.faults[doc.Plan.From].off() {
+	if adopt := w.records[g.name].Adopt || w.records[g.name].Untraced; adopt && !unreachable || !adopt && w.faults[doc.Plan.From].off() {
 		args = append(args, "--host-is-off")
 	}
 	if a = w.cli(args...); a.result() != refused {

@@ -85,6 +85,14 @@ func (w *world) reboot(node, script string) {
 	w.start(node, w.daemons[node]...)
 }
 
+// join gives a node that was removed a new identity.
+func (w *world) join(node string) {
+	token, _, _ := strings.Cut(w.quietly("node", "token", "--name", node).Stdout, "\n")
+	delete(w.faults, node)
+	w.reboot(node, "echo "+token+" >/vz/join.token; rm -rf /vz/lib/identity /vz/lib/gossip.json")
+	w.awaitNodes()
+}
+
 // start starts a host's daemons, and waits for the session of an agent.
 func (w *world) start(host string, daemons ...lab.Daemon) {
 	before, isNode := w.nodeRecords()[host]

@@ -53,7 +53,7 @@ func (w *world) revive(g *guest, attempt int) bool {
 	if gone && w.command("node", "recover", r.Node).result() == done && attempt == 1 {
 		return false
 	}
-	unsure := r.Adopt && slices.ContainsFunc(nodes, func(n string) bool { return w.faults[n] == lost })
+	unsure := r.Untraced || r.Adopt && slices.ContainsFunc(nodes, func(n string) bool { return w.faults[n] == lost })
 	if (gone || g.exposed || unsure) && attempt > 1 && w.takeOver(g, r.Node, attempt > 8) {
 		return false
 	}

@@ -234,6 +234,12 @@ func (w *world) perform(args []string, advised bool) result {
 		w.check(err)
 		w.pause(d)
 		return skipped
+	case "join":
+		w.join(args[1])
+	case "reboot":
+		w.reboot(args[1], strings.Join(args[2:], " "))
+	case "ask":
+		return doneIf(w.ask(args[1:]))
 	case "on":
 		out, err := w.Lab.Exec(w.ctx, args[1], "sh", "-ec", strings.Join(args[2:], " "))
 		w.said = fmt.Sprint(string(out), err)

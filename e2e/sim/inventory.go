@@ -34,6 +34,10 @@ func (keeper) Halt(context.Context, cluster.Container) error {
 	return errors.New("this host loses its disk only together with its processes")
 }
 
+func (keeper) Survey(context.Context, string, []string) ([]cluster.StorageDirectory, error) {
+	return nil, errors.New("this host's shared storage has no directories")
+}
+
 func (m *machine) records() (all []cluster.CopyRecord) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -15,6 +15,8 @@ type Keeper interface {
 	Rebuild(ctx context.Context, c cluster.Container) error
 	// Halt kills the processes of a container whose root is missing.
 	Halt(ctx context.Context, c cluster.Container) error
+	// Survey lists the directories on a shared storage, and describes those of ctids. It may hang with that storage.
+	Survey(ctx context.Context, storage string, ctids []string) ([]cluster.StorageDirectory, error)
 }
 
 // Provider gives the runtime that embeds it a [Keeper], and adds nothing to its exported methods.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -133,3 +134,12 @@ func TakeGiven(c *cluster.Container, has []string) (notes []string) {
 	c.Given = nil
 	return notes
 }
+
+// AboveAll is an epoch above e and above all that any masters have given so far. Restored records cannot tell which those are: the same
+// snapshot may have been restored before.
+func AboveAll(e cluster.Epoch, now time.Time) cluster.Epoch {
+	return max(e+1, cluster.Epoch(max(now.UnixMicro(), 0)))
+}
+
+// Replaces tells whether a node's record is of another container with c's CTID.
+func Replaces(c, rec cluster.Container) bool { return !rec.Created.Equal(c.Created) }

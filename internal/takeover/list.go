@@ -1,5 +1,5 @@
 // Package takeover lists what nodes have of a container, and changes its record so that it goes on from any of that. It is pure: the masters
-// act on it, and model/replica searches it for dead ends.
+// act on it, and model/recovery searches it for dead ends.
 package takeover
 
 import (
@@ -96,6 +96,12 @@ func containers(c cluster.Container, h Host, moved time.Duration, now time.Time)
 			cp.Kind, cp.Age = cluster.FromOwner, 0
 		case h.Source:
 			cp.Kind, cp.Age = cluster.FromSource, moved
+		}
+		part, _ := h.record(cluster.HeldInPart, held.Epoch)
+		if cp.Volumes = slices.DeleteFunc(cp.Volumes, func(name string) bool { return slices.Contains(part.Lost, name) }); slices.Contains(part.Lost, "") {
+			cp.Problem = "the image of its root is gone"
+		} else if len(cp.Volumes) < len(spec.Volumes) && cp.Kind == cluster.FromOwner {
+			cp.Problem = "the files of a volume are gone"
 		}
 		if cp.Kind != cluster.FromOwner && h.Revives && !described && held.Epoch != 0 {
 			cp.Problem = undescribed

@@ -10,7 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/failover"
 )
 
-// Start has c go on from cp, which is one of all and lies on the node to. Every other copy that may be newer is kept.
+// Start has c go on from cp, which is one of all and lies on the node to or on shared storage. Every other copy that may be newer is kept.
 func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.Time) (cluster.FailoverPlan, error) {
 	was, isReplica := *c, cp.Role == cluster.HeldAsReplica
 	p := cluster.FailoverPlan{CTID: c.CTID, From: c.Node, To: to.Name, Source: cluster.FromReplica, Copy: cp.ID, Age: cp.Age, Loss: cp.Age, Warnings: slices.Clone(cp.Notes)}
@@ -18,14 +18,18 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 		c.Epoch = max(c.Epoch, o.Epoch)
 	}
 	c.Kept = slices.DeleteFunc(slices.Clone(c.Kept), func(k cluster.KeptCopy) bool { return k.Node == to.Name && k.Standby })
-	if i := c.KeptAs(to.Name, cp.Epoch); i >= 0 && !isReplica {
+	switch i := c.KeptAs(to.Name, cp.Epoch); {
+	case cp.Kind == cluster.FromStorage:
+		p.Source, c.Kept = cluster.FromStorage, slices.Clone(was.Kept)
+	case isReplica:
+	case i >= 0:
 		c.Kept[i].Drop = false
-	} else if !isReplica {
+	default:
 		c.Kept = append(c.Kept, cluster.KeptCopy{Node: to.Name, Epoch: cp.Epoch, At: now, Found: true})
 	}
 	ownerHasAll := len(c.Given) == 0 && slices.ContainsFunc(all, func(o Copy) bool { return o.Kind == cluster.FromOwner && o.Problem == "" })
 	for _, o := range all {
-		if (o.Kind == cluster.FromReplica || o.Kind == cluster.FromRetained) && o.Node != to.Name && !ownerHasAll && !c.KeepsStandby(o.Node) {
+		if (o.Kind == cluster.FromReplica || o.Kind == cluster.FromRetained) && o.Node != cp.Node && !ownerHasAll && !c.KeepsStandby(o.Node) {
 			c.Kept = append(c.Kept, cluster.KeptCopy{Node: o.Node, Epoch: c.Epoch, At: now, Standby: true})
 		}
 	}
@@ -39,6 +43,8 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 	notes, err := takeOlderFiles(c, cp)
 	if c.Given = nil; isReplica {
 		c.Snapshots, c.Suspended, c.Replica.Damaged = nil, cluster.Snapshot{}, cp.Damaged
+	} else if cp.Kind == cluster.FromStorage {
+		c.Replica.EndPromotion()
 	} else {
 		c.Replica.Kept = cluster.CopyName{CTID: c.CTID, Epoch: cp.Epoch}
 	}
@@ -63,7 +69,7 @@ func gaps(was, is cluster.Container, cp Copy) (out []string) {
 	if was.IsSuspended() && was.Suspended.ID != is.Suspended.ID {
 		out = append(out, "the copy lacks its saved memory")
 	}
-	if shared := was.Spec.SharedStorage(); shared != "" {
+	if shared := was.Spec.SharedStorage(); shared != "" && shared != cp.Place {
 		out = append(out, "its files on the storage "+shared+" stay as they are")
 	}
 	if is.Spec.UsesHost() {

@@ -170,6 +170,8 @@ type Container struct {
 	Missing bool          `json:"missing,omitempty"`
 	Given   []GivenVolume `json:"given,omitempty"`
 	Adopted Lineage       `json:"adopted,omitzero"`
+	// Untraced goes with Missing: restored masters have found no sign of where it was last, so it may run on a host that they do not know.
+	Untraced bool `json:"untraced,omitempty"`
 	// Unlisted are the tasks of which restored masters have not learnt. Their snapshots are not removed.
 	Unlisted TaskRange `json:"unlisted,omitzero"`
 }

@@ -1,5 +1,10 @@
 package cluster
 
+import (
+	"cmp"
+	"strings"
+)
+
 // Severity is how much a finding matters.
 type Severity string
 
@@ -18,4 +23,9 @@ type Finding struct {
 	Do       string   `json:"do"`     // what can safely be done about it
 	// Passing: it can be a moment between two steps of something that works. It counts if it is still there when asked again.
 	Passing bool `json:"passing,omitempty"`
+}
+
+// Compare puts problems first, and then orders by code and object.
+func (f Finding) Compare(o Finding) int {
+	return cmp.Or(-strings.Compare(string(f.Severity), string(o.Severity)), strings.Compare(f.Code, o.Code), strings.Compare(f.Object, o.Object))
 }

@@ -6,6 +6,8 @@ type Inventory struct {
 	Records []CopyRecord `json:"records,omitempty"`
 	// Lacks names the containers of its directive, by their epochs there, that it neither has nor is about to make.
 	Lacks []CopyName `json:"lacks,omitempty"`
+	// Down has the [Container.RunGen] of each order to stop that the node could not record, although the container does not run.
+	Down map[string]uint64 `json:"down,omitempty"`
 }
 
 // CopyRole says in which form a node has a copy.
@@ -17,7 +19,7 @@ const (
 	HeldAsReplica   CopyRole = "replica"
 	HeldAsKept      CopyRole = "kept"
 	HeldWithoutRoot CopyRole = "rootless" // its disk may only be late
-	HeldOnStorage   CopyRole = "storage"  // files on shared storage that were in the way of a new container
+	HeldInPart      CopyRole = "partial"  // a stopped container lacks the files of some volumes
 )
 
 // CopyRecord is what a node has stored about one of its copies.
@@ -32,6 +34,19 @@ type CopyRecord struct {
 	// Of a kept copy: the volumes that are there beside the root, and why it is not whole.
 	Volumes []string `json:"volumes,omitempty"`
 	Damage  string   `json:"damage,omitempty"`
-	// Path is that of a copy on shared storage.
-	Path string `json:"path,omitempty"`
+	// Lost are the volumes whose files a partial copy lacks. The root's name is empty.
+	Lost []string `json:"lost,omitempty"`
+}
+
+// StorageDirectory has a container's files on a shared storage.
+type StorageDirectory struct {
+	CTID string `json:"ctid"`
+	Path string `json:"path"`
+	// SetAside: it was in the way of a later one.
+	SetAside bool `json:"set_aside,omitempty"`
+	// The rest is read only on request. Node and Epoch are of the last claim, and Container is the record that its node has left there.
+	HasRoot   bool       `json:"has_root,omitempty"`
+	Node      string     `json:"node,omitempty"`
+	Epoch     Epoch      `json:"epoch,omitempty"`
+	Container *Container `json:"container,omitempty"`
 }

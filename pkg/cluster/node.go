@@ -83,8 +83,6 @@ type NodeLive struct {
 	Used       *HostUsage    `json:"used,omitempty"` // absent: the agent does not measure its host
 	// Copies are what the node reported to hold, dead copies included: how an operator sees that a container exists once.
 	Copies []CopyInfo `json:"copies,omitempty"`
-	// SetAside are directories on shared storage with files that were in the way of a new container.
-	SetAside []string `json:"set_aside,omitempty"`
 	// Silent: it does not report, so its figures are not known, and are zero here.
 	Silent bool `json:"silent,omitempty"`
 }

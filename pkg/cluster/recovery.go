@@ -38,7 +38,7 @@ func (c Container) Recovering() bool { return c.Task.Open && c.Task.Lost.Node !=
 func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
 	t.Lost = LostHome{Node: c.Node, State: c.State}
 	c.OpenTask(t, now)
-	c.Node, c.State, c.Reason, c.Missing = to, ContainerCreating, "", false
+	c.Node, c.State, c.Reason, c.Missing, c.Untraced = to, ContainerCreating, "", false, false
 	c.Epoch++
 }
 

@@ -65,7 +65,7 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 		c.BootID, c.Reason = "", fmt.Sprintf("node %s died; taken over by %s", from, to.Name)
 	}
 	if c.Missing {
-		c.Missing, c.Reason = false, fmt.Sprintf("node %s has lost its files; taken over by %s", from, to.Name)
+		c.Missing, c.Untraced, c.Reason = false, false, fmt.Sprintf("node %s has lost its files; taken over by %s", from, to.Name)
 	}
 	c.Epoch++
 	c.RunGen++

@@ -1,12 +1,15 @@
 package node
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // userDataBudget bounds the only large part of the records in one report.
@@ -18,9 +21,11 @@ func (a *Agent) takeInventory(found []Copy) ([]cluster.CopyRecord, error) {
 	if keeper == nil {
 		return nil, nil
 	}
-	here := make(map[string]bool, len(found))
+	here, stopped := make(map[string]bool, len(found)), map[string]bool{}
 	for _, c := range found {
-		here[c.CTID] = true
+		if here[c.CTID] = true; c.State == cluster.CopyStopped {
+			stopped[c.CTID] = true
+		}
 	}
 	records, err := keeper.Records(func(role cluster.CopyRole, ctid string) bool {
 		a.mu.Lock()
@@ -28,6 +33,8 @@ func (a *Agent) takeInventory(found []Copy) ([]cluster.CopyRecord, error) {
 		switch role {
 		case cluster.HeldWithoutRoot:
 			return !here[ctid]
+		case cluster.HeldInPart:
+			return stopped[ctid]
 		case cluster.HeldAsReplica:
 			return a.directed && !slices.ContainsFunc(a.replicaOrders.Hold, func(c cluster.Container) bool { return c.CTID == ctid })
 		case cluster.HeldAsContainer:
@@ -55,7 +62,7 @@ func (a *Agent) inventoryReport() ([]byte, error) {
 	if inventory.Of(a.cfg.Runtime) == nil {
 		return nil, nil
 	}
-	out, moving := cluster.Inventory{Records: a.records}, map[string]bool{}
+	out, moving := cluster.Inventory{Records: a.records, Down: map[string]uint64{}}, map[string]bool{}
 	for _, m := range a.migrations {
 		if !m.over && !a.emptyHanded(m) {
 			moving[m.begin.Attempt.Container.CTID] = true
@@ -65,9 +72,19 @@ func (a *Agent) inventoryReport() ([]byte, error) {
 		if _, have := a.liveCopy(ctid); !have && a.looked && a.busy[ctid] == nil && !moving[ctid] && shouldHave(w.c) {
 			out.Lacks = append(out.Lacks, cluster.CopyName{CTID: ctid, Epoch: w.c.Epoch})
 		}
+		if _, failing := a.failures[ctid]; failing && w.c.Want == cluster.WantStopped && !moving[ctid] && a.isDown(ctid) {
+			out.Down[ctid] = w.c.RunGen
+		}
 	}
 	slices.SortFunc(out.Lacks, func(a, b cluster.CopyName) int { return strings.Compare(a.CTID, b.CTID) })
 	return json.Marshal(out)
+}
+
+// isDown tells whether a container has no processes, and nothing is under way that would start it.
+func (a *Agent) isDown(ctid string) bool {
+	live, _ := a.liveCopy(ctid)
+	j := a.busy[ctid]
+	return a.looked && (j == nil || !j.starts) && a.running[ctid] == nil && live.State != cluster.CopyRunning && live.State != cluster.CopyFrozen
 }
 
 // emptyHanded tells whether a committed migration's target has lost both the processes and the files that it had received. If the files
@@ -82,7 +99,7 @@ func (a *Agent) emptyHanded(m *migration) bool {
 
 // shouldHave tells whether a container's node has had its files, and has no order to get them.
 func shouldHave(c cluster.Container) bool {
-	return (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning) && !c.Spec.AllShared() && !c.Replica.Promote
+	return (c.State == cluster.ContainerStopped || c.State == cluster.ContainerRunning) && (c.Missing || !c.Spec.AllShared()) && !c.Replica.Promote
 }
 
 // rootless finds what is left of a copy whose root is missing. Called with mu held.
@@ -110,4 +127,18 @@ func (a *Agent) nextRebuild(c cluster.Container) *action {
 		return nil
 	}
 	return &action{"rebuild", orderRun, c.RunGen, bind(keeper.Rebuild, c)}
+}
+
+// SurveyStorage implements the Node service.
+func (s *server) SurveyStorage(ctx context.Context, r *vzpb.SurveyStorageRequest) (*vzpb.SurveyStorageResponse, error) {
+	keeper := inventory.Of(s.a.cfg.Runtime)
+	if keeper == nil {
+		return nil, errors.New("this node's runtime takes no inventory")
+	}
+	found, err := keeper.Survey(ctx, r.Storage, r.Ctids)
+	if err != nil {
+		return nil, err
+	}
+	raw, err := json.Marshal(found)
+	return &vzpb.SurveyStorageResponse{Json: raw}, err
 }

@@ -25,6 +25,7 @@ type action struct {
 type job struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
+	starts bool
 	// guarded: it starts a container that may be started elsewhere when the lease ends, by an order of this epoch.
 	guarded bool
 	epoch   cluster.Epoch
@@ -191,7 +192,7 @@ func (a *Agent) reconcile() {
 			if starts && w.c.Spec.BootOrder < turn {
 				continue
 			}
-			j := &job{guarded: w.c.Spec.HA && starts, epoch: w.c.Epoch}
+			j := &job{starts: starts, guarded: w.c.Spec.HA && starts, epoch: w.c.Epoch}
 			j.ctx, j.cancel = context.WithCancelCause(a.ctx)
 			a.busy[ctid] = j
 			a.tasks.Go(func() error {

@@ -7,11 +7,9 @@
 package verify
 
 import (
-	"cmp"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -78,7 +76,7 @@ var checks = []check{
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,
 	networks, addressConflicts, foreignPorts, hostNetworks, guestNetworks, leaseConflicts,
 	certificates, authorities, highAvailability,
-	replicas, keptCopies, strayStandby, givenVolumes, setAsideOnStorage,
+	replicas, keptCopies, strayStandby, givenVolumes,
 }
 
 // Check runs all checks. Problems come first, then the order is that of codes and objects.
@@ -92,9 +90,7 @@ func Check(s Snapshot) []cluster.Finding {
 			out = append(out, f)
 		})
 	}
-	slices.SortStableFunc(out, func(a, b cluster.Finding) int {
-		return cmp.Or(-strings.Compare(string(a.Severity), string(b.Severity)), strings.Compare(a.Code, b.Code), strings.Compare(a.Object, b.Object))
-	})
+	slices.SortStableFunc(out, cluster.Finding.Compare)
 	return out
 }
 

@@ -4164,6 +4164,7 @@ type RemoveNodeResponse struct {
 	Forgotten     []string               `protobuf:"bytes,1,rep,name=forgotten,proto3" json:"forgotten,omitempty"`                               // CTIDs
 	CopiesLeft    []string               `protobuf:"bytes,2,rep,name=copies_left,json=copiesLeft,proto3" json:"copies_left,omitempty"`           // CTIDs of other containers, of which its disk may still have a copy
 	CopiesUnknown bool                   `protobuf:"varint,3,opt,name=copies_unknown,json=copiesUnknown,proto3" json:"copies_unknown,omitempty"` // there may be more: the node is not online or has not reported to this leader, or the request was a repetition
+	Warnings      []string               `protobuf:"bytes,4,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4217,6 +4218,13 @@ func (x *RemoveNodeResponse) GetCopiesUnknown() bool {
 		return x.CopiesUnknown
 	}
 	return false
+}
+
+func (x *RemoveNodeResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
 }
 
 type ListAuthoritiesRequest struct {
@@ -5821,12 +5829,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\x11RemoveNodeRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x14\n" +
-	"\x05force\x18\x03 \x01(\bR\x05force\"z\n" +
+	"\x05force\x18\x03 \x01(\bR\x05force\"\x96\x01\n" +
 	"\x12RemoveNodeResponse\x12\x1c\n" +
 	"\tforgotten\x18\x01 \x03(\tR\tforgotten\x12\x1f\n" +
 	"\vcopies_left\x18\x02 \x03(\tR\n" +
 	"copiesLeft\x12%\n" +
-	"\x0ecopies_unknown\x18\x03 \x01(\bR\rcopiesUnknown\"\x18\n" +
+	"\x0ecopies_unknown\x18\x03 \x01(\bR\rcopiesUnknown\x12\x1a\n" +
+	"\bwarnings\x18\x04 \x03(\tR\bwarnings\"\x18\n" +
 	"\x16ListAuthoritiesRequest\"-\n" +
 	"\x17ListAuthoritiesResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"/\n" +

@@ -207,6 +207,102 @@ func (x *SurveyPathsResponse) GetJson() []byte {
 	return nil
 }
 
+type SurveyStorageRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Storage       string                 `protobuf:"bytes,1,opt,name=storage,proto3" json:"storage,omitempty"`
+	Ctids         []string               `protobuf:"bytes,2,rep,name=ctids,proto3" json:"ctids,omitempty"` // whose directories are described in full
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyStorageRequest) Reset() {
+	*x = SurveyStorageRequest{}
+	mi := &file_node_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyStorageRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyStorageRequest) ProtoMessage() {}
+
+func (x *SurveyStorageRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyStorageRequest.ProtoReflect.Descriptor instead.
+func (*SurveyStorageRequest) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *SurveyStorageRequest) GetStorage() string {
+	if x != nil {
+		return x.Storage
+	}
+	return ""
+}
+
+func (x *SurveyStorageRequest) GetCtids() []string {
+	if x != nil {
+		return x.Ctids
+	}
+	return nil
+}
+
+type SurveyStorageResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SurveyStorageResponse) Reset() {
+	*x = SurveyStorageResponse{}
+	mi := &file_node_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SurveyStorageResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SurveyStorageResponse) ProtoMessage() {}
+
+func (x *SurveyStorageResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_node_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SurveyStorageResponse.ProtoReflect.Descriptor instead.
+func (*SurveyStorageResponse) Descriptor() ([]byte, []int) {
+	return file_node_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *SurveyStorageResponse) GetJson() []byte {
+	if x != nil {
+		return x.Json
+	}
+	return nil
+}
+
 type PutTemplateResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Digest        string                 `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
@@ -217,7 +313,7 @@ type PutTemplateResponse struct {
 
 func (x *PutTemplateResponse) Reset() {
 	*x = PutTemplateResponse{}
-	mi := &file_node_proto_msgTypes[4]
+	mi := &file_node_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -229,7 +325,7 @@ func (x *PutTemplateResponse) String() string {
 func (*PutTemplateResponse) ProtoMessage() {}
 
 func (x *PutTemplateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[4]
+	mi := &file_node_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -242,7 +338,7 @@ func (x *PutTemplateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PutTemplateResponse.ProtoReflect.Descriptor instead.
 func (*PutTemplateResponse) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{4}
+	return file_node_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *PutTemplateResponse) GetDigest() string {
@@ -268,7 +364,7 @@ type GetTemplateRequest struct {
 
 func (x *GetTemplateRequest) Reset() {
 	*x = GetTemplateRequest{}
-	mi := &file_node_proto_msgTypes[5]
+	mi := &file_node_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -280,7 +376,7 @@ func (x *GetTemplateRequest) String() string {
 func (*GetTemplateRequest) ProtoMessage() {}
 
 func (x *GetTemplateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[5]
+	mi := &file_node_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -293,7 +389,7 @@ func (x *GetTemplateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetTemplateRequest.ProtoReflect.Descriptor instead.
 func (*GetTemplateRequest) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{5}
+	return file_node_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *GetTemplateRequest) GetDigest() string {
@@ -312,7 +408,7 @@ type TemplateChunk struct {
 
 func (x *TemplateChunk) Reset() {
 	*x = TemplateChunk{}
-	mi := &file_node_proto_msgTypes[6]
+	mi := &file_node_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -324,7 +420,7 @@ func (x *TemplateChunk) String() string {
 func (*TemplateChunk) ProtoMessage() {}
 
 func (x *TemplateChunk) ProtoReflect() protoreflect.Message {
-	mi := &file_node_proto_msgTypes[6]
+	mi := &file_node_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -337,7 +433,7 @@ func (x *TemplateChunk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateChunk.ProtoReflect.Descriptor instead.
 func (*TemplateChunk) Descriptor() ([]byte, []int) {
-	return file_node_proto_rawDescGZIP(), []int{6}
+	return file_node_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *TemplateChunk) GetData() []byte {
@@ -361,6 +457,11 @@ const file_node_proto_rawDesc = "" +
 	"\x12SurveyPathsRequest\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\")\n" +
 	"\x13SurveyPathsResponse\x12\x12\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"F\n" +
+	"\x14SurveyStorageRequest\x12\x18\n" +
+	"\astorage\x18\x01 \x01(\tR\astorage\x12\x14\n" +
+	"\x05ctids\x18\x02 \x03(\tR\x05ctids\"+\n" +
+	"\x15SurveyStorageResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"A\n" +
 	"\x13PutTemplateResponse\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\x12\x12\n" +
@@ -368,7 +469,7 @@ const file_node_proto_rawDesc = "" +
 	"\x12GetTemplateRequest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\tR\x06digest\"#\n" +
 	"\rTemplateChunk\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xa6\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xfc\n" +
 	"\n" +
 	"\x04Node\x12=\n" +
 	"\x04Exec\x12\x12.vz.v1.ExecRequest\x1a\x13.vz.v1.ExecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01(\x010\x01\x12K\n" +
@@ -385,7 +486,8 @@ const file_node_proto_rawDesc = "" +
 	"ReadBackup\x12\x0f.vz.v1.NodeTask\x1a\x11.vz.v1.TaskStatus\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12Q\n" +
 	"\x11ListStoredBackups\x12\x19.vz.v1.NodeBackupsRequest\x1a\x15.vz.v1.BackupResponse\"\b\xea\xe0\x18\x04\x10\x010\x010\x01\x12N\n" +
 	"\rGetBackupSpec\x12\x18.vz.v1.NodeBackupRequest\x1a\x19.vz.v1.BackupSpecResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12N\n" +
-	"\vSurveyPaths\x12\x19.vz.v1.SurveyPathsRequest\x1a\x1a.vz.v1.SurveyPathsResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
+	"\vSurveyPaths\x12\x19.vz.v1.SurveyPathsRequest\x1a\x1a.vz.v1.SurveyPathsResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12T\n" +
+	"\rSurveyStorage\x12\x1b.vz.v1.SurveyStorageRequest\x1a\x1c.vz.v1.SurveyStorageResponse\"\b\xea\xe0\x18\x04\x10\x010\x01\x12D\n" +
 	"\vWriteBackup\x12\x19.vz.v1.WriteBackupRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x10\x010\x01(\x01\x12D\n" +
 	"\vPutSnapshot\x12\x19.vz.v1.PutSnapshotRequest\x1a\x0e.vz.v1.Written\"\b\xea\xe0\x18\x04\x18\x010\x01(\x01\x12Q\n" +
 	"\bTransfer\x12\x14.vz.v1.TransferFrame\x1a\x14.vz.v1.TransferReply\"\x15\xea\xe0\x18\x11\x18\x01*\vopen.source0\x01(\x010\x01\x12R\n" +
@@ -403,78 +505,82 @@ func file_node_proto_rawDescGZIP() []byte {
 	return file_node_proto_rawDescData
 }
 
-var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_node_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_node_proto_goTypes = []any{
 	(*NodeCheckRequest)(nil),       // 0: vz.v1.NodeCheckRequest
 	(*NodeCheckResponse)(nil),      // 1: vz.v1.NodeCheckResponse
 	(*SurveyPathsRequest)(nil),     // 2: vz.v1.SurveyPathsRequest
 	(*SurveyPathsResponse)(nil),    // 3: vz.v1.SurveyPathsResponse
-	(*PutTemplateResponse)(nil),    // 4: vz.v1.PutTemplateResponse
-	(*GetTemplateRequest)(nil),     // 5: vz.v1.GetTemplateRequest
-	(*TemplateChunk)(nil),          // 6: vz.v1.TemplateChunk
-	(*ExecRequest)(nil),            // 7: vz.v1.ExecRequest
-	(*ConsoleLogRequest)(nil),      // 8: vz.v1.ConsoleLogRequest
-	(*ProbeAddressesRequest)(nil),  // 9: vz.v1.ProbeAddressesRequest
-	(*SurveyGatewayRequest)(nil),   // 10: vz.v1.SurveyGatewayRequest
-	(*GatewayRequest)(nil),         // 11: vz.v1.GatewayRequest
-	(*ImportTemplateRequest)(nil),  // 12: vz.v1.ImportTemplateRequest
-	(*NodeTask)(nil),               // 13: vz.v1.NodeTask
-	(*NodeBackupsRequest)(nil),     // 14: vz.v1.NodeBackupsRequest
-	(*NodeBackupRequest)(nil),      // 15: vz.v1.NodeBackupRequest
-	(*WriteBackupRequest)(nil),     // 16: vz.v1.WriteBackupRequest
-	(*PutSnapshotRequest)(nil),     // 17: vz.v1.PutSnapshotRequest
-	(*TransferFrame)(nil),          // 18: vz.v1.TransferFrame
-	(*MemoryRequest)(nil),          // 19: vz.v1.MemoryRequest
-	(*ExecResponse)(nil),           // 20: vz.v1.ExecResponse
-	(*ConsoleLogResponse)(nil),     // 21: vz.v1.ConsoleLogResponse
-	(*ProbeAddressesResponse)(nil), // 22: vz.v1.ProbeAddressesResponse
-	(*SurveyGatewayResponse)(nil),  // 23: vz.v1.SurveyGatewayResponse
-	(*VouchResponse)(nil),          // 24: vz.v1.VouchResponse
-	(*TrackedConnections)(nil),     // 25: vz.v1.TrackedConnections
-	(*TaskStatus)(nil),             // 26: vz.v1.TaskStatus
-	(*BackupResponse)(nil),         // 27: vz.v1.BackupResponse
-	(*BackupSpecResponse)(nil),     // 28: vz.v1.BackupSpecResponse
-	(*Written)(nil),                // 29: vz.v1.Written
-	(*TransferReply)(nil),          // 30: vz.v1.TransferReply
-	(*MemoryBatch)(nil),            // 31: vz.v1.MemoryBatch
+	(*SurveyStorageRequest)(nil),   // 4: vz.v1.SurveyStorageRequest
+	(*SurveyStorageResponse)(nil),  // 5: vz.v1.SurveyStorageResponse
+	(*PutTemplateResponse)(nil),    // 6: vz.v1.PutTemplateResponse
+	(*GetTemplateRequest)(nil),     // 7: vz.v1.GetTemplateRequest
+	(*TemplateChunk)(nil),          // 8: vz.v1.TemplateChunk
+	(*ExecRequest)(nil),            // 9: vz.v1.ExecRequest
+	(*ConsoleLogRequest)(nil),      // 10: vz.v1.ConsoleLogRequest
+	(*ProbeAddressesRequest)(nil),  // 11: vz.v1.ProbeAddressesRequest
+	(*SurveyGatewayRequest)(nil),   // 12: vz.v1.SurveyGatewayRequest
+	(*GatewayRequest)(nil),         // 13: vz.v1.GatewayRequest
+	(*ImportTemplateRequest)(nil),  // 14: vz.v1.ImportTemplateRequest
+	(*NodeTask)(nil),               // 15: vz.v1.NodeTask
+	(*NodeBackupsRequest)(nil),     // 16: vz.v1.NodeBackupsRequest
+	(*NodeBackupRequest)(nil),      // 17: vz.v1.NodeBackupRequest
+	(*WriteBackupRequest)(nil),     // 18: vz.v1.WriteBackupRequest
+	(*PutSnapshotRequest)(nil),     // 19: vz.v1.PutSnapshotRequest
+	(*TransferFrame)(nil),          // 20: vz.v1.TransferFrame
+	(*MemoryRequest)(nil),          // 21: vz.v1.MemoryRequest
+	(*ExecResponse)(nil),           // 22: vz.v1.ExecResponse
+	(*ConsoleLogResponse)(nil),     // 23: vz.v1.ConsoleLogResponse
+	(*ProbeAddressesResponse)(nil), // 24: vz.v1.ProbeAddressesResponse
+	(*SurveyGatewayResponse)(nil),  // 25: vz.v1.SurveyGatewayResponse
+	(*VouchResponse)(nil),          // 26: vz.v1.VouchResponse
+	(*TrackedConnections)(nil),     // 27: vz.v1.TrackedConnections
+	(*TaskStatus)(nil),             // 28: vz.v1.TaskStatus
+	(*BackupResponse)(nil),         // 29: vz.v1.BackupResponse
+	(*BackupSpecResponse)(nil),     // 30: vz.v1.BackupSpecResponse
+	(*Written)(nil),                // 31: vz.v1.Written
+	(*TransferReply)(nil),          // 32: vz.v1.TransferReply
+	(*MemoryBatch)(nil),            // 33: vz.v1.MemoryBatch
 }
 var file_node_proto_depIdxs = []int32{
-	7,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
-	8,  // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
+	9,  // 0: vz.v1.Node.Exec:input_type -> vz.v1.ExecRequest
+	10, // 1: vz.v1.Node.ConsoleLog:input_type -> vz.v1.ConsoleLogRequest
 	0,  // 2: vz.v1.Node.Check:input_type -> vz.v1.NodeCheckRequest
-	9,  // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
-	10, // 4: vz.v1.Node.SurveyGateway:input_type -> vz.v1.SurveyGatewayRequest
-	11, // 5: vz.v1.Node.VouchForGateway:input_type -> vz.v1.GatewayRequest
-	11, // 6: vz.v1.Node.GetConnections:input_type -> vz.v1.GatewayRequest
-	12, // 7: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
-	5,  // 8: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
-	13, // 9: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
-	14, // 10: vz.v1.Node.ListStoredBackups:input_type -> vz.v1.NodeBackupsRequest
-	15, // 11: vz.v1.Node.GetBackupSpec:input_type -> vz.v1.NodeBackupRequest
+	11, // 3: vz.v1.Node.ProbeAddresses:input_type -> vz.v1.ProbeAddressesRequest
+	12, // 4: vz.v1.Node.SurveyGateway:input_type -> vz.v1.SurveyGatewayRequest
+	13, // 5: vz.v1.Node.VouchForGateway:input_type -> vz.v1.GatewayRequest
+	13, // 6: vz.v1.Node.GetConnections:input_type -> vz.v1.GatewayRequest
+	14, // 7: vz.v1.Node.PutTemplate:input_type -> vz.v1.ImportTemplateRequest
+	7,  // 8: vz.v1.Node.GetTemplate:input_type -> vz.v1.GetTemplateRequest
+	15, // 9: vz.v1.Node.ReadBackup:input_type -> vz.v1.NodeTask
+	16, // 10: vz.v1.Node.ListStoredBackups:input_type -> vz.v1.NodeBackupsRequest
+	17, // 11: vz.v1.Node.GetBackupSpec:input_type -> vz.v1.NodeBackupRequest
 	2,  // 12: vz.v1.Node.SurveyPaths:input_type -> vz.v1.SurveyPathsRequest
-	16, // 13: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
-	17, // 14: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
-	18, // 15: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
-	19, // 16: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
-	20, // 17: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
-	21, // 18: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
-	1,  // 19: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
-	22, // 20: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
-	23, // 21: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
-	24, // 22: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
-	25, // 23: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
-	4,  // 24: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
-	6,  // 25: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
-	26, // 26: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
-	27, // 27: vz.v1.Node.ListStoredBackups:output_type -> vz.v1.BackupResponse
-	28, // 28: vz.v1.Node.GetBackupSpec:output_type -> vz.v1.BackupSpecResponse
-	3,  // 29: vz.v1.Node.SurveyPaths:output_type -> vz.v1.SurveyPathsResponse
-	29, // 30: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
-	29, // 31: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
-	30, // 32: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
-	31, // 33: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
-	17, // [17:34] is the sub-list for method output_type
-	0,  // [0:17] is the sub-list for method input_type
+	4,  // 13: vz.v1.Node.SurveyStorage:input_type -> vz.v1.SurveyStorageRequest
+	18, // 14: vz.v1.Node.WriteBackup:input_type -> vz.v1.WriteBackupRequest
+	19, // 15: vz.v1.Node.PutSnapshot:input_type -> vz.v1.PutSnapshotRequest
+	20, // 16: vz.v1.Node.Transfer:input_type -> vz.v1.TransferFrame
+	21, // 17: vz.v1.Node.FetchMemory:input_type -> vz.v1.MemoryRequest
+	22, // 18: vz.v1.Node.Exec:output_type -> vz.v1.ExecResponse
+	23, // 19: vz.v1.Node.ConsoleLog:output_type -> vz.v1.ConsoleLogResponse
+	1,  // 20: vz.v1.Node.Check:output_type -> vz.v1.NodeCheckResponse
+	24, // 21: vz.v1.Node.ProbeAddresses:output_type -> vz.v1.ProbeAddressesResponse
+	25, // 22: vz.v1.Node.SurveyGateway:output_type -> vz.v1.SurveyGatewayResponse
+	26, // 23: vz.v1.Node.VouchForGateway:output_type -> vz.v1.VouchResponse
+	27, // 24: vz.v1.Node.GetConnections:output_type -> vz.v1.TrackedConnections
+	6,  // 25: vz.v1.Node.PutTemplate:output_type -> vz.v1.PutTemplateResponse
+	8,  // 26: vz.v1.Node.GetTemplate:output_type -> vz.v1.TemplateChunk
+	28, // 27: vz.v1.Node.ReadBackup:output_type -> vz.v1.TaskStatus
+	29, // 28: vz.v1.Node.ListStoredBackups:output_type -> vz.v1.BackupResponse
+	30, // 29: vz.v1.Node.GetBackupSpec:output_type -> vz.v1.BackupSpecResponse
+	3,  // 30: vz.v1.Node.SurveyPaths:output_type -> vz.v1.SurveyPathsResponse
+	5,  // 31: vz.v1.Node.SurveyStorage:output_type -> vz.v1.SurveyStorageResponse
+	31, // 32: vz.v1.Node.WriteBackup:output_type -> vz.v1.Written
+	31, // 33: vz.v1.Node.PutSnapshot:output_type -> vz.v1.Written
+	32, // 34: vz.v1.Node.Transfer:output_type -> vz.v1.TransferReply
+	33, // 35: vz.v1.Node.FetchMemory:output_type -> vz.v1.MemoryBatch
+	18, // [18:36] is the sub-list for method output_type
+	0,  // [0:18] is the sub-list for method input_type
 	0,  // [0:0] is the sub-list for extension type_name
 	0,  // [0:0] is the sub-list for extension extendee
 	0,  // [0:0] is the sub-list for field type_name
@@ -498,7 +604,7 @@ func file_node_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_node_proto_rawDesc), len(file_node_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

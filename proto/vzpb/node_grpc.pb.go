@@ -34,6 +34,7 @@ const (
 	Node_ListStoredBackups_FullMethodName = "/vz.v1.Node/ListStoredBackups"
 	Node_GetBackupSpec_FullMethodName     = "/vz.v1.Node/GetBackupSpec"
 	Node_SurveyPaths_FullMethodName       = "/vz.v1.Node/SurveyPaths"
+	Node_SurveyStorage_FullMethodName     = "/vz.v1.Node/SurveyStorage"
 	Node_WriteBackup_FullMethodName       = "/vz.v1.Node/WriteBackup"
 	Node_PutSnapshot_FullMethodName       = "/vz.v1.Node/PutSnapshot"
 	Node_Transfer_FullMethodName          = "/vz.v1.Node/Transfer"
@@ -69,6 +70,8 @@ type NodeClient interface {
 	GetBackupSpec(ctx context.Context, in *NodeBackupRequest, opts ...grpc.CallOption) (*BackupSpecResponse, error)
 	// SurveyPaths tells which of some directories and devices the host has.
 	SurveyPaths(ctx context.Context, in *SurveyPathsRequest, opts ...grpc.CallOption) (*SurveyPathsResponse, error)
+	// SurveyStorage lists the containers' directories on a shared storage.
+	SurveyStorage(ctx context.Context, in *SurveyStorageRequest, opts ...grpc.CallOption) (*SurveyStorageResponse, error)
 	// WriteBackup gives an open import task its archive.
 	WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error)
 	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
@@ -260,6 +263,16 @@ func (c *nodeClient) SurveyPaths(ctx context.Context, in *SurveyPathsRequest, op
 	return out, nil
 }
 
+func (c *nodeClient) SurveyStorage(ctx context.Context, in *SurveyStorageRequest, opts ...grpc.CallOption) (*SurveyStorageResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SurveyStorageResponse)
+	err := c.cc.Invoke(ctx, Node_SurveyStorage_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *nodeClient) WriteBackup(ctx context.Context, opts ...grpc.CallOption) (grpc.ClientStreamingClient[WriteBackupRequest, Written], error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	stream, err := c.cc.NewStream(ctx, &Node_ServiceDesc.Streams[6], Node_WriteBackup_FullMethodName, cOpts...)
@@ -341,6 +354,8 @@ type NodeServer interface {
 	GetBackupSpec(context.Context, *NodeBackupRequest) (*BackupSpecResponse, error)
 	// SurveyPaths tells which of some directories and devices the host has.
 	SurveyPaths(context.Context, *SurveyPathsRequest) (*SurveyPathsResponse, error)
+	// SurveyStorage lists the containers' directories on a shared storage.
+	SurveyStorage(context.Context, *SurveyStorageRequest) (*SurveyStorageResponse, error)
 	// WriteBackup gives an open import task its archive.
 	WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error
 	// PutSnapshot brings one archive of a snapshot from the source of a migration to its target. ALREADY_EXISTS: it has come before.
@@ -398,6 +413,9 @@ func (UnimplementedNodeServer) GetBackupSpec(context.Context, *NodeBackupRequest
 }
 func (UnimplementedNodeServer) SurveyPaths(context.Context, *SurveyPathsRequest) (*SurveyPathsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method SurveyPaths not implemented")
+}
+func (UnimplementedNodeServer) SurveyStorage(context.Context, *SurveyStorageRequest) (*SurveyStorageResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method SurveyStorage not implemented")
 }
 func (UnimplementedNodeServer) WriteBackup(grpc.ClientStreamingServer[WriteBackupRequest, Written]) error {
 	return status.Error(codes.Unimplemented, "method WriteBackup not implemented")
@@ -616,6 +634,24 @@ func _Node_SurveyPaths_Handler(srv interface{}, ctx context.Context, dec func(in
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Node_SurveyStorage_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SurveyStorageRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(NodeServer).SurveyStorage(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Node_SurveyStorage_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(NodeServer).SurveyStorage(ctx, req.(*SurveyStorageRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Node_WriteBackup_Handler(srv interface{}, stream grpc.ServerStream) error {
 	return srv.(NodeServer).WriteBackup(&grpc.GenericServerStream[WriteBackupRequest, Written]{ServerStream: stream})
 }
@@ -678,6 +714,10 @@ var Node_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "SurveyPaths",
 			Handler:    _Node_SurveyPaths_Handler,
+		},
+		{
+			MethodName: "SurveyStorage",
+			Handler:    _Node_SurveyStorage_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

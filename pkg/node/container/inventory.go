@@ -38,6 +38,12 @@ func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.Co
 	slices.Sort(ctids)
 	all := r.standby.Records(func(ctid string) bool { return want(cluster.HeldAsReplica, ctid) })
 	for _, ctid := range slices.Compact(ctids) {
+		if want(cluster.HeldInPart, ctid) {
+			rec, unread := copies.ReadRecord(r.copies.ConfPath(ctid))
+			if lost := r.copies.LostVolumes(rec.Spec); unread == nil && len(lost) > 0 {
+				all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: ctid, Epoch: rec.Epoch}, Role: cluster.HeldInPart, Lost: lost})
+			}
+		}
 		role := cluster.HeldWithoutRoot
 		if !want(role, ctid) {
 			if role = cluster.HeldAsContainer; !want(role, ctid) {
@@ -54,7 +60,11 @@ func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.Co
 			all = append(all, one)
 		}
 	}
-	return append(all, r.copies.SetAside()...), nil
+	return all, nil
+}
+
+func (k records) Survey(ctx context.Context, storage string, ctids []string) ([]cluster.StorageDirectory, error) {
+	return k.r.copies.Survey(ctx, storage, ctids)
 }
 
 func (k records) Rebuild(ctx context.Context, c cluster.Container) error {

@@ -50,6 +50,9 @@ func (r *Runtime) makeWay(ctid string) error {
 	if r.copies.Arriving(ctid) || sys.Exists(r.copies.RootDir(ctid)) {
 		return nil
 	}
+	if err := r.copies.CheckDisk(); err != nil {
+		return err
+	}
 	rec, err := copies.ReadRecord(r.copies.ConfPath(ctid))
 	if err != nil || rec.Spec.Spec.AllShared() {
 		return r.standby.Displace(ctid, nil)

@@ -9,10 +9,14 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/store/snapfile"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -21,14 +25,20 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 	if err := cluster.ValidateCTID(r.Name); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
+	storages := s.surveyStorages(ctx, r.Name)
 	st, ctid, _, err := s.reserve(ctx, "AdoptContainer", r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		if err := record.RequireFormat(tx.State(), cluster.Format6, "adopt"); err != nil {
 			return "", err
 		}
 		gone, wasKnown := tx.Gone().Get(r.Name)
-		seen, _ := t.Registry.Snapshot()
-		c, err := recordFromNodes(r.Name, gone, seen)
-		if was, exists := tx.Containers().Get(r.Name); exists {
+		p := t.planner(nil, storages)
+		replaced := func(ctid string) bool {
+			was, _ := tx.Containers().Get(ctid)
+			other, err := recordFromNodes(tx.State(), ctid, cluster.Gone{}, p)
+			return was.Adopt && err == nil && takeover.Replaces(was, other)
+		}
+		c, err := recordFromNodes(tx.State(), r.Name, gone, p)
+		if was, exists := tx.Containers().Get(r.Name); exists && !replaced(r.Name) {
 			if err != nil || !was.Adopt || takeover.MoreAccess(was, c) == "" {
 				return "", rpcerr.Refuse("container %s has a record; 'copies %s' lists what nodes have of it", record.Label(was), was.CTID)
 			}
@@ -36,7 +46,8 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 			was.IDBase, was.AttachmentsBefore, was.Reason = c.IDBase, c.AttachmentsBefore, ""
 			c = was
 		} else if err == nil {
-			err = tx.CheckOrphan(c)
+			lifecycle.StoreRuling(tx.Tx, was, nil, now)
+			err = tx.CheckOrphan(c, replaced)
 		}
 		if err != nil {
 			return "", rpcerr.Refuse("container %s cannot be adopted: %s", r.Name, rpcerr.Message(err))
@@ -53,15 +64,23 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 	return s.containerNow(st, ctid)
 }
 
-// recordFromNodes makes a container's record from the newest that a node has.
-func recordFromNodes(ctid string, gone cluster.Gone, seen session.Snapshot) (c cluster.Container, err error) {
+// recordFromNodes makes a container's record from the newest that a node has, or has left on shared storage.
+func recordFromNodes(st *store.State, ctid string, gone cluster.Gone, p recovery.Planner) (c cluster.Container, err error) {
 	var best cluster.CopyRecord
 	var node string
-	for _, name := range slices.Sorted(maps.Keys(seen.Nodes)) {
-		for _, rec := range cmp.Or(seen.Nodes[name], &session.Report{}).Inventory.Records[ctid] {
+	for _, name := range slices.Sorted(maps.Keys(p.Seen.Nodes)) {
+		for _, rec := range cmp.Or(p.Seen.Nodes[name], &session.Report{}).Inventory.Records[ctid] {
 			newer := rec.Epoch > best.Epoch || rec.Epoch == best.Epoch && best.Role == cluster.HeldAsReplica
 			if rec.Container != nil && !gone.Condemns(rec.Epoch) && newer {
 				best, node = rec, name
+			}
+		}
+	}
+	for _, s := range p.Storages {
+		if d, _ := s.Find(ctid); d.Container != nil && d.Container.Spec.AllShared() && d.Epoch > best.Epoch {
+			best, node = cluster.CopyRecord{CopyName: cluster.CopyName{Epoch: d.Epoch}, Container: d.Container}, s.Node
+			if _, known := st.Nodes().Get(d.Node); known {
+				node = d.Node
 			}
 		}
 	}
@@ -72,7 +91,7 @@ func recordFromNodes(ctid string, gone cluster.Gone, seen session.Snapshot) (c c
 		return c, rpcerr.Refuse("the report of node %s has no room for its user data; adopt its containers with lower CTIDs first", node)
 	}
 	rec := *best.Container
-	c = cluster.Container{CTID: ctid, Name: rec.Name, Node: node, Epoch: max(best.Epoch, gone.Epoch) + 1, Spec: rec.Spec, SpecGen: rec.SpecGen, IDBase: rec.IDBase,
+	c = cluster.Container{CTID: ctid, Name: rec.Name, Node: node, Epoch: max(best.Epoch, gone.Epoch) + snapfile.Jump, Spec: rec.Spec, SpecGen: rec.SpecGen, IDBase: rec.IDBase,
 		Digest: rec.Digest, Created: rec.Created, Want: cluster.WantStopped, State: cluster.ContainerStopped, RunGen: 1, Adopt: true,
 		AttachmentsBefore: rec.AttachmentsBefore}
 	if c.Name != "" {

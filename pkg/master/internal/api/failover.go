@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"github.com/vzcluster/vzcluster/pkg/auth"
 	"log/slog"
 	"strings"
 	"time"
@@ -37,7 +38,7 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 	if strings.HasPrefix(r.From, cluster.FromBackup) && was.CTID != "" {
 		backups, _ = s.backupsOf(ctx, st, map[string]string{was.CTID: r.From}, was)
 	}
-	fence := map[string]time.Time{}
+	storages, fence := s.surveyStorages(ctx, was.CTID), map[string]time.Time{}
 	for n := range st.Nodes().Where(func(n *cluster.Node) bool {
 		return n.State == cluster.NodeOffline && (n.Name == was.Node || was.Adopt) && !r.DryRun
 	}) {
@@ -55,7 +56,7 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 		})
 	}
 	after, ctid, replayed, err := s.mutateHash(ctx, update, "Failover", r.OpKey, requestHash(r), func(*store.Tx, time.Time) (_ string, err error) {
-		plan, err = failOver(ctx, reserving, t.planner(backups), r, fence)
+		plan, err = failOver(ctx, reserving, t.planner(backups, storages), r, fence)
 		return plan.CTID, err
 	})
 	switch {
@@ -81,7 +82,8 @@ func failOver(ctx context.Context, tx *placement.Txn, p recovery.Planner, r *vzp
 	if err := mayOrder(ctx, "Failover", c); err != nil {
 		return t, err
 	}
-	if t, err = p.Failover(tx, c, r.From); err != nil || r.DryRun {
+	t, err = p.Failover(tx, c, r.From)
+	if err = cmp.Or(err, mayUnpin(ctx, c, t)); err != nil || r.DryRun {
 		return t, cmp.Or(err, record.ErrDryRun)
 	}
 	for _, node := range t.Silent {
@@ -90,6 +92,14 @@ func failOver(ctx context.Context, tx *placement.Txn, p recovery.Planner, r *vzp
 		}
 	}
 	return t, p.Store(tx, t, r.HostIsOff)
+}
+
+// mayUnpin keeps an operator from taking a container's bind mounts and devices to a host of their choice. They cannot make its node fail.
+func mayUnpin(ctx context.Context, c cluster.Container, t recovery.Takeover) error {
+	if !t.OwnerReports || t.To == c.Node || len(c.Pins()) == 0 {
+		return nil
+	}
+	return auth.Require(ctx, cluster.RoleAdmin, "its bind mounts or devices would give it access to another host")
 }
 
 // reserveFenced stores a change while the nodes in fence get no lease, as a reconciler's step does.
@@ -119,7 +129,7 @@ func (s *Server) DropKept(ctx context.Context, r *vzpb.DropKeptRequest) (*vzpb.C
 		if err := cmp.Or(mayOrder(ctx, "DropKept", c), record.Unprotected(c, "remove a kept copy")); err != nil {
 			return "", err
 		}
-		found := len(c.Given) > 0 && (r.Node == "" || r.Node == c.Replica.Node)
+		found := len(c.Given) > 0 && (r.Node == "" && len(c.KeptOn()) == 0 || r.Node != "" && r.Node == c.Replica.Node)
 		if found {
 			if err := cmp.Or(record.Unlocked(tx, c), record.DiskSettled(c)); err != nil {
 				return "", err

@@ -78,7 +78,7 @@ func (s *Server) forgetContainers(ctx context.Context, st *store.State, node str
 	if err != nil {
 		return nil, err
 	}
-	p, moved := t.planner(nil), map[string]string{}
+	p, moved := t.planner(nil, nil), map[string]string{}
 	var ids []string
 	for c := range st.ContainersOn(node) {
 		if ids, moved[c.CTID] = append(ids, c.CTID), elsewhere(st, p, c); moved[c.CTID] != "" {

@@ -30,20 +30,21 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 		return nil, err
 	}
 	plan := cluster.RecoveryPlan{Node: r.Node}
-	plan.Reports, err = recovery.Lost(st, r.Node)
+	storages := s.surveyStorages(ctx, inDoubt(st, r.Node)...)
+	plan.Reports, err = t.planner(nil, storages).Lost(st, r.Node)
 	from, invalid := choices(st, r)
 	if err := cmp.Or(err, record.RequireFormat(st, cluster.Format5, "recovering a node"), invalid); err != nil {
 		return nil, err
 	}
 	var backups []cluster.StoredBackup
 	backups, plan.Warnings = s.backupsOf(ctx, st, from, slices.DeleteFunc(slices.Collect(st.ContainersOn(r.Node)), func(c cluster.Container) bool {
-		return c.Spec.AllShared() && from[c.CTID] == ""
+		return c.Spec.AllShared() && from[c.CTID] == "" && len(recovery.Usable(t.planner(nil, storages).Copies(st, c))) > 0
 	})...)
 	if waiting := slices.Collect(st.Containers().Where(func(c *cluster.Container) bool { return c.Adopt && c.Node != r.Node })); len(waiting) > 0 && !plan.Reports {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("since the restore of the records, %d containers of other nodes wait for this one too; 'node remove %s --force' ends that", len(waiting), r.Node))
 	}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
-		p := t.planner(backups)
+		p := t.planner(backups, storages)
 		p.AcceptOlder = r.AcceptOlder
 		plan.Steps = p.Plan(tx, r.Node, from)
 		return nil
@@ -53,6 +54,16 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	}
 	raw, err := record.Encode(plan)
 	return &vzpb.PlanRecoveryResponse{Json: raw}, err
+}
+
+// inDoubt lists a node's containers that shared storage may know better than their records do.
+func inDoubt(st *store.State, node string) (ctids []string) {
+	for c := range st.ContainersOn(node) {
+		if c.Adopt || c.Missing || !c.Spec.AllShared() {
+			ctids = append(ctids, c.CTID)
+		}
+	}
+	return ctids
 }
 
 // choices reads which copies an operator has named, by CTID.
@@ -75,9 +86,9 @@ func choices(st *store.State, r *vzpb.PlanRecoveryRequest) (map[string]string, e
 }
 
 // planner plans with what is known now.
-func (t *Term) planner(backups []cluster.StoredBackup) recovery.Planner {
+func (t *Term) planner(backups []cluster.StoredBackup, storages []recovery.Storage) recovery.Planner {
 	seen, _ := t.Registry.Snapshot()
-	return recovery.Planner{HA: t.HA, Lifecycle: &lifecycle.Controller{Timeouts: t.HA.Timeouts}, Backups: backups, Seen: seen, Now: time.Now()}
+	return recovery.Planner{HA: t.HA, Lifecycle: &lifecycle.Controller{Timeouts: t.HA.Timeouts}, Backups: backups, Storages: storages, Seen: seen, Now: time.Now()}
 }
 
 // ListCopies implements the Cluster service.
@@ -104,7 +115,7 @@ func (s *Server) ListCopies(ctx context.Context, r *vzpb.ListCopiesRequest) (*vz
 	if now, still := st.Containers().Get(c.CTID); still { // reading the repositories takes a while
 		c = now
 	}
-	for _, cp := range t.planner(backups).Copies(st, c) {
+	for _, cp := range t.planner(backups, s.surveyStorages(ctx, c.CTID)).Copies(st, c) {
 		out.Copies = append(out.Copies, cp.ContainerCopy)
 	}
 	raw, err := record.Encode(out)
@@ -144,18 +155,19 @@ func (s *Server) restoreLost(ctx context.Context, r *vzpb.RestoreStoredRequest, 
 	if was.Adopt || was.Missing {
 		_ = s.openStored(ctx, s.store.View(), "", &b) // if it cannot be read, the restore fails
 	}
+	storages := s.surveyStorages(ctx, was.CTID)
 	st, ctid, _, err := s.reserve(ctx, restoreMethod, r, func(t *Term, tx *placement.Txn, now time.Time) (string, error) {
 		c, _ := tx.Containers().Get(was.CTID)
-		_, works := recovery.Lost(tx.State(), r.LostNode)
+		p := t.planner(nil, storages)
+		_, works := p.Lost(tx.State(), r.LostNode)
 		if err := cmp.Or(stillThere(was, c), works); err != nil {
 			return "", err
 		}
 		if c.Node != r.LostNode {
 			return "", rpcerr.Refuse("container %s: it is on %s, not on %s; nothing was restored", record.Label(c), c.Node, r.LostNode)
 		}
-		p := t.planner(nil)
 		planned, err := p.Restore(tx, c, b, r.On)
-		if err != nil {
+		if err := cmp.Or(err, mayUnpin(ctx, c, planned)); err != nil {
 			return "", err
 		}
 		return c.CTID, p.Store(tx, planned, true)

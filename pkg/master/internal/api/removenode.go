@@ -50,6 +50,10 @@ func (s *Server) RemoveNode(ctx context.Context, r *vzpb.RemoveNodeRequest) (*vz
 		if out.Forgotten, err = s.forgetContainers(ctx, st, r.Name); err != nil {
 			return nil, err
 		}
+		for _, ctid := range out.Forgotten {
+			c, _ := st.Containers().Get(ctid)
+			out.Warnings = append(out.Warnings, record.PortsLost(st, c)...)
+		}
 	}
 	if !done {
 		// Nothing is deleted for a removal that would be refused now.

@@ -23,6 +23,8 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 		return nil, err
 	}
 	findings := verify.Check(s.verifySnapshot(ctx, st, seen, time.Now()))
+	findings = append(findings, s.fileFindings(ctx, st, seen)...)
+	slices.SortStableFunc(findings, cluster.Finding.Compare)
 	out := &vzpb.VerifyResponse{Total: uint32(len(findings))}
 	if r.Limit > 0 {
 		findings = findings[:min(r.Limit, out.Total)]

@@ -54,7 +54,7 @@ type Reports interface {
 func New(s *store.Store, reports Reports, overcommit float64) *Allocator {
 	return &Allocator{store: s, reports: reports, overcommit: overcommit, tentative: map[string]bool{}, planned: newPlanned(),
 		at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
-		taken: taken{ctids: numbers{map[int]bool{}, cluster.MinCTID}, slots: numbers{map[int]bool{}, 0}, names: map[string]string{},
+		taken: taken{ctids: numbers{map[int]int{}, cluster.MinCTID}, slots: numbers{map[int]int{}, 0}, names: map[string]string{},
 			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{},
 			poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/netip"
 	"strconv"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -123,7 +124,7 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 		return rpcerr.Refuse("container %s: node %s holds a copy of it that the records don't know; choose another CTID", c.CTID, at.Node)
 	}
 	if meta, _ := st.Meta(); meta.TermBase >= snapfile.Jump && meta.Format >= cluster.Format6 && uint64(c.Epoch) < meta.TermBase {
-		c.Epoch = cluster.Epoch(meta.TermBase) // the records were restored, so a silent node may have another container with this CTID
+		c.Epoch = takeover.AboveAll(cluster.Epoch(meta.TermBase), time.Now()) // the records were restored, so a silent node may have another container with this CTID
 		c.FirstEpoch = c.Epoch
 	}
 	slots, addresses := tx.orphanClaims(held)

@@ -32,24 +32,26 @@ type claim struct {
 
 // numbers hands out the lowest free one.
 type numbers struct {
-	used map[int]bool
-	next int // no free one is below
+	used map[int]int // how often: restored records may share a slot until they are adopted
+	next int         // no free one is below
 }
 
-func (n *numbers) take(i int) { n.used[i] = true }
+func (n *numbers) take(i int) { n.used[i] = 1 }
 
 func (n *numbers) free(i int) {
-	delete(n.used, i)
+	if n.used[i]--; n.used[i] <= 0 {
+		delete(n.used, i)
+	}
 	n.next = min(n.next, i)
 }
 
 // lowest returns the lowest free number that is also free by the caller's word, and takes nothing. ok: there is one below limit.
 func (n *numbers) lowest(limit int, also func(int) bool) (int, bool) {
-	for n.used[n.next] {
+	for n.used[n.next] > 0 {
 		n.next++
 	}
 	for i := n.next; i < limit; i++ {
-		if !n.used[i] && also(i) {
+		if n.used[i] == 0 && also(i) {
 			return i, true
 		}
 	}
@@ -95,7 +97,7 @@ func (a *Allocator) enter(c cluster.Container) {
 	cl := claim{name: c.Name, slot: -1, macs: macsOf(c.Spec.Net), addrs: addressesOf(c.Spec.Net)}
 	if s, ok := slotOf(c); ok {
 		cl.slot = s
-		a.taken.slots.take(s)
+		a.taken.slots.used[s]++
 	}
 	if cl.name != "" {
 		a.taken.names[cl.name] = c.CTID

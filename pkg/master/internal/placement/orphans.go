@@ -1,9 +1,8 @@
 package placement
 
 import (
-	"cmp"
 	"net/netip"
-	"strings"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -11,17 +10,14 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store/snapfile"
 )
 
-// orphanClaims are the slots and addresses of the containers that nodes have and restored records lack. Those may be running.
+// orphanClaims are the slots and addresses of the containers in the nodes' own records, which restored masters may lack.
 func (tx *Txn) orphanClaims(held map[string]session.HeldCopy) (slots map[int]bool, addresses []netip.Addr) {
 	if meta, _ := tx.State().Meta(); meta.TermBase < snapfile.Jump {
 		return nil, nil
 	}
 	slots = map[int]bool{}
-	for ctid, h := range held {
+	for _, h := range held {
 		if h.Record == nil {
-			continue
-		}
-		if _, recorded := tx.a.taken.by[ctid]; recorded {
 			continue
 		}
 		if slot, ok := slotOf(*h.Record); ok {
@@ -32,17 +28,27 @@ func (tx *Txn) orphanClaims(held map[string]session.HeldCopy) (slots map[int]boo
 	return slots, addresses
 }
 
-// CheckOrphan refuses a node's record if another container has since got a part of its identity.
-func (tx *Txn) CheckOrphan(c cluster.Container) error {
+// CheckOrphan refuses a node's record if another container has a part of its identity, unless that one's record is obsolete too.
+func (tx *Txn) CheckOrphan(c cluster.Container, obsolete func(ctid string) bool) error {
 	slot, hasSlot := slotOf(c)
+	macs, addresses := macsOf(c.Spec.Net), addressesOf(c.Spec.Net)
 	for ctid, other := range tx.a.taken.by {
-		if hasSlot && other.slot == slot && ctid != c.CTID {
-			return rpcerr.Refuse("container %s has its range of IDs now; replace that one by a clone, which gets another range", tx.a.label(ctid))
+		var what, remedy string
+		switch {
+		case hasSlot && other.slot == slot:
+			what, remedy = "range of IDs", "replace it by a clone"
+		case c.Name != "" && other.name == c.Name:
+			what, remedy = "name", "rename it"
+		case overlap(other.macs, macs) || overlap(other.addrs, addresses):
+			what, remedy = "IP or MAC address", "give it another"
+		}
+		if what != "" && ctid != c.CTID && !obsolete(ctid) {
+			return rpcerr.Refuse("container %s has the same %s; destroy that one, or %s", tx.a.label(ctid), what, remedy)
 		}
 	}
-	if err := cmp.Or(tx.CheckName(c.CTID, c.Name), tx.CheckAddresses(c.CTID, c.Spec.Net)); err != nil {
-		clash, _, _ := strings.Cut(rpcerr.Message(err), ";")
-		return rpcerr.Refuse("%s; give that container another first", clash)
-	}
 	return tx.CheckNetworks(c, c.Spec.Net)
+}
+
+func overlap[T comparable](a, b []T) bool {
+	return slices.ContainsFunc(a, func(one T) bool { return slices.Contains(b, one) })
 }

@@ -80,6 +80,9 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 
 // MissingFiles explains [cluster.Container.Missing].
 func MissingFiles(c cluster.Container) string {
+	if c.Untraced {
+		return fmt.Sprintf("no node has reported it since the restore of the records; see 'copies %s' for what it can go on from", c.CTID)
+	}
 	return fmt.Sprintf("node %s does not have its files; mount their disk, or see 'copies %s' for what it can go on from", c.Node, c.CTID)
 }
 
@@ -140,7 +143,7 @@ func NothingGiven(c cluster.Container) error {
 	if len(c.Given) > 0 {
 		g := c.Given[0]
 		return rpcerr.RefuseForNow("container %s: its replica keeps the volume %s until that of container %s has it; wait for that, or give it up with 'drop-kept %s'",
-			Label(c), g.Volume.Name, g.To, c.CTID)
+			Label(c), g.Volume.Name, g.To, strings.TrimSuffix(c.CTID+" --node "+c.Replica.Node, " --node "))
 	}
 	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
@@ -19,6 +18,7 @@ type Inventory struct {
 	Taken   bool // the agent takes one
 	Records map[string][]cluster.CopyRecord
 	Lacks   map[string]cluster.Epoch
+	Down    map[string]uint64
 }
 
 func decodeInventory(raw []byte) (Inventory, error) {
@@ -29,13 +29,13 @@ func decodeInventory(raw []byte) (Inventory, error) {
 	if err := json.Unmarshal(raw, &in); err != nil {
 		return Inventory{}, fmt.Errorf("inventory_json: %w", err)
 	}
-	if max(len(in.Records), len(in.Lacks)) > maxCopies {
+	if max(len(in.Records), len(in.Lacks), len(in.Down)) > maxCopies {
 		return Inventory{}, fmt.Errorf("an inventory of more than %d copies", maxCopies)
 	}
-	out := Inventory{true, map[string][]cluster.CopyRecord{}, map[string]cluster.Epoch{}}
+	out := Inventory{true, map[string][]cluster.CopyRecord{}, map[string]cluster.Epoch{}, in.Down}
 	for _, r := range in.Records {
 		if cluster.ValidateCTID(r.CTID) == nil { // else somebody has put a file among the records
-			r.Damage, r.Path = record.ClipText(r.Damage), record.ClipText(r.Path)
+			r.Damage = record.ClipText(r.Damage)
 			out.Records[r.CTID] = append(out.Records[r.CTID], r)
 		}
 	}
@@ -69,11 +69,12 @@ func (r *Report) HoldsDown(c cluster.Container) bool {
 	if lacks, runs := r.Lacks(c); c.Missing || runs {
 		return lacks && !runs
 	}
-	cp, there := r.Find(c.CTID)
-	what, _, _ := strings.Cut(cp.Error, ":")
-	unrecorded := cp.ErrorGen == c.RunGen && (what == "stop" || what == "promote" || what == "rebuild") // as on a disk that takes no writes
-	return there && c.Want == cluster.WantStopped && !c.Task.Open && c.Migration == "" &&
-		(cp.State == cluster.CopyStopped && cp.RunGen == c.RunGen || cp.State != cluster.CopyRunning && unrecorded)
+	if r == nil || c.Want != cluster.WantStopped || c.Task.Open || c.Migration != "" {
+		return false
+	}
+	cp, _ := r.Find(c.CTID)
+	heard, down := r.Inventory.Down[c.CTID]
+	return cp.State == cluster.CopyStopped && cp.RunGen == c.RunGen || down && heard == c.RunGen
 }
 
 // Hosts is what the nodes have of c, for [takeover.List]. Those that only c's record names are silent.
@@ -99,15 +100,11 @@ func (s Snapshot) Hosts(st *store.State, c cluster.Container, now time.Time) (al
 	return all
 }
 
-// setAside lists the directories on shared storage that the node has found set aside.
-func (r *Report) setAside() (paths []string) {
-	for _, records := range r.Inventory.Records {
-		for _, rec := range records {
-			if rec.Role == cluster.HeldOnStorage {
-				paths = append(paths, rec.Path)
-			}
-		}
-	}
-	slices.Sort(paths)
-	return paths
+// LostVolumes names those of c's volumes whose files its copy on the node lacks. The root's name is empty.
+func (r *Report) LostVolumes(c cluster.Container) []string {
+	rec, _ := r.RecordOf(c.CTID, cluster.HeldInPart)
+	return slices.DeleteFunc(slices.Clone(rec.Lost), func(name string) bool {
+		_, has := c.Spec.Volume(name)
+		return name != "" && !has
+	})
 }

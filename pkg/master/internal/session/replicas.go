@@ -90,5 +90,5 @@ func (r *Report) Standby() (names []cluster.CopyName) {
 // Has tells whether the node has reported the container itself, complete and at its present epoch.
 func (r *Report) Has(c cluster.Container) bool {
 	own, there := r.Find(c.CTID)
-	return there && own.Epoch >= c.Epoch && (own.State == cluster.CopyRunning || own.State == cluster.CopyStopped)
+	return there && own.Epoch >= c.Epoch && (own.State == cluster.CopyRunning || own.State == cluster.CopyStopped && len(r.LostVolumes(c)) == 0)
 }

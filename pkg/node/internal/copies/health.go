@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -31,11 +29,12 @@ func periodically(ctx context.Context, f func()) {
 
 // WatchDisks keeps track of the file systems that take no writes. Each shared storage is looked at apart, since it may hang; nobody waits for that.
 func (s *Store) WatchDisks(ctx context.Context) {
-	for _, path := range s.cfg.Storage {
-		go periodically(ctx, func() {
-			s.checkWritable(path)
-			s.setAside.Store(path, entries(path, ".kept/*"))
-		})
+	for name, path := range s.cfg.Storage {
+		go periodically(ctx, func() { s.checkWritable(path) })
+		go s.shareRecords(ctx, name)
+	}
+	if err := s.CheckDisk(); err != nil {
+		s.log.Error("this node takes no containers", "err", err)
 	}
 	periodically(ctx, func() {
 		s.checkWritable(s.PrivateDir())
@@ -103,17 +102,4 @@ func (s *Store) Repair(ctx context.Context, c cluster.Container) error {
 		}
 	}
 	return nil
-}
-
-// SetAside describes what shared storages had set aside at the last look.
-func (s *Store) SetAside() (all []cluster.CopyRecord) {
-	for _, dir := range slices.Sorted(maps.Values(s.cfg.Storage)) {
-		found, _ := s.setAside.Load(dir)
-		paths, _ := found.([]string)
-		for _, path := range paths {
-			ctid, _, _ := strings.Cut(filepath.Base(path), ".")
-			all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: ctid}, Role: cluster.HeldOnStorage, Path: path})
-		}
-	}
-	return all
 }

@@ -28,7 +28,7 @@ type Store struct {
 	log      *slog.Logger
 	locks    sync.Map // *sync.Mutex by CTID
 	readOnly sync.Map // the directories of disks, images and shared storages that take no writes
-	setAside sync.Map // []string by the directory of a shared storage
+	surveys  sync.Map // chan struct{} by the name of a shared storage: see Survey
 }
 
 // Open makes the store's directories. No user of the host but root may enter them: a guest's files have its modes, and may be set-uid.

@@ -88,3 +88,13 @@ func (s *Store) CheckListed(c cluster.Container) error {
 	}
 	return nil
 }
+
+// LostVolumes names the volumes of a live copy whose files are not there.
+func (s *Store) LostVolumes(c cluster.Container) (names []string) {
+	for _, v := range s.Volumes(c) {
+		if !s.Storage.Present(v.Path) {
+			names = append(names, v.Name)
+		}
+	}
+	return names
+}

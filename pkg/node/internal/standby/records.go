@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"path/filepath"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -38,8 +39,13 @@ func (s *Store) describeKept(name cluster.CopyName) cluster.CopyRecord {
 		out.Damage = err.Error()
 	case sys.Exists(filepath.Join(dir, droppedFile)):
 		out.Damage = "its removal has begun"
-	case !sys.Exists(copies.StageRoot(dir)):
+	case !s.copies.Storage.Present(copies.StageRoot(dir)):
 		out.Damage = "it has no root"
+	}
+	for _, name := range out.Volumes {
+		if path := filepath.Join(dir, "volumes", name); !s.copies.Storage.Present(path) {
+			out.Damage = cmp.Or(out.Damage, "the image of its volume "+name+" is gone; remove "+path+" to do without")
+		}
 	}
 	return out
 }

@@ -95,6 +95,16 @@ func (s *Store) LayoutOf(path string) cluster.Layout {
 // Of returns the driver of an existing root.
 func (s *Store) Of(path string) Driver { return s.Driver(s.LayoutOf(path)) }
 
+// Present tells whether a root is there, with the file of its image. It does not look at shared storage.
+func (s *Store) Present(path string) bool {
+	if _, isImage := imageID(path); isImage {
+		to, _ := os.Readlink(path)
+		path = filepath.Dir(to) + ".img"
+	}
+	_, err := os.Lstat(path)
+	return err == nil
+}
+
 // Remove removes a root of any layout, if it exists. Of a link to shared storage it removes only the link, unless the files were never published.
 func (s *Store) Remove(path string) error {
 	if _, err := os.Lstat(path); errors.Is(err, fs.ErrNotExist) {

@@ -77,6 +77,9 @@ func (ctl *Controller) Failovers(st *store.State, seen session.Snapshot, now tim
 
 // doomed is [failover.Doomed]. A node that has confirmed that it lacks the container is as good as long dead.
 func (ctl *Controller) doomed(c cluster.Container, owner cluster.Node, m *cluster.Migration, seen session.Snapshot, now time.Time) (yes bool, wake time.Time) {
+	if c.Untraced {
+		return false, wake
+	}
 	heard := seen.LastHeard(c.Node)
 	if c.Missing && seen.Nodes[c.Node].HoldsDown(c) {
 		owner.State, heard, c.HAPending = cluster.NodeOffline, time.Time{}, false

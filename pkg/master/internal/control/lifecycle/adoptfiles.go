@@ -53,17 +53,21 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		next.CloseTask(cluster.TaskResult{}, now)
 	}
 	next.HAPending = next.Spec.HA && !a.from.c.Guarded
-	missing := !found && !next.Spec.AllShared() && next.State == cluster.ContainerStopped
-	if next.Missing = missing && st.FormatInForce() >= cluster.Format6; next.Missing && c.Spec.OnBoot && !c.Spec.HA {
+	current, traced := st.FormatInForce() >= cluster.Format6, best.Role == cluster.HeldWithoutRoot
+	missing := !found && (!next.Spec.AllShared() || !traced) && next.State == cluster.ContainerStopped
+	if current && next.State != cluster.ContainerRunning {
+		next.Epoch = takeover.AboveAll(next.Epoch, now)
+	}
+	if next.Missing, next.Untraced = missing && current, missing && current && !traced; next.Missing && c.Spec.OnBoot && !c.Spec.HA {
 		next.Want, next.BootID = c.Want, c.BootID // its disk may only be late
 	}
-	if st.FormatInForce() >= cluster.Format5 && (found || missing) {
+	if current || !next.Spec.AllShared() && st.FormatInForce() >= cluster.Format5 && (found || missing) {
 		adoptCopies(&next, a.from, a.m, seen, now.UTC())
 	}
-	if st.FormatInForce() >= cluster.Format6 && best.Container != nil {
+	if current && best.Container != nil {
 		next.Adopted = cluster.Lineage{From: best.Container.Replica.Since, To: best.Epoch, At: next.Epoch}
 		next.Unlisted = cmp.Or(best.Container.Unlisted, c.Unlisted)
-	} else if st.FormatInForce() >= cluster.Format6 {
+	} else if current {
 		next.Unlisted = cluster.TaskRange{After: c.Task.ID, Before: uint64(max(now.UnixMilli(), 0))}
 	}
 	return next, a.m, found
@@ -104,7 +108,7 @@ func newestRecord(c cluster.Container, from holder, seen session.Snapshot) (best
 		if r.ReplicaOf(c.CTID, time.Time{}).Complete && r.Inventory.Taken && !described {
 			return best, "", fmt.Errorf("node %s has yet to describe its replica", name)
 		}
-		if standby.Container != nil && (standby.Epoch > best.Epoch || standby.Epoch == best.Epoch && best.Role == standby.Role && standby.Container.SpecGen > best.Container.SpecGen) {
+		if standby.Container != nil && standby.Epoch >= c.FirstEpoch && (standby.Epoch > best.Epoch || standby.Epoch == best.Epoch && best.Role == standby.Role && standby.Container.SpecGen > best.Container.SpecGen) {
 			best, node = standby, name
 		}
 		if late, _ := r.RecordOf(c.CTID, cluster.HeldWithoutRoot); late.Container != nil && late.Epoch >= best.Epoch &&
@@ -121,6 +125,9 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 		return nil
 	}
 	was, rec := *c, *best.Container
+	if takeover.Replaces(was, rec) {
+		return fmt.Errorf("node %s has another container with this CTID, %.80q; an admin accepts that in its place with 'adopt %s'", node, rec.Name, c.CTID)
+	}
 	if more := takeover.MoreAccess(was, rec); more != "" {
 		return fmt.Errorf("node %s says that it has %s; if that is right, an admin accepts it with 'adopt %s'", node, more, c.CTID)
 	}
@@ -139,8 +146,8 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 	if rec.LastBackup.Taken.After(c.LastBackup.Taken) {
 		c.LastBackup = rec.LastBackup
 	}
-	if c.Replica.EndPromotion(); !rec.Created.Equal(was.Created) || was.State == cluster.ContainerCreating {
-		c.Created, c.State = rec.Created, cluster.ContainerStopped // an order to destroy was about an earlier container
+	if c.Replica.EndPromotion(); was.State == cluster.ContainerCreating {
+		c.State = cluster.ContainerStopped
 	}
 	if best.Role == cluster.HeldWithoutRoot {
 		c.Node = node
@@ -150,9 +157,6 @@ func adoptFiles(c *cluster.Container, best cluster.CopyRecord, node string) erro
 
 // adoptCopies allows for failovers that the restored records do not know of: any other copy may hold writes that the container lacks.
 func adoptCopies(c *cluster.Container, from holder, m *cluster.Migration, seen session.Snapshot, now time.Time) {
-	if c.Spec.AllShared() {
-		return
-	}
 	c.Kept = slices.DeleteFunc(slices.Clone(c.Kept), func(k cluster.KeptCopy) bool { return k.Node == from.node && (k.Standby || k.Epoch >= from.c.Epoch) })
 	var newest cluster.HeldReplica
 	for _, node := range slices.Sorted(maps.Keys(seen.Nodes)) {

@@ -15,7 +15,7 @@ func observeMissing(c *cluster.Container, r *session.Report) bool {
 	lacks, runs := r.Lacks(*c)
 	switch cp, there := r.Find(c.CTID); {
 	case c.Missing && there && takeover.Whole(cp.CopyInfo) && !c.Keeps(c.Node, cp.Epoch):
-		c.Missing, c.Reason, c.Failed = false, "", 0
+		c.Missing, c.Untraced, c.Reason, c.Failed = false, false, "", 0
 		c.RunGen = max(c.RunGen, cp.RunGen) + 1 // restored records may be behind the copy
 		return true
 	case !lacks:

@@ -46,7 +46,8 @@ func noteGiven(tx *store.Tx, giver *cluster.Container, receiver cluster.Containe
 			tx.Containers().Put(earlier)
 		}
 	}
-	if g.Volume.MountPoint = ""; giver.Spec.Replica != "" {
+	standby, known := tx.Nodes().Get(giver.Replica.Node)
+	if g.Volume.MountPoint = ""; giver.Spec.Replica != "" && (!known || standby.Info.Features.Format >= cluster.Format6) {
 		giver.Given = append(slices.DeleteFunc(giver.Given, func(o cluster.GivenVolume) bool { return o.Volume.Name == g.Volume.Name }), g)
 	}
 }

@@ -36,13 +36,19 @@ func (p Planner) describe(c cluster.Container, b cluster.StoredBackup) cluster.C
 // restore has a node make the container from a backup, or checks the node on.
 func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup, on string) error {
 	c, st := &t.next, tx.State()
-	if t.OwnerReports && !c.Missing && !t.restored && !c.Replica.Promote {
+	if t.OwnerReports && !p.lacks(st, *c) && !t.restored && !c.Replica.Promote {
 		return rpcerr.Refuse("its node still has its files; 'restore-backup --repository %s %s --id %.8s --replace' replaces them", b.Repository, c.CTID, b.ID)
 	}
 	if (t.restored || c.Missing) && b.Spec != nil && b.Of(*c) && b.Taken.After(c.Task.Began) { // restored records do not know it, nor its volumes
 		if spec := withVolumesOf(c.Spec, *b.Spec); spec.Validate() == nil {
 			c.Spec = spec
 		}
+	}
+	var moved []string
+	if p.goneFromStorage(st, *c) {
+		moved = []string{"the storage " + c.Spec.SharedStorage() + " does not have its files, so it comes back on its node's disk, without --ha"}
+		c.Spec, c.SpecGen = c.Spec.OnStorage(""), c.SpecGen+1
+		c.Spec.HA = false
 	}
 	if c.Spec.AllShared() {
 		return rpcerr.Refuse("its files are on shared storage; 'failover %s' takes them over", c.CTID)
@@ -62,7 +68,7 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 		to, err = tx.Choose(placement.Request{Container: *c, Node: on, Exclude: unfit})
 	}
 	cp := p.describe(*c, b)
-	t.Backup, t.To, t.Source, t.Age, t.Loss, t.Warnings = b.BackupRef, to.Name, cluster.FromBackup, cp.Age, cp.Age, gaps(*c, cp)
+	t.Backup, t.To, t.Source, t.Age, t.Loss, t.Warnings = b.BackupRef, to.Name, cluster.FromBackup, cp.Age, cp.Age, append(gaps(*c, cp), moved...)
 	if !t.OwnerReports {
 		t.Unfenced = cmp.Or(t.Unfenced, "a restore does not wait for fencing")
 	}

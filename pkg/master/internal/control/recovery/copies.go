@@ -20,10 +20,7 @@ func (p Planner) Copies(st *store.State, c cluster.Container) (all []takeover.Co
 		moved = max(p.Now.Sub(m.Changed), p.Now.Sub(p.Seen.LastHeard(c.Node)))
 	}
 	add := func(cp cluster.ContainerCopy) { all = append(all, takeover.Copy{ContainerCopy: cp}) }
-	if c.Spec.SharedStorage() != "" {
-		add(onStorage(c, moved >= 0 && m.Storage != nil))
-	}
-	all = append(all, takeover.List(c, p.Seen.Hosts(st, c, p.Now), moved, p.Now)...)
+	all = append(p.onStorage(st, c, moved >= 0 && m.Storage != nil), takeover.List(c, p.Seen.Hosts(st, c, p.Now), moved, p.Now)...)
 	for _, cp := range p.movedIn(st, c) {
 		add(cp)
 	}
@@ -33,24 +30,6 @@ func (p Planner) Copies(st *store.State, c cluster.Container) (all []takeover.Co
 		}
 	}
 	return all
-}
-
-func onStorage(c cluster.Container, arriving bool) cluster.ContainerCopy {
-	name := c.Spec.SharedStorage()
-	cp := cluster.ContainerCopy{ID: cluster.FromStorage + ":" + name, Kind: cluster.FromStorage, Place: name}
-	for _, v := range c.Spec.Volumes {
-		if v.Storage != "" {
-			cp.Volumes = append(cp.Volumes, v.Name)
-		} else {
-			cp.Missing = append(cp.Missing, v.Name)
-		}
-	}
-	if !c.Spec.AllShared() {
-		cp.Problem = "only a part of it is on shared storage"
-	} else if arriving {
-		cp.Notes = []string{"node " + c.Node + " has not confirmed that the files are there"}
-	}
-	return cp
 }
 
 // movedIn lists c's volumes that the replicas of their former containers still have.

@@ -19,14 +19,19 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
+// lacks tells whether c has lost files, whatever the state of its node.
+func (p Planner) lacks(st *store.State, c cluster.Container) bool {
+	return c.Missing || p.lostFiles(st, c) != ""
+}
+
 // Lost refuses a node that works and has all its containers. reports: it works.
-func Lost(st *store.State, name string) (reports bool, err error) {
+func (p Planner) Lost(st *store.State, name string) (reports bool, err error) {
 	n, ok := st.Nodes().Get(name)
 	if !ok {
 		return false, rpcerr.UnknownNode(name)
 	}
 	reports = n.State != cluster.NodeOffline
-	if reports && !slices.ContainsFunc(slices.Collect(st.ContainersOn(name)), func(c cluster.Container) bool { return c.Missing }) {
+	if reports && !slices.ContainsFunc(slices.Collect(st.ContainersOn(name)), func(c cluster.Container) bool { return p.lacks(st, c) }) {
 		err = rpcerr.RefuseForNow("node %s is %s, not offline; 'evacuate' empties a node that works", name, n.State)
 	}
 	return reports, err
@@ -37,6 +42,7 @@ type Planner struct {
 	HA        *ha.Controller
 	Lifecycle *lifecycle.Controller
 	Backups   []cluster.StoredBackup // the newest first
+	Storages  []Storage
 	// AcceptOlder permits a backup although newer data may exist that cannot be used now.
 	AcceptOlder bool
 	Seen        session.Snapshot
@@ -52,7 +58,7 @@ func (p Planner) Plan(tx *placement.Txn, node string, from map[string]string) []
 	for _, c := range slices.SortedFunc(tx.State().ContainersOn(node), func(a, b cluster.Container) int {
 		return cmp.Or(bound(b)-bound(a), b.Spec.HAPriority-a.Spec.HAPriority, cmp.Compare(b.Spec.BootOrder, a.Spec.BootOrder), len(a.CTID)-len(b.CTID), cmp.Compare(a.CTID, b.CTID))
 	}) {
-		if record.Usable(c) != nil || n.State != cluster.NodeOffline && !c.Missing {
+		if record.Usable(c) != nil || n.State != cluster.NodeOffline && !p.lacks(tx.State(), c) {
 			continue // it was given up, never had files, or has them
 		}
 		t, err := p.step(tx, c, from[c.CTID])
@@ -82,7 +88,7 @@ func (p Planner) step(tx *placement.Txn, c cluster.Container, from string) (Take
 		return p.named(tx, t, from)
 	}
 	taken, refused := p.present(tx, t)
-	if t.next.Spec.AllShared() || t.found {
+	if strings.HasPrefix(taken.Copy, cluster.FromStorage) || t.found {
 		return taken, refused
 	}
 	older, whole, err := p.fallBack(tx, t)

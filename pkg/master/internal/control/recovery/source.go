@@ -47,6 +47,13 @@ func (p Planner) present(tx *placement.Txn, t Takeover) (Takeover, error) {
 	} else if committed && m.Storage != nil {
 		return t, rpcerr.RefuseForNow("its migration %s was changing its storage, and node %s has not reported its former files", m.ID, m.Source)
 	}
+	if i := slices.IndexFunc(t.copies, func(cp takeover.Copy) bool { return newerThanRecord(c, cp) }); i >= 0 && (t.restored || c.Untraced) &&
+		!slices.ContainsFunc(Usable(t.copies), func(o takeover.Copy) bool { return o.Epoch > t.copies[i].Epoch }) {
+		return p.from(tx, t, t.copies[i])
+	}
+	if i := slices.IndexFunc(t.copies, func(cp takeover.Copy) bool { return cp.ID == cluster.FromStorage+":"+c.Spec.Storage }); i >= 0 && t.copies[i].Problem != "" {
+		return t, rpcerr.Refuse("%s", t.copies[i].Problem)
+	}
 	c.Adopt = t.restored // nothing has fenced it
 	found, err := ha.Source(tx.State(), c, p.Seen, p.Now, p.HA.Leases)
 	if err != nil {
@@ -62,14 +69,14 @@ func (p Planner) give(tx *placement.Txn, t Takeover, found failover.Promotion) (
 		cp = t.copies[i]
 	}
 	r := placement.Request{Container: t.next, Node: found.To}
-	if t.OwnerReports && !t.restored {
+	if t.OwnerReports && !t.restored && !t.next.Untraced {
 		r.Exclude = map[string]string{t.From: "its present node"}
 	}
 	to, err := tx.Choose(r)
 	if found.Source == cluster.FromStorage && t.next.Spec.UsesHost() {
 		found.Warnings = append(found.Warnings, "it gets the bind mounts and devices of "+to.Name)
 	}
-	if found.Source == cluster.FromStorage && t.restored {
+	if found.Source == cluster.FromStorage && (t.restored || t.next.Untraced) {
 		found.Warnings = append(found.Warnings, "the restored records lack the volumes and snapshots that it has got since; 'set --volume' takes such a volume over")
 	}
 	t.next.Kept = slices.Clone(t.next.Kept)
@@ -88,6 +95,8 @@ func (p Planner) revives(tx *placement.Txn, cp takeover.Copy) bool {
 func (p Planner) from(tx *placement.Txn, t Takeover, cp takeover.Copy) (_ Takeover, err error) {
 	c := t.next
 	switch t.Copy = cp.ID; {
+	case cp.Kind == cluster.FromStorage && cp.Record != nil:
+		t, err = p.fromStorage(tx, t, cp)
 	case cp.Kind == cluster.FromStorage:
 		return p.give(tx, t, failover.Promotion{FailoverPlan: cluster.FailoverPlan{CTID: c.CTID, Source: cluster.FromStorage, Warnings: cp.Notes}})
 	case cp.Kind == cluster.FromBackup:

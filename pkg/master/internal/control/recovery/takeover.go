@@ -3,6 +3,7 @@ package recovery
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"strings"
 	"time"
 
@@ -82,12 +83,15 @@ func (p Planner) begin(tx *placement.Txn, c cluster.Container, named bool) (t Ta
 	if t.CTID, t.Name, t.From = c.CTID, c.Name, c.Node; !t.OwnerReports {
 		t.Silent, t.Unfenced = []string{c.Node}, failover.Unfenced(c, owner)
 	}
+	if c.Untraced {
+		t.Unfenced = "it may be on a host that the restored records lack"
+	}
 	if c.Adopt {
 		if err := p.find(tx, &t, named); err != nil || t.found {
 			return t, err
 		}
 	} else if t.OwnerReports {
-		if err := p.heldDown(c, owner, named); err != nil {
+		if err := p.heldDown(st, c, owner, named); err != nil {
 			return t, err
 		}
 	}
@@ -112,10 +116,10 @@ func (p Planner) begin(tx *placement.Txn, c cluster.Container, named bool) (t Ta
 }
 
 // heldDown refuses to take c from a node with a lease, unless that has confirmed that it does not run it.
-func (p Planner) heldDown(c cluster.Container, owner cluster.Node, named bool) error {
+func (p Planner) heldDown(st *store.State, c cluster.Container, owner cluster.Node, named bool) error {
 	r := p.Seen.Nodes[c.Node]
 	used := cmp.Or(p.Seen.UsageOf(c), &cluster.Usage{})
-	broken := c.Missing || used.Counters != nil && used.Counters.RootReadOnly
+	broken := p.lacks(st, c) || used.Counters != nil && used.Counters.RootReadOnly
 	switch _, runs := r.Lacks(c); {
 	case named && !broken && c.Spec.Protect:
 		return record.Unprotected(c, "replace its files")
@@ -137,7 +141,11 @@ func (p Planner) heldDown(c cluster.Container, owner cluster.Node, named bool) e
 func (p Planner) find(tx *placement.Txn, t *Takeover, named bool) error {
 	c := t.next
 	var heard []cluster.Node
+	p.Seen.Nodes = maps.Clone(p.Seen.Nodes)
 	for n := range tx.Nodes().All() {
+		if n.State == cluster.NodeOffline { // what it has said no longer holds the search up
+			delete(p.Seen.Nodes, n.Name)
+		}
 		switch {
 		case p.Seen.Nodes[n.Name] != nil:
 			heard = append(heard, n)
@@ -156,9 +164,11 @@ func (p Planner) find(tx *placement.Txn, t *Takeover, named bool) error {
 		return rpcerr.Refuse("it runs on %s without its files; reboot that host", t.next.Node)
 	}
 	if t.Unfenced = "the records were restored since " + strings.Join(t.Silent, " and ") + " reported"; !t.found {
-		t.next.Want, t.next.Missing = c.Want, false
+		t.next.Want, t.next.Missing, t.next.Untraced = c.Want, false, false
 		for i, cp := range t.copies {
-			t.copies[i].Missing = cluster.HeldReplica{Volumes: cp.Volumes}.Lacks(t.next.Spec)
+			if !newerThanRecord(t.next, cp) {
+				t.copies[i].Missing = cluster.HeldReplica{Volumes: cp.Volumes}.Lacks(t.next.Spec)
+			}
 		}
 	}
 	return nil
@@ -184,7 +194,7 @@ func (p Planner) Store(tx *placement.Txn, t Takeover, hostOff bool) error {
 	c, now := t.next, p.Now.UTC()
 	if t.Unfenced != "" && !hostOff {
 		return rpcerr.Refuse("container %s may still run on %s, and nothing stops it there: %s; make sure that the host is off, then give --host-is-off",
-			record.Label(c), strings.Join(t.Silent, " or "), t.Unfenced)
+			record.Label(c), cmp.Or(strings.Join(t.Silent, " or "), "another host"), t.Unfenced)
 	}
 	for _, node := range t.Silent {
 		if left := p.HA.Leases.Takeover() - p.Now.Sub(p.Seen.LastHeard(node)); left > 0 && !c.Recovering() {

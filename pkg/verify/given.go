@@ -1,9 +1,7 @@
 package verify
 
 import (
-	"cmp"
 	"fmt"
-	"path/filepath"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -20,20 +18,6 @@ func givenVolumes(s *Snapshot, f found) {
 				one.Do = fmt.Sprintf("'vzctl-cluster stop %s' and 'vzctl-cluster failover %[1]s --from replica' bring it back; dropping its kept copies gives it up", c.CTID)
 			}
 			f(one)
-		}
-	}
-}
-
-// setAsideOnStorage finds files on shared storage that were in the way of a new container.
-func setAsideOnStorage(s *Snapshot, f found) {
-	told := map[string]bool{}
-	for _, n := range s.Nodes {
-		for _, path := range cmp.Or(n.Live, &cluster.NodeLive{}).SetAside {
-			if name := filepath.Base(path); !told[name] {
-				told[name] = true
-				f(cluster.Finding{Code: "set-aside", Severity: cluster.Note, Object: "node " + n.Name,
-					Text: path + " has files that were in the way of a container with the same CTID", Do: "save what you need from it, then delete that directory"})
-			}
 		}
 	}
 }

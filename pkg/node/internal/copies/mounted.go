@@ -1,0 +1,33 @@
+package copies
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/moby/sys/mountinfo"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+)
+
+// CheckDisk refuses new files while the roots' own disk is not mounted, since mounting it would hide them. It notes a disk that is.
+func (s *Store) CheckDisk() error {
+	marker := filepath.Join(s.cfg.DataDir, "lib", "private-is-mounted")
+	mounted, _ := mountinfo.Mounted(s.PrivateDir()) // what cannot be read is not
+	if mounted == sys.Exists(marker) {
+		return nil
+	}
+	rootless := slices.ContainsFunc(entries(s.ConfDir(), "*.json"), func(file string) bool {
+		return !sys.Exists(s.RootDir(strings.TrimSuffix(filepath.Base(file), ".json")))
+	})
+	switch {
+	case !mounted && rootless:
+		return fmt.Errorf("the disk of %s is not mounted on node %s; mount it or its replacement, or remove %s to do without", s.PrivateDir(), s.cfg.Node, marker)
+	case mounted && !rootless:
+		return cmp.Or(os.MkdirAll(filepath.Dir(marker), 0o700), os.WriteFile(marker, nil, 0o600))
+	}
+	return nil
+}
