@@ -17,7 +17,7 @@ func (a *app) adoptCommand() *cobra.Command {
 		Short: "make the record of a container that only nodes know",
 		Long: "make the record of a container from that of a node: one that is newer than restored records, or was forgotten with its node. 'verify' lists\n" +
 			"them as orphans. One that runs keeps running. Its parameters are the node's, so adopt only from hosts that you trust.\n" +
-			"For a container that restored masters know, it accepts the bind mounts and host devices that its node names.",
+			"For a container that restored masters know, it accepts the bind mounts and host devices that its node names, or a later container in its place.",
 		Args: operands("CTID"),
 		RunE: runE(func(cmd *cobra.Command, args []string) error { return a.adopt(cmd.Context(), &o, args[0]) }),
 	}

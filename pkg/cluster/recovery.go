@@ -29,6 +29,10 @@ type LostHome struct {
 	Node  string         `json:"node"`
 	State ContainerState `json:"state"`
 	Adopt bool           `json:"adopt,omitempty"` // see [Container.Adopt]. Store format 6
+	// InPart: the node reports a copy that lacks files. Storage has lost all of them, and HA went with that. Store format 6.
+	InPart  bool   `json:"in_part,omitempty"`
+	Storage string `json:"storage,omitempty"`
+	HA      bool   `json:"ha,omitempty"`
 }
 
 // Recovering reports whether c's node is making it from a backup. Until that has succeeded, the lost node's copy is the one that counts.
@@ -46,5 +50,9 @@ func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
 func (c *Container) AbandonRecovery(why string, now time.Time) {
 	c.CloseTask(TaskResult{Error: why}, now)
 	c.Node, c.State, c.Adopt = c.Task.Lost.Node, c.Task.Lost.State, c.Task.Lost.Adopt
+	if lost := c.Task.Lost; lost.Storage != "" {
+		c.Spec, c.SpecGen = c.Spec.OnStorage(lost.Storage), c.SpecGen+1
+		c.Spec.HA = lost.HA
+	}
 	c.Epoch++
 }

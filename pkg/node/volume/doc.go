@@ -3,6 +3,7 @@
 //	PATH/storage-id              names the storage: a host that has not mounted it sees none, or another
 //	PATH/CTID/root/              the container's root
 //	PATH/CTID/owner.EPOCH        who claimed it for that epoch; the highest counts
+//	PATH/CTID/record.json        a copy of that node's record, for restored masters
 //	PATH/.staging/, .trash/      volumes that are being made or removed
 //
 // [Storage.Claim] is where the disk itself refuses a second owner: whoever comes with an older epoch than the last claimed one gets an

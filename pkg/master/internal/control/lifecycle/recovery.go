@@ -52,7 +52,7 @@ func Returns(st *store.State, seen session.Snapshot, now time.Time) (steps []rec
 		}
 		n, _ := st.Nodes().Get(c.Task.Lost.Node)
 		cp, has := seen.Nodes[n.Name].Find(c.CTID)
-		return has && takeover.Whole(cp.CopyInfo) && cp.Epoch < c.Epoch && n.State == cluster.NodeOnline
+		return has && takeover.Whole(cp.CopyInfo) && cp.Epoch < c.Epoch && n.State == cluster.NodeOnline && (!c.Task.Lost.InPart || cp.State == cluster.CopyRunning)
 	}
 	for c := range st.Containers().Where(returned) {
 		steps = append(steps, reconcile.Step{What: "recovery of container " + c.CTID, Do: func(tx *store.Tx) (func(), error) {

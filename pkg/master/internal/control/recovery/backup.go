@@ -39,6 +39,7 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 	if t.OwnerReports && !p.lacks(st, *c) && !t.restored && !c.Replica.Promote {
 		return rpcerr.Refuse("its node still has its files; 'restore-backup --repository %s %s --id %.8s --replace' replaces them", b.Repository, c.CTID, b.ID)
 	}
+	lost := cluster.LostHome{Node: c.Node, State: c.State, Adopt: t.restored, InPart: p.lostFiles(st, *c) != ""}
 	if (t.restored || c.Missing) && b.Spec != nil && b.Of(*c) && b.Taken.After(c.Task.Began) { // restored records do not know it, nor its volumes
 		if spec := withVolumesOf(c.Spec, *b.Spec); spec.Validate() == nil {
 			c.Spec = spec
@@ -46,6 +47,10 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 	}
 	var moved []string
 	if p.goneFromStorage(st, *c) {
+		if !c.Spec.AllShared() || st.FormatInForce() < cluster.Format6 {
+			return rpcerr.Refuse("the storage %s has lost its part of the files; restore the backup as a new container", c.Spec.SharedStorage())
+		}
+		lost.Storage, lost.HA = c.Spec.Storage, c.Spec.HA
 		moved = []string{"the storage " + c.Spec.SharedStorage() + " does not have its files, so it comes back on its node's disk, without --ha"}
 		c.Spec, c.SpecGen = c.Spec.OnStorage(""), c.SpecGen+1
 		c.Spec.HA = false
@@ -74,7 +79,9 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 	}
 	c.Replica.EndPromotion()
 	c.BeginRecovery(to.Name, record.RestoreTask(cluster.TaskImport, b), p.Now.UTC())
-	c.Task.Lost.Adopt = t.restored && st.FormatInForce() >= cluster.Format6
+	if st.FormatInForce() >= cluster.Format6 {
+		c.Task.Lost = lost
+	}
 	return err
 }
 
