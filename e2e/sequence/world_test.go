@@ -237,6 +237,7 @@ func (w *world) perform(args []string, advised bool) result {
 	case "join":
 		w.join(args[1])
 	case "reboot":
+		delete(w.faults, args[1])
 		w.reboot(args[1], strings.Join(args[2:], " "))
 	case "ask":
 		return doneIf(w.ask(args[1:]))

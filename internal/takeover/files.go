@@ -143,3 +143,12 @@ func AboveAll(e cluster.Epoch, now time.Time) cluster.Epoch {
 
 // Replaces tells whether a node's record is of another container with c's CTID.
 func Replaces(c, rec cluster.Container) bool { return !rec.Created.Equal(c.Created) }
+
+// Foreign says so of a copy.
+func Foreign(c, rec cluster.Container) string {
+	text := fmt.Sprintf("it is of another container with this CTID, %.80q", rec.Name)
+	if c.Adopt || c.Untraced {
+		text += fmt.Sprintf("; 'adopt %s' takes the newer in this one's place", c.CTID)
+	}
+	return text
+}

@@ -37,6 +37,9 @@ type Gate struct {
 	OwnerHolds bool
 	// Replicated: the replica that the record names is complete.
 	Replicated bool
+	// Described are the node's own records of its copies, if it Describes any.
+	Described []cluster.CopyRecord
+	Describes bool
 }
 
 // Whole tells whether the container is known to be whole on its node.
@@ -55,6 +58,17 @@ func (g *Gate) unrecorded(e cluster.Epoch) Fate {
 	return removeIf(g.Gone.Condemns(e))
 }
 
+// unrecordedWhole is unrecorded for a copy with a record of its own, which may be another container's.
+func (g *Gate) unrecordedWhole(role cluster.CopyRole, e cluster.Epoch) Fate {
+	fate := g.unrecorded(e)
+	switch rec, described := (Host{Records: g.Described}).record(role, e); {
+	case fate != Remove || g.Gone.Created.IsZero() || !g.Describes:
+	case !described, g.Gone.Spares(rec):
+		return Leave
+	}
+	return fate
+}
+
 // Container is the fate of a copy that the node has as a container. A staged one has never run, and a retired one is being deleted.
 func (g *Gate) Container(cp cluster.CopyInfo) Fate {
 	c, leftover := &g.Record, cp.State == cluster.CopyStaged || cp.State == cluster.CopyRetired
@@ -63,7 +77,7 @@ func (g *Gate) Container(cp cluster.CopyInfo) Fate {
 	case c.CTID == "" && partial:
 		return removeIf(g.unrecorded(cp.Epoch) != Leave)
 	case c.CTID == "":
-		return g.unrecorded(cp.Epoch)
+		return g.unrecordedWhole(cluster.HeldAsContainer, cp.Epoch)
 	case c.Adopt || cp.Epoch >= c.Epoch:
 		return Leave
 	case c.Missing && c.KeptAs(g.Node, cp.Epoch) < 0: // it may be the container
@@ -102,7 +116,7 @@ func (g *Gate) Remains(e cluster.Epoch) Fate {
 	if c := &g.Record; c.CTID != "" {
 		return removeIf(c.Node != g.Node && e <= c.Epoch && !c.Keeps(g.Node, e) && g.settled())
 	}
-	return g.unrecorded(e)
+	return g.unrecordedWhole(cluster.HeldWithoutRoot, e)
 }
 
 // Replica is the fate of a standby copy. A complete one outlasts its place in the record until the container has another, or is to have none.
@@ -112,7 +126,7 @@ func (g *Gate) Replica(h cluster.HeldReplica) Fate {
 	case c.CTID == "" && !h.Complete:
 		return removeIf(g.unrecorded(h.Epoch) != Leave)
 	case c.CTID == "":
-		return g.unrecorded(h.Epoch)
+		return g.unrecordedWhole(cluster.HeldAsReplica, h.Epoch)
 	case slices.Contains(c.Replica.Nodes(), g.Node) || c.KeepsReplica(g.Node, h) || h.Epoch > c.Epoch || !g.settled():
 		return Leave
 	}
@@ -126,5 +140,8 @@ func (g *Gate) Kept(e cluster.Epoch) Fate {
 		i := c.KeptAs(g.Node, e)
 		return removeIf(i >= 0 && c.Kept[i].Drop && g.settled())
 	}
-	return g.unrecorded(max(e, 1)) // also one without a record
+	if e == 0 { // it has no record
+		return g.unrecorded(1)
+	}
+	return g.unrecordedWhole(cluster.HeldAsKept, e)
 }

@@ -39,8 +39,8 @@ type Copy struct {
 	Role   cluster.CopyRole // empty: no node has reported it
 	Epoch  cluster.Epoch
 	Record *cluster.Container // nil: not known
-	// Damaged: it is taken only if an operator names it.
-	Damaged bool
+	// Doubtful: it is taken only if an operator names it.
+	Doubtful bool
 }
 
 // List names every copy of c on the hosts, of which the owner must be one. moved is the time since the commit of c's migration, or negative.
@@ -50,6 +50,9 @@ func List(c cluster.Container, hosts []Host, moved time.Duration, now time.Time)
 		for _, cp := range append(some, unreported(c, h, some)...) {
 			if cp.Node, cp.ID = h.Name, cp.Kind+":"+h.Name; cp.Kind == cluster.FromKept {
 				cp.ID += fmt.Sprintf("/%d", cp.Epoch)
+			}
+			if cp.Record != nil && Replaces(c, *cp.Record) {
+				cp.Doubtful, cp.Notes = true, append(cp.Notes, Foreign(c, *cp.Record))
 			}
 			if h.Silent {
 				cp.Problem = "node " + h.Name + " does not report"
@@ -126,7 +129,7 @@ func replica(c cluster.Container, h Host) []Copy {
 	case len(h.Copies) > 0 && h.Name != c.Node:
 		cp.Problem = "its node has not cleaned up after its last move yet"
 	case h.Held.Damage != "":
-		if cp.Damaged, cp.Notes = true, []string{"it may be damaged: " + h.Held.Damage}; !h.Revives {
+		if cp.Doubtful, cp.Notes = true, []string{"it may be damaged: " + h.Held.Damage}; !h.Revives {
 			cp.Problem = TooOld(h.Name)
 		}
 	case !h.Held.Of(c) && !c.Adopt:

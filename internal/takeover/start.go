@@ -42,7 +42,7 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 	}
 	notes, err := takeOlderFiles(c, cp)
 	if c.Given = nil; isReplica {
-		c.Snapshots, c.Suspended, c.Replica.Damaged = nil, cluster.Snapshot{}, cp.Damaged
+		c.Snapshots, c.Suspended, c.Replica.Damaged = nil, cluster.Snapshot{}, cp.Doubtful
 	} else if cp.Kind == cluster.FromStorage {
 		c.Replica.EndPromotion()
 	} else {

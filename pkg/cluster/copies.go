@@ -48,3 +48,8 @@ type GivenVolume struct {
 
 // Condemns tells whether a copy with this CTID is of the container that was destroyed.
 func (g Gone) Condemns(e Epoch) bool { return max(g.FirstEpoch, 1) <= e && e <= g.Epoch }
+
+// Spares tells whether a node's record is of another container than the one that was destroyed.
+func (g Gone) Spares(rec CopyRecord) bool {
+	return !g.Created.IsZero() && rec.Container != nil && !rec.Container.Created.Equal(g.Created)
+}

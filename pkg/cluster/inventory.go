@@ -34,6 +34,8 @@ type CopyRecord struct {
 	// Of a kept copy: the volumes that are there beside the root, and why it is not whole.
 	Volumes []string `json:"volumes,omitempty"`
 	Damage  string   `json:"damage,omitempty"`
+	// Overtaken: another node has claimed its files on shared storage since.
+	Overtaken bool `json:"overtaken,omitempty"`
 	// Lost are the volumes whose files a partial copy lacks. The root's name is empty.
 	Lost []string `json:"lost,omitempty"`
 }
@@ -46,6 +48,7 @@ type StorageDirectory struct {
 	SetAside bool `json:"set_aside,omitempty"`
 	// The rest is read only on request. Node and Epoch are of the last claim, and Container is the record that its node has left there.
 	HasRoot   bool       `json:"has_root,omitempty"`
+	Volumes   []string   `json:"volumes,omitempty"`
 	Node      string     `json:"node,omitempty"`
 	Epoch     Epoch      `json:"epoch,omitempty"`
 	Container *Container `json:"container,omitempty"`

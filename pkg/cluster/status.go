@@ -28,6 +28,8 @@ type Gone struct {
 	When  time.Time `json:"when"`
 	// Failure says why it could not be made from a backup in a repository. Store format 5.
 	Failure string `json:"failure,omitempty"`
+	// Created is set if the records were restored in its life, so that a later container may have had its CTID and epochs. Store format 6.
+	Created time.Time `json:"created,omitzero"`
 	// FirstEpoch is [Container.FirstEpoch]. It is above Epoch for a container that was forgotten with its node. Store format 6.
 	FirstEpoch Epoch `json:"first_epoch,omitempty"`
 }

@@ -38,7 +38,8 @@ func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.Co
 	slices.Sort(ctids)
 	all := r.standby.Records(func(ctid string) bool { return want(cluster.HeldAsReplica, ctid) })
 	for _, ctid := range slices.Compact(ctids) {
-		if want(cluster.HeldInPart, ctid) {
+		stopped := want(cluster.HeldInPart, ctid)
+		if stopped {
 			rec, unread := copies.ReadRecord(r.copies.ConfPath(ctid))
 			if lost := r.copies.LostVolumes(rec.Spec); unread == nil && len(lost) > 0 {
 				all = append(all, cluster.CopyRecord{CopyName: cluster.CopyName{CTID: ctid, Epoch: rec.Epoch}, Role: cluster.HeldInPart, Lost: lost})
@@ -56,7 +57,11 @@ func (k records) Records(want func(cluster.CopyRole, string) bool) ([]cluster.Co
 			_, st, _, err := r.boxes.Running(ctid)
 			one.Runs = err != nil || st != libcontainer.Stopped
 		}
-		if unread == nil || one.Runs {
+		known := true
+		if stopped {
+			one.Overtaken, known = r.copies.Overtaken(rec)
+		}
+		if unread == nil && known || one.Runs {
 			all = append(all, one)
 		}
 	}

@@ -50,7 +50,7 @@ func (r *Runtime) makeWay(ctid string) error {
 	if r.copies.Arriving(ctid) || sys.Exists(r.copies.RootDir(ctid)) {
 		return nil
 	}
-	if err := r.copies.CheckDisk(); err != nil {
+	if err := cmp.Or(r.copies.CheckDisk(), r.standby.KeepLateVolumes(ctid)); err != nil {
 		return err
 	}
 	rec, err := copies.ReadRecord(r.copies.ConfPath(ctid))

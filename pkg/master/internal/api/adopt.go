@@ -35,7 +35,7 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 		replaced := func(ctid string) bool {
 			was, _ := tx.Containers().Get(ctid)
 			other, err := recordFromNodes(tx.State(), ctid, cluster.Gone{}, p)
-			return was.Adopt && err == nil && takeover.Replaces(was, other)
+			return (was.Adopt || was.Untraced) && err == nil && takeover.Replaces(was, other)
 		}
 		c, err := recordFromNodes(tx.State(), r.Name, gone, p)
 		if was, exists := tx.Containers().Get(r.Name); exists && !replaced(r.Name) {
@@ -47,7 +47,7 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 			c = was
 		} else if err == nil {
 			lifecycle.StoreRuling(tx.Tx, was, nil, now)
-			err = tx.CheckOrphan(c, replaced)
+			c.Epoch, err = max(c.Epoch, was.Epoch+1), tx.CheckOrphan(c, replaced)
 		}
 		if err != nil {
 			return "", rpcerr.Refuse("container %s cannot be adopted: %s", r.Name, rpcerr.Message(err))
@@ -71,7 +71,7 @@ func recordFromNodes(st *store.State, ctid string, gone cluster.Gone, p recovery
 	for _, name := range slices.Sorted(maps.Keys(p.Seen.Nodes)) {
 		for _, rec := range cmp.Or(p.Seen.Nodes[name], &session.Report{}).Inventory.Records[ctid] {
 			newer := rec.Epoch > best.Epoch || rec.Epoch == best.Epoch && best.Role == cluster.HeldAsReplica
-			if rec.Container != nil && !gone.Condemns(rec.Epoch) && newer {
+			if rec.Container != nil && (!gone.Condemns(rec.Epoch) || gone.Spares(rec)) && newer {
 				best, node = rec, name
 			}
 		}

@@ -145,7 +145,7 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 			}
 			return rpcerr.Refuse("container %s: it is running; stop it first, or destroy it with --force", record.Label(*c))
 		}
-		if n, _ := tx.Nodes().Get(c.Node); c.Spec.AllShared() && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&
+		if n, _ := tx.Nodes().Get(c.Node); c.Spec.AllShared() && !c.Missing && c.State != cluster.ContainerCreating && c.State != cluster.ContainerFailed &&
 			n.State == cluster.NodeOnline && s.held()[c.CTID].Node != c.Node {
 			return rpcerr.Refuse("container %s: node %s is just taking it over; try again in a moment", record.Label(*c), c.Node)
 		}

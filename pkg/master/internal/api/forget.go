@@ -119,7 +119,7 @@ func forget(tx *store.Tx, c cluster.Container, to string, now time.Time) error {
 	if endLostMove(tx, &c, now); c.Migration != "" {
 		return rpcerr.Refuse("container %s: migration %s of it is under way; wait until it has ended", c.CTID, c.Migration)
 	}
-	gone := cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now, FirstEpoch: c.FirstEpoch}
+	gone := record.Tombstone(tx.State(), c, now)
 	if (c.State != cluster.ContainerDestroying || c.Adopt) && tx.State().FormatInForce() >= cluster.Format6 {
 		gone.FirstEpoch = c.Epoch + 1
 	}

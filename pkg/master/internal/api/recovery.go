@@ -30,7 +30,11 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 		return nil, err
 	}
 	plan := cluster.RecoveryPlan{Node: r.Node}
-	storages := s.surveyStorages(ctx, inDoubt(st, r.Node)...)
+	var ctids []string
+	for c := range st.ContainersOn(r.Node) {
+		ctids = append(ctids, c.CTID)
+	}
+	storages := s.surveyStorages(ctx, ctids...)
 	plan.Reports, err = t.planner(nil, storages).Lost(st, r.Node)
 	from, invalid := choices(st, r)
 	if err := cmp.Or(err, record.RequireFormat(st, cluster.Format5, "recovering a node"), invalid); err != nil {
@@ -54,16 +58,6 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	}
 	raw, err := record.Encode(plan)
 	return &vzpb.PlanRecoveryResponse{Json: raw}, err
-}
-
-// inDoubt lists a node's containers that shared storage may know better than their records do.
-func inDoubt(st *store.State, node string) (ctids []string) {
-	for c := range st.ContainersOn(node) {
-		if c.Adopt || c.Missing || !c.Spec.AllShared() {
-			ctids = append(ctids, c.CTID)
-		}
-	}
-	return ctids
 }
 
 // choices reads which copies an operator has named, by CTID.

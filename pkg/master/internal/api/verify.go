@@ -66,7 +66,9 @@ func (s *Server) verifySnapshot(ctx context.Context, st *store.State, seen sessi
 	out.Targets = slices.Collect(st.NotifyTargets().Values())
 	out.Format = st.FormatInForce()
 	for g := range st.Gone().All() {
-		out.Gone[g.CTID] = g
+		if g.Created.IsZero() || !seen.Outlived(g) {
+			out.Gone[g.CTID] = g
+		}
 	}
 	for r := range st.Revocations().All() {
 		if r.Kind != string(identity.User) {

@@ -123,8 +123,8 @@ func (tx *Txn) Identify(c *cluster.Container, name string, held map[string]sessi
 	if at, ok := held[c.CTID]; ok && at.Epoch >= c.Epoch {
 		return rpcerr.Refuse("container %s: node %s holds a copy of it that the records don't know; choose another CTID", c.CTID, at.Node)
 	}
-	if meta, _ := st.Meta(); meta.TermBase >= snapfile.Jump && meta.Format >= cluster.Format6 && uint64(c.Epoch) < meta.TermBase {
-		c.Epoch = takeover.AboveAll(cluster.Epoch(meta.TermBase), time.Now()) // the records were restored, so a silent node may have another container with this CTID
+	if meta, _ := st.Meta(); meta.TermBase >= snapfile.Jump && meta.Format >= cluster.Format6 {
+		c.Epoch = takeover.AboveAll(max(c.Epoch, cluster.Epoch(meta.TermBase)), time.Now()) // the records were restored, so a silent node may have another container with this CTID
 		c.FirstEpoch = c.Epoch
 	}
 	slots, addresses := tx.orphanClaims(held)

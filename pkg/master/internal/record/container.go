@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/pkg/store/snapfile"
 )
 
 // Label names a container for people.
@@ -146,4 +148,13 @@ func NothingGiven(c cluster.Container) error {
 			Label(c), g.Volume.Name, g.To, strings.TrimSuffix(c.CTID+" --node "+c.Replica.Node, " --node "))
 	}
 	return nil
+}
+
+// Tombstone takes the place of c's record.
+func Tombstone(st *store.State, c cluster.Container, now time.Time) cluster.Gone {
+	gone := cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now, Failure: RestoreFailure(c), FirstEpoch: c.FirstEpoch}
+	if c.Epoch-c.FirstEpoch >= snapfile.Jump && st.FormatInForce() >= cluster.Format6 {
+		gone.Created = c.Created
+	}
+	return gone
 }

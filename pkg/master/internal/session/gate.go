@@ -30,6 +30,9 @@ func (all gates) fill(g *takeover.Gate, ctid string) {
 	c, known := all.st.Containers().Get(ctid)
 	if g.Record = c; !known {
 		g.Gone, _ = all.st.Gone().Get(ctid)
+		if r := all.reportOf(all.node); r != nil {
+			g.Described, g.Describes = r.Inventory.Records[ctid], r.Inventory.Taken
+		}
 		return
 	}
 	if g.OwnerOnline = c.Node == all.node; !g.OwnerOnline {

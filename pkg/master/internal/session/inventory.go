@@ -108,3 +108,13 @@ func (r *Report) LostVolumes(c cluster.Container) []string {
 		return name != "" && !has
 	})
 }
+
+// Outlived tells whether a node has another container with the CTID of one that was destroyed.
+func (s Snapshot) Outlived(g cluster.Gone) bool {
+	for _, r := range s.Nodes {
+		if r != nil && slices.ContainsFunc(r.Inventory.Records[g.CTID], g.Spares) {
+			return true
+		}
+	}
+	return false
+}

@@ -24,9 +24,9 @@ func (s *Store) CheckDisk() error {
 		return !sys.Exists(s.RootDir(strings.TrimSuffix(filepath.Base(file), ".json")))
 	})
 	switch {
-	case !mounted && rootless:
+	case !mounted:
 		return fmt.Errorf("the disk of %s is not mounted on node %s; mount it or its replacement, or remove %s to do without", s.PrivateDir(), s.cfg.Node, marker)
-	case mounted && !rootless:
+	case !rootless: // else this mount hides the roots
 		return cmp.Or(os.MkdirAll(filepath.Dir(marker), 0o700), os.WriteFile(marker, nil, 0o600))
 	}
 	return nil

@@ -77,6 +77,9 @@ func (s *Store) Survey(ctx context.Context, storage string, ctids []string) (all
 				err = cmp.Or(err, failure)
 			}
 			d.Node, d.Epoch, d.HasRoot = owner.Node, owner.Epoch, missing == nil
+			for _, path := range entries(d.Path, "volumes/*") {
+				d.Volumes = append(d.Volumes, filepath.Base(path))
+			}
 			if rec, _ := ReadRecord(StageRecord(d.Path)); rec.Epoch >= d.Epoch { // else an older agent has had it since
 				d.Container = rec.Describe("").Container
 			}

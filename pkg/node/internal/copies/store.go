@@ -29,6 +29,7 @@ type Store struct {
 	locks    sync.Map // *sync.Mutex by CTID
 	readOnly sync.Map // the directories of disks, images and shared storages that take no writes
 	surveys  sync.Map // chan struct{} by the name of a shared storage: see Survey
+	claims   sync.Map // *claimLook by CTID
 }
 
 // Open makes the store's directories. No user of the host but root may enter them: a guest's files have its modes, and may be set-uid.

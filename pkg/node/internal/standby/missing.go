@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"crypto/rand"
 	"errors"
 	"fmt"
@@ -69,4 +70,21 @@ func (s *Store) Took(name cluster.CopyName) bool {
 	held, kept := s.List()
 	return slices.ContainsFunc(held, func(h cluster.HeldReplica) bool { return h.CopyName == name && h.Complete }) ||
 		slices.ContainsFunc(kept, func(k cluster.KeptReport) bool { return k.CopyName == name })
+}
+
+// KeepLateVolumes gives the newest kept copy the volumes that have turned up in its former place.
+func (s *Store) KeepLateVolumes(ctid string) error {
+	_, kept := s.List()
+	kept = slices.DeleteFunc(kept, func(k cluster.KeptReport) bool { return k.CTID != ctid })
+	if len(kept) == 0 || sys.Exists(s.copies.ConfPath(ctid)) || sys.Exists(s.copies.RootDir(ctid)) || s.copies.Arriving(ctid) {
+		return nil
+	}
+	newest := slices.MaxFunc(kept, func(a, b cluster.KeptReport) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	late, err := names(s.copies.VolumeDir(ctid))
+	for _, name := range late {
+		if to := filepath.Join(newest.Path, "volumes", name); !sys.Exists(to) {
+			err = errors.Join(err, durable.MkdirAll(filepath.Dir(to), 0o700), sys.RenameDurably(filepath.Join(s.copies.VolumeDir(ctid), name), to))
+		}
+	}
+	return err
 }

@@ -2,6 +2,7 @@ package standby
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -55,7 +56,7 @@ func (r *replica) endSession() {
 
 // Serve takes the rounds of c's owner, until the stream ends or somebody else needs the replica.
 func (s *Store) Serve(c cluster.Container, open *vzpb.TransferOpen, stream grpc.BidiStreamingServer[vzpb.TransferFrame, vzpb.TransferReply]) error {
-	if err := copies.CheckIDs(c); err != nil {
+	if err := cmp.Or(copies.CheckIDs(c), s.copies.CheckDisk()); err != nil {
 		return rootcopy.Refuse(stream, err)
 	}
 	ctx, cancel := context.WithCancel(failpoint.About(stream.Context(), c.CTID))

@@ -136,7 +136,12 @@ func (s *Store) Recover(ctx context.Context) error {
 		return err
 	}
 	ctids, err := names(s.path(".replicas"))
-	held, _ := s.List() // on a disk that has gone
+	held, kept := s.List() // also on a disk that has gone
+	for _, k := range kept {
+		if err := s.KeepLateVolumes(k.CTID); err != nil {
+			s.log.Error("a late volume could not be kept", "ctid", k.CTID, "err", err)
+		}
+	}
 	for _, h := range held {
 		ctids = append(ctids, h.CTID)
 	}

@@ -30,6 +30,8 @@ type sharedDriver struct {
 	staged bool // Create makes it in a new directory of the container, which counts from Commit on
 	first  bool // among the container's volumes there
 
+	fresh bool // the container has had none there, so a directory with its CTID and an earlier epoch is not its own
+
 	privileged bool // the container is
 }
 
@@ -56,7 +58,7 @@ func (d *sharedDriver) Create(_ context.Context, path string, _ cluster.Disk) er
 	if err := os.Symlink(dir, path); err != nil {
 		return err
 	}
-	if _, missing := s.Owner(d.ctid); d.first && (d.staged || errors.Is(missing, fs.ErrNotExist)) {
+	if owner, missing := s.Owner(d.ctid); d.first && (d.staged || errors.Is(missing, fs.ErrNotExist) || d.fresh && owner.Epoch < d.epoch) {
 		if _, err := s.Stage(d.ctid, d.epoch); err != nil {
 			return err
 		}
@@ -194,4 +196,13 @@ func (s *Store) Erase(c cluster.Container) error {
 		return nil
 	}
 	return err
+}
+
+// hadShared tells whether c has a volume on shared storage beside those that it is just getting.
+func hadShared(c cluster.Container) bool {
+	c.RevertAttachments()
+	return slices.ContainsFunc(c.Spec.AllVolumes(), func(v cluster.Volume) bool {
+		arriving := c.Task.Open && c.Task.From != "" && c.Task.Volume != nil && c.Task.Volume.Name == v.Name
+		return v.Storage != "" && !arriving
+	})
 }

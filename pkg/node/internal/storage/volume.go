@@ -34,7 +34,7 @@ func (s *Store) Volume(c cluster.Container, v cluster.Volume, path string, stage
 		all := c.Spec.AllVolumes()
 		first := slices.IndexFunc(all, func(v cluster.Volume) bool { return v.Storage != "" })
 		out.shared = &sharedDriver{store: s, volume: v, ctid: c.CTID, epoch: c.Epoch, privileged: c.Spec.Privileged,
-			staged: staged, first: first >= 0 && all[first].Name == v.Name}
+			staged: staged, first: first >= 0 && all[first].Name == v.Name, fresh: !hadShared(c)}
 	}
 	return out
 }

@@ -61,6 +61,9 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 	if next.Missing, next.Untraced = missing && current, missing && current && !traced; next.Missing && c.Spec.OnBoot && !c.Spec.HA {
 		next.Want, next.BootID = c.Want, c.BootID // its disk may only be late
 	}
+	if next.Untraced {
+		next.Reason = record.MissingFiles(next)
+	}
 	if current || !next.Spec.AllShared() && st.FormatInForce() >= cluster.Format5 && (found || missing) {
 		adoptCopies(&next, a.from, a.m, seen, now.UTC())
 	}
@@ -77,6 +80,9 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 func outdated(c cluster.Container, h holder, seen session.Snapshot) bool {
 	if h.c.Epoch == 0 && h.node == c.Node {
 		return false
+	}
+	if own, _ := seen.Nodes[h.node].RecordOf(c.CTID, cluster.HeldAsContainer); own.Overtaken {
+		return true
 	}
 	for _, r := range seen.Nodes {
 		late, _ := r.RecordOf(c.CTID, cluster.HeldWithoutRoot)

@@ -248,7 +248,7 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 	observeRemarks(&o.c, tx.State(), seen.Nodes[c.Node])
 	if o.gone {
 		tx.Containers().Delete(c.CTID)
-		tx.Gone().Put(cluster.Gone{CTID: c.CTID, Epoch: c.Epoch, When: now, Failure: record.RestoreFailure(c), FirstEpoch: c.FirstEpoch})
+		tx.Gone().Put(record.Tombstone(tx.State(), c, now))
 		return func() {
 			slog.Info("container destroyed", "ctid", c.CTID, "name", c.Name, "node", c.Node, "epoch", c.Epoch)
 		}, nil

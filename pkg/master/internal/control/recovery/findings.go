@@ -14,11 +14,11 @@ func explains(c cluster.Container, s Storage) bool {
 	return c.Spec.SharedStorage() == s.Name || c.Migration != ""
 }
 
-// Unexplained lists the CTIDs of the directories on shared storage that no record names.
+// Unexplained lists the CTIDs of the directories on shared storage that no record names, or whose container has failed to start.
 func (p Planner) Unexplained(st *store.State) (ctids []string) {
 	for _, s := range p.Storages {
 		for _, ctid := range slices.Sorted(maps.Keys(s.inPlace)) {
-			if c, _ := st.Containers().Get(ctid); !explains(c, s) {
+			if c, _ := st.Containers().Get(ctid); !explains(c, s) || c.Failed != 0 {
 				ctids = append(ctids, ctid)
 			}
 		}
@@ -44,9 +44,10 @@ func (p Planner) Findings(st *store.State) (all []cluster.Finding) {
 		}
 		for ctid, d := range s.inPlace {
 			c, known := st.Containers().Get(ctid)
-			if !d.HasRoot || explains(c, s) {
+			if _, reported := p.Seen.Nodes[d.Node].Find(ctid); !d.HasRoot || explains(c, s) || reported && (!known || c.Adopt) {
 				continue
 			}
+			cleanUp := "if the host " + d.Node + " no longer uses it, " + cleanUp
 			f := cluster.Finding{Code: "unused-files", Severity: cluster.Note, Object: "container " + ctid, Passing: true, Text: d.Path + " has files that no record names", Do: cleanUp}
 			if known {
 				f.Do = fmt.Sprintf("'vzctl-cluster copies %s' says whether it can go on from them; else %s", ctid, cleanUp)

@@ -138,7 +138,7 @@ func (p Planner) fallBack(tx *placement.Txn, t Takeover) (_ Takeover, whole bool
 	missing := fmt.Sprintf("its backup of %s was not found in %s", last.Taken.UTC().Format(time.RFC3339), last.Repository)
 	cp, noBackup := pick(c, t.copies, cluster.FromBackup)
 	behind := slices.DeleteFunc(Usable(t.copies), func(o takeover.Copy) bool {
-		return o.Node == "" || o.Damaged || o.Epoch < c.FirstEpoch || o.Role == cluster.HeldAsReplica && len(o.Notes) == 0 && c.Replica.On(o.Node)
+		return o.Node == "" || o.Doubtful || o.Epoch < c.FirstEpoch || o.Role == cluster.HeldAsReplica && len(o.Notes) == 0 && c.Replica.On(o.Node)
 	})
 	switch {
 	case len(behind) > 0 && (noBackup != nil || behind[0].Age >= 0 && behind[0].Age < cp.Age):

@@ -47,7 +47,7 @@ func (p Planner) present(tx *placement.Txn, t Takeover) (Takeover, error) {
 	} else if committed && m.Storage != nil {
 		return t, rpcerr.RefuseForNow("its migration %s was changing its storage, and node %s has not reported its former files", m.ID, m.Source)
 	}
-	if i := slices.IndexFunc(t.copies, func(cp takeover.Copy) bool { return newerThanRecord(c, cp) }); i >= 0 && (t.restored || c.Untraced) &&
+	if i := slices.IndexFunc(t.copies, func(cp takeover.Copy) bool { return newerThanRecord(c, cp) && !cp.Doubtful }); i >= 0 && (t.restored || c.Untraced) &&
 		!slices.ContainsFunc(Usable(t.copies), func(o takeover.Copy) bool { return o.Epoch > t.copies[i].Epoch }) {
 		return p.from(tx, t, t.copies[i])
 	}
@@ -67,6 +67,9 @@ func (p Planner) give(tx *placement.Txn, t Takeover, found failover.Promotion) (
 	var cp takeover.Copy
 	if i := slices.IndexFunc(t.copies, func(o takeover.Copy) bool { return o.Node == found.To && o.Problem == "" && o.Kind != cluster.FromKept }); i >= 0 {
 		cp = t.copies[i]
+	}
+	if cp.Doubtful {
+		return t, rpcerr.Refuse("its copy %s: %s", cp.ID, strings.Join(cp.Notes, "; "))
 	}
 	r := placement.Request{Container: t.next, Node: found.To}
 	if t.OwnerReports && !t.restored && !t.next.Untraced {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -59,8 +60,8 @@ func (p Planner) homeOf(st *store.State, c cluster.Container) (Storage, bool) {
 // goneFromStorage tells whether c's shared storage is known to lack it.
 func (p Planner) goneFromStorage(st *store.State, c cluster.Container) bool {
 	home, read := p.homeOf(st, c)
-	_, there := home.Find(c.CTID)
-	return read && !there
+	d, there := home.Find(c.CTID)
+	return read && (!there || d.Epoch != 0 && c.Spec.Storage != "" && !d.HasRoot)
 }
 
 // onStorage lists c's files on shared storage, first those that its record names.
@@ -100,10 +101,11 @@ func storageCopy(name string, spec cluster.Spec) (cp takeover.Copy) {
 func (p Planner) recorded(st *store.State, c cluster.Container, arriving bool) takeover.Copy {
 	cp := storageCopy(c.Spec.SharedStorage(), c.Spec)
 	home, read := p.homeOf(st, c)
-	switch d, there := home.Find(c.CTID); {
-	case read && !there:
+	d, _ := home.Find(c.CTID)
+	switch lost := (cluster.HeldReplica{Volumes: d.Volumes}).Lacks(c.Spec); {
+	case p.goneFromStorage(st, c):
 		cp.Age, cp.Problem = -1, "the storage does not have its files"
-	case d.Container != nil && (c.Adopt || c.Untraced):
+	case d.Container != nil && (c.Adopt || c.Untraced || len(lost) > 0):
 		cp = described(c, home, d)
 		cp.Age = 0
 	case !read && arriving:
@@ -114,17 +116,25 @@ func (p Planner) recorded(st *store.State, c cluster.Container, arriving bool) t
 	return cp
 }
 
-// described is a directory as by the record in it.
+// described is a directory as by the record in it, without the volumes that are not there.
 func described(c cluster.Container, s Storage, d cluster.StorageDirectory) takeover.Copy {
-	cp := storageCopy(s.Name, cmp.Or(d.Container, &cluster.Container{}).Spec)
-	cp.Age, cp.Epoch, cp.Record = -1, d.Epoch, d.Container
+	rec := *cmp.Or(d.Container, &cluster.Container{})
+	rec.RevertAttachments()
+	whole := rec.Spec
+	rec.Spec.Volumes = slices.DeleteFunc(slices.Clone(whole.Volumes), func(v cluster.Volume) bool { return v.Storage == "" || !slices.Contains(d.Volumes, v.Name) })
+	cp := storageCopy(s.Name, rec.Spec)
+	cp.Age, cp.Epoch, cp.Record = -1, d.Epoch, &rec
 	switch {
-	case d.Container == nil || d.Container.Spec.Storage != s.Name:
+	case rec.Spec.Storage != s.Name:
 		cp.Problem = "no record describes the files in " + d.Path
-	case takeover.Replaces(c, *d.Container):
-		cp.Problem = d.Path + " is of another container with this CTID"
+	case takeover.Replaces(c, rec):
+		cp.Problem = takeover.Foreign(c, rec)
 	case !newerThanRecord(c, cp):
-		cp.Missing = cluster.HeldReplica{Volumes: cp.Volumes}.Lacks(c.Spec)
+		whole = c.Spec
+	}
+	cp.Missing = cluster.HeldReplica{Volumes: cp.Volumes}.Lacks(whole)
+	if cp.Doubtful = len(cp.Missing) > 0; cp.Doubtful {
+		cp.Notes = []string{"the container would go on without its volume " + strings.Join(cp.Missing, ", ")}
 	}
 	return cp
 }
@@ -139,7 +149,9 @@ func (p Planner) fromStorage(tx *placement.Txn, t Takeover, cp takeover.Copy) (T
 	unfit := record.RequireFormat(tx.State(), cluster.Format6, "starting it")
 	if newerThanRecord(t.next, cp) {
 		unfit = cmp.Or(unfit, takeover.TakeFiles(&t.next, *cp.Record))
+		t.next.Spec.Protect = t.next.Spec.Protect || cp.Record.Spec.Protect
 	}
+	cp.Missing = nil // they are not made empty
 	trial, c := t.next, t.next
 	if _, err := takeover.Start(&trial, cp, t.copies, cluster.Node{}, p.Now); unfit != nil || err != nil {
 		return t, rpcerr.Refuse("its copy %s: %s", cp.ID, rpcerr.Message(cmp.Or(unfit, err)))
