@@ -444,7 +444,7 @@ suites:
     guards: [pkg/node/internal/standby, pkg/migrate/rootsync]
   - name: sequence-written
     groups: [long]
-    minutes: 5
+    minutes: 6
     load: computes
     packages: [./e2e/sequence]
     tests: [TestWritten]

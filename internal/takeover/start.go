@@ -40,10 +40,14 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 	if isReplica {
 		p.Warnings = append(p.Warnings, TakeGiven(c, cp.Volumes)...)
 	}
+	shared := cp.Record != nil && cp.Record.Spec.AllShared() // a node has only links to it, and makes no volumes when it takes it over
+	if shared && len(cp.Missing) > 0 {
+		p.Warnings, cp.Missing = append(p.Warnings, "it goes on without its volume "+strings.Join(cp.Missing, ", ")), nil
+	}
 	notes, err := takeOlderFiles(c, cp)
 	if c.Given = nil; isReplica {
 		c.Snapshots, c.Suspended, c.Replica.Damaged = nil, cluster.Snapshot{}, cp.Doubtful
-	} else if cp.Kind == cluster.FromStorage {
+	} else if shared {
 		c.Replica.EndPromotion()
 	} else {
 		c.Replica.Kept = cluster.CopyName{CTID: c.CTID, Epoch: cp.Epoch}

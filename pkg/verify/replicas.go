@@ -64,7 +64,7 @@ func keptCopies(s *Snapshot, f found) {
 	for _, c := range s.Containers {
 		for _, k := range cmp.Or(s.Replicas[c.CTID], &cluster.ReplicaStatus{}).Kept {
 			do := fmt.Sprintf("save what you need from it, then 'vzctl-cluster drop-kept %s --node %s'", c.CTID, k.Node)
-			if owner, _ := s.node(c.Node); c.Missing || c.Adopt || c.Replica.Promote || !owner.State.Reporting() {
+			if owner, _ := s.node(c.Node); c.Missing || c.Adopt || c.Replica.Promote || c.StartFailed() || !owner.State.Reporting() {
 				do = fmt.Sprintf("keep it while the container's own files are out of reach; see 'vzctl-cluster copies %s'", c.CTID)
 			}
 			if !k.Drop {

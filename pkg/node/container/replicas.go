@@ -50,7 +50,7 @@ func (r *Runtime) DropKept(_ context.Context, name cluster.CopyName) error {
 // Keep implements [node.Replicator].
 func (r *Runtime) Keep(ctx context.Context, name cluster.CopyName) error {
 	return r.end(ctx, name.CTID, name.Epoch, func(rec Record) (bool, error) {
-		if rec.Spec.Spec.AllShared() && r.copies.CheckListed(rec.Spec) == nil { // only links, which would lead to whatever takes that place
+		if rec.Spec.Spec.AllShared() && r.copies.CheckListedHere(rec.Spec) == nil { // only links, which would lead to whatever takes that place
 			return false, nil
 		}
 		return true, r.standby.SetAside(ctx, rec, r.tasks.LocalSnapshots(name.CTID))

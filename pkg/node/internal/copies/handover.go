@@ -60,7 +60,7 @@ func (s *Store) deleteShared(ctx context.Context, c cluster.Container, v storage
 	for _, other := range c.Spec.AllVolumes() {
 		last = last && (other.Storage == "" || other.Name == v.Name)
 	}
-	if last {
+	if c.Spec = c.Spec.WithVolume(v.Volume); last && s.CheckListed(c) == nil {
 		return s.Storage.Erase(c)
 	}
 	dir, err := v.Place()

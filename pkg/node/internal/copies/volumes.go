@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -81,8 +82,20 @@ func isEmpty(dir string) bool {
 // CheckListed refuses a copy with files in a volume that its record lacks, as after the cluster's state was restored: a migration or a
 // backup would leave them out.
 func (s *Store) CheckListed(c cluster.Container) error {
-	for _, path := range entries(s.VolumeDir(c.CTID), "*") {
-		if _, listed := c.Spec.Volume(filepath.Base(path)); !listed && !isEmpty(path) {
+	if err := s.CheckListedHere(c); err != nil || c.Spec.SharedStorage() == "" {
+		return err
+	}
+	return checkListed(c, filepath.Join(s.cfg.Storage[c.Spec.SharedStorage()], c.CTID, "volumes"))
+}
+
+// CheckListedHere is CheckListed without the directory on shared storage.
+func (s *Store) CheckListedHere(c cluster.Container) error {
+	return checkListed(c, s.VolumeDir(c.CTID))
+}
+
+func checkListed(c cluster.Container, dir string) error {
+	for _, path := range entries(dir, "*") {
+		if _, listed := c.Spec.Volume(filepath.Base(path)); !listed && !strings.Contains(filepath.Base(path), ".") && !isEmpty(path) {
 			return fmt.Errorf("its node has a volume %[1]s of it that its parameters lack; add it with 'set %[2]s --volume %[1]s,...'", filepath.Base(path), c.CTID)
 		}
 	}

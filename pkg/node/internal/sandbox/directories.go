@@ -175,7 +175,7 @@ func (b *Box) mountDirectories(all []directory) error {
 // update mounts what is new. It unmounts only when a change that has failed is taken back: the masters refuse a removal while it runs.
 func (r directories) update(ctx context.Context, b *Box, old cluster.Container) error {
 	if b.AttachmentsBefore == nil && b.Spec.Attachments().Equal(old.Spec.Attachments()) {
-		return nil
+		return b.checkLearned(old)
 	}
 	was, all := *b, b.directories()
 	was.Container, was.Volumes = old, r.copies.Volumes(old)
@@ -197,6 +197,16 @@ func (r directories) update(ctx context.Context, b *Box, old cluster.Container) 
 		}
 	}
 	return b.mountDirectories(all)
+}
+
+// checkLearned finds a shared directory that was mounted on the host only after the container had got its mount point.
+func (b *Box) checkLearned(old cluster.Container) error {
+	for _, d := range b.directories() {
+		if path := d.bind.Source; d.bind.Shared && cluster.FindPath(old.Directories, path).ID == "" && cluster.FindPath(b.Directories, path).ID != "" && !d.seenBy(b.Init) {
+			return fmt.Errorf("bind mount %s: the container does not have the directory that is at %s now; save what it has written there, and restart it", d.Destination, path)
+		}
+	}
+	return nil
 }
 
 // blockers finds a mount point at which CRIU would take the container's own mount for the host's.

@@ -110,6 +110,9 @@ func (k *keeper) Commit(ctx context.Context, trees rootcopy.Trees, since time.Ti
 	if k.staged {
 		return nil
 	}
+	if err := k.checkImages(k.trees); err != nil {
+		return err
+	}
 	before := k.state.Trees
 	err := failpoint.Do(ctx, failpoint.ReplicaCommit, func() error {
 		return k.write(k.withGiven(state{Container: k.c, Trees: k.trees, Complete: true, Instant: k.instantOf(since)}))

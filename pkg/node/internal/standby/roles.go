@@ -46,6 +46,9 @@ func (r *replica) promote(ctx context.Context, c cluster.Container) error {
 	case r.copies.Borrows(c.CTID):
 		return errLent
 	}
+	if err := r.checkImages(r.state.Trees); err != nil {
+		return fmt.Errorf("%w; save what you need from %s, and reboot this host", err, r.dir("trees"))
+	}
 	if err := r.copies.MakeWay(c.CTID); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -82,7 +83,7 @@ func (r *replica) choose(ctx context.Context, c cluster.Container) (map[string]s
 
 // fits brings a tree to its volume's size. A directory has no quota here: the owner's files have to fit as they do there.
 func (r *replica) fits(ctx context.Context, v storage.Volume) bool {
-	if _, err := r.mount(ctx, v); err != nil {
+	if _, err := r.mount(ctx, v); err != nil || storage.CheckBacking(v.Path) != nil {
 		return false
 	}
 	if v.Layout != cluster.LayoutImage {
@@ -146,4 +147,11 @@ func (r *replica) mend(ctx context.Context) error {
 		return fmt.Errorf("give up a damaged replica: %w", err)
 	}
 	return r.discardLogs()
+}
+
+func (r *replica) checkImages(trees map[string]string) (err error) {
+	for _, id := range trees {
+		err = cmp.Or(err, storage.CheckBacking(r.tree(id)))
+	}
+	return err
 }

@@ -1,6 +1,7 @@
 package standby
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"time"
@@ -43,6 +44,9 @@ func (s *Store) alarm(ctid string) {
 // that not even masters that know nothing of damage start it on their own.
 func (r *replica) unwatch() {
 	change := r.sentry.Release(r.ctid)
+	if r.state != nil && r.state.Damage == "" {
+		change = cmp.Or(change, r.checkImages(r.state.Trees))
+	}
 	if change == nil || r.state == nil {
 		return
 	}

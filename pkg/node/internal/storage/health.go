@@ -87,3 +87,17 @@ func (d *imageDriver) unmount(ctx context.Context, path string, limit time.Durat
 		}
 	}
 }
+
+// CheckBacking refuses a mounted image whose file was removed or replaced. What is written to it ends with the mount.
+func CheckBacking(path string) error {
+	id, isImage := imageID(path)
+	var st unix.Stat_t
+	if !isImage || unix.Stat(path, &st) != nil {
+		return nil
+	}
+	file, err := os.ReadFile(fmt.Sprintf("/sys/dev/block/%d:%d/loop/backing_file", unix.Major(st.Dev), unix.Minor(st.Dev)))
+	if err == nil && !strings.HasSuffix(string(file), "/"+id+".img\n") {
+		return fmt.Errorf("another program has removed or replaced the mounted image %s.img", id)
+	}
+	return nil
+}

@@ -190,7 +190,15 @@ func (s *Store) Restrict(c cluster.Container) error {
 
 // Erase deletes the container's shared volumes, unless they are another node's by now. Nothing may run in them.
 func (s *Store) Erase(c cluster.Container) error {
-	err := s.withShared(c, func(shared *volume.Storage) error { return shared.Remove(c.CTID, c.Epoch) })
+	err := s.withShared(c, func(shared *volume.Storage) error {
+		dir := filepath.Dir(shared.Root(c.CTID))
+		owner, _ := shared.Owner(c.CTID) // Remove says what is wrong
+		if left, _ := os.ReadDir(shared.Root(c.CTID)); len(left) > 0 && c.Spec.Storage == "" && owner.Node == s.cfg.Node && owner.Epoch <= c.Epoch {
+			kept := filepath.Join(shared.Path(), ".kept") // a failover has left that root behind
+			return errors.Join(os.MkdirAll(kept, 0o700), sys.RenameDurably(dir, filepath.Join(kept, fmt.Sprint(c.CTID, ".", owner.Epoch))))
+		}
+		return shared.Remove(c.CTID, c.Epoch)
+	})
 	if errors.As(err, new(*volume.OwnedError)) {
 		s.cfg.Log.Warn("the disk stays: it is another node's", "ctid", c.CTID, "err", err)
 		return nil

@@ -61,6 +61,9 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 	if next.Missing, next.Untraced = missing && current, missing && current && !traced; next.Missing && c.Spec.OnBoot && !c.Spec.HA {
 		next.Want, next.BootID = c.Want, c.BootID // its disk may only be late
 	}
+	if next.Missing {
+		next.Replica.EndPromotion()
+	}
 	if next.Untraced {
 		next.Reason = record.MissingFiles(next)
 	}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -69,7 +70,7 @@ func (p Planner) give(tx *placement.Txn, t Takeover, found failover.Promotion) (
 		cp = t.copies[i]
 	}
 	if cp.Doubtful {
-		return t, rpcerr.Refuse("its copy %s: %s", cp.ID, strings.Join(cp.Notes, "; "))
+		return t, rpcerr.Refuse("its copy %s: %s", cp.ID, cmp.Or(strings.Join(cp.Notes, "; "), "it lacks a volume"))
 	}
 	r := placement.Request{Container: t.next, Node: found.To}
 	if t.OwnerReports && !t.restored && !t.next.Untraced {
@@ -101,6 +102,9 @@ func (p Planner) from(tx *placement.Txn, t Takeover, cp takeover.Copy) (_ Takeov
 	case cp.Kind == cluster.FromStorage && cp.Record != nil:
 		t, err = p.fromStorage(tx, t, cp)
 	case cp.Kind == cluster.FromStorage:
+		if m := record.OpenMigration(tx.State().Migrations(), c); m != nil && m.Storage != nil && m.Phase == cluster.PhaseCommitted {
+			t.next.Keep(m.Source, p.Now.UTC()) // nobody has confirmed its successor
+		}
 		return p.give(tx, t, failover.Promotion{FailoverPlan: cluster.FailoverPlan{CTID: c.CTID, Source: cluster.FromStorage, Warnings: cp.Notes}})
 	case cp.Kind == cluster.FromBackup:
 		err = p.restore(tx, &t, p.Backups[slices.IndexFunc(p.Backups, func(b cluster.StoredBackup) bool { return backupID(b.BackupRef) == cp.ID })], "")

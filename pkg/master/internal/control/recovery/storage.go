@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -105,6 +104,8 @@ func (p Planner) recorded(st *store.State, c cluster.Container, arriving bool) t
 	switch lost := (cluster.HeldReplica{Volumes: d.Volumes}).Lacks(c.Spec); {
 	case p.goneFromStorage(st, c):
 		cp.Age, cp.Problem = -1, "the storage does not have its files"
+	case read && arriving && d.Epoch < record.OpenMigration(st.Migrations(), c).Epoch:
+		cp.Age, cp.Problem = -1, "its migration has not put its files there; those in "+d.Path+" are older"
 	case d.Container != nil && (c.Adopt || c.Untraced || len(lost) > 0):
 		cp = described(c, home, d)
 		cp.Age = 0
@@ -133,9 +134,7 @@ func described(c cluster.Container, s Storage, d cluster.StorageDirectory) takeo
 		whole = c.Spec
 	}
 	cp.Missing = cluster.HeldReplica{Volumes: cp.Volumes}.Lacks(whole)
-	if cp.Doubtful = len(cp.Missing) > 0; cp.Doubtful {
-		cp.Notes = []string{"the container would go on without its volume " + strings.Join(cp.Missing, ", ")}
-	}
+	cp.Doubtful = len(cp.Missing) > 0
 	return cp
 }
 
@@ -151,7 +150,6 @@ func (p Planner) fromStorage(tx *placement.Txn, t Takeover, cp takeover.Copy) (T
 		unfit = cmp.Or(unfit, takeover.TakeFiles(&t.next, *cp.Record))
 		t.next.Spec.Protect = t.next.Spec.Protect || cp.Record.Spec.Protect
 	}
-	cp.Missing = nil // they are not made empty
 	trial, c := t.next, t.next
 	if _, err := takeover.Start(&trial, cp, t.copies, cluster.Node{}, p.Now); unfit != nil || err != nil {
 		return t, rpcerr.Refuse("its copy %s: %s", cp.ID, rpcerr.Message(cmp.Or(unfit, err)))
