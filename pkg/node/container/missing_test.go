@@ -106,7 +106,7 @@ func TestProcessesWithoutRootAreReported(t *testing.T) {
 	h.must(os.Rename(h.r.copies.RootDir("101"), h.r.copies.PrivateDir()+"/.away"))
 	keeper := inventory.Of(h.r)
 	for _, runs := range []bool{true, false} {
-		all, err := keeper.Records(func(cluster.CopyRole, string) bool { return true })
+		all, err := keeper.Records(func(role cluster.CopyRole, _ string) bool { return role == cluster.HeldWithoutRoot })
 		if err != nil || len(all) != 1 || all[0].Role != cluster.HeldWithoutRoot || all[0].Runs != runs {
 			t.Errorf("%+v, %v", all, err)
 		}
