@@ -18,6 +18,9 @@ const (
 	redis   = address + ":6379"
 )
 
+// idBase is no lab's: the kernel's limits for each user would be shared with its containers.
+const idBase = 1000000 + 10000*cluster.IDRange
+
 // lan is two hosts, a and b, and a network between them on which the test itself is the client.
 type lan struct {
 	t    *testing.T
@@ -46,7 +49,7 @@ func newLANWith(t *testing.T, template, criuA, criuB string) *lan {
 	shell(t, "ip link add lan address 02:00:00:00:79:01 type bridge forward_delay 0; ip addr add 10.79.0.1/24 dev lan; ip link set lan up")
 	t.Cleanup(func() { shell(t, "ip link del lan") })
 	l := &lan{t: t, a: newHost(t, "a", criuA), b: newHost(t, "b", criuB)}
-	l.c = cluster.Container{CTID: "101", Node: "a", Epoch: 1, Want: cluster.WantRunning, RunGen: 1, IDBase: 1000000,
+	l.c = cluster.Container{CTID: "101", Node: "a", Epoch: 1, Want: cluster.WantRunning, RunGen: 1, IDBase: idBase,
 		Spec: cluster.Spec{Template: template, Resources: cluster.Resources{MemoryBytes: 512 << 20}, NumProc: 200,
 			Net: cluster.Network{MAC: "02:76:7a:00:00:05", Addresses: []string{address + "/24", "fd79::5/64"}}}}
 	at := migrate.Attempt{Container: l.c}
