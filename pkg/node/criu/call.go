@@ -297,7 +297,7 @@ func (w *Worker) waiting(buf []byte) (n int, err error) {
 	return n, errors.Join(err, got)
 }
 
-// logTail returns the last error lines of a log; the first one is often only about a limit that CRIU could not raise.
+// logTail returns the last error lines of a log, and the first, which often has the cause. That CRIU could not raise a limit is none.
 func (w *Worker) logTail(name string) string {
 	if w.cfg.Dir == "" {
 		return ""
@@ -314,5 +314,8 @@ func (w *Worker) logTail(name string) string {
 		}
 	}
 	const most = 4
-	return strings.Join(lines[max(0, len(lines)-most):], "; ")
+	if len(lines) > most {
+		lines = append(lines[:1], lines[len(lines)-most:]...)
+	}
+	return strings.Join(lines, "; ")
 }

@@ -157,6 +157,12 @@ func TestLogTail(t *testing.T) {
 	if got := w.logTail("dump.log"); got != "(00.3) Error (criu/y.c:2): really bad" {
 		t.Errorf("tail %q", got)
 	}
+	if err := os.WriteFile(filepath.Join(dir, "dump.log"), []byte("Error 1\nError 2\nError 3\nError 4\nError 5\nError 6\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if got := w.logTail("dump.log"); got != "Error 1; Error 3; Error 4; Error 5; Error 6" {
+		t.Errorf("tail %q", got)
+	}
 }
 
 func TestDeadlineKillsTheTree(t *testing.T) {
