@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"strconv"
 	"time"
 
@@ -130,6 +131,9 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 	var lost []string
 	out, err := s.change(ctx, "DestroyContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
 		lost = record.PortsLost(tx.State(), *c)
+		if storage := c.Spec.SharedStorage(); c.Untraced && storage != "" {
+			lost = append(lost, fmt.Sprintf("container %s: an unknown host may use its files, so those on the storage %s are not deleted; see 'verify'", record.Label(*c), storage))
+		}
 		if c.State == cluster.ContainerDestroying {
 			return nil
 		}
