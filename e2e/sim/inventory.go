@@ -4,6 +4,9 @@ import (
 	"context"
 	"errors"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 )
@@ -35,7 +38,7 @@ func (keeper) Halt(context.Context, cluster.Container) error {
 }
 
 func (keeper) Survey(context.Context, string, []string) ([]cluster.StorageDirectory, error) {
-	return nil, errors.New("this host's shared storage has no directories")
+	return nil, status.Error(codes.Unimplemented, "this host's shared storage has no directories")
 }
 
 func (m *machine) records() (all []cluster.CopyRecord) {

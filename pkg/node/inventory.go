@@ -3,9 +3,11 @@ package node
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -133,7 +135,7 @@ func (a *Agent) nextRebuild(c cluster.Container) *action {
 func (s *server) SurveyStorage(ctx context.Context, r *vzpb.SurveyStorageRequest) (*vzpb.SurveyStorageResponse, error) {
 	keeper := inventory.Of(s.a.cfg.Runtime)
 	if keeper == nil {
-		return nil, errors.New("this node's runtime takes no inventory")
+		return nil, status.Error(codes.Unimplemented, "this node's runtime takes no inventory")
 	}
 	found, err := keeper.Survey(ctx, r.Storage, r.Ctids)
 	if err != nil {

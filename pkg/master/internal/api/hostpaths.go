@@ -5,16 +5,11 @@ import (
 	"context"
 	"maps"
 	"slices"
-	"sync"
 	"time"
-
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -55,39 +50,17 @@ func (s *Server) askForPaths(ctx context.Context, spec cluster.Spec, only string
 	for _, p := range spec.Requirements().Paths {
 		req.Paths = append(req.Paths, p.Path)
 	}
-	var mu sync.Mutex
-	var wg sync.WaitGroup
+	nodes := slices.Collect(s.store.View().Nodes().Where(func(n *cluster.Node) bool {
+		return answersSurveys(n) && (n.Name == only || only == "" && n.Labels[cluster.PoolLabel] == spec.Rules.Pool)
+	}))
 	out := placement.Survey{}
-	for n := range s.store.View().Nodes().Where(func(n *cluster.Node) bool {
-		asked := n.Name == only || only == "" && n.Labels[cluster.PoolLabel] == spec.Rules.Pool
-		return asked && n.State == cluster.NodeOnline && n.Info.Features.Format >= cluster.Format6
-	}) {
-		wg.Go(func() {
-			have, err := s.surveyNodePaths(ctx, n, req)
-			if status.Code(err) == codes.Unavailable { // a connection from before the host's last boot fails at its first use
-				have, err = s.surveyNodePaths(ctx, n, req)
-			}
-			if err == nil {
-				mu.Lock()
-				defer mu.Unlock()
-				out[n.Name] = session.BoundedPaths(have)
-			}
-		})
-	}
-	wg.Wait()
+	call := func(c vzpb.NodeClient) (*vzpb.SurveyPathsResponse, error) { return c.SurveyPaths(ctx, req) }
+	askNodes(ctx, s, nodes, call, func(node string, have []cluster.HostPath, err error) {
+		if err == nil {
+			out[node] = session.BoundedPaths(have)
+		}
+	})
 	return out
-}
-
-func (s *Server) surveyNodePaths(ctx context.Context, n cluster.Node, req *vzpb.SurveyPathsRequest) (have []cluster.HostPath, err error) {
-	conn, err := s.peers.Conns.Ready(ctx, peers.NodeAt(n))
-	if err != nil {
-		return nil, err
-	}
-	resp, err := vzpb.NewNodeClient(conn).SurveyPaths(ctx, req)
-	if err == nil {
-		err = record.Decode(resp.Json, &have)
-	}
-	return have, err
 }
 
 // acceptBinds makes the directories that a container's node has now those of its shared bind mounts.

@@ -1,0 +1,49 @@
+package api
+
+import (
+	"context"
+	"sync"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+func answersSurveys(n *cluster.Node) bool {
+	return n.State == cluster.NodeOnline && n.Info.Features.Format >= cluster.Format6
+}
+
+// askNodes puts a question to all nodes at once, and calls take with one decoded answer at a time.
+func askNodes[T any, R interface{ GetJson() []byte }](ctx context.Context, s *Server, nodes []cluster.Node,
+	call func(vzpb.NodeClient) (R, error), take func(node string, answer T, err error),
+) {
+	ask := func(n cluster.Node) (answer T, err error) {
+		conn, err := s.peers.Conns.Ready(ctx, peers.NodeAt(n))
+		if err != nil {
+			return answer, err
+		}
+		resp, err := call(vzpb.NewNodeClient(conn))
+		if err == nil {
+			err = record.Decode(resp.GetJson(), &answer)
+		}
+		return answer, err
+	}
+	var mu sync.Mutex
+	var wg sync.WaitGroup
+	for _, n := range nodes {
+		wg.Go(func() {
+			answer, err := ask(n)
+			if status.Code(err) == codes.Unavailable { // a connection from before the host's last boot fails at its first use
+				answer, err = ask(n)
+			}
+			mu.Lock()
+			defer mu.Unlock()
+			take(n.Name, answer, err)
+		})
+	}
+	wg.Wait()
+}
