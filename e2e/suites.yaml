@@ -556,7 +556,7 @@ suites:
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: sequence-1
     groups: [sequences]
-    minutes: 12
+    minutes: 8.5
     load: alone
     packages: [./e2e/sequence]
     again: true
@@ -567,7 +567,7 @@ suites:
     guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
   - name: sequence-2
     groups: [sequences]
-    minutes: 12
+    minutes: 8.5
     load: alone
     packages: [./e2e/sequence]
     again: true
@@ -578,7 +578,7 @@ suites:
     guards: [pkg/failover, pkg/verify, pkg/master/internal/control, pkg/node/internal/copies, pkg/node/internal/standby]
   - name: sequence-3
     groups: [sequences]
-    minutes: 12
+    minutes: 8.5
     load: alone
     packages: [./e2e/sequence]
     again: true

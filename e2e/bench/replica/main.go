@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/bench/internal/beside"
+	"github.com/vzcluster/vzcluster/e2e/bench/internal/stats"
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/lab"
 )
@@ -86,11 +87,9 @@ func (b *bench) try(f func() error) {
 	}
 }
 
-// do runs the CLI, and returns how long it took.
-func (b *bench) do(line string, more ...string) time.Duration {
-	start := time.Now()
+// do runs the CLI.
+func (b *bench) do(line string, more ...string) {
 	b.try(func() error { _, err := b.Must(b.ctx, append(strings.Fields(line), more...)...); return err })
-	return time.Since(start)
 }
 
 func (b *bench) create(flags string) {
@@ -99,12 +98,19 @@ func (b *bench) create(flags string) {
 
 func (b *bench) sh(script string) { b.do("exec ct -- sh -ec", script) }
 
-func (b *bench) compare(what string, took, baseline time.Duration, goal float64) {
+func (b *bench) compare(what string, samples, baselines []time.Duration, goal float64) {
 	const unit = 100 * time.Microsecond
 	first, second, _ := strings.Cut(what, ", and ")
-	b.turn.Note(first+", ms", took.Seconds()*1000)
-	b.turn.Note(first+": "+second+" instead, ms", baseline.Seconds()*1000)
+	took, baseline := b.note(first+", ms", samples), b.note(first+": "+second+" instead, ms", baselines)
 	b.judge(fmt.Sprintf("%s: %v beside %v", what, took.Round(unit), baseline.Round(unit)), float64(took)/float64(baseline), goal)
+}
+
+// note adds samples to a row, and returns their median.
+func (b *bench) note(row string, samples []time.Duration) time.Duration {
+	for _, d := range samples {
+		b.turn.Note(row, d.Seconds()*1000)
+	}
+	return stats.Median(samples)
 }
 
 func (b *bench) judge(what string, ratio, goal float64) {

@@ -20,28 +20,28 @@ func (b *bench) nextRound(nth, files uint64) (s cluster.ReplicaStatus) {
 	return s
 }
 
-// rounds is the median time of rounds that follow a change, in a container that fill has filled.
-func (b *bench) rounds(fill, change string) time.Duration {
+// rounds are the times of rounds that follow a change, in a container that fill has filled.
+func (b *bench) rounds(fill, change string) []time.Duration {
 	b.create("--ostemplate busybox --ram 1G --diskspace 4G")
 	b.sh(fill + "; sync")
-	b.do("set ct --replica n2 --replica-interval 3s")
+	b.do("set ct --replica n2 --replica-interval 2s") // a node reports only its last round, once a second
 	var took []time.Duration
-	for s := b.nextRound(1, 0); len(took) < 7; took = append(took, s.Last.Took) {
+	for s := b.nextRound(1, 0); len(took) < 15; took = append(took, s.Last.Took) {
 		b.sh(change)
 		s = b.nextRound(s.Rounds, 1)
 	}
 	b.do("destroy ct --force")
-	return stats.Median(took)
+	return took
 }
 
 // files shows that a round costs what has changed, however much has not.
 func (b *bench) files() {
-	among := func(dirs int) time.Duration {
+	among := func(dirs int) []time.Duration {
 		return b.rounds(fmt.Sprintf("mkdir /f; cd /f; mkdir $(seq %d); all=$(seq 100); for d in *; do for f in $all; do echo $d $f >$d/$f; done; done", dirs),
 			"for d in $(seq 10); do echo $RANDOM >>/f/$d/1; done")
 	}
 	b.compare("a round with ten changed files among 100,000, and among 10,000", among(1000), among(100), 2)
-	within := func(mib int) time.Duration {
+	within := func(mib int) []time.Duration {
 		return b.rounds(fmt.Sprintf("dd if=/dev/urandom of=/f bs=1M count=%d", mib),
 			fmt.Sprintf("for i in $(seq 10); do dd if=/dev/urandom of=/f bs=4K count=1 seek=$((i * %d)) conv=notrunc; done", mib*25))
 	}
@@ -80,11 +80,11 @@ func (b *bench) pgbench() {
 	b.turn.Note("pgbench with a replica, tps", with)
 	b.turn.Note("pgbench without, tps", without)
 	b.judge(fmt.Sprintf("share of the throughput that is lost: %.0f tps beside %.0f", with, without), 1-with/without, 0.1)
-	b.compare("pause of a round, and of a backup", stats.Median(pauses), b.backupPause(), 1)
+	b.compare("pause of a round, and of a backup", pauses, b.backupPause(), 1)
 	b.do("destroy ct --force")
 }
 
-func (b *bench) backupPause() time.Duration {
+func (b *bench) backupPause() []time.Duration {
 	b.do("set ct --replica none")
 	b.postgres("setsid pgbench -n -c 4 -T 3600 postgres >/dev/null 2>&1 &")
 	var pauses []time.Duration
@@ -95,7 +95,7 @@ func (b *bench) backupPause() time.Duration {
 		b.try(func() error { return os.Remove(file) })
 		pauses = append(pauses, made.Pause)
 	}
-	return stats.Median(pauses)
+	return pauses
 }
 
 func (b *bench) postgres(script string) (out string) {
