@@ -19,21 +19,18 @@ func TestDumpWhileItsUserHasManyDescriptorsInFlight(t *testing.T) {
 	}
 	defer unix.Close(pair[0])
 	defer unix.Close(pair[1])
-	sent := make(chan error)
-	go func() {
-		runtime.LockOSThread() // only this thread changes its user
-		if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, uintptr(l.c.IDBase), 0, 0); errno != 0 {
-			sent <- errno
-			return
+	runtime.LockOSThread() // only this thread changes its user
+	defer runtime.UnlockOSThread()
+	become := func(uid uintptr) {
+		if _, _, errno := unix.RawSyscall(unix.SYS_SETRESUID, uid, 0, 0); errno != 0 {
+			t.Fatal(errno)
 		}
-		var err error
-		for i := 0; i < 5 && err == nil; i++ {
-			err = unix.Sendmsg(pair[0], nil, unix.UnixRights(slices.Repeat([]int{int(os.Stdin.Fd())}, 250)...), nil, 0)
-		}
-		_, _, _ = unix.RawSyscall(unix.SYS_SETRESUID, 0, 0, 0)
-		sent <- err
-	}()
-	if err := <-sent; err != nil {
+	}
+	become(idBase)
+	for i := 0; i < 5 && err == nil; i++ {
+		err = unix.Sendmsg(pair[0], nil, unix.UnixRights(slices.Repeat([]int{int(os.Stdin.Fd())}, 250)...), nil, 0)
+	}
+	if become(0); err != nil {
 		t.Fatal(err)
 	}
 	l.run(l.a, "prlimit --pid 1 --nofile=1024:1024")
