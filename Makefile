@@ -130,7 +130,7 @@ bench-evacuate: ## an evacuation of 40 containers over capped links, beside byte
 
 bench-replica: ## moves with a replica beside those without; what rounds cost among many files and under pgbench (root)
 	$(BENCH) debian-postgres bin/vzbenchreplica
-	bin/vzbenchreplica $(call option,-release,RELEASE)
+	bin/vzbenchreplica -turns 1 $(call option,-release,RELEASE)
 
 bench-gap: ## the gap of an idle Redis; RELEASE=COMMIT measures that one too, as for bench-replica (root)
 	$(BENCH) criu-stock debian-redis bin/vzbench

@@ -51,8 +51,9 @@ func main() {
 	defer stop()
 	b.ctx = ctx
 	if err := sides.Run(ctx, func(t beside.Turn) error {
-		b.turn = t
-		return b.run(*rate, strings.Split(*parts, ","))
+		side := *b
+		side.turn = t
+		return side.run(*rate, strings.Split(*parts, ","))
 	}); err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		os.Exit(1)
@@ -61,6 +62,9 @@ func main() {
 
 func (b *bench) run(rate string, parts []string) (err error) {
 	cfg := lab.Config{Name: "benchreplica", Masters: 1, Nodes: 2, Ephemeral: true}
+	if b.turn.Released() {
+		cfg.Name += "-release"
+	}
 	if b.Cluster, err = b.turn.Up(b.ctx, cfg); err != nil {
 		return err
 	}
@@ -81,6 +85,13 @@ func (b *bench) run(rate string, parts []string) (err error) {
 	return b.err
 }
 
+func (b *bench) printf(format string, args ...any) {
+	if b.turn.Released() {
+		format = "release: " + format
+	}
+	fmt.Printf(format, args...)
+}
+
 func (b *bench) try(f func() error) {
 	if b.err == nil {
 		b.err = f()
@@ -93,6 +104,7 @@ func (b *bench) do(line string, more ...string) {
 }
 
 func (b *bench) create(flags string) {
+	b.turn.Yield()
 	b.do("create ct --on n1 --start --layout " + b.layout + " " + flags)
 }
 
@@ -119,6 +131,6 @@ func (b *bench) judge(what string, ratio, goal float64) {
 		result = "MISSED"
 	}
 	if b.err == nil {
-		fmt.Printf("%s; %s: %.3f (goal: at most %g)\n", what, result, ratio, goal)
+		b.printf("%s; %s: %.3f (goal: at most %g)\n", what, result, ratio, goal)
 	}
 }

@@ -14,9 +14,11 @@ func (b *bench) moves() {
 	b.sh(fmt.Sprintf("for f in 1 2 3 4 5; do dd if=/dev/urandom of=/data$f bs=1M count=%d conv=fsync; done", b.mib/5))
 	// Before each move, one of the files changes in place.
 	const change = "for i in 1 2 3 4 5 6 7 8 9 10; do dd if=/dev/urandom of=/data1 bs=64K count=16 seek=$((RANDOM % ($(stat -c %s /data1) / 65536))) conv=notrunc; done"
+	b.turn.Yield()
 	plainAway, plainBack := b.job("evacuate n1 --no-retain"), b.job("restore n1")
 	var away, back []time.Duration
 	for range 7 {
+		b.turn.Yield()
 		b.do("evacuate n1 --prepare")
 		b.sh(change)
 		away = append(away, b.job("evacuate n1"))

@@ -27,9 +27,11 @@ func (b *bench) rounds(fill, change string) []time.Duration {
 	b.do("set ct --replica n2 --replica-interval 2s") // a node reports only its last round, once a second
 	var took []time.Duration
 	for s := b.nextRound(1, 0); len(took) < 15; took = append(took, s.Last.Took) {
+		b.turn.Yield()
 		b.sh(change)
 		s = b.nextRound(s.Rounds, 1)
 	}
+	b.turn.Yield()
 	b.do("destroy ct --force")
 	return took
 }
@@ -59,6 +61,7 @@ func (b *bench) pgbench() {
 		replicated := (i+1)%4 >= 2 // without, with, with, without: a drift favours neither
 		b.do("set ct --replica none")
 		b.postgres("psql -c vacuum -c checkpoint")
+		b.turn.Yield()
 		var before cluster.ReplicaStatus
 		if replicated {
 			b.do("set ct --replica n2 --replica-interval 30s")
@@ -69,11 +72,11 @@ func (b *bench) pgbench() {
 		var rate float64
 		b.try(func() error { _, err := fmt.Sscan(text, &rate); return err })
 		if tps[replicated] = append(tps[replicated], rate); !replicated {
-			fmt.Printf("no replica: %.0f tps\n", rate)
+			b.printf("no replica: %.0f tps\n", rate)
 			continue
 		}
 		s := b.nextRound(before.Rounds, 0)
-		fmt.Printf("%d rounds: %.0f tps; the last sent %d MiB in %v, and paused for %v\n", s.Rounds-before.Rounds, rate, s.Last.Bytes>>20, s.Last.Took, s.Last.Pause)
+		b.printf("%d rounds: %.0f tps; the last sent %d MiB in %v, and paused for %v\n", s.Rounds-before.Rounds, rate, s.Last.Bytes>>20, s.Last.Took, s.Last.Pause)
 		pauses = append(pauses, s.Last.Pause)
 	}
 	with, without := stats.Median(tps[true]), stats.Median(tps[false])
@@ -86,9 +89,10 @@ func (b *bench) pgbench() {
 
 func (b *bench) backupPause() []time.Duration {
 	b.do("set ct --replica none")
+	b.turn.Yield()
 	b.postgres("setsid pgbench -n -c 4 -T 3600 postgres >/dev/null 2>&1 &")
 	var pauses []time.Duration
-	for range b.pairs {
+	for range 5 {
 		var made struct{ Pause time.Duration }
 		file := filepath.Join(b.Lab.Dir(), "ct.tar.zst")
 		b.try(func() error { return b.JSON(b.ctx, &made, "backup", "ct", "--output", file) })

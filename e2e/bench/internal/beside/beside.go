@@ -3,8 +3,10 @@ package beside
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
+	"iter"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -33,6 +35,17 @@ func (o *Options) Flags() {
 type Turn struct {
 	programs string
 	note     func(row string, value float64)
+	yield    func()
+}
+
+// Released tells whether it has the release's programs.
+func (t Turn) Released() bool { return t.programs != "" }
+
+// Yield lets the other side run up to its next Yield, so that a slow spell of the machine hits both. The lab must be idle, and have a name of its own.
+func (t Turn) Yield() {
+	if t.yield != nil {
+		t.yield()
+	}
 }
 
 // Up is [harness.Up] with the side's programs.
@@ -68,15 +81,24 @@ func (o Options) Run(ctx context.Context, measure func(Turn) error) error {
 		samples        map[string][]float64
 	}{{"this checkout", "", map[string][]float64{}}, {o.Release, filepath.Join(strings.TrimSpace(string(dir)), "bin"), map[string][]float64{}}}
 	var rows []string
-	for i := range 2 * o.turns {
-		side := sides[(i+1)/2%2] // a drift favours neither
-		fmt.Printf("== %s\n", side.name)
-		if err := measure(Turn{side.programs, func(row string, value float64) {
-			if side.samples[row] = append(side.samples[row], value); !slices.Contains(rows, row) {
-				rows = append(rows, row)
+	work := func(i uint) func(yield func()) error {
+		side := sides[i%2]
+		return func(yield func()) error {
+			fmt.Printf("== %s\n", side.name)
+			note := func(row string, value float64) {
+				if side.samples[row] = append(side.samples[row], value); !slices.Contains(rows, row) {
+					rows = append(rows, row)
+				}
 			}
-		}}); err != nil {
-			return fmt.Errorf("%s: %w", side.name, err)
+			if err := measure(Turn{side.programs, note, yield}); err != nil {
+				return fmt.Errorf("%s: %w", side.name, err)
+			}
+			return nil
+		}
+	}
+	for i := range o.turns {
+		if err := alternate(work(i), work(i+1)); err != nil { // a drift favours neither
+			return err
 		}
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
@@ -86,4 +108,23 @@ func (o Options) Run(ctx context.Context, measure func(Turn) error) error {
 		fmt.Fprintf(out, "%s\t%.1f\t%.1f\t%.2f\t%d\n", row, ours, theirs, ours/theirs, len(sides[0].samples[row]))
 	}
 	return out.Flush()
+}
+
+// alternate runs one of the works at a time, and changes to the next whenever it yields or ends.
+func alternate(works ...func(yield func()) error) (err error) {
+	var queue []func() (struct{}, bool)
+	for _, work := range works {
+		resume, stop := iter.Pull(func(yield func(struct{}) bool) {
+			failure := work(func() { yield(struct{}{}) })
+			err = errors.Join(err, failure)
+		})
+		defer stop()
+		queue = append(queue, resume)
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
+		if _, more := queue[0](); more {
+			queue = append(queue, queue[0])
+		}
+	}
+	return err
 }
