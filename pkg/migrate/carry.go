@@ -76,9 +76,9 @@ func (s *Source) introduceTarget() {
 	}
 }
 
-// updateCarrier exchanges with the engine what has to be known before the freeze.
-func (s *Source) updateCarrier(ctx context.Context) (err error) {
-	s.introduceTarget()
+// countWork finds what a freeze would have to do besides the transfer. Only the count before the freeze has to succeed.
+func (s *Source) countWork(ctx context.Context) (err error) {
+	s.takeCensus()
 	if c, ok := carrierOf(s.cfg.Engine); ok {
 		s.unlinked, err = c.UnlinkedBytes(ctx, s.attempt)
 	}

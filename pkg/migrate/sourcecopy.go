@@ -62,7 +62,7 @@ func (s *Source) beginLadder(ctx context.Context, m cluster.Migration) error {
 			return err
 		}
 	}
-	if s.takeCensus(); m.KeepGoal { // nothing is copied in vain
+	if _ = s.countWork(ctx); m.KeepGoal { // nothing is copied in vain
 		return s.withinReach(m)
 	}
 	return nil
@@ -99,6 +99,9 @@ func (s *Source) runningRounds(ctx context.Context, m cluster.Migration) error {
 	}
 	if err := s.memoryRounds(ctx); err != nil || !s.live() {
 		return err
+	}
+	if s.unlinked > 0 { // they may have been closed during the copy
+		_ = s.countWork(ctx)
 	}
 	return s.inTime(ctx, m)
 }
@@ -241,10 +244,10 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 		}
 		return s.cfg.Quiesce()
 	}
-	if err := s.updateCarrier(ctx); err != nil {
+	s.introduceTarget()
+	if err := s.countWork(ctx); err != nil {
 		return err
 	}
-	s.takeCensus()
 	g, gctx := errgroup.WithContext(ctx)
 	// Whatever changed until now is not left for the freeze. With a change tracker that costs little.
 	g.Go(func() error { return s.round(gctx) })
