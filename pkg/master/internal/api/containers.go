@@ -132,7 +132,8 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 	out, err := s.change(ctx, "DestroyContainer", r, r.Name, r.DryRun, func(tx *store.Tx, c *cluster.Container) error {
 		lost = record.PortsLost(tx.State(), *c)
 		if storage := c.Spec.SharedStorage(); c.Untraced && storage != "" {
-			lost = append(lost, fmt.Sprintf("container %s: an unknown host may use its files, so those on the storage %s are not deleted; see 'verify'", record.Label(*c), storage))
+			lost = append(lost, fmt.Sprintf("container %s: an unknown host may use its files, so those on the storage %s are not deleted; delete the directory %s there when no host does",
+				record.Label(*c), storage, c.CTID))
 		}
 		if c.State == cluster.ContainerDestroying {
 			return nil
