@@ -59,19 +59,24 @@ func (c *calls) end() {
 	}
 }
 
-// drain lets no further call in and waits for those under way, at most d.
-func (c *calls) drain(d time.Duration) {
+// shut lets no further call in. The channel is closed when those under way have ended.
+func (c *calls) shut() <-chan struct{} {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.closing = true
 	c.idle = make(chan struct{})
 	if c.n == 0 {
 		close(c.idle)
 	}
-	c.mu.Unlock()
+	return c.idle
+}
+
+// drain lets no further call in and waits for those under way, at most d.
+func (c *calls) drain(d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
-	case <-c.idle:
+	case <-c.shut():
 	case <-timer.C:
 	}
 }

@@ -57,6 +57,8 @@ type Log struct {
 	barrier  atomic.Uint64            // the last term in which a barrier of ours was committed
 	presence atomic.Pointer[presence] // nil: the directory is not open yet
 	calls    calls
+
+	heartbeats calls // from a leader
 }
 
 // New returns a member that does nothing before Run. It fails when conf lacks something.
@@ -126,15 +128,24 @@ func (l *Log) Run(ctx context.Context) (err error) {
 	closeErr := trans.Close()
 	if errors.Is(err, ErrDiskHung) {
 		// Whatever else is done hangs too, as long as the disk does.
-		go func() { _ = errors.Join(r.Shutdown().Error(), d.close()) }()
+		go func() { _ = errors.Join(l.shutdown(), d.close()) }()
 		return err
 	}
-	if hung := new(calls).await(context.Background(), shutdownTimeout, func() error { return r.Shutdown().Error() }); hung != nil {
+	if hung := new(calls).await(context.Background(), shutdownTimeout, l.shutdown); hung != nil {
 		return errors.Join(err, fmt.Errorf("raft: shut down: %w", hung))
 	}
 	stopBeat()
 	<-watched
 	return errors.Join(err, closeErr, d.close())
+}
+
+// shutdown ends raft, and returns when nothing of it uses the disk. The library waits only for its own goroutines, but handles
+// heartbeats in the transport's, and one of a later term writes that term.
+func (l *Log) shutdown() error {
+	idle := l.heartbeats.shut()
+	err := l.raft.Shutdown().Error()
+	<-idle
+	return err
 }
 
 // watch writes the canary until ctx ends.
@@ -186,7 +197,7 @@ func (l *Log) start(d *disk) (*raft.Raft, *raft.NetworkTransport, error) {
 	if err != nil {
 		return nil, nil, errors.Join(err, trans.Close())
 	}
-	r, err := raft.NewRaft(conf, l.fsm, entries, logs, d.snapshots, tracked{trans, &l.peers})
+	r, err := raft.NewRaft(conf, l.fsm, entries, logs, d.snapshots, tracked{trans, &l.peers, &l.heartbeats})
 	if err != nil {
 		return nil, nil, errors.Join(err, trans.Close())
 	}

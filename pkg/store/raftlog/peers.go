@@ -137,10 +137,23 @@ func (p *peers) overdue(term uint64, now time.Time) bool {
 	return now.Sub(p.since) >= contactFresh
 }
 
-// tracked is a transport that notes what the followers answer.
+// tracked is a transport that notes what the followers answer, and which heartbeats are being handled.
 type tracked struct {
 	*raft.NetworkTransport
-	peers *peers
+	peers      *peers
+	heartbeats *calls
+}
+
+// SetHeartbeatHandler implements [raft.Transport].
+func (t tracked) SetHeartbeatHandler(handle func(raft.RPC)) {
+	t.NetworkTransport.SetHeartbeatHandler(func(rpc raft.RPC) {
+		if !t.heartbeats.begin() {
+			rpc.Respond(nil, errStopped)
+			return
+		}
+		defer t.heartbeats.end()
+		handle(rpc)
+	})
 }
 
 // AppendEntries implements [raft.Transport]. Heartbeats come through here, too; they confirm nothing.
