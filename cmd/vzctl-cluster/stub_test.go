@@ -16,6 +16,7 @@ import (
 var stubUse = regexp.MustCompile(`^(vzpb\.\w*Client|grpc\.CallOption|cli\.(Call|Watch|Open))$`)
 
 // TestOnlyClientUsesStub: the clients may name a method for package client to call, as in vzpb.ClusterClient.Status, and no more.
+// Masters that talk to each other are no clients, nor are agents. REST passes its plain routes on without a stub, as a follower does.
 func TestOnlyClientUsesStub(t *testing.T) {
 	files, methods := token.NewFileSet(), 0
 	check := func(n ast.Node) bool {
@@ -35,7 +36,7 @@ func TestOnlyClientUsesStub(t *testing.T) {
 		}
 		return true
 	}
-	for _, dir := range []string{".", "../../internal/frontend", "../../terraform-provider-vzcluster"} {
+	for _, dir := range []string{".", "../vzmaster", "../../internal/batch", "../../internal/frontend", "../../pkg/master/internal/rest", "../../terraform-provider-vzcluster"} {
 		err := filepath.WalkDir(dir, func(file string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(file) != ".go" || strings.HasSuffix(file, "_test.go") {
 				return err

@@ -11,13 +11,11 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -32,9 +30,7 @@ func enrollCommand() *cobra.Command {
 		Short: "Exchange a join token for this master's certificate, without starting the master",
 		Long: "Exchanges a join token for this master's certificate, without starting the master. With --user it also adds an administrator, and gives\n" +
 			"the context to the user who runs this, unless that user has a context for the cluster.",
-		Args:          cobra.NoArgs,
-		SilenceUsage:  true,
-		SilenceErrors: true,
+		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := cluster.ValidateNodeName(o.id); err != nil {
 				return fmt.Errorf("--id: %w", err)
@@ -79,13 +75,10 @@ func addAdmin(ctx context.Context, self *identity.Identity, user string, join, m
 	if err != nil {
 		return err
 	}
-	conn := cli.NewClient(slices.Clone(join), func(addr string) (*grpc.ClientConn, error) { return rpc.Dial(addr, self.Client(identity.AnyMaster)) })
-	defer conn.Close()
-	conn.Locate = func(ctx context.Context, addr string) ([]string, error) {
-		return identity.Locate(ctx, addr, self.Authorities())
-	}
+	others := connect(self, join, enrollTimeout)
+	defer others.Close()
 	req := &vzpb.AddUserRequest{OpKey: rand.Text(), Name: user, Role: string(cluster.RoleAdmin), Csr: key.CSR}
-	resp, err := client.Submit(ctx, client.Over(conn, enrollTimeout), vzpb.ClusterClient.AddUser, req)
+	resp, err := client.Submit(ctx, others, vzpb.ClusterClient.AddUser, req)
 	if client.Is(err, cli.Conflict) {
 		return fmt.Errorf("user %s was not added (%w); if it is left from an earlier master of this name, run 'vzctl-cluster user remove %[1]s' on another", user, err)
 	} else if err != nil {

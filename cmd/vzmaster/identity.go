@@ -5,8 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"slices"
+	"time"
 
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/rpc"
 )
 
 // defaultIdentityDir is apart from --data-dir: a master that starts afresh with an empty one is still who it was.
@@ -35,4 +42,13 @@ func (o *options) identity(ctx context.Context) (c credentials, err error) {
 	}
 	c.founding, err = identity.ReadFounding(e.Dir)
 	return c, err
+}
+
+// connect returns a client that calls the masters at addrs, or those that nodes there know, as this master.
+func connect(self *identity.Identity, addrs []string, timeout time.Duration) *client.Client {
+	conn := cli.NewClient(slices.Clone(addrs), func(addr string) (*grpc.ClientConn, error) { return rpc.Dial(addr, self.Client(identity.AnyMaster)) })
+	conn.Locate = func(ctx context.Context, addr string) ([]string, error) {
+		return identity.Locate(ctx, addr, self.Authorities())
+	}
+	return client.Over(conn, timeout)
 }

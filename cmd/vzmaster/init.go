@@ -36,10 +36,8 @@ func initCommand() *cobra.Command {
 			"and a host that has an identity already is left alone.\n\n" +
 			"Join tokens for the other hosts can be created right away, a file for each in --token-dir; or later with 'vzctl-cluster node token' and\n" +
 			"'vzctl-cluster master token'.",
-		Args:          cobra.NoArgs,
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		RunE:          func(c *cobra.Command, _ []string) error { return o.run(time.Now(), c.OutOrStdout()) },
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return o.run(time.Now(), c.OutOrStdout()) },
 	}
 	f := c.Flags()
 	f.StringVar(&o.id, "id", "", "permanent name of this master (default: the host's name)")

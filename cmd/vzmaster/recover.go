@@ -33,10 +33,8 @@ func recoverCommand() *cobra.Command {
 			"What only the lost masters knew is lost, though it was acknowledged. Containers keep running; none is changed until the nodes have\n" +
 			"reported where it really is. The old data directory is kept beside the new one. The other masters may never start on their old\n" +
 			"data again; they join with empty directories.",
-		Args:          cobra.NoArgs,
-		SilenceUsage:  true,
-		SilenceErrors: true,
-		RunE:          func(c *cobra.Command, _ []string) error { return r.run(c.InOrStdin(), c.ErrOrStderr()) },
+		Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error { return r.run(c.InOrStdin(), c.ErrOrStderr()) },
 	}
 	c.Flags().StringVar(&r.dataDir, "data-dir", "/var/lib/vzmaster", "data directory of this master")
 	c.Flags().StringVar(&r.raftAddr, "raft-advertise", "", "address of its raft as other masters reach it, HOST:PORT")

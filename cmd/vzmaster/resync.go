@@ -3,24 +3,20 @@ package main
 import (
 	"context"
 	"crypto/rand"
-	"encoding/hex"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/pkg/store/raftlog"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// resyncTimeout bounds each call to the other masters.
+// resyncTimeout is how long each call looks for another master that answers.
 const resyncTimeout = 30 * time.Second
 
 // resyncOptions are the command line of resync.
@@ -73,31 +69,33 @@ func (o *resyncOptions) run(ctx context.Context) (string, error) {
 	case len(o.masters) == 0:
 		return "", fmt.Errorf("%s does not know the other masters: give their API addresses as --masters", o.dataDir)
 	}
+	id, err := identity.Open(o.identityDir)
+	if err != nil {
+		return "", fmt.Errorf("nothing was changed in %s: this master's identity: %w", o.dataDir, err)
+	}
+	others := connect(id, o.masters, resyncTimeout)
+	defer others.Close()
 	release, err := raftlog.Claim(o.dataDir)
 	if err != nil {
 		return "", fmt.Errorf("the master must not run meanwhile: %w", err)
 	}
-	var self cluster.Master
-	var term uint64
-	err = o.ask(ctx, func(ctx context.Context, api vzpb.ClusterClient) (err error) {
-		if self, err = o.remove(ctx, api, who.Self); err != nil {
-			return err
+	var now cluster.Status
+	self, err := o.remove(ctx, others, who.Self)
+	if err == nil {
+		if now, err = others.Status(ctx); err == nil && now.Term == 0 {
+			err = errors.New("there is no leader")
 		}
-		term, err = reached(ctx, api)
-		return err
-	})
+	}
 	if err := errors.Join(err, release()); err != nil {
 		return "", fmt.Errorf("nothing was changed in %s: %w", o.dataDir, err)
 	}
 	// From here on a run that is interrupted can be run again.
-	aside, err := raftlog.Empty(o.dataDir, o.id, term)
+	aside, err := raftlog.Empty(o.dataDir, o.id, now.Term)
 	if err != nil {
 		return "", err
 	}
-	err = o.ask(ctx, func(ctx context.Context, api vzpb.ClusterClient) error {
-		_, err := api.AddMaster(ctx, &vzpb.AddMasterRequest{Id: self.ID, RaftAddr: self.RaftAddr, ApiAddr: self.APIAddr})
-		return err
-	})
+	// It is idempotent and has no operation key, so it is repeated as a query is.
+	_, err = client.Query(ctx, others, vzpb.ClusterClient.AddMaster, &vzpb.AddMasterRequest{Id: self.ID, RaftAddr: self.RaftAddr, ApiAddr: self.APIAddr})
 	if err != nil {
 		return "", fmt.Errorf("the old data is in %s, but the others did not add %s again: %w; start it with --join, or run this again", aside, o.id, err)
 	}
@@ -107,42 +105,10 @@ func (o *resyncOptions) run(ctx context.Context) (string, error) {
 	return fmt.Sprintf("master %s may start again: it will fetch everything from the others; its old data is in %s, remove that when it is no longer wanted", o.id, aside), nil
 }
 
-// ask calls f with one master after the other until one could answer.
-func (o *resyncOptions) ask(ctx context.Context, f func(context.Context, vzpb.ClusterClient) error) error {
-	who, err := identity.Open(o.identityDir)
-	if err != nil {
-		return fmt.Errorf("this master's identity: %w", err)
-	}
-	var last error
-	for _, addr := range o.masters {
-		conn, err := rpc.Dial(addr, who.Client(identity.AnyMaster))
-		if err != nil {
-			last = err
-			continue
-		}
-		ctx, cancel := context.WithTimeout(ctx, resyncTimeout)
-		err = f(ctx, vzpb.NewClusterClient(conn))
-		cancel()
-		_ = conn.Close() // nothing more is wanted of it
-		if err == nil {
-			return nil
-		}
-		last = fmt.Errorf("master %s: %s", addr, status.Convert(err).Message())
-		if c := status.Code(err); c != codes.Unavailable && c != codes.DeadlineExceeded {
-			return last
-		}
-	}
-	return fmt.Errorf("no other master could answer, the last: %w", last)
-}
-
 // remove has the others forget this master and returns its record; known is what an earlier run has found.
-func (o *resyncOptions) remove(ctx context.Context, api vzpb.ClusterClient, known cluster.Master) (cluster.Master, error) {
-	list, err := api.ListMasters(ctx, &vzpb.ListMastersRequest{})
+func (o *resyncOptions) remove(ctx context.Context, others *client.Client, known cluster.Master) (cluster.Master, error) {
+	infos, err := client.QueryRecord[[]cluster.MasterInfo](ctx, others, vzpb.ClusterClient.ListMasters, &vzpb.ListMastersRequest{})
 	if err != nil {
-		return known, err
-	}
-	var infos []cluster.MasterInfo
-	if err := json.Unmarshal(list.GetJson(), &infos); err != nil {
 		return known, err
 	}
 	for _, info := range infos {
@@ -155,33 +121,12 @@ func (o *resyncOptions) remove(ctx context.Context, api vzpb.ClusterClient, know
 		if err := (raftlog.Owner{ID: o.id, Peers: o.masters, Self: info.Master}).Note(o.dataDir); err != nil {
 			return known, err
 		}
-		_, err := api.RemoveMaster(ctx, &vzpb.RemoveMasterRequest{OpKey: opKey(), Ids: []string{o.id}, Force: true, KeepIdentity: true})
+		_, err := client.Submit(ctx, others, vzpb.ClusterClient.RemoveMaster,
+			&vzpb.RemoveMasterRequest{OpKey: "resync-" + rand.Text(), Ids: []string{o.id}, Force: true, KeepIdentity: true})
 		return info.Master, err
 	}
 	if known.ID == "" {
 		return known, fmt.Errorf("the cluster has no master %q: 'vzctl-cluster master list' shows them", o.id)
 	}
 	return known, nil
-}
-
-// reached is the term of the present leader.
-func reached(ctx context.Context, api vzpb.ClusterClient) (uint64, error) {
-	resp, err := api.Status(ctx, &vzpb.StatusRequest{})
-	if err != nil {
-		return 0, err
-	}
-	var st cluster.Status
-	if err := json.Unmarshal(resp.GetJson(), &st); err != nil {
-		return 0, err
-	}
-	if st.Term == 0 {
-		return 0, errors.New("there is no leader")
-	}
-	return st.Term, nil
-}
-
-func opKey() string {
-	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
-	return "resync-" + hex.EncodeToString(b[:])
 }

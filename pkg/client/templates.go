@@ -22,26 +22,42 @@ func (c *Client) Templates(ctx context.Context) ([]cluster.Template, error) {
 func (c *Client) ImportTemplate(ctx context.Context, name string, tar io.ReaderAt, size int64) (cluster.Template, error) {
 	h := &vzpb.ImportTemplateRequest_Header{OpKey: Key(ctx), Name: name, Size: uint64(size)}
 	var resp *vzpb.TemplateResponse
-	err := c.Untimed().change(ctx, h.OpKey, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) error {
-		ctx, cancel := context.WithCancel(ctx) // ends the stream if the tar cannot be read to its end
-		defer cancel()
-		stream, err := stub.ImportTemplate(ctx, opts...)
-		if err != nil {
-			return err
-		}
-		next := &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: h}}
-		for sent := int64(0); stream.Send(next) == nil && sent < size; { // why a Send fails shows at CloseAndRecv
-			buf := make([]byte, min(chunk, size-sent))
-			if n, err := tar.ReadAt(buf, sent); n < len(buf) {
-				return clienterr.Errorf(Internal, "read template: %v", err)
-			}
-			sent += int64(len(buf))
-			next = &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: buf}}
-		}
-		resp, err = stream.CloseAndRecv()
+	err := c.Untimed().change(ctx, h.OpKey, func(ctx context.Context, stub vzpb.ClusterClient, opts ...grpc.CallOption) (err error) {
+		resp, err = sendTemplate(ctx, stub, h, io.NewSectionReader(tar, 0, size), opts...)
 		return err
 	})
 	return Record[cluster.Template](resp, err)
+}
+
+// StreamTemplate is [Client.ImportTemplate] for a tar that can be read only once. It is never sent twice.
+func (c *Client) StreamTemplate(ctx context.Context, name string, tar io.Reader, size int64) (cluster.Template, error) {
+	stub, err := c.stream(ctx)
+	if err != nil {
+		return cluster.Template{}, err
+	}
+	resp, err := sendTemplate(ctx, stub, &vzpb.ImportTemplateRequest_Header{OpKey: Key(ctx), Name: name, Size: uint64(size)}, tar)
+	if err != nil && !Is(err, Internal) {
+		err = clienterr.StreamError(ctx, err)
+	}
+	return Record[cluster.Template](resp, err)
+}
+
+func sendTemplate(ctx context.Context, stub vzpb.ClusterClient, h *vzpb.ImportTemplateRequest_Header, tar io.Reader, opts ...grpc.CallOption) (*vzpb.TemplateResponse, error) {
+	ctx, cancel := context.WithCancel(ctx) // ends the stream if the tar cannot be read to its end
+	defer cancel()
+	stream, err := stub.ImportTemplate(ctx, opts...)
+	if err != nil {
+		return nil, err
+	}
+	next := &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: h}}
+	for left := int64(h.Size); stream.Send(next) == nil && left > 0; left -= chunk { // why a Send fails shows at CloseAndRecv
+		buf := make([]byte, min(chunk, left))
+		if _, err := io.ReadFull(tar, buf); err != nil {
+			return nil, clienterr.Errorf(Internal, "read template: %v", err)
+		}
+		next = &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: buf}}
+	}
+	return stream.CloseAndRecv()
 }
 
 // RemoveTemplate removes a template. Containers that were created from it are not affected.

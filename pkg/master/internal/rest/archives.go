@@ -53,42 +53,42 @@ type Imported struct {
 	Blockers     *cluster.Blockers `json:"blockers,omitempty"`
 }
 
-var restoreArchive = composite(describeForm[RestoreOptions], func(c *call) error {
+var restoreArchive = composite(describeForm[RestoreOptions], func(c *call) (any, error) {
 	var o RestoreOptions
 	file, given, err := c.readForm(&o)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	options := importer.Options{As: o.As}
 	options.On, options.Start = o.On, o.Start
 	if err := override(&options, o.Spec, given); err != nil {
-		return err
+		return nil, err
 	}
 	if options.Privileged != nil {
-		return invalidField("spec.privileged", "spec.privileged: a restored container is as privileged as its original; leave it out")
+		return nil, invalidField("spec.privileged", "spec.privileged: a restored container is as privileged as its original; leave it out")
 	}
 	return c.runImporter(options, func(ctx context.Context, m *importer.Importer) (importer.Result, error) {
 		return m.Restore(ctx, "file", file, 0)
 	})
 })
 
-var importArchive = composite(describeForm[ImportOptions], func(c *call) error {
+var importArchive = composite(describeForm[ImportOptions], func(c *call) (any, error) {
 	var o ImportOptions
 	file, given, err := c.readForm(&o)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	options := importer.Options{As: o.As, Stopped: o.NoStart, DryRun: o.DryRun, NewMAC: o.NewMAC, AllowEmpty: o.AllowEmpty, Networks: o.BridgeMap}
 	options.On = o.On
 	if err := override(&options, o.Spec, given); err != nil {
-		return err
+		return nil, err
 	}
 	var conf []byte
 	if o.Conf != "" {
 		conf = []byte(o.Conf)
 	}
 	name := cmp.Or(file.FileName(), "file") // that of a vzdump archive has the CTID
-	return c.withRoot(file, cluster.MaxBytes, func(root *rootfs.Root) error {
+	return c.withRoot(file, cluster.MaxBytes, func(root *rootfs.Root) (any, error) {
 		return c.runImporter(options, func(ctx context.Context, m *importer.Importer) (importer.Result, error) {
 			return m.ImportAny(ctx, root, name, conf)
 		})
@@ -102,7 +102,7 @@ func describeForm[Options any](s *schemas, r *route, op *huma.Operation) {
 		"file":    {Type: huma.TypeString, Format: "binary", Description: "The archive. It must be the last part."}}}
 	op.Parameters = append(op.Parameters, keyParam())
 	op.RequestBody = &huma.RequestBody{Required: true, Content: content(mediaForm, form)}
-	jsonAnswer[Imported](s, op)
+	jsonAnswer[Imported](s, r, op)
 }
 
 // readForm decodes the part `options`, and returns the part `file` and the fields that the options' spec names.
@@ -202,7 +202,7 @@ func override(o *importer.Options, spec cluster.Spec, given []string) error {
 var asOptions = strings.NewReplacer("--as CTID or --as NAME", "`as`", "--as CTID", "`as`", "--as", "`as`", "--conf", "`conf`", "--new-mac", "`new_mac`",
 	"--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false")
 
-func (c *call) runImporter(o importer.Options, run func(context.Context, *importer.Importer) (importer.Result, error)) error {
+func (c *call) runImporter(o importer.Options, run func(context.Context, *importer.Importer) (importer.Result, error)) (any, error) {
 	out := Imported{Warnings: []string{}}
 	r, err := run(client.WithKey(c.ctx, c.opKey()), &importer.Importer{Options: o, Client: c.server.cfg.Client, Warn: func(format string, args ...any) {
 		out.Warnings = append(out.Warnings, asOptions.Replace(fmt.Sprintf(format, args...)))
@@ -210,7 +210,7 @@ func (c *call) runImporter(o importer.Options, run func(context.Context, *import
 	if err != nil {
 		p := problemOf(err)
 		p.Detail = asOptions.Replace(p.Detail)
-		return p
+		return nil, p
 	}
 	for i, n := range r.NoEquivalent {
 		r.NoEquivalent[i].Reason = asOptions.Replace(n.Reason)
@@ -219,5 +219,5 @@ func (c *call) runImporter(o importer.Options, run func(context.Context, *import
 		out.Warnings = append(out.Warnings, "not checked for live migration: "+r.CheckError.Error())
 	}
 	out.Container, out.Summary, out.Format, out.NoEquivalent, out.Blockers = r.Container, r.Summary, r.Format, r.NoEquivalent, r.Blockers
-	return c.reply(out)
+	return out, nil
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/protobuf/types/dynamicpb"
 
 	"github.com/vzcluster/vzcluster/pkg/auth"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/internal/release"
@@ -29,6 +30,8 @@ type call struct {
 	route   *route
 	peer    identity.Peer
 	sent    []byte // the JSON body, once it has been read
+	fields  object // the request of the route's method, by the names in JSON; nil for a raw route
+	release func() // gives up the place among the open streams, if it has one
 	// ctx names the peer to the Cluster service. A call made without it would have the master's own rights.
 	ctx context.Context
 }
@@ -44,16 +47,27 @@ func (s *Server) serve(r *route) http.HandlerFunc {
 		auth.Forward(identity.NewContext(context.Background(), peer), md)
 		ctx, cancel := context.WithCancel(release.Announce(metadata.NewOutgoingContext(req.Context(), md)))
 		defer cancel()
-		c := &call{ResponseWriter: w, control: http.NewResponseController(w), req: req, server: s, route: r, peer: peer, ctx: ctx}
-		serve := (*call).plain
-		if r.custom != nil {
-			serve = r.custom.serve
-		}
-		if err := serve(c); err != nil {
+		c := &call{ResponseWriter: w, control: http.NewResponseController(w), req: req, server: s, route: r, peer: peer, ctx: ctx, release: func() {}}
+		if err := c.run(); err != nil {
 			fail(w, c.explain(err))
 			c.linger()
 		}
 	}
+}
+
+// run reads the request, has it served, and sends the answer.
+func (c *call) run() (err error) {
+	defer func() { c.release() }()
+	if !c.route.raw {
+		if c.fields, err = c.readFields(); err != nil {
+			return err
+		}
+	}
+	answer, err := c.route.serve(c)
+	if err != nil || answer == nil {
+		return err
+	}
+	return write(c.ResponseWriter, http.StatusOK, mediaJSON, answer)
 }
 
 // claimed is who the request says it is from: by its bearer token, else its cookie, else its certificate. The leader checks the claim.
@@ -83,7 +97,7 @@ func claimed(req *http.Request) (identity.Peer, error) {
 // admit refuses a caller who may not use the route, before any work is done for them. The refusal comes from the method itself, which
 // audits it.
 func (c *call) admit() error {
-	who, err := vzpb.NewClusterClient(c.server.cfg.Cluster).GetCaller(c.ctx, &vzpb.GetCallerRequest{})
+	who, err := client.Query(c.ctx, c.server.cfg.Client, vzpb.ClusterClient.GetCaller, &vzpb.GetCallerRequest{})
 	if err != nil || cluster.Role(who.Role).Includes(c.route.rule.User) {
 		return err
 	}
@@ -94,10 +108,7 @@ func (c *call) admit() error {
 	case name != "":
 		fields["name"] = name
 	}
-	next, err := c.open(fields)
-	if err == nil {
-		_, err = next()
-	}
+	_, _, err = c.open(fields)
 	if status.Code(err) != codes.PermissionDenied { // the role has changed meanwhile
 		return status.Error(codes.Unavailable, "your role could not be checked; send the request again")
 	}
@@ -105,42 +116,28 @@ func (c *call) admit() error {
 }
 
 // plain serves a route that needs no handler of its own.
-func (c *call) plain() error {
-	fields, err := c.fields()
-	if err != nil {
-		return err
+func (c *call) plain() (any, error) {
+	if !c.route.streams() {
+		return c.invoke()
 	}
-	if c.route.streams() {
-		return c.follow(fields, func(m protoreflect.Message) ([]event, error) {
-			data, err := render(m)
-			return []event{{data: data}}, err
-		})
-	}
-	out, err := c.invoke(fields)
-	if err != nil {
-		return err
-	}
-	return c.reply(out)
+	return nil, c.follow(func(m protoreflect.Message) ([]event, error) {
+		data, err := render(m)
+		return []event{{data: data}}, err
+	})
 }
 
-func (c *call) reply(v any) error { return write(c.ResponseWriter, http.StatusOK, mediaJSON, v) }
-
 // invoke calls the route's method and renders its answer.
-func (c *call) invoke(fields object) (object, error) {
+func (c *call) invoke() (object, error) {
 	r := c.route
 	if r.method.IsStreamingServer() {
-		next, err := c.open(fields)
-		if err != nil {
-			return nil, err
-		}
-		first, err := next()
+		first, _, err := c.open(c.fields)
 		if err != nil {
 			return nil, err
 		}
 		return render(first)
 	}
 	out := dynamicpb.NewMessage(r.method.Output())
-	if err := c.invokeInto(fields, out); err != nil {
+	if err := c.invokeInto(out); err != nil {
 		return nil, err
 	}
 	if r.record {
@@ -156,27 +153,29 @@ func (c *call) invoke(fields object) (object, error) {
 	return render(list.Get(0).Message())
 }
 
-func (c *call) invokeInto(fields object, out proto.Message) error {
-	in, err := message(c.route.method.Input(), fields)
+func (c *call) invokeInto(out proto.Message) error {
+	in, err := message(c.route.method.Input(), c.fields)
 	if err != nil {
 		return err
 	}
 	return c.server.cfg.Cluster.Invoke(c.ctx, c.route.fullMethod(), in, out)
 }
 
-// open calls a method that streams its answers.
-func (c *call) open(fields object) (next func() (protoreflect.Message, error), err error) {
+// open calls a method that streams its answers, and waits for the first.
+func (c *call) open(fields object) (first protoreflect.Message, next func() (protoreflect.Message, error), err error) {
 	in, err := message(c.route.method.Input(), fields)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	stream, err := c.server.cfg.Cluster.NewStream(c.ctx, &grpc.StreamDesc{ServerStreams: true}, c.route.fullMethod())
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	_, _ = stream.SendMsg(in), stream.CloseSend() // their errors show at RecvMsg
-	return func() (protoreflect.Message, error) {
+	next = func() (protoreflect.Message, error) {
 		out := dynamicpb.NewMessage(c.route.method.Output())
 		return out, stream.RecvMsg(out)
-	}, nil
+	}
+	first, err = next()
+	return first, next, err
 }

@@ -47,11 +47,11 @@ var lose = exchange(func(c *call, q LossQuery) (none capacity.Loss, err error) {
 func whatIf[T any](c *call, answer func(scheduler.Snapshot) (T, error)) (none T, err error) {
 	c.server.counting.Lock()
 	defer c.server.counting.Unlock()
-	var text bytes.Buffer
-	if err := c.copyData(object{"revision": cluster.DumpRevision}, &text); err != nil {
+	text, err := c.server.cfg.Client.Dump(c.ctx)
+	if err != nil {
 		return none, err
 	}
-	snap, err := textfmt.Read(&text)
+	snap, err := textfmt.Read(bytes.NewReader(text))
 	if err != nil {
 		return none, err
 	}

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -19,26 +17,22 @@ type NewJoinToken struct {
 	Secret string `json:"token"`
 }
 
-var createJoinToken = &handler{
-	describe: func(s *schemas, _ *route, op *huma.Operation) { jsonAnswer[NewJoinToken](s, op) },
-	serve: func(c *call) error {
-		fields, err := c.fields()
-		if err != nil {
-			return err
-		}
-		kind, _ := fields["kind"].(string)
+var createJoinToken = handler{
+	describe: jsonAnswer[NewJoinToken],
+	serve: func(c *call) (any, error) {
+		kind, _ := c.fields["kind"].(string)
 		token := identity.NewToken(identity.Kind(kind))
-		fields["id"], fields["hash"] = token.ID, identity.HashSecret(token.Secret())
+		c.fields["id"], c.fields["hash"] = token.ID, identity.HashSecret(token.Secret())
 		var resp vzpb.CreateTokenResponse
 		var out NewJoinToken
-		if err := c.invokeInto(fields, &resp); err != nil {
-			return err
+		if err := c.invokeInto(&resp); err != nil {
+			return nil, err
 		}
 		if err := json.Unmarshal(resp.Json, &out.Token); err != nil || len(resp.Pin) != len(identity.Pin{}) {
-			return errors.New("the leader's answer lacks the token or its authority")
+			return nil, errors.New("the leader's answer lacks the token or its authority")
 		}
 		out.Secret = token.For(identity.Pin(resp.Pin)).Reveal()
-		return c.reply(out)
+		return out, nil
 	},
 }
 
@@ -52,28 +46,24 @@ type Certified struct {
 }
 
 // certify takes the certificate request as PEM.
-var certify = &handler{
-	describe: func(s *schemas, _ *route, op *huma.Operation) { jsonAnswer[Certified](s, op) },
-	serve: func(c *call) error {
-		fields, err := c.fields()
-		if err != nil {
-			return err
-		}
-		if text, ok := fields["csr"].(string); ok {
+var certify = handler{
+	describe: jsonAnswer[Certified],
+	serve: func(c *call) (any, error) {
+		if text, ok := c.fields["csr"].(string); ok {
 			block, _ := pem.Decode([]byte(text))
 			if block == nil || !strings.HasSuffix(block.Type, "CERTIFICATE REQUEST") {
-				return invalidField("csr", "csr: not a certificate request in PEM; 'openssl req -new' makes one")
+				return nil, invalidField("csr", "csr: not a certificate request in PEM; 'openssl req -new' makes one")
 			}
-			fields["csr"] = block.Bytes
+			c.fields["csr"] = block.Bytes
 		}
 		var resp vzpb.UserResponse
-		if err := c.invokeInto(fields, &resp); err != nil {
-			return err
+		if err := c.invokeInto(&resp); err != nil {
+			return nil, err
 		}
 		out := Certified{Certificate: resp.Certificates, CA: resp.Trust, Masters: resp.Masters, ClusterID: resp.ClusterId}
 		if err := json.Unmarshal(resp.Json, &out.User); err != nil {
-			return err
+			return nil, err
 		}
-		return c.reply(out)
+		return out, nil
 	},
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"google.golang.org/protobuf/reflect/protoreflect"
 )
 
 const (
@@ -20,45 +19,37 @@ func binary(media string) map[string]*huma.MediaType {
 }
 
 // download sends the field `data` of a stream of answers as the body.
-func download(media string) *handler {
-	return &handler{
+func download(media string) handler {
+	return handler{
 		describe: func(_ *schemas, _ *route, op *huma.Operation) { op.Responses["200"].Content = binary(media) },
-		serve: func(c *call) error {
-			fields, err := c.fields()
-			if err != nil {
-				return err
-			}
-			return c.sendFile(media, func(w io.Writer) error { return c.copyData(fields, w) })
-		},
+		serve:    func(c *call) (any, error) { return nil, c.sendFile(media, c.copyData) },
 	}
 }
 
 // copyData calls the route's method, and writes the field `data` of each answer.
-func (c *call) copyData(fields object, w io.Writer) error {
-	next, err := c.open(fields)
-	for err == nil {
-		var m protoreflect.Message
-		if m, err = next(); errors.Is(err, io.EOF) {
-			return nil
+func (c *call) copyData(w io.Writer) error {
+	m, next, err := c.open(c.fields)
+	for ; err == nil; m, err = next() {
+		if _, err := w.Write(m.Get(m.Descriptor().Fields().ByName("data")).Bytes()); err != nil {
+			return err
 		}
-		if err == nil {
-			_, err = w.Write(m.Get(m.Descriptor().Fields().ByName("data")).Bytes())
-		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
 	}
 	return err
 }
 
 // sendFile answers with what produce writes.
 func (c *call) sendFile(media string, produce func(io.Writer) error) error {
-	release, err := c.server.streams.acquire(c.peer)
-	if err != nil {
+	if err := c.stayOpen(); err != nil {
 		return err
 	}
-	defer release()
 	c.Header().Set("Content-Type", media)
 	c.Header().Set("Content-Disposition", "attachment")
 	body := &longAnswer{call: c}
-	if err = produce(body); err != nil && body.begun {
+	err := produce(body)
+	if err != nil && body.begun {
 		panic(http.ErrAbortHandler) // only a broken response tells the client that its file is not whole
 	}
 	if err != nil {

@@ -3,16 +3,15 @@ package rest
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
-	"reflect"
 	"strings"
 
 	"github.com/coder/websocket"
 	"github.com/coder/websocket/wsjson"
 	"github.com/danielgtaylor/huma/v2"
-	"google.golang.org/grpc"
 
-	"github.com/vzcluster/vzcluster/proto/vzpb"
+	"github.com/vzcluster/vzcluster/pkg/client"
 )
 
 // Command is what to run in a container.
@@ -31,106 +30,67 @@ type CommandResult struct {
 	Truncated bool   `json:"truncated"`
 }
 
-type execStream = grpc.BidiStreamingClient[vzpb.ExecRequest, vzpb.ExecResponse]
-
 // execute runs a command to its end.
-var execute = &handler{
+var execute = handler{
 	raw: true,
 	describe: func(s *schemas, r *route, op *huma.Operation) {
-		r.body = s.in.Schema(reflect.TypeFor[Command](), true, "")
-		op.RequestBody = &huma.RequestBody{Required: true, Content: content(mediaJSON, r.body)}
-		op.Responses["200"].Content = content(mediaJSON, s.out.Schema(reflect.TypeFor[CommandResult](), true, ""))
+		jsonBody[Command](s, r, op)
+		jsonAnswer[CommandResult](s, r, op)
+		op.RequestBody.Required = true
 	},
-	serve: func(c *call) error {
-		var cmd Command
-		if _, err := c.query(); err != nil {
-			return err
-		}
+	serve: func(c *call) (any, error) {
 		if c.req.Header.Get(keyHeader) != "" {
-			return invalid("a command runs each time that it is sent; leave %s out", keyHeader)
+			return nil, invalid("a command runs each time that it is sent; leave %s out", keyHeader)
 		}
-		if err := c.readBody(&cmd); err != nil {
-			return err
-		}
-		release, err := c.server.streams.acquire(c.peer)
+		cmd, err := bodyOf[Command](c)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		defer release()
-		stream, err := c.start(&vzpb.ExecRequest_Start{Argv: cmd.Argv, Env: cmd.Env, Cwd: cmd.Cwd})
-		if err != nil {
-			return err
+		if err := c.stayOpen(); err != nil {
+			return nil, err
 		}
-		go func() { // errors show at Recv
-			if cmd.Stdin != "" {
-				_ = stream.Send(&vzpb.ExecRequest{Part: &vzpb.ExecRequest_Stdin{Stdin: []byte(cmd.Stdin)}})
-			}
-			_ = stream.Send(&vzpb.ExecRequest{Part: &vzpb.ExecRequest_StdinEof{StdinEof: true}})
-		}()
-		result, err := collect(stream)
-		if err != nil {
-			return err
-		}
-		return c.reply(result)
+		var stdout, stderr output
+		exit, err := c.server.cfg.Client.Exec(c.ctx, c.req.PathValue("container"),
+			client.Command{Argv: cmd.Argv, Env: cmd.Env, Dir: cmd.Cwd, Stdin: strings.NewReader(cmd.Stdin), Stdout: &stdout, Stderr: &stderr})
+		return CommandResult{int32(exit), string(stdout.head), string(stderr.head), stdout.truncated || stderr.truncated}, err
 	},
 }
 
-func (c *call) start(start *vzpb.ExecRequest_Start) (execStream, error) {
-	stream, err := vzpb.NewClusterClient(c.server.cfg.Cluster).Exec(c.ctx)
-	if err != nil {
-		return nil, err
-	}
-	start.Name = c.req.PathValue("container")
-	_ = stream.Send(&vzpb.ExecRequest{Part: &vzpb.ExecRequest_Start_{Start: start}}) // its error shows at Recv
-	return stream, nil
+// output keeps up to [maxBody] bytes of what is written to it.
+type output struct {
+	head      []byte
+	truncated bool
 }
 
-func collect(stream execStream) (out CommandResult, err error) {
-	var stdout, stderr strings.Builder
-	keep := func(to *strings.Builder, b []byte) {
-		room := maxBody - to.Len()
-		to.Write(b[:min(len(b), room)])
-		out.Truncated = out.Truncated || len(b) > room
-	}
-	for {
-		msg, err := stream.Recv()
-		if err != nil {
-			return out, err
-		}
-		keep(&stdout, msg.GetStdout())
-		keep(&stderr, msg.GetStderr())
-		if exit, ok := msg.Part.(*vzpb.ExecResponse_ExitCode); ok {
-			out.ExitCode, out.Stdout, out.Stderr = exit.ExitCode, stdout.String(), stderr.String()
-			return out, nil
-		}
-	}
+func (o *output) Write(p []byte) (int, error) {
+	room := maxBody - len(o.head)
+	o.head, o.truncated = append(o.head, p[:min(len(p), room)]...), o.truncated || len(p) > room
+	return len(p), nil
 }
 
 var loginShell = []string{"/bin/sh", "-c", "[ -x /bin/bash ] && exec /bin/bash -l; exec /bin/sh -l"}
 
 // terminal connects a WebSocket to a shell.
-var terminal = &handler{
+var terminal = handler{
 	raw: true,
 	describe: func(_ *schemas, _ *route, op *huma.Operation) {
 		delete(op.Responses, "200")
 		op.Responses["101"] = &huma.Response{Description: `Binary messages are the terminal's input and output. As text the client sends {"rows", "cols"}; ` +
 			`the server's last message is {"exit_code"} or an error.`}
 	},
-	serve: func(c *call) error {
+	serve: func(c *call) (any, error) {
 		if err := c.admit(); err != nil {
-			return err
+			return nil, err
 		}
 		if !strings.EqualFold(c.req.Header.Get("Upgrade"), "websocket") {
-			return problem(http.StatusUpgradeRequired, "INVALID_ARGUMENT", "this route is a WebSocket; POST to exec runs a single command")
+			return nil, problem(http.StatusUpgradeRequired, "INVALID_ARGUMENT", "this route is a WebSocket; POST to exec runs a single command")
 		}
-		release, err := c.server.streams.acquire(c.peer)
-		if err != nil {
-			return err
+		if err := c.stayOpen(); err != nil {
+			return nil, err
 		}
-		defer release()
 		ws, err := websocket.Accept(c.ResponseWriter, c.req, nil)
 		if err != nil {
-			return nil // it has answered
+			return nil, nil // it has answered
 		}
 		defer ws.Close(websocket.StatusNormalClosure, "")
 		ws.SetReadLimit(maxBody)
@@ -141,50 +101,46 @@ var terminal = &handler{
 		ctx, cancel := context.WithTimeout(c.req.Context(), ioTimeout)
 		defer cancel()
 		_ = wsjson.Write(ctx, ws, last) // the client may have gone
-		return nil
+		return nil, nil
 	},
 }
 
 // relay runs the shell until it or the client ends, and returns the last message.
 func (c *call) relay(ws *websocket.Conn) (any, error) {
-	var hangUp context.CancelFunc
-	c.ctx, hangUp = context.WithCancel(c.ctx)
-	defer hangUp()
-	stream, err := c.start(&vzpb.ExecRequest_Start{Argv: loginShell, Env: []string{"TERM=xterm-256color"}, Tty: true, Size: &vzpb.ExecRequest_Resize{Rows: 24, Cols: 80}})
+	input, keyboard := io.Pipe()
+	defer input.Close()
+	shell, err := c.server.cfg.Client.OpenSession(c.ctx, c.req.PathValue("container"), client.Command{Argv: loginShell, Env: []string{"TERM=xterm-256color"},
+		TTY: true, Rows: 24, Cols: 80, Stdin: input, Stdout: screen{c.ctx, ws}, Stderr: screen{c.ctx, ws}})
 	if err != nil {
 		return nil, err
 	}
+	defer context.AfterFunc(c.ctx, shell.Close)()
 	go func() {
-		defer hangUp()
+		defer shell.Close()
 		for {
-			kind, data, err := ws.Read(c.req.Context())
-			if err != nil {
+			var size struct{ Rows, Cols uint16 }
+			switch kind, data, err := ws.Read(c.req.Context()); {
+			case err != nil, kind == websocket.MessageText && json.Unmarshal(data, &size) != nil:
 				return
+			case kind == websocket.MessageText:
+				shell.Resize(int(size.Rows), int(size.Cols))
+			default:
+				_, _ = keyboard.Write(data) // it fails when the shell has ended
 			}
-			msg := &vzpb.ExecRequest{Part: &vzpb.ExecRequest_Stdin{Stdin: data}}
-			if kind == websocket.MessageText {
-				var size struct{ Rows, Cols uint16 }
-				if json.Unmarshal(data, &size) != nil {
-					return
-				}
-				msg.Part = &vzpb.ExecRequest_Resize_{Resize: &vzpb.ExecRequest_Resize{Rows: uint32(size.Rows), Cols: uint32(size.Cols)}}
-			}
-			_ = stream.Send(msg) // its error shows at Recv
 		}
 	}()
-	for {
-		msg, err := stream.Recv()
-		if err != nil {
-			return nil, err
-		}
-		if exit, ok := msg.Part.(*vzpb.ExecResponse_ExitCode); ok {
-			return object{"exit_code": exit.ExitCode}, nil
-		}
-		ctx, cancel := context.WithTimeout(c.ctx, ioTimeout)
-		err = ws.Write(ctx, websocket.MessageBinary, append(msg.GetStdout(), msg.GetStderr()...))
-		cancel()
-		if err != nil {
-			return nil, err
-		}
-	}
+	exit, err := shell.Wait()
+	return object{"exit_code": exit}, err
+}
+
+// screen sends a terminal's output to its client.
+type screen struct {
+	ctx context.Context
+	ws  *websocket.Conn
+}
+
+func (s screen) Write(p []byte) (int, error) {
+	ctx, cancel := context.WithTimeout(s.ctx, ioTimeout)
+	defer cancel()
+	return len(p), s.ws.Write(ctx, websocket.MessageBinary, p)
 }

@@ -14,7 +14,7 @@ func FuzzBody(f *testing.F) {
 	if err != nil {
 		f.Fatal(err)
 	}
-	routes := slices.DeleteFunc(slices.Clone(d.routes), func(r *route) bool { return r.body == nil || r.raw() })
+	routes := slices.DeleteFunc(slices.Clone(d.routes), func(r *route) bool { return r.body == nil || r.raw })
 	for i := range routes {
 		for _, body := range []string{"", "null", `{"spec": null}`, `{"spec": {"net": {"addresses": ["a"]}}}`, `{"options": {"parallel": 1e99, "overrides": {"a": "b"}}}`, `{"DRY_RUN": true}`} {
 			f.Add(uint8(i), body)

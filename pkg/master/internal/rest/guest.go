@@ -42,23 +42,20 @@ var restart = exchange(func(c *call, o RestartOptions) (cluster.Container, error
 var setLogins = composite(func(s *schemas, r *route, op *huma.Operation) {
 	jsonBody[client.Logins](s, r, op)
 	op.Responses["200"].Content = content(mediaJSON, &huma.Schema{Type: huma.TypeObject})
-}, func(c *call) error {
+}, func(c *call) (any, error) {
 	l, err := bodyOf[client.Logins](c)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if l.IsZero() {
-		return invalid("passwords, ssh_keys: both are empty; give one of them")
+		return nil, invalid("passwords, ssh_keys: both are empty; give one of them")
 	}
 	api := c.server.cfg.Client
 	of, err := api.Container(c.ctx, c.req.PathValue("container"))
 	if err == nil {
 		err = api.SetLogins(c.ctx, of.Container, l)
 	}
-	if err != nil {
-		return err
-	}
-	return c.reply(object{})
+	return object{}, err
 })
 
 // fileParams are the query of the routes for files. A download takes the first two.
@@ -86,25 +83,25 @@ func (c *call) fileQuery(params []*huma.Param) (query url.Values, recursive bool
 	return query, recursive, nil
 }
 
-var pullFile = &handler{
+var pullFile = handler{
 	raw: true,
 	describe: func(_ *schemas, _ *route, op *huma.Operation) {
 		op.Parameters = append(op.Parameters, fileParams[:2]...)
 		op.Responses["200"].Content = binary(mediaBinary)
 	},
-	serve: func(c *call) error {
+	serve: func(c *call) (any, error) {
 		if err := c.admit(); err != nil {
-			return err
+			return nil, err
 		}
 		query, recursive, err := c.fileQuery(fileParams[:2])
 		if err != nil {
-			return err
+			return nil, err
 		}
 		pull := c.server.cfg.Client.PullFile
 		if recursive {
 			pull = c.server.cfg.Client.PullTree
 		}
-		return c.sendFile(mediaBinary, func(w io.Writer) error { return pull(c.ctx, c.req.PathValue("container"), query.Get("path"), w) })
+		return nil, c.sendFile(mediaBinary, func(w io.Writer) error { return pull(c.ctx, c.req.PathValue("container"), query.Get("path"), w) })
 	},
 }
 
@@ -112,26 +109,23 @@ var pushFile = composite(func(_ *schemas, _ *route, op *huma.Operation) {
 	op.Parameters = append(op.Parameters, fileParams...)
 	op.RequestBody = &huma.RequestBody{Required: true, Content: binary(mediaBinary)}
 	op.Responses["200"].Content = content(mediaJSON, &huma.Schema{Type: huma.TypeObject})
-}, func(c *call) error {
+}, func(c *call) (any, error) {
 	query, recursive, err := c.fileQuery(fileParams)
 	api, name, body := c.server.cfg.Client, c.req.PathValue("container"), c.longBody()
 	switch {
 	case err != nil:
-		return err
+		return nil, err
 	case recursive && (query.Has("mode") || query.Has("owner")):
-		return invalidField("recursive", "query parameter recursive: a tar has its own modes, and its files become root's; leave out mode and owner")
+		return nil, invalidField("recursive", "query parameter recursive: a tar has its own modes, and its files become root's; leave out mode and owner")
 	case recursive:
 		err = api.PushTree(c.ctx, name, query.Get("path"), body)
 	case c.req.ContentLength < 0:
-		return problem(http.StatusLengthRequired, "INVALID_ARGUMENT", "the file's size must be known; send Content-Length")
+		return nil, problem(http.StatusLengthRequired, "INVALID_ARGUMENT", "the file's size must be known; send Content-Length")
 	default:
 		err = api.PushFile(c.ctx, name, client.File{Path: query.Get("path"), Size: c.req.ContentLength, Mode: query.Get("mode"), Owner: query.Get("owner")}, body)
 	}
 	if broken := body.close(); broken != nil && recursive {
-		return problem(http.StatusConflict, "PARTIAL", "%v; the directory may be incomplete", broken)
+		return nil, problem(http.StatusConflict, "PARTIAL", "%v; the directory may be incomplete", broken)
 	}
-	if err != nil {
-		return err
-	}
-	return c.reply(object{})
+	return object{}, err
 })

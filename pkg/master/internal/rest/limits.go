@@ -72,20 +72,23 @@ type streamCount struct {
 	byPeer map[identity.Peer]int
 }
 
-func (s *streamCount) acquire(p identity.Peer) (release func(), err error) {
+// stayOpen counts the request as one of them until it ends.
+func (c *call) stayOpen() error {
+	s, p := &c.server.streams, c.peer
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.total >= maxStreams || s.byPeer[p] >= maxPeerStreams {
-		return nil, status.Errorf(codes.ResourceExhausted, "too many open streams: %d for one credential, %d on this master; close one, or use another master", maxPeerStreams, maxStreams)
+		return status.Errorf(codes.ResourceExhausted, "too many open streams: %d for one credential, %d on this master; close one, or use another master", maxPeerStreams, maxStreams)
 	}
 	s.total++
 	s.byPeer[p]++
-	return func() {
+	c.release = func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.total--
 		if s.byPeer[p]--; s.byPeer[p] == 0 {
 			delete(s.byPeer, p)
 		}
-	}, nil
+	}
+	return nil
 }

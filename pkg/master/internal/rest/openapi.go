@@ -125,7 +125,7 @@ func (s *schemas) operation(r *route) *huma.Operation {
 		param("query", "page_token", s.describe(s.in, &huma.Schema{Type: huma.TypeString}, "page.page_token", nil))
 	}
 	switch {
-	case r.raw():
+	case r.raw:
 	case r.hasBody():
 		r.body = s.request(r.open)
 		op.RequestBody = &huma.RequestBody{Content: content(mediaJSON, r.body)}
@@ -135,7 +135,7 @@ func (s *schemas) operation(r *route) *huma.Operation {
 		}
 	}
 	switch out := r.method.Output(); {
-	case r.raw():
+	case r.raw:
 	case r.record:
 		op.Responses["200"].Content = content(mediaJSON, s.field(s.out, out.Fields().ByName("json")))
 	case r.streams():
@@ -145,8 +145,8 @@ func (s *schemas) operation(r *route) *huma.Operation {
 	default:
 		op.Responses["200"].Content = content(mediaJSON, s.answer(out))
 	}
-	if r.custom != nil && r.custom.describe != nil {
-		r.custom.describe(s, r, op)
+	if r.describe != nil {
+		r.describe(s, r, op)
 	}
 	return op
 }

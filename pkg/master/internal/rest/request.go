@@ -32,8 +32,8 @@ const (
 	defaultPage = 100
 )
 
-// fields collects what the client has sent for the route's method, by the names in JSON.
-func (c *call) fields() (object, error) {
+// readFields collects what the client has sent for the route's method, by the names in JSON.
+func (c *call) readFields() (object, error) {
 	r := c.route
 	fields, err := c.query()
 	if err != nil {

@@ -29,7 +29,7 @@ type route struct {
 	single bool                // the answer is the first of a list or of a stream
 	record bool                // the answer is the field `json` alone
 	adjust func(fields object) // completes what the client has sent
-	custom *handler
+	handler
 
 	// The rest is set by resolve.
 	method protoreflect.MethodDescriptor
@@ -46,44 +46,38 @@ type wildcard struct {
 	field protoreflect.FieldDescriptor // nil: the handler reads it
 }
 
-// handler serves a route that is more than one call with JSON in and out.
+// handler serves a route. One that is more than a call with JSON in and out has its own.
 type handler struct {
 	// raw: the request and the answer are not those of the method.
 	raw      bool
 	describe func(s *schemas, r *route, op *huma.Operation) // may be nil
-	serve    func(c *call) error
+	serve    func(c *call) (answer any, err error)          // without an answer it has sent its own
 }
 
 // composite is a handler for work that takes several calls. It has checked the caller, and counts as an open stream.
-func composite(describe func(*schemas, *route, *huma.Operation), serve func(*call) error) *handler {
-	return &handler{raw: true, describe: describe, serve: func(c *call) error {
+func composite(describe func(*schemas, *route, *huma.Operation), serve func(*call) (any, error)) handler {
+	return handler{raw: true, describe: describe, serve: func(c *call) (any, error) {
 		if err := c.admit(); err != nil {
-			return err
+			return nil, err
 		}
-		release, err := c.server.streams.acquire(c.peer)
-		if err != nil {
-			return err
+		if err := c.stayOpen(); err != nil {
+			return nil, err
 		}
-		defer release()
 		return serve(c)
 	}}
 }
 
 // exchange is a [composite] that takes an In and answers with an Out.
-func exchange[In, Out any](serve func(*call, In) (Out, error)) *handler {
+func exchange[In, Out any](serve func(*call, In) (Out, error)) handler {
 	return composite(func(s *schemas, r *route, op *huma.Operation) {
 		jsonBody[In](s, r, op)
-		jsonAnswer[Out](s, op)
-	}, func(c *call) error {
+		jsonAnswer[Out](s, r, op)
+	}, func(c *call) (any, error) {
 		in, err := bodyOf[In](c)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		out, err := serve(c, in)
-		if err != nil {
-			return err
-		}
-		return c.reply(out)
+		return serve(c, in)
 	})
 }
 
@@ -94,7 +88,7 @@ func jsonBody[T any](s *schemas, r *route, op *huma.Operation) {
 }
 
 // jsonAnswer describes a route that answers with a T.
-func jsonAnswer[T any](s *schemas, op *huma.Operation) {
+func jsonAnswer[T any](s *schemas, _ *route, op *huma.Operation) {
 	op.Responses["200"].Content = content(mediaJSON, s.out.Schema(reflect.TypeFor[T](), true, ""))
 }
 
@@ -110,7 +104,7 @@ func bodyOf[T any](c *call) (body T, err error) {
 type option func(*route)
 
 func to(pattern, method, summary string, options ...option) *route {
-	r := &route{name: method, summary: summary, fixed: object{}}
+	r := &route{name: method, summary: summary, fixed: object{}, handler: handler{serve: (*call).plain}}
 	r.verb, r.path, _ = strings.Cut(pattern, " ")
 	for _, o := range options {
 		o(r)
@@ -123,7 +117,7 @@ func without(fields ...string) option {
 	return func(r *route) { r.hidden = append(r.hidden, fields...) }
 }
 func adjust(f func(object)) option { return func(r *route) { r.adjust = f } }
-func custom(h *handler) option     { return func(r *route) { r.custom = h } }
+func custom(h handler) option      { return func(r *route) { r.handler = h } }
 func recordOnly(r *route)          { r.record = true }
 func single(r *route)              { r.single = true }
 
@@ -147,12 +141,12 @@ func (r *route) resolve(rules []*auth.Rule) error {
 				break
 			}
 		}
-		if w.field == nil && !r.raw() {
+		if w.field == nil && !r.raw {
 			return fmt.Errorf("no field of %s takes {%s}", r.method.Input().Name(), w.name)
 		}
 		r.wild = append(r.wild, w)
 	}
-	if r.single || r.raw() {
+	if r.single || r.raw {
 		return nil
 	}
 	r.paged = fields.ByName("page") != nil
@@ -161,7 +155,6 @@ func (r *route) resolve(rules []*auth.Rule) error {
 }
 
 func (r *route) fullMethod() string { return "/" + vzpb.Cluster_ServiceDesc.ServiceName + "/" + r.name }
-func (r *route) raw() bool          { return r.custom != nil && r.custom.raw }
 func (r *route) hasBody() bool      { return r.verb != http.MethodGet && r.verb != http.MethodDelete }
 
 // keyed tells whether the route takes an idempotency key.

@@ -67,7 +67,7 @@ func New(cfg Config) (*Server, error) {
 	api, verbs := http.NewServeMux(), map[string][]string{}
 	for _, r := range def.routes {
 		h := http.Handler(s.serve(r))
-		if !r.streams() && !r.raw() {
+		if !r.streams() && !r.raw {
 			h = gzhttp.GzipHandler(h)
 		}
 		api.Handle(r.verb+" "+r.path, h)

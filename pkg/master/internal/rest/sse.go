@@ -25,17 +25,11 @@ type event struct {
 }
 
 // follow sends a stream of answers as events. What goes wrong before the first answer is an HTTP error; later it is the event `error`.
-func (c *call) follow(fields object, convert func(protoreflect.Message) ([]event, error)) error {
-	release, err := c.server.streams.acquire(c.peer)
-	if err != nil {
+func (c *call) follow(convert func(protoreflect.Message) ([]event, error)) error {
+	if err := c.stayOpen(); err != nil {
 		return err
 	}
-	defer release()
-	next, err := c.open(fields)
-	if err != nil {
-		return err
-	}
-	first, err := next()
+	first, next, err := c.open(c.fields)
 	if err != nil {
 		return err
 	}
@@ -102,20 +96,16 @@ func (c *call) send(batch []event) error {
 }
 
 // events sends each of the cluster's events by itself, and resumes after Last-Event-ID.
-var events = &handler{
+var events = handler{
 	describe: func(s *schemas, r *route, op *huma.Operation) {
 		op.Responses["200"].Content = content(mediaEvents, s.out.Schema(reflect.TypeFor[cluster.Event](), true, ""))
 		delete(s.out.Map(), string(r.method.Output().Name()))
 	},
-	serve: func(c *call) error {
-		fields, err := c.fields()
-		if err != nil {
-			return err
-		}
+	serve: func(c *call) (any, error) {
 		if last := c.req.Header.Get("Last-Event-ID"); last != "" {
-			fields["after"] = last
+			c.fields["after"] = last
 		}
-		return c.follow(fields, splitEvents)
+		return nil, c.follow(splitEvents)
 	},
 }
 

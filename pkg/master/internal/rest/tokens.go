@@ -5,8 +5,6 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/danielgtaylor/huma/v2"
-
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 )
@@ -17,51 +15,43 @@ type NewToken struct {
 	Token string `json:"token"`
 }
 
-var createToken = &handler{
-	describe: func(s *schemas, _ *route, op *huma.Operation) { jsonAnswer[NewToken](s, op) },
-	serve: func(c *call) error {
+var createToken = handler{
+	describe: jsonAnswer[NewToken],
+	serve: func(c *call) (any, error) {
 		out, token, err := c.mint()
 		if err != nil {
-			return err
+			return nil, err
 		}
 		out["token"] = token.Reveal()
-		return c.reply(out)
+		return out, nil
 	},
 }
 
 // login takes the code of a login link as the bearer token. The session's secret goes into a cookie that scripts cannot read.
-var login = &handler{serve: func(c *call) error {
+var login = handler{serve: func(c *call) (any, error) {
 	out, token, err := c.mint()
 	if err != nil {
-		return err
+		return nil, err
 	}
 	c.setCookie(token.Reveal(), 0)
-	return c.reply(out)
+	return out, nil
 }}
 
-var logout = &handler{serve: func(c *call) error {
-	fields, err := c.fields()
+var logout = handler{serve: func(c *call) (any, error) {
+	out, err := c.invoke()
 	if err != nil {
-		return err
-	}
-	out, err := c.invoke(fields)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	c.setCookie("", -1)
-	return c.reply(out)
+	return out, nil
 }}
 
 // mint calls the route's method with the hash of a new token.
 func (c *call) mint() (out object, token identity.Bearer, err error) {
-	fields, err := c.fields()
-	if err != nil {
-		return nil, token, err
-	}
-	user, _ := fields["user"].(string)
+	user, _ := c.fields["user"].(string)
 	token = identity.NewBearer(cmp.Or(user, c.peer.Name))
-	fields["hash"] = token.Hash()
-	out, err = c.invoke(fields)
+	c.fields["hash"] = token.Hash()
+	out, err = c.invoke()
 	return out, token, err
 }
 

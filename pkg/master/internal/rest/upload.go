@@ -19,11 +19,9 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
 	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
-
-const uploadChunk = 256 << 10
 
 // maxTemplate is the size in bytes up to which nodes take a template.
 const maxTemplate = 16 << 30
@@ -33,65 +31,45 @@ var upload = composite(func(s *schemas, r *route, op *huma.Operation) {
 	op.Parameters = append(op.Parameters, keyParam())
 	op.RequestBody = &huma.RequestBody{Required: true, Content: binary(mediaBinary)}
 	op.Responses["200"].Content = content(mediaJSON, s.answer(r.method.Output()))
-}, func(c *call) error {
+}, func(c *call) (any, error) {
 	if _, err := c.query(); err != nil {
-		return err
+		return nil, err
 	}
 	if c.req.ContentLength < 0 {
-		return problem(http.StatusLengthRequired, "INVALID_ARGUMENT", "the template's size must be known; send Content-Length")
+		return nil, problem(http.StatusLengthRequired, "INVALID_ARGUMENT", "the template's size must be known; send Content-Length")
 	}
-	name, body := c.req.PathValue("template"), bufio.NewReader(c.longBody())
+	sent := c.longBody()
+	name, body := c.req.PathValue("template"), bufio.NewReader(sent)
 	if err := cluster.ValidateTemplateName(name); err != nil {
-		return invalid("%v", err)
+		return nil, invalid("%v", err)
+	}
+	store := func(tar io.Reader, size int64) (any, error) {
+		return c.server.cfg.Client.StreamTemplate(client.WithKey(c.ctx, c.opKey()), name, tar, size)
 	}
 	if head, _ := body.Peek(8); !rootfs.NeedsConversion(head) { // a shorter body is refused later
-		return c.storeTemplate(name, body, c.req.ContentLength)
+		t, err := store(body, c.req.ContentLength)
+		if broken := sent.close(); broken != nil && err != nil {
+			err = invalid("%v; nothing was stored", broken)
+		}
+		return t, err
 	}
-	return c.withRoot(body, maxTemplate, func(root *rootfs.Root) error {
+	return c.withRoot(body, maxTemplate, func(root *rootfs.Root) (any, error) {
 		file, err := root.Template()
 		if err != nil {
-			return invalid("convert the root: %v", err)
+			return nil, invalid("convert the root: %v", err)
 		}
 		f, err := os.Open(file)
 		if err != nil {
-			return err
+			return nil, err
 		}
 		defer f.Close()
 		st, err := f.Stat()
 		if err != nil {
-			return err
+			return nil, err
 		}
-		return c.storeTemplate(name, f, st.Size())
+		return store(f, st.Size())
 	})
 })
-
-func (c *call) storeTemplate(name string, tar io.Reader, size int64) error {
-	stream, err := vzpb.NewClusterClient(c.server.cfg.Cluster).ImportTemplate(c.ctx)
-	if err != nil {
-		return err
-	}
-	head := &vzpb.ImportTemplateRequest_Header{OpKey: c.opKey(), Name: name, Size: uint64(size)}
-	// Why a Send fails shows at CloseAndRecv.
-	for msg := (&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: head}}); stream.Send(msg) == nil; {
-		data, err := io.ReadAll(io.LimitReader(tar, uploadChunk))
-		if err != nil {
-			return invalid("%v; nothing was stored", err)
-		}
-		if len(data) == 0 {
-			break
-		}
-		msg = &vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: data}}
-	}
-	resp, err := stream.CloseAndRecv()
-	if err != nil {
-		return err
-	}
-	out, err := render(resp.ProtoReflect())
-	if err != nil {
-		return err
-	}
-	return c.reply(out)
-}
 
 // longBody is a request's body that may take as long as it keeps coming.
 type longBody struct {
@@ -131,7 +109,7 @@ func (b *longBody) close() error {
 // linger gives a client that is still uploading time to read a refusal. HTTP/2 resets the stream when the handler returns, and curl then
 // drops what it has not read yet.
 func (c *call) linger() {
-	if c.route.raw() && c.req.ProtoMajor == 2 && c.req.ContentLength != 0 && c.control.Flush() == nil {
+	if c.route.raw && c.req.ProtoMajor == 2 && c.req.ContentLength != 0 && c.control.Flush() == nil {
 		_ = c.control.SetReadDeadline(time.Now().Add(lingerTime))
 		_, _ = io.Copy(io.Discard, c.req.Body) // however it ends
 	}
@@ -139,16 +117,16 @@ func (c *call) linger() {
 
 // withRoot copies an archive to this master's disk, and calls use with the root file system in it. It gives up before the disk is full,
 // since the masters' log may be on it.
-func (c *call) withRoot(archive io.Reader, limit int64, use func(*rootfs.Root) error) error {
+func (c *call) withRoot(archive io.Reader, limit int64, use func(*rootfs.Root) (any, error)) (answer any, err error) {
 	if !c.server.converting.TryLock() {
-		return status.Error(codes.ResourceExhausted, "this master is converting another archive; try again later, or use another master")
+		return nil, status.Error(codes.ResourceExhausted, "this master is converting another archive; try again later, or use another master")
 	}
 	defer c.server.converting.Unlock()
 	dir := c.server.cfg.UploadDir
 	if dir == "" {
 		dir = cmp.Or(os.Getenv("TMPDIR"), "/var/tmp")
 	} else if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
+		return nil, err
 	} else {
 		defer os.Remove(dir)
 	}
@@ -159,12 +137,12 @@ func (c *call) withRoot(archive io.Reader, limit int64, use func(*rootfs.Root) e
 		err = invalid("file: %v", err)
 	} else {
 		defer root.Close()
-		err = use(root)
+		answer, err = use(root)
 	}
 	if full, ok := errors.AsType[*Problem](context.Cause(ctx)); ok && problemOf(cmp.Or(err, error(full))).Status == http.StatusBadRequest {
-		return full
+		return nil, full
 	}
-	return err
+	return answer, err
 }
 
 // keepFree returns a context that ends when less than [diskReserve] is free in dir, or would be after coming bytes.
