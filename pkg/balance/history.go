@@ -83,12 +83,14 @@ func Remember(all []cluster.Migration, s cluster.Rebalance, now time.Time) Histo
 		if m.ForMaintenance() || m.Rehearse {
 			continue // it was not to improve the balance, so undoing it is no oscillation
 		}
-		if m.Plan != "" && age < time.Hour {
+		refused := m.Phase == cluster.PhaseFailed && m.Stats.Frozen == 0
+		if m.Plan != "" && age < time.Hour && !refused {
 			h.Moved, h.counted = h.Moved+1, append(h.counted, m.Created.Add(time.Hour))
 		}
 		switch {
 		case moved:
 			hold(m.CTID, fmt.Sprintf("was moved %s ago", age.Round(time.Second)), m.Created.Add(s.Cooldown))
+		case refused && m.KeepGoal && m.Downtime < s.Downtime: // the limit was raised since
 		case m.Closed:
 			why, wait := fmt.Sprintf("could not be moved %s ago", age.Round(time.Second)), time.Hour
 			if m.Reason != "" {

@@ -30,8 +30,8 @@ func TestRemember(t *testing.T) {
 			t.Errorf("%s: %q, want %q", ctid, got, want)
 		}
 	}
-	if h.Moved != 2 {
-		t.Errorf("%d count against the budget, want 2", h.Moved)
+	if h.Moved != 1 {
+		t.Errorf("%d count against the budget, want 1", h.Moved)
 	}
 	for ctid, want := range map[string]int{"101": 1, "102": 1, "103": 0, "105": 0} {
 		if len(h.Avoid[ctid]) != want {
@@ -148,6 +148,21 @@ func TestWorkIsRemembered(t *testing.T) {
 	}{{"101", 10, 600 * ms}, {"101", 0, 600 * ms}, {"101", 30, 1000 * ms}, {"102", 10, 400 * ms}, {"103", 10, 120 * ms}} {
 		if got := Cost(h).Predict(scheduler.Container{ID: c.ctid, Processes: c.tasks}).Base; got.Round(ms) != c.want {
 			t.Errorf("%s with %d tasks: %v, want %v", c.ctid, c.tasks, got, c.want)
+		}
+	}
+}
+
+func TestRefusedMoves(t *testing.T) {
+	now := time.Date(2026, 1, 2, 12, 0, 0, 0, time.UTC)
+	for _, c := range []struct {
+		frozen, limit time.Duration
+		counted       int
+		held          bool
+	}{{0, 0, 0, true}, {0, time.Second, 0, true}, {0, 2 * time.Second, 0, false}, {time.Millisecond, 2 * time.Second, 1, true}} {
+		m := cluster.Migration{CTID: "101", Plan: "1", Phase: cluster.PhaseFailed, Closed: true, Created: now, KeepGoal: true, Downtime: time.Second}
+		m.Stats.Frozen = c.frozen
+		if h := Remember([]cluster.Migration{m}, cluster.Rebalance{Downtime: c.limit}, now); h.Moved != c.counted || (h.Fixed["101"] != "") != c.held {
+			t.Errorf("%+v: %d counted, held: %v", c, h.Moved, h.Fixed)
 		}
 	}
 }

@@ -26,6 +26,8 @@ type Rebalance struct {
 	Budget int `json:"budget"`
 	// NoThrottle turns [Migration.Throttle] off for the moves of plans. Stored from [Format5] on; before, they never throttle.
 	NoThrottle bool `json:"no_throttle,omitempty"`
+	// Downtime is the goal and the limit of the moves in [RebalanceAuto]; 0: the masters' downtime goal. Stored from [Format6] on.
+	Downtime time.Duration `json:"downtime,omitempty"`
 }
 
 // DefaultRebalance is what holds until an operator says something else: a cluster that was never asked moves nothing by itself.
@@ -38,12 +40,13 @@ const (
 	FieldCooldown   = "cooldown"
 	FieldBudget     = "budget"
 	FieldNoThrottle = "no_throttle"
+	FieldDowntime   = "downtime"
 )
 
 // Take returns r with the named fields taken from o, checked. The error is an [InvalidError].
 func (r Rebalance) Take(o Rebalance, fields []string) (Rebalance, error) {
 	if len(fields) == 0 {
-		return r, &InvalidError{"setting", "", "none given", "name at least one: mode, threshold, cooldown, budget, no_throttle"}
+		return r, &InvalidError{"setting", "", "none given", "name at least one: mode, threshold, cooldown, budget, downtime, no_throttle"}
 	}
 	for _, f := range fields {
 		switch f {
@@ -55,10 +58,12 @@ func (r Rebalance) Take(o Rebalance, fields []string) (Rebalance, error) {
 			r.Cooldown = o.Cooldown
 		case FieldBudget:
 			r.Budget = o.Budget
+		case FieldDowntime:
+			r.Downtime = o.Downtime
 		case FieldNoThrottle:
 			r.NoThrottle = o.NoThrottle
 		default:
-			return r, &InvalidError{"setting", f, "not a rebalancing setting", "there are mode, threshold, cooldown, budget, no_throttle"}
+			return r, &InvalidError{"setting", f, "not a rebalancing setting", "there are mode, threshold, cooldown, budget, downtime, no_throttle"}
 		}
 	}
 	return r, r.Validate()
@@ -73,6 +78,8 @@ func (r Rebalance) Validate() error {
 		return &InvalidError{"threshold", strconv.Itoa(r.Threshold), "out of range: 10 to 100 per cent of a node's capacity", "for example threshold=80"}
 	case r.Cooldown < 0 || r.Cooldown > 30*24*time.Hour:
 		return &InvalidError{"cooldown", r.Cooldown.String(), "out of range: 0 to 720h", "for example cooldown=1h"}
+	case r.Downtime < 0 || r.Downtime > 10*time.Second:
+		return &InvalidError{"downtime", r.Downtime.String(), "out of range: 0 to 10s", "for example downtime=1s, or 0 for the masters' goal"}
 	case r.Budget < 1 || r.Budget > 10000:
 		return &InvalidError{"budget", strconv.Itoa(r.Budget), "out of range: 1 to 10000 moves per hour", "for example budget=20, or mode=off for none"}
 	}

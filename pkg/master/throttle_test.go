@@ -39,6 +39,8 @@ func TestThrottleIsTheDefault(t *testing.T) {
 		}
 		off := &vzpb.SetRebalanceRequest{OpKey: w.opKey(), SettingsJson: []byte(`{"no_throttle":true}`), Fields: []string{cluster.FieldNoThrottle}}
 		wantCode(w.t, "a setting that older masters would drop", errOf(c.SetRebalance(w.ctx, off)), codes.FailedPrecondition)
+		off.SettingsJson, off.Fields = []byte(`{"downtime":1000000000}`), []string{cluster.FieldDowntime}
+		wantCode(w.t, "another one", errOf(c.SetRebalance(w.ctx, off)), codes.FailedPrecondition)
 	})
 }
 

@@ -164,7 +164,7 @@ func (e *TooLongError) Error() string {
 
 // missesGoal refuses a move that nobody has ordered.
 func missesGoal(expected, goal time.Duration, why string) error {
-	return fmt.Errorf("the estimated downtime of %v exceeds the goal of %v: %s; migrate it yourself, or raise the masters' --migration-downtime",
+	return fmt.Errorf("the estimated downtime of %v exceeds the goal of %v: %s; migrate it yourself, or allow more with 'rebalance set downtime=DURATION'",
 		expected.Round(time.Millisecond), goal, why)
 }
 

@@ -62,8 +62,8 @@ func printSettings(a *app.Invocation, st cluster.RebalanceStatus) error {
 	s := st.Settings
 	rows := [][2]string{
 		{"mode", string(s.Mode)}, {"threshold", fmt.Sprintf("%d%%", s.Threshold)}, {"cooldown", s.Cooldown.String()},
-		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)}, {"assessment", st.Verdict},
-		{"until", app.Stamp(st.Until)},
+		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)},
+		{"downtime", cmp.Or(app.When(s.Downtime > 0, s.Downtime.String()), "the masters' --migration-downtime")}, {"assessment", st.Verdict}, {"until", app.Stamp(st.Until)},
 	}
 	for _, w := range st.Waiting {
 		text := cli.Title(&cluster.Container{CTID: w.CTID, Name: w.Name}) + " " + w.Why
@@ -112,12 +112,13 @@ mode=off|advise|auto: do nothing, store recommendations for 'rebalance approve' 
 threshold=N: a node is hot when its sustained CPU load is above N % (default 80);
 cooldown=DURATION: a container that was moved, other than by maintenance, stays for this long (default 1h);
 budget=N: at most N containers are moved within an hour (default 20);
+downtime=DURATION: mode=auto moves no container that would pause for longer (default 0: the masters' --migration-downtime);
 throttle=true|false: a move of any plan gives its container less CPU time if it would miss the downtime goal (default true).
 Turning mode=auto off stops automatic plans; migrations that are under way end as usual.`,
 		Example: "  vzctl-cluster rebalance set mode=auto threshold=70",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return app.Hinted(cmd, "KEY=VALUE missing; there are mode, threshold, cooldown, budget and throttle")
+				return app.Hinted(cmd, "KEY=VALUE missing; there are mode, threshold, cooldown, budget, downtime and throttle")
 			}
 			return nil
 		},
@@ -159,6 +160,10 @@ func parseRebalance(args []string) (r cluster.Rebalance, fields []string, err er
 		case cluster.FieldCooldown:
 			if r.Cooldown, err = time.ParseDuration(value); err != nil {
 				return r, nil, bad("not a duration", "for example cooldown=1h")
+			}
+		case cluster.FieldDowntime:
+			if r.Downtime, err = time.ParseDuration(value); err != nil {
+				return r, nil, bad("not a duration", "for example downtime=1s")
 			}
 		case cluster.FieldBudget:
 			if r.Budget, err = strconv.Atoi(value); err != nil {

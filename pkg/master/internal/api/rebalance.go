@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/declared"
+	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -92,6 +93,9 @@ func (s *Server) SetRebalance(ctx context.Context, r *vzpb.SetRebalanceRequest) 
 				return "", err
 			}
 		}
+		if err := record.RequireFormat(tx.State(), cluster.Format6, "downtime"); err != nil && next.Downtime != 0 {
+			return "", err
+		}
 		if next.Mode != cluster.RebalanceAuto {
 			// What the cluster has begun by itself ends with the permission.
 			for p := range tx.Plans().All() {
@@ -122,12 +126,7 @@ func (s *Server) RebalanceStatus(ctx context.Context, r *vzpb.RebalanceStatusReq
 		d, looked := t.Rebalance.Assessment()
 		out.Verdict, out.Until, out.Waiting, out.Looked = d.Verdict, d.Until.UTC(), d.Waiting, looked
 	}
-	now := time.Now()
-	for m := range st.Migrations().All() {
-		if m.Plan != "" && !m.ForMaintenance() && now.Sub(m.Created) < time.Hour {
-			out.Moved++
-		}
-	}
+	out.Moved = balance.Remember(slices.Collect(st.Migrations().Values()), out.Settings, time.Now()).Moved
 	for p := range st.Plans().All() {
 		if p.State.Open() || r.History {
 			out.Plans = append(out.Plans, p)

@@ -32,8 +32,9 @@ type Request struct {
 	BWLimit     uint64
 	MaxDowntime time.Duration
 	Throttle    bool
-	KeepGoal    bool   // no freeze begins that is expected to exceed the cluster's goal
-	Plan        string // the rebalancing plan that asks for it
+	KeepGoal    bool          // no freeze begins that is expected to exceed the goal
+	Downtime    time.Duration // the goal; 0: the cluster's
+	Plan        string        // the rebalancing plan that asks for it
 	Priority    cluster.Priority
 	Job         string // ID of the job that asks for it
 	// CloseSessions needs store format 4.
@@ -81,15 +82,15 @@ func (q *Queue) Check(tx *placement.Txn, c cluster.Container, r Request, now tim
 	}
 	m := cluster.Migration{
 		CTID: c.CTID, Source: c.Node, Target: target.Name, Epoch: c.Epoch, SourceBoot: source.BootID, TargetBoot: target.BootID,
-		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: q.Downtime, Throttle: r.Throttle && cluster.Live(mode), Plan: r.Plan,
+		Mode: mode, BWLimit: r.BWLimit, MaxDowntime: r.MaxDowntime, Downtime: cmp.Or(r.Downtime, q.Downtime), Throttle: r.Throttle && cluster.Live(mode), Plan: r.Plan,
 		PostCopy: mode == cluster.ModeAuto && c.Spec.PostCopy && !c.Spec.HA && tx.State().FormatInForce() >= cluster.Format3,
 		Phase:    cluster.PhasePending, Reserved: arrived.Spec.Need(), Storage: r.Storage, Predicted: q.Estimate(tx, c, target.Name, now),
 		Deadline: now.Add(q.Timeouts.Prepare), Created: now, Changed: now, Audit: r.Audit, Rehearse: r.Rehearse,
 	}
-	if r.KeepGoal && cluster.Live(mode) && q.Downtime > 0 {
+	if r.KeepGoal && cluster.Live(mode) && m.Downtime > 0 {
 		m.KeepGoal = tx.State().FormatInForce() >= cluster.Format5 && source.Info.Features.Format >= cluster.Format5
 		if !m.KeepGoal { // older daemons know only the stricter limit
-			m.MaxDowntime = q.Downtime
+			m.MaxDowntime = m.Downtime
 		}
 	}
 	if source.Info.Replicas && target.Info.Replicas && r.Storage == nil && c.Spec.SharedStorage() == "" {

@@ -197,6 +197,9 @@ func request(st *store.State, p *cluster.Plan, s cluster.PlanStep) migration.Req
 	set := Settings(st)
 	r := migration.Request{Target: s.To, Plan: p.ID, Priority: cluster.PriorityRebalance, Job: "plan/" + p.ID,
 		Throttle: !set.NoThrottle && st.FormatInForce() >= cluster.Format5, KeepGoal: p.Auto && set.Mode == cluster.RebalanceAuto}
+	if r.KeepGoal {
+		r.Downtime = set.Downtime
+	}
 	if p.Rolling != "" {
 		job, _ := st.Rollings().Get(p.Rolling)
 		r.Job, r.Throttle = "rolling/"+p.Rolling, job.Options.Throttle
