@@ -1763,16 +1763,18 @@ func (*ImportTemplateRequest_Header_) isImportTemplateRequest_Part() {}
 func (*ImportTemplateRequest_Data) isImportTemplateRequest_Part() {}
 
 type CreateContainerRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
-	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                    // CTID (digits) or a name, for which the cluster picks a free CTID
-	On            string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`                                        // node; empty: the scheduler places it
-	SpecJson      []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`            // cluster.Spec
-	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                 // place and check, change nothing
-	Count         uint32                 `protobuf:"varint,60,opt,name=count,proto3" json:"count,omitempty"`                                // CreateContainers: how many
-	Alias         string                 `protobuf:"bytes,61,opt,name=alias,proto3" json:"alias,omitempty"`                                 // CreateContainer with a CTID in `name`: its name
-	FromArchive   bool                   `protobuf:"varint,62,opt,name=from_archive,json=fromArchive,proto3" json:"from_archive,omitempty"` // CreateContainer with dry_run: ask about a RestoreBackup, which needs no template
-	Yielding      []string               `protobuf:"bytes,63,rep,name=yielding,proto3" json:"yielding,omitempty"`                           // with from_archive: as in RestoreBackupRequest
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	OpKey       string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Name        string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`                                    // CTID (digits) or a name, for which the cluster picks a free CTID
+	On          string                 `protobuf:"bytes,3,opt,name=on,proto3" json:"on,omitempty"`                                        // node; empty: the scheduler places it
+	SpecJson    []byte                 `protobuf:"bytes,4,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`            // cluster.Spec
+	DryRun      bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                 // place and check, change nothing
+	Count       uint32                 `protobuf:"varint,60,opt,name=count,proto3" json:"count,omitempty"`                                // CreateContainers: how many
+	Alias       string                 `protobuf:"bytes,61,opt,name=alias,proto3" json:"alias,omitempty"`                                 // CreateContainer with a CTID in `name`: its name
+	FromArchive bool                   `protobuf:"varint,62,opt,name=from_archive,json=fromArchive,proto3" json:"from_archive,omitempty"` // CreateContainer with dry_run: ask about a RestoreBackup, which needs no template
+	Yielding    []string               `protobuf:"bytes,63,rep,name=yielding,proto3" json:"yielding,omitempty"`                           // with from_archive: as in RestoreBackupRequest
+	// CreateContainer: also store the StartContainer of its CTID with the key op_key + ".start". An older master ignores it: then `want` is stopped.
+	Start         bool `protobuf:"varint,64,opt,name=start,proto3" json:"start,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1870,6 +1872,13 @@ func (x *CreateContainerRequest) GetYielding() []string {
 	return nil
 }
 
+func (x *CreateContainerRequest) GetStart() bool {
+	if x != nil {
+		return x.Start
+	}
+	return false
+}
+
 type ContainerResponse struct {
 	state             protoimpl.MessageState `protogen:"open.v1"`
 	Json              []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                                                       // cluster.Container
@@ -1877,7 +1886,7 @@ type ContainerResponse struct {
 	NodeState         string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"`                            // cluster.NodeState of its node: unless online, the record says what was last known
 	Frozen            bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                                                  // a migration has frozen it; presumed during a switchover if its node cannot be asked
 	Status            string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                                                   // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
-	Warnings          []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                                               // of SetContainer: an unconfirmed change, and placement rules that do not hold now; of DestroyContainer: its forwards
+	Warnings          []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                                               // of SetContainer: an unconfirmed change, and placement rules that do not hold now; of DestroyContainer: its forwards; of a dry run: what it could not find out
 	LoadJson          []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`                              // cluster.Load over the last minutes; empty if it is not known yet
 	WhyJson           []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`                                 // cluster.Placement: only of a dry run of CreateContainer
 	ReplicaStatusJson []byte                 `protobuf:"bytes,95,opt,name=replica_status_json,json=replicaStatusJson,proto3" json:"replica_status_json,omitempty"` // cluster.ReplicaStatus; empty without a replica or a kept copy
@@ -3120,6 +3129,7 @@ type MigrationResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`         // cluster.Migration
 	Progress      *Progress              `protobuf:"bytes,2,opt,name=progress,proto3" json:"progress,omitempty"` // live, from the source; not stored
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"` // of a dry run: what it could not find out
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3164,6 +3174,13 @@ func (x *MigrationResponse) GetJson() []byte {
 func (x *MigrationResponse) GetProgress() *Progress {
 	if x != nil {
 		return x.Progress
+	}
+	return nil
+}
+
+func (x *MigrationResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -5897,7 +5914,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
-	"\x04part\"\xf4\x01\n" +
+	"\x04part\"\x8a\x02\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5907,7 +5924,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05count\x18< \x01(\rR\x05count\x12\x14\n" +
 	"\x05alias\x18= \x01(\tR\x05alias\x12!\n" +
 	"\ffrom_archive\x18> \x01(\bR\vfromArchive\x12\x1a\n" +
-	"\byielding\x18? \x03(\tR\byielding\"\xc7\x02\n" +
+	"\byielding\x18? \x03(\tR\byielding\x12\x14\n" +
+	"\x05start\x18@ \x01(\bR\x05start\"\xc7\x02\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
@@ -6017,10 +6035,11 @@ const file_cluster_proto_rawDesc = "" +
 	"\vAssumeEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\v\n" +
-	"\t_throttle\"T\n" +
+	"\t_throttle\"p\n" +
 	"\x11MigrationResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12+\n" +
-	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\"\x81\x01\n" +
+	"\bprogress\x18\x02 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\"\x81\x01\n" +
 	"\x15ListMigrationsRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x10\n" +
 	"\x03all\x18\x02 \x01(\bR\x03all\x12\x1f\n" +
@@ -6159,7 +6178,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\vDumpRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\rR\brevision\"\"\n" +
 	"\fDumpResponse\x12\x12\n" +
-	"\x04data\x18\x01 \x01(\fR\x04data2\xb4k\n" +
+	"\x04data\x18\x01 \x01(\fR\x04data2\xbbk\n" +
 	"\aCluster\x12C\n" +
 	"\x06Status\x12\x14.vz.v1.StatusRequest\x1a\x15.vz.v1.StatusResponse\"\f\xea\xe0\x18\b\b\x01\x10\x010\x01`\x01\x12J\n" +
 	"\tListNodes\x12\x17.vz.v1.ListNodesRequest\x1a\x18.vz.v1.ListNodesResponse\"\n" +
@@ -6192,8 +6211,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\xea\xe0\x18\x06\b\x010\x01`\x01\x12\x8a\x01\n" +
 	"\x0eImportTemplate\x12\x1c.vz.v1.ImportTemplateRequest\x1a\x17.vz.v1.TemplateResponse\"?\xea\xe0\x18\x1e\b\x020\x02:\vheader.nameB\vheader.size\xf2\xe0\x18\x19\b\x04\x10\x01\"\x13import the template(\x01\x12z\n" +
 	"\x0eRemoveTemplate\x12\x1c.vz.v1.RemoveTemplateRequest\x1a\x1d.vz.v1.RemoveTemplateResponse\"+\xea\xe0\x18\n" +
-	"\b\x020\x02:\x04name\xf2\xe0\x18\x19\b\x04\x10\x01\"\x13remove the template\x12\x85\x01\n" +
-	"\x0fCreateContainer\x12\x1d.vz.v1.CreateContainerRequest\x1a\x18.vz.v1.ContainerResponse\"9\xea\xe0\x18\x17\b\x020\x02:\x04nameB\x02onB\adry_run\xf2\xe0\x18\x1a\b\x01\x10\x02\"\x14create the container\x12Y\n" +
+	"\b\x020\x02:\x04name\xf2\xe0\x18\x19\b\x04\x10\x01\"\x13remove the template\x12\x8c\x01\n" +
+	"\x0fCreateContainer\x12\x1d.vz.v1.CreateContainerRequest\x1a\x18.vz.v1.ContainerResponse\"@\xea\xe0\x18\x1e\b\x020\x02:\x04nameB\x02onB\x05startB\adry_run\xf2\xe0\x18\x1a\b\x01\x10\x02\"\x14create the container\x12Y\n" +
 	"\x0eListContainers\x12\x1c.vz.v1.ListContainersRequest\x1a\x1d.vz.v1.ListContainersResponse\"\n" +
 	"\xea\xe0\x18\x06\b\x010\x01`\x01\x12V\n" +
 	"\x0eWatchContainer\x12\x1c.vz.v1.WatchContainerRequest\x1a\x18.vz.v1.ContainerResponse\"\n" +

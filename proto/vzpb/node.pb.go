@@ -175,6 +175,7 @@ type CheckStartRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ContainerJson []byte                 `protobuf:"bytes,1,opt,name=container_json,json=containerJson,proto3" json:"container_json,omitempty"` // cluster.Container
 	Part          CheckStartRequest_Part `protobuf:"varint,2,opt,name=part,proto3,enum=vz.v1.CheckStartRequest_Part" json:"part,omitempty"`
+	MemoryBytes   uint64                 `protobuf:"varint,3,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // that must be free, with swap
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -221,6 +222,13 @@ func (x *CheckStartRequest) GetPart() CheckStartRequest_Part {
 		return x.Part
 	}
 	return CheckStartRequest_OWN
+}
+
+func (x *CheckStartRequest) GetMemoryBytes() uint64 {
+	if x != nil {
+		return x.MemoryBytes
+	}
+	return 0
 }
 
 type CheckStartResponse struct {
@@ -593,10 +601,11 @@ const file_node_proto_rawDesc = "" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x19\n" +
 	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xa1\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xc4\x01\n" +
 	"\x11CheckStartRequest\x12%\n" +
 	"\x0econtainer_json\x18\x01 \x01(\fR\rcontainerJson\x121\n" +
-	"\x04part\x18\x02 \x01(\x0e2\x1d.vz.v1.CheckStartRequest.PartR\x04part\"2\n" +
+	"\x04part\x18\x02 \x01(\x0e2\x1d.vz.v1.CheckStartRequest.PartR\x04part\x12!\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"2\n" +
 	"\x04Part\x12\a\n" +
 	"\x03OWN\x10\x00\x12\b\n" +
 	"\x04INIT\x10\x01\x12\f\n" +

@@ -82,7 +82,7 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.DryRun}
+	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.DryRun, Start: start}
 	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateContainer, req)
 	if err != nil {
 		return err
@@ -97,16 +97,17 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 		doc := struct {
 			lookup.ContainerDoc
 			Why cluster.Placement `json:"why"`
-		}{d, why}
+		}{follow.Warned(a, d, resp.Warnings...), why}
 		if err := a.Result(doc, "container %s would be created on %s; nothing was changed", cli.Title(&d.Container), d.Node); err != nil || a.JSON {
 			return err
 		}
 		return candidates(a, why)
 	}
+	ordered := d.Want == cluster.WantRunning // older masters leave the start to the client
 	if !o.Detach || start {
 		if d, err = follow.Container(ctx, a, o, d.CTID, "the creation of "+cli.Title(&d.Container), client.Created); err != nil {
-			if e := cli.AsError(err); start && e.Code == cli.UnknownOutcome { // 'job wait' would not start it
-				e.Message = "the creation of " + name + " continues, but it has no order to start; repeat the command with --op-key " + o.Key()
+			if e := cli.AsError(err); start && !ordered && e.Code == cli.UnknownOutcome { // 'job wait' would not start it
+				e.Message = "the creation of " + name + " continues, but these masters are too old to start it; repeat the command with --op-key " + o.Key()
 			}
 			return err
 		}
@@ -117,7 +118,12 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 	begun, result := "creation on "+d.Node, "was created on "+d.Node
 	if start {
 		o = &app.Order{Op: o.Key() + ".start", Detach: o.Detach, Wait: o.Wait}
-		if d, err = Start(ctx, a, o, d.CTID); err != nil {
+		if !ordered {
+			d, err = Start(ctx, a, o, d.CTID)
+		} else if !o.Detach {
+			d, err = follow.Run(ctx, a, o, d, cluster.WantRunning, "start")
+		}
+		if err != nil {
 			return cli.Partly(err, made+" but not started", o.Op)
 		}
 		begun, result = "start", "was created and runs on "+d.Node

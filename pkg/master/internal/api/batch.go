@@ -93,6 +93,9 @@ func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerReques
 	if r.Count < 1 || r.Count > limit {
 		return req, rpcerr.Invalid("count", fmt.Sprint(r.Count), fmt.Sprintf("out of range: 1 to %d in one call", limit), "create more with another call")
 	}
+	if r.Start {
+		return req, rpcerr.Invalid("start", "true", "this call starts nothing", "call CreateBatch")
+	}
 	if cluster.AllDigits(r.Name) {
 		return req, rpcerr.Invalid("name", r.Name, "a number can't be given to several containers", "give a name: they are called NAME-1, NAME-2 and so on")
 	}

@@ -94,8 +94,25 @@ func (s *Server) createCall(ctx context.Context, r *vzpb.CreateContainerRequest)
 		w.Task.Kind, c.Yielding = cluster.TaskImport, r.Yielding
 	}
 	c.Requests = []provision.Request{w}
+	if r.Start && !r.DryRun {
+		c.Then = startAs(r.OpKey+".start", c.Caller)
+	}
 	c.Voters, err = s.votersFor(ctx, w.Spec)
 	return c, err
+}
+
+// startAs orders the start of a new container as a call of StartContainer with that key would, so such a call is a replay.
+func startAs(key string, by record.Caller) func(*store.Tx, *cluster.Container) error {
+	return func(tx *store.Tx, c *cluster.Container) error {
+		if err := cmp.Or(cluster.ValidateOpKey(key), orderStart(tx, c)); err != nil {
+			return err
+		}
+		_, _, err := record.Once(tx, "StartContainer", key, requestHash(&vzpb.ContainerOpRequest{Name: c.CTID}), by, c.Created, func() (string, error) {
+			tx.Containers().Put(*c)
+			return c.CTID, nil
+		})
+		return err
+	}
 }
 
 // CreateContainer implements the Cluster service.

@@ -126,6 +126,7 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 	switch {
 	case c.State == cluster.ContainerCreating && (cp.State == cluster.CopyFailed || (cp.State == cluster.CopyCreating && cp.Error != "")):
 		_ = c.Move(cluster.ContainerFailed, cmp.Or(cp.Error, "it could not be created"))
+		c.Want, c.BootID = cluster.WantStopped, ""
 		return
 	case c.State == cluster.ContainerCreating && (cp.State == cluster.CopyStopped || cp.State == cluster.CopyRunning):
 		_ = c.Move(cluster.ContainerStopped, "")

@@ -101,3 +101,13 @@ func TestNodeState(t *testing.T) {
 		}
 	})
 }
+
+// With a start order left, destroy would take it for a running one.
+func TestFailedCreationEndsItsStart(t *testing.T) {
+	c := cluster.Container{State: cluster.ContainerCreating, Want: cluster.WantRunning, RunGen: 1}
+	var cp session.CopyReport
+	cp.State = cluster.CopyFailed
+	if observeCopy(&c, cp, time.Now()); c.State != cluster.ContainerFailed || c.Want != cluster.WantStopped {
+		t.Errorf("it is %s, and is to be %s", c.State, c.Want)
+	}
+}

@@ -48,7 +48,9 @@ type Call struct {
 	Yielding          []string // MAC addresses that may answer for the new addresses
 	Voters            int      // masters that vote, if high availability is asked for
 	Caller            record.Caller
-	done              chan struct{} // closed when what follows is final
+	// Then gives a further order, with an operation of its own, to a call's only container. It writes nothing if it fails.
+	Then func(*store.Tx, *cluster.Container) error
+	done chan struct{} // closed when what follows is final
 
 	Made     []cluster.Container
 	Object   string
@@ -60,6 +62,9 @@ type Call struct {
 // writes is how many records it writes at most.
 func (c *Call) writes() int {
 	n := 1 // the operation
+	if c.Then != nil {
+		n++
+	}
 	for _, w := range c.Requests {
 		if n++; len(w.Ports) > 0 {
 			n += len(w.Spec.Net.Needs())

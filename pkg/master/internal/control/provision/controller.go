@@ -59,6 +59,11 @@ func (ctl *Controller) make(tx *placement.Txn, c *Call, now time.Time) (object s
 		tx.Hold(ct)
 		c.Made = append(c.Made, ct)
 	}
+	if c.Then != nil {
+		if err := c.Then(tx.Tx, &c.Made[0]); err != nil {
+			return "", err
+		}
+	}
 	if c.DryRun {
 		return "", record.ErrDryRun
 	}
