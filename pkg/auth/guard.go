@@ -2,6 +2,7 @@ package auth
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -34,22 +35,34 @@ type Guard struct {
 	// Object finds what a request's reference means, for the audit log: a container's CTID and epoch for its name.
 	Object func(method, ref string) (object string, epoch uint64)
 
-	rules      rules
+	rules      map[string]*Rule // by method
 	allowances *allowances
 	recheck    time.Duration // Recheck, but in tests
 }
 
 // New completes g. It fails if a method that is linked into the program has no rule.
 func New(g Guard) (*Guard, error) {
-	var err error
-	g.rules, err = newRules()
+	table, err := Table()
+	g.rules = map[string]*Rule{}
+	for _, r := range table {
+		g.rules[r.Method] = r
+	}
 	g.recheck = Recheck
 	g.allowances = &allowances{buckets: map[account]*rate.Limiter{}, omitted: map[string]int{}}
 	return &g, err
 }
 
 // Covers fails if srv serves a method without a rule. It is to be asked before srv serves.
-func (g *Guard) Covers(srv *grpc.Server) error { return g.rules.covers(srv) }
+func (g *Guard) Covers(srv *grpc.Server) error {
+	for name, info := range srv.GetServiceInfo() {
+		for _, m := range info.Methods {
+			if method := "/" + name + "/" + m.Name; g.rules[method] == nil {
+				return fmt.Errorf("access rules: %s is served and has none", method)
+			}
+		}
+	}
+	return nil
+}
 
 // admit decides about a call. The context that it returns knows the caller and what his role is.
 func (g *Guard) admit(ctx context.Context, method string) (context.Context, *Rule, error) {

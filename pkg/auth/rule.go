@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/grpc"
-	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -73,10 +71,10 @@ func service(method string) string { return method[:strings.LastIndexByte(method
 // ruleOf reads a method's rule.
 func ruleOf(m protoreflect.MethodDescriptor) (*Rule, error) {
 	name := fmt.Sprintf("/%s/%s", m.Parent().FullName(), m.Name())
-	if !proto.HasExtension(m.Options(), vzpb.E_Access) {
+	a := declared.Of(m).Access
+	if a == nil {
 		return nil, fmt.Errorf("%s has none: say in its .proto who may call it (option (access), see access.proto)", name)
 	}
-	a := proto.GetExtension(m.Options(), vzpb.E_Access).(*vzpb.Access)
 	role, known := roles[a.User]
 	r := &Rule{Method: name, User: role, Master: a.Master, Node: a.Node, Anyone: a.Anyone, Changes: a.Changes, Self: a.Self}
 	switch {
@@ -87,56 +85,26 @@ func ruleOf(m protoreflect.MethodDescriptor) (*Rule, error) {
 	case role == "" && !a.Master && !a.Node && !a.Anyone:
 		return nil, fmt.Errorf("%s is for nobody", name)
 	}
-	if err := declared.Of(m).Check(); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
+	err := declared.Of(m).Check()
+	pathOf := func(text string) (p path) {
+		if err == nil {
+			p, err = newPath(m.Input(), text)
+		}
+		return p
 	}
-	for _, p := range []struct {
-		text string
-		to   *path
-	}{{a.Self, &r.self}, {a.Object, &r.object}} {
-		if p.text == "" {
-			continue
-		}
-		var err error
-		if *p.to, err = newPath(m.Input(), p.text); err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
+	if a.Self != "" {
+		r.self = pathOf(a.Self)
+	}
+	if a.Object != "" {
+		r.object = pathOf(a.Object)
+	}
+	for _, text := range a.Log {
+		r.log = append(r.log, pathOf(text))
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
 	}
 	// The operation key is beside the name of the object, in a stream's header, too.
 	r.op, _ = newPath(m.Input(), a.Object[:strings.LastIndexByte(a.Object, '.')+1]+"op_key")
-	for _, text := range a.Log {
-		p, err := newPath(m.Input(), text)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", name, err)
-		}
-		r.log = append(r.log, p)
-	}
 	return r, nil
-}
-
-// rules is the table by method.
-type rules map[string]*Rule
-
-func newRules() (rules, error) {
-	table, err := Table()
-	if err != nil {
-		return nil, err
-	}
-	byMethod := rules{}
-	for _, r := range table {
-		byMethod[r.Method] = r
-	}
-	return byMethod, nil
-}
-
-// covers tells whether every method that srv serves has a rule.
-func (t rules) covers(srv *grpc.Server) error {
-	for name, info := range srv.GetServiceInfo() {
-		for _, m := range info.Methods {
-			if method := "/" + name + "/" + m.Name; t[method] == nil {
-				return fmt.Errorf("access rules: %s is served and has none", method)
-			}
-		}
-	}
-	return nil
 }

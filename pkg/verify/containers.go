@@ -80,17 +80,13 @@ func missingCopies(s *Snapshot, f found) {
 		if c.State != cluster.ContainerRunning && c.State != cluster.ContainerStopped {
 			continue
 		}
-		there := false
-		for _, cp := range n.Live.Copies {
-			there = there || cp.CTID == c.CTID
-		}
 		do := fmt.Sprintf("look at /vz/private/%s on that host: was a disk not mounted? If it is lost, 'vzctl-cluster copies %[1]s' lists what it can go on from", c.CTID)
 		if c.Untraced {
 			do = fmt.Sprintf("it may be on a host that the restored records lack. If no such host runs, 'vzctl-cluster copies %s' lists what it can go on from", c.CTID)
 		} else if r := s.Replicas[c.CTID]; r != nil && r.Ready && c.Missing && c.State == cluster.ContainerStopped {
 			do += fmt.Sprintf(", and 'vzctl-cluster failover %s' takes its replica on %s", c.CTID, r.Node)
 		}
-		if !there {
+		if !slices.ContainsFunc(n.Live.Copies, func(cp cluster.CopyInfo) bool { return cp.CTID == c.CTID }) {
 			f(cluster.Finding{Code: "copy-missing", Object: title(c), Passing: true, Text: fmt.Sprintf("node %s reports, and does not have it", c.Node),
 				Do: do})
 		}

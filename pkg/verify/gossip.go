@@ -39,9 +39,7 @@ func strangers(s *Snapshot, f found) {
 		case string(identity.Node):
 			_, known = s.node(g.Name)
 		case string(identity.Master):
-			for _, m := range s.Masters {
-				known = known || m.ID == g.Name
-			}
+			known = slices.ContainsFunc(s.Masters, func(m cluster.MasterInfo) bool { return m.ID == g.Name })
 		}
 		if !known && g.State == cluster.GossipAlive && s.Now.Sub(g.Since) >= settled {
 			f(cluster.Finding{Code: "gossip-stranger", Object: g.Kind + " " + g.Name, Text: fmt.Sprintf("it takes part in the gossip from %s, and is no member of the cluster", g.Address),
@@ -55,12 +53,7 @@ func keysOfRemoved(s *Snapshot, f found) {
 	if s.Keys == nil || len(s.Keys.Keys) == 0 {
 		return
 	}
-	oldest := s.Keys.Keys[0].Created
-	for _, k := range s.Keys.Keys {
-		if k.Created.Before(oldest) {
-			oldest = k.Created
-		}
-	}
+	oldest := slices.MinFunc(s.Keys.Keys, func(a, b cluster.GossipKeyInfo) int { return a.Created.Compare(b.Created) }).Created
 	var know []string
 	for _, r := range s.Removed {
 		if r.When.After(oldest) {

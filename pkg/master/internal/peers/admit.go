@@ -230,11 +230,3 @@ func (m *Manager) askAdmit(ctx context.Context, addr string, p cluster.Presence)
 	}
 	return vzpb.NewClusterClient(conn).AdmitMaster(ctx, &vzpb.AdmitMasterRequest{PresenceJson: b})
 }
-
-// refused turns the leader's refusal into an error that ends the process; any other error is worth another try.
-func refused(err error) error {
-	if status.Code(err) == codes.PermissionDenied {
-		return &RefusedError{status.Convert(err).Message()}
-	}
-	return nil
-}

@@ -74,8 +74,8 @@ func (m *Manager) join(ctx context.Context) error {
 		if addrs := m.others(); ok && len(addrs) > 0 {
 			addr := addrs[try%len(addrs)]
 			if err := m.askToJoin(ctx, addr); err != nil {
-				if fatal := refused(err); fatal != nil {
-					return fatal
+				if status.Code(err) == codes.PermissionDenied { // any other error is worth another try
+					return &RefusedError{status.Convert(err).Message()}
 				}
 				slog.Info("not joined yet", "asked", addr, "err", err)
 				m.guide.Follow(ctx, addr, err, m.cfg.Identity.Authorities())
@@ -224,12 +224,7 @@ func (m *Manager) mayJoin(ctx context.Context, st *store.State, r *vzpb.AddMaste
 	if p.ID != "" && p.ID != r.Id {
 		return rpcerr.Invalid("master", r.Id, "the presence is of "+p.ID, "a master may only report for itself")
 	}
-	members := 0
-	for m := range st.Masters().All() {
-		if m.ID != r.Id {
-			members++
-		}
-	}
+	members := len(slices.Collect(st.Masters().Where(func(m *cluster.Master) bool { return m.ID != r.Id })))
 	if members >= MaxMasters {
 		return rpcerr.Refuse("the cluster has %d masters already; more make it slower and nothing safer", members)
 	}

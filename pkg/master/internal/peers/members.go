@@ -144,12 +144,7 @@ func (m *Manager) List(ctx context.Context, st *store.State) []cluster.MasterInf
 	for i := range infos {
 		info := &infos[i]
 		info.Leader = leader != "" && info.APIAddr == leader
-		info.Voter = m.members == nil
-		for _, s := range servers {
-			if s.ID == info.ID {
-				info.Voter = s.Voter
-			}
-		}
+		info.Voter = m.members == nil || slices.ContainsFunc(servers, func(s store.Server) bool { return s.ID == info.ID && s.Voter })
 		if info.State != nil && last > info.State.LastIndex {
 			info.Lag = last - info.State.LastIndex
 		}

@@ -47,28 +47,22 @@ func (m *Manager) RemoveServers(ctx context.Context, st *store.State, r *vzpb.Re
 	if m.members == nil {
 		return nil
 	}
-	ids := slices.DeleteFunc(slices.Clone(r.Ids), func(id string) bool {
-		return slices.ContainsFunc(infos, func(i cluster.MasterInfo) bool { return i.ID == id && i.NotJoined })
-	})
-	slices.SortStableFunc(ids, func(a, b string) int { return boolInt(answers(infos, a)) - boolInt(answers(infos, b)) })
-	for _, id := range ids {
+	var silent, answering []string
+	for _, id := range r.Ids {
+		switch info := infos[slices.IndexFunc(infos, func(i cluster.MasterInfo) bool { return i.ID == id })]; { // removable has found it
+		case info.State != nil:
+			answering = append(answering, id)
+		case !info.NotJoined:
+			silent = append(silent, id)
+		}
+	}
+	for _, id := range append(silent, answering...) {
 		if err := m.members.RemoveServer(ctx, id); err != nil {
 			return rpcerr.ToStatus(fmt.Errorf("remove master %s: %w", id, err))
 		}
 		slog.Info("master removed", "master", id)
 	}
 	return nil
-}
-
-func answers(infos []cluster.MasterInfo, id string) bool {
-	return slices.ContainsFunc(infos, func(i cluster.MasterInfo) bool { return i.ID == id && i.State != nil })
-}
-
-func boolInt(b bool) int {
-	if b {
-		return 1
-	}
-	return 0
 }
 
 // removable tells whether the masters ids may go: those that remain must be able to decide without them. force lets an even number of

@@ -139,16 +139,7 @@ func (c *call) readOptions(part io.Reader, options any) (given []string, err err
 	if err := cmp.Or(decodeBody(text, c.server.def.inputs, c.route.body, options), decodeBody(text, c.server.def.inputs, c.route.body, &members)); err != nil {
 		return nil, err
 	}
-	return specFields(members), nil
-}
-
-// specFields lists the paths of what the member `spec` names.
-func specFields(members object) (fields []string) {
-	patch("spec")(members)
-	for _, f := range members["fields"].([]any) {
-		fields = append(fields, f.(string))
-	}
-	return fields
+	return pathsIn("", members["spec"]), nil
 }
 
 // formFile is the last part of a form. It ends with an error if another one follows: those options would be ignored.

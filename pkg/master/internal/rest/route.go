@@ -171,24 +171,24 @@ func startOnBoot(fields object) {
 
 // patch lists in `fields` the paths of what the client has sent under key: only those are changed.
 func patch(key string) func(object) {
-	params := cluster.Params()
-	var paths func(prefix string, v any) []any
-	paths = func(prefix string, v any) (out []any) {
-		o, _ := v.(object)
-		for _, name := range slices.Sorted(maps.Keys(o)) {
-			path := prefix + name
-			if _, nested := o[name].(object); nested && !slices.ContainsFunc(params, func(p cluster.Param) bool { return p.Field == path }) {
-				out = append(out, paths(path+".", o[name])...)
-			} else {
-				out = append(out, path)
-			}
-		}
-		return out
-	}
 	return func(fields object) {
 		if fields[key] == nil {
 			fields[key] = object{}
 		}
-		fields["fields"] = paths("", fields[key])
+		fields["fields"] = pathsIn("", fields[key])
 	}
+}
+
+// pathsIn lists the members of an object, and those of the groups of parameters in it.
+func pathsIn(prefix string, v any) (out []string) {
+	o, _ := v.(object)
+	for _, name := range slices.Sorted(maps.Keys(o)) {
+		_, isParam := cluster.ParamOf(prefix + name)
+		if _, nested := o[name].(object); nested && !isParam {
+			out = append(out, pathsIn(prefix+name+".", o[name])...)
+		} else {
+			out = append(out, prefix+name)
+		}
+	}
+	return out
 }

@@ -1,0 +1,57 @@
+package peers
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// ask makes one call to a node's agent.
+func ask[Req, Resp any](ctx context.Context, c *Conns, n cluster.Node, timeout time.Duration,
+	method func(vzpb.NodeClient, context.Context, Req, ...grpc.CallOption) (*Resp, error), req Req) (*Resp, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	conn, err := c.Ready(ctx, NodeAt(n))
+	if err != nil {
+		return nil, err
+	}
+	return method(vzpb.NewNodeClient(conn), ctx, req)
+}
+
+// Blockers asks a node what prevents a live migration of one of its containers. An older agent answers codes.Unimplemented.
+func (c *Conns) Blockers(ctx context.Context, n cluster.Node, of cluster.Container) (found cluster.Blockers, err error) {
+	out, err := ask(ctx, c, n, 15*time.Second, vzpb.NodeClient.Check, &vzpb.NodeCheckRequest{Ctid: of.CTID, SpecGen: of.SpecGen})
+	if err == nil {
+		err = json.Unmarshal(out.Json, &found)
+	}
+	return found, err
+}
+
+// SurveyGateway asks a node whether it can be a network's gateway, and who has the NAT addresses or, with count, which connections pass.
+func (c *Conns) SurveyGateway(ctx context.Context, n cluster.Node, def cluster.NetworkDef, count bool) (s cluster.GatewaySurvey, err error) {
+	def.Forwards = nil
+	raw, err := json.Marshal(def)
+	if err != nil {
+		return s, err
+	}
+	out, err := ask(ctx, c, n, 5*time.Second, vzpb.NodeClient.SurveyGateway, &vzpb.SurveyGatewayRequest{Json: raw, Count: count})
+	if err == nil {
+		err = json.Unmarshal(out.Json, &s)
+	}
+	return s, err
+}
+
+// ProbeAddresses asks a node which addresses are in use on one of its networks. It returns their MAC addresses by address.
+func (c *Conns) ProbeAddresses(ctx context.Context, n cluster.Node, p cluster.AddressProbe) (map[string]string, error) {
+	raw, err := json.Marshal(p)
+	if err != nil {
+		return nil, err
+	}
+	out, err := ask(ctx, c, n, 2*time.Second, vzpb.NodeClient.ProbeAddresses, &vzpb.ProbeAddressesRequest{Json: raw})
+	return out.GetAnswered(), err
+}
