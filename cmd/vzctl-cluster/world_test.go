@@ -62,6 +62,7 @@ func inWorld(t *testing.T, top sim.Topology, test func(*world)) {
 		w.web = &http.Client{Transport: &http.Transport{DialContext: w.Connect, TLSClientConfig: conf, DisableKeepAlives: true}}
 		w.do("settle")
 		test(w)
+		w.checkDiagnostics()
 		w.must(w.Finish())
 	})
 }

@@ -53,7 +53,7 @@ func (r *Runner) give(ctx context.Context, it *cluster.BatchItem) (wait func() e
 			defer cancel()
 		}
 		last, err := c.AwaitOrder(ctx, op)
-		it.Node, it.Warning = cmp.Or(last.Node, it.Node), strings.Join(last.Warnings, "; ")
+		it.Node, it.Warning, it.Diagnostic = cmp.Or(last.Node, it.Node), strings.Join(last.Warnings, "; "), cmp.Or(last.WarningDiagnostics...)
 		return err
 	}, nil
 }

@@ -11,7 +11,8 @@ import (
 
 // Recovery makes the batch that carries out a plan. lost is the node as it was before the plan was made.
 func Recovery(ctx context.Context, c *client.Client, r *vzpb.RecoverNodeRequest, lost cluster.Node, plan cluster.RecoveryPlan) (b cluster.Batch, err error) {
-	b.Action, b.Key, b.On, b.LostBoot, b.Warnings = cluster.BatchRecover, r.OpKey, r.Node, lost.BootID, plan.Warnings
+	b.Action, b.Key, b.On, b.LostBoot = cluster.BatchRecover, r.OpKey, r.Node, lost.BootID
+	b.Warnings, b.WarningDiagnostics = plan.Warnings, plan.WarningDiagnostics
 	for _, s := range plan.Steps {
 		of, err := c.Container(ctx, s.CTID)
 		if err != nil {
@@ -20,7 +21,7 @@ func Recovery(ctx context.Context, c *client.Client, r *vzpb.RecoverNodeRequest,
 		it := cluster.BatchItem{CTID: s.CTID, Name: s.Name, Created: of.Created, Node: s.To, State: cluster.JobQueued, Recovery: &s}
 		switch agreed, named := r.Expect[s.CTID]; {
 		case s.Problem != "":
-			end(&it, failure(client.Conflict, "%s", s.Problem), len(plan.Steps))
+			end(&it, &client.Error{Code: client.Conflict, Message: s.Problem, Diagnostic: s.Diagnostic}, len(plan.Steps))
 		case len(r.Expect) > 0 && (!named || agreed != s.Copy):
 			end(&it, failure(client.Conflict, "the plan has changed: it would come from %s now; repeat the recovery", s.Copy), len(plan.Steps))
 		case r.DryRun:

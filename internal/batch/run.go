@@ -132,7 +132,7 @@ func Err(b cluster.Batch, it cluster.BatchItem) error {
 	case cluster.JobDone:
 		return nil
 	case cluster.JobCancelled:
-		return failure(client.Conflict, "%s", cmp.Or(it.Error, b.Reason))
+		return &client.Error{Code: client.Conflict, Message: cmp.Or(it.Error, b.Reason), Diagnostic: cmp.Or(it.Diagnostic, b.Diagnostic)}
 	}
 	return &client.Error{Code: cli.Code(it.Code), Message: it.Error, Op: b.KeyOf(it), Diagnostic: it.Diagnostic}
 }

@@ -18,7 +18,8 @@ const pageHead = `# Codes
 
 <!-- Generated from pkg/cluster/codes.txt by: go test ./internal/diag -update -->
 
-Errors, findings and some stored reasons have a member ~diagnostic~ beside their text. Decide by that, since texts change.
+Errors, findings and stored reasons have a member ~diagnostic~ beside their text, and ~warnings~ have ~warning_diagnostics~ in the same order. Decide by
+those, since texts change. There are none in what was stored before store format 6, nor beside a member with a single meaning, such as the ~warnings~ that say why a list is incomplete.
 
 ~~~json
 {"code": "protected", "object": {"kind": "container", "name": "101"},
@@ -38,7 +39,8 @@ one without it has only the general meaning of its status code.
 `
 
 var groupHeads = map[string]string{
-	"errors":   "## Errors and reasons\n\nAn error or a reason may also have the code of a finding.",
+	"errors":   "## Errors and reasons\n\nAn error, a reason or a warning may have any code on this page.",
+	"warnings": "## Warnings",
 	"findings": "## Findings\n\n`verify` reports these. A finding that follows from another has that one's diagnostic as its `cause`.",
 	"blockers": "## Blockers\n\nThese keep a container from migrating live. `check` reports them, and [fidelity.md](fidelity.md) has the details.",
 }

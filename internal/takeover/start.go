@@ -13,7 +13,8 @@ import (
 // Start has c go on from cp, which is one of all and lies on the node to or on shared storage. Every other copy that may be newer is kept.
 func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.Time) (cluster.FailoverPlan, error) {
 	was, isReplica := *c, cp.Role == cluster.HeldAsReplica
-	p := cluster.FailoverPlan{CTID: c.CTID, From: c.Node, To: to.Name, Source: cluster.FromReplica, Copy: cp.ID, Age: cp.Age, Loss: cp.Age, Warnings: slices.Clone(cp.Notes)}
+	p := cluster.FailoverPlan{CTID: c.CTID, From: c.Node, To: to.Name, Source: cluster.FromReplica, Copy: cp.ID, Age: cp.Age, Loss: cp.Age}
+	p.Warn(cluster.CodeOlderData, cp.Notes...)
 	for _, o := range all {
 		c.Epoch = max(c.Epoch, o.Epoch)
 	}
@@ -38,11 +39,12 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 		c.Kept[len(c.Kept)-1].From = 1 // also replicas that no record names
 	}
 	if isReplica {
-		p.Warnings = append(p.Warnings, TakeGiven(c, cp.Volumes)...)
+		p.Warn(cluster.CodeOlderData, TakeGiven(c, cp.Volumes)...)
 	}
 	shared := cp.Record != nil && cp.Record.Spec.AllShared() // a node has only links to it, and makes no volumes when it takes it over
 	if shared && len(cp.Missing) > 0 {
-		p.Warnings, cp.Missing = append(p.Warnings, "it goes on without its volume "+strings.Join(cp.Missing, ", ")), nil
+		p.Warn(cluster.CodeLeftOut, "it goes on without its volume "+strings.Join(cp.Missing, ", "))
+		cp.Missing = nil
 	}
 	notes, err := takeOlderFiles(c, cp)
 	if c.Given = nil; isReplica {
@@ -52,9 +54,9 @@ func Start(c *cluster.Container, cp Copy, all []Copy, to cluster.Node, now time.
 	} else {
 		c.Replica.Kept = cluster.CopyName{CTID: c.CTID, Epoch: cp.Epoch}
 	}
-	p.Warnings = slices.Concat(p.Warnings, notes, gaps(was, *c, cp))
+	p.Warn(cluster.CodeLeftOut, append(notes, gaps(was, *c, cp)...)...)
 	c.Failover.Data = strings.Join(append([]string{p.Data()}, p.Warnings...), "; ")
-	c.Reason = fmt.Sprintf("taken over from %s by %s with %s", was.Node, to.Name, c.Failover.Data)
+	c.Diagnostic, c.Reason = cluster.Diagnose(cluster.CodeTakenOver, cluster.ContainerRef(c.CTID)), fmt.Sprintf("taken over from %s by %s with %s", was.Node, to.Name, c.Failover.Data)
 	return p, err
 }
 

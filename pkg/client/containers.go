@@ -22,15 +22,16 @@ type ContainerStatus struct {
 	Load      *cluster.Load          `json:"load,omitempty"` // 95th percentile over some minutes
 	Warnings  []string               `json:"warnings,omitempty"`
 
-	ReplicaStatus *cluster.ReplicaStatus `json:"replica_status,omitempty"`
-	FailoverPlan  *cluster.FailoverPlan  `json:"failover_plan,omitempty"`
+	WarningDiagnostics []cluster.Diagnostic   `json:"warning_diagnostics,omitempty"`
+	ReplicaStatus      *cluster.ReplicaStatus `json:"replica_status,omitempty"`
+	FailoverPlan       *cluster.FailoverPlan  `json:"failover_plan,omitempty"`
 }
 
 // ContainerOf reads an answer of [Query] or [Submit].
 func ContainerOf(r *vzpb.ContainerResponse) (ContainerStatus, error) {
 	s := ContainerStatus{NodeState: cluster.NodeState(r.GetNodeState()), Frozen: r.GetFrozen(), Warnings: r.GetWarnings()}
 	err := cmp.Or(Decode(r.GetJson(), &s.Container), Decode(r.GetUsageJson(), &s.Usage), Decode(r.GetLoadJson(), &s.Load),
-		Decode(r.GetReplicaStatusJson(), &s.ReplicaStatus), Decode(r.GetFailoverPlanJson(), &s.FailoverPlan))
+		Decode(r.GetReplicaStatusJson(), &s.ReplicaStatus), Decode(r.GetFailoverPlanJson(), &s.FailoverPlan), Decode(r.GetWarningDiagnosticsJson(), &s.WarningDiagnostics))
 	s.Status = s.Container.Status(s.NodeState)
 	return s, err
 }
@@ -175,7 +176,7 @@ func (c *Client) awaitChange(ctx context.Context, asked ContainerStatus) (s Cont
 	if err == nil && asked.AttachmentsBefore != nil {
 		s, err = c.AwaitContainer(ctx, asked.CTID, AttachmentsChanged(asked.Container))
 	}
-	s.Warnings = asked.Warnings
+	s.Warnings, s.WarningDiagnostics = asked.Warnings, asked.WarningDiagnostics
 	return s, err
 }
 

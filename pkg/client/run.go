@@ -35,7 +35,7 @@ func (c *Client) awaitRun(want cluster.RunState) containerWait {
 	return func(ctx context.Context, s ContainerStatus) (ContainerStatus, error) {
 		s, err := c.AwaitContainer(ctx, s.CTID, RunGoal{Want: want, Gen: s.RunGen}.Reached)
 		if text := s.CurrentWarning(); err == nil && text != "" {
-			s.Warnings = append(s.Warnings, text)
+			s.Warning.Diagnostic.AddTo(&s.Warnings, &s.WarningDiagnostics, text)
 		}
 		return s, err
 	}
@@ -106,7 +106,7 @@ func (c *Client) stopAndStart(ctx context.Context, key, name string, o StopOptio
 	if op, err = c.Start(WithKey(ctx, key), s.CTID); err != nil {
 		return nil, clienterr.Partly(err, "container "+plaintext.Title(&s.Container)+" was stopped but not started", key)
 	}
-	op.Accepted.Warnings = s.Warnings
+	op.Accepted.Warnings, op.Accepted.WarningDiagnostics = s.Warnings, s.WarningDiagnostics
 	return op, nil
 }
 

@@ -25,7 +25,7 @@ func (c *Client) awaitTask(ctx context.Context, s ContainerStatus) (ContainerSta
 		}
 	}
 	if end.Task.Warning != "" {
-		s.Warnings = append(s.Warnings, end.Task.Warning)
+		end.Task.Diagnostic.AddTo(&s.Warnings, &s.WarningDiagnostics, end.Task.Warning)
 	}
 	return s, err
 }

@@ -27,6 +27,7 @@ type Batch struct {
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
 
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Reason
 	BatchOrders
 }
 
@@ -58,6 +59,8 @@ type BatchOrders struct {
 	LostBoot string      `json:"lost_boot,omitempty"` // of a recovery: the last boot of the host [Batch.On], which is said to be off
 	Items    []BatchItem `json:"items,omitempty"`
 	Warnings []string    `json:"warnings,omitempty"`
+
+	WarningDiagnostics []Diagnostic `json:"warning_diagnostics,omitempty"`
 }
 
 // BatchItem is one container's part of a [Batch].
@@ -77,7 +80,7 @@ type BatchItem struct {
 
 	Code       string     `json:"code,omitempty"` // of its error, as the command line has them
 	Error      string     `json:"error,omitempty"`
-	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Error, or of the first part of Warning
 }
 
 // KeyOf is the operation key of an item's order.

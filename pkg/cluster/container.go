@@ -162,7 +162,7 @@ type Container struct {
 	Untraced bool `json:"untraced,omitempty"`
 	// Unlisted are the tasks of which restored masters have not learnt. Their snapshots are not removed.
 	Unlisted TaskRange `json:"unlisted,omitzero"`
-	// Diagnostic says why the order Failed has failed, if its node has told. Since [Format6].
+	// Diagnostic is that of Reason. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
 }
 

@@ -18,11 +18,16 @@ type Ref struct {
 	Name string `json:"name,omitempty"` // of a container its CTID, if it has one
 }
 
+func (r Ref) String() string { return r.Name }
+
 // ContainerRef names a container.
 func ContainerRef(ctid string) Ref { return Ref{"container", ctid} }
 
 // NodeRef names a node.
 func NodeRef(name string) Ref { return Ref{"node", name} }
+
+// NetworkRef names a network.
+func NetworkRef(name string) Ref { return Ref{"network", name} }
 
 // Action is a suggested next step. It never runs by itself.
 type Action struct {
@@ -31,6 +36,16 @@ type Action struct {
 	Field     string `json:"field,omitempty"` // by its flag's name
 	Value     string `json:"value,omitempty"` // in capitals if the operator chooses it
 }
+
+// Do returns the action "OPERATION" or "OPERATION --FIELD VALUE" for the object.
+func (r Ref) Do(command string) Action {
+	operation, option, _ := strings.Cut(command, " --")
+	field, value, _ := strings.Cut(option, " ")
+	return Action{operation, r, field, value}
+}
+
+// String is [Action.Command] as messages quote it.
+func (a Action) String() string { return "'" + a.Command() + "'" }
 
 // Command returns the arguments of vzctl-cluster that take the action.
 func (a Action) Command() string {
@@ -56,14 +71,6 @@ func Diagnose(code string, object Ref) Diagnostic {
 // At returns d with the input that is at fault.
 func (d Diagnostic) At(field, value string) Diagnostic {
 	d.Field, d.Value = clip(field), clip(value)
-	return d
-}
-
-// Stored returns what a record may hold of d while the format is in force.
-func (d Diagnostic) Stored(format int) Diagnostic {
-	if format < Format6 {
-		return Diagnostic{}
-	}
 	return d
 }
 

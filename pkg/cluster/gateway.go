@@ -222,4 +222,6 @@ type GatewayMove struct {
 	Broken  int       `json:"connections_broken"`
 	Counted bool      `json:"counted"`
 	Started time.Time `json:"started,omitzero"`
+
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Reason
 }

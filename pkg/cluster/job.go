@@ -28,4 +28,6 @@ type Job struct {
 	Total   int       `json:"total"`
 	Reason  string    `json:"reason,omitempty"` // why it waits, failed or was cancelled
 	Created time.Time `json:"created"`
+
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Reason
 }

@@ -148,6 +148,9 @@ type Maintenance struct {
 	Created time.Time `json:"created"`
 	Started time.Time `json:"started,omitzero"`
 	Changed time.Time `json:"changed"`
+
+	Diagnostic         Diagnostic   `json:"diagnostic,omitzero"` // of Reason
+	WarningDiagnostics []Diagnostic `json:"warning_diagnostics,omitempty"`
 }
 
 // MaintenanceAbort says since when a job is ending early, and in which state it will end.
@@ -178,7 +181,7 @@ func (m Maintenance) Count(states ...MoveState) (n int) {
 // Clone returns a deep copy.
 func (m Maintenance) Clone() Maintenance {
 	m.Nodes, m.Warnings, m.Moves, m.Starts = slices.Clone(m.Nodes), slices.Clone(m.Warnings), slices.Clone(m.Moves), slices.Clone(m.Starts)
-	m.Gateways = slices.Clone(m.Gateways)
+	m.Gateways, m.WarningDiagnostics = slices.Clone(m.Gateways), slices.Clone(m.WarningDiagnostics)
 	m.Options.Overrides = maps.Clone(m.Options.Overrides)
 	for i := range m.Moves {
 		m.Moves[i].Tried = slices.Clone(m.Moves[i].Tried)
@@ -235,7 +238,7 @@ type PlannedMove struct {
 	RetryAt      time.Time `json:"retry_at,omitzero"`
 	RefusedSince time.Time `json:"refused_since,omitzero"`
 	StopGen      uint64    `json:"stop_gen,omitempty"` // RunGen of the job's stop order
-	// Diagnostic is that of Reason while the move waits. Since [Format6].
+	// Diagnostic is that of Reason. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
 }
 
@@ -250,6 +253,8 @@ type PlannedStart struct {
 	CTID   string   `json:"ctid"`
 	State  JobState `json:"state"`
 	Reason string   `json:"reason,omitempty"`
+
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Reason
 }
 
 // MaintenanceStatus is a job with its live progress. It is not stored.

@@ -153,6 +153,9 @@ type Plan struct {
 	Nodes []PlanNode `json:"nodes,omitempty"`
 	// Rolling is the ID of the rolling job that ends with it. Stored from [Format5] on.
 	Rolling string `json:"rolling,omitempty"`
+
+	Diagnostic         Diagnostic   `json:"diagnostic,omitzero"` // of Reason
+	WarningDiagnostics []Diagnostic `json:"warning_diagnostics,omitempty"`
 }
 
 // PlanNode is how full a node is before a plan and is expected to be after it.
@@ -185,6 +188,8 @@ type PlanStep struct {
 	Error     string        `json:"error,omitempty"`     // of one that is done: what was lost by it
 	Frozen    time.Duration `json:"frozen,omitempty"`    // what it did cost
 	Bytes     uint64        `json:"bytes,omitempty"`
+
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Error
 }
 
 // Move is the one gate through which a plan changes its state.

@@ -14,6 +14,8 @@ type RecoveryPlan struct {
 	Warnings []string       `json:"warnings,omitempty"`
 	// Reports: the node works, and the steps are for the containers whose files it lacks.
 	Reports bool `json:"reports,omitempty"`
+
+	WarningDiagnostics []Diagnostic `json:"warning_diagnostics,omitempty"`
 }
 
 // RecoveryStep is one container's part of a [RecoveryPlan].
@@ -22,6 +24,8 @@ type RecoveryStep struct {
 	Name    string    `json:"name,omitempty"`
 	Backup  BackupRef `json:"backup,omitzero"`
 	Problem string    `json:"problem,omitempty"` // why it does not come back
+
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Problem
 }
 
 // LostHome is where a container was before its recovery from a backup. It returns there if that fails.
@@ -42,7 +46,7 @@ func (c Container) Recovering() bool { return c.Task.Open && c.Task.Lost.Node !=
 func (c *Container) BeginRecovery(to string, t Task, now time.Time) {
 	t.Lost = LostHome{Node: c.Node, State: c.State}
 	c.OpenTask(t, now)
-	c.Node, c.State, c.Reason, c.Missing, c.Untraced = to, ContainerCreating, "", false, false
+	c.Node, c.State, c.Reason, c.Diagnostic, c.Missing, c.Untraced = to, ContainerCreating, "", Diagnostic{}, false, false
 	c.Epoch++
 }
 

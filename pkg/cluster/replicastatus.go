@@ -73,6 +73,8 @@ type FailoverPlan struct {
 	Unfenced string `json:"unfenced,omitempty"`
 	// Warnings name what does not come along.
 	Warnings []string `json:"warnings,omitempty"`
+
+	WarningDiagnostics []Diagnostic `json:"warning_diagnostics,omitempty"`
 }
 
 // Data describes what the container goes on with.

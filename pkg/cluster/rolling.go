@@ -30,6 +30,8 @@ type Rolling struct {
 	Reason  string    `json:"reason,omitempty"` // why it waits or has stopped
 	Created time.Time `json:"created"`
 	Changed time.Time `json:"changed"`
+
+	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Reason
 }
 
 // Clone returns a deep copy.

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -80,7 +81,7 @@ type TaskResult struct {
 	NeedsInodes bool `json:"needs_inodes,omitempty"`
 	// ResticID names the snapshot that a backup made in its repository.
 	ResticID string `json:"restic_id,omitempty"`
-	// Diagnostic is that of Error, if the node has reported it. Since [Format6].
+	// Diagnostic is that of Error, or else of Warning. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
 }
 
@@ -129,6 +130,11 @@ func (c *Container) CloseTask(r TaskResult, now time.Time) {
 	}
 	if t.Warning != "" && r.Error == "" { // the masters' own, from when it was opened
 		r.Warning = strings.TrimPrefix(r.Warning+"; "+t.Warning, "; ")
+	}
+	if r.Error != "" {
+		r.Diagnostic = cmp.Or(r.Diagnostic.OrLegacy(r.Error), Diagnose(CodeFailed, ContainerRef(c.CTID)))
+	} else if r.Warning != "" {
+		r.Diagnostic = cmp.Or(r.Diagnostic, Diagnose(CodeLeftOut, ContainerRef(c.CTID)))
 	}
 	t.Open, t.Cancel, t.TaskResult, t.Ended, t.Ports = false, false, r, now, nil
 	if t.Repository != "" && t.Repository == c.Backups.Repository {

@@ -62,6 +62,7 @@ func Give(c *cluster.Container, to cluster.Node, now time.Time) {
 	if c.State == cluster.ContainerRunning {
 		_ = c.Move(cluster.ContainerStopped, "") // an edge of the table
 	}
+	c.Diagnostic = cluster.Diagnose(cluster.CodeTakenOver, cluster.ContainerRef(c.CTID))
 	c.Reason = fmt.Sprintf("node %s died; started on %s", from, to.Name)
 	c.Node, c.BootID, c.Failed = to.Name, to.BootID, 0
 	if c.Want == cluster.WantStopped {

@@ -72,13 +72,13 @@ func Choose(c cluster.Container, all []Standby, down time.Duration) (Promotion, 
 	c.RevertAttachments()
 	if lacks := strings.Join(best.Held.Lacks(c.Spec), ", "); lacks != "" {
 		p.Manual = "its replica on " + p.To + " lacks the volume " + lacks
-		p.Warnings = append(p.Warnings, "the replica lacks the volume "+lacks+", which is created empty")
+		p.Warn(cluster.CodeLeftOut, "the replica lacks the volume "+lacks+", which is created empty")
 	}
 	for _, s := range all {
 		outdated := s.Node == c.Replica.Retained && best.Held.Epoch == c.Epoch // it has had no round in this epoch
 		if s.Node != p.To && !outdated && (s.Silent || s.Held.Of(c) && !newer(best.Held, s.Held)) {
 			p.passed = append(p.passed, s.Node)
-			p.Warnings = append(p.Warnings, "node "+s.Node+" may have a newer replica, which is kept")
+			p.Warn(cluster.CodeOtherCopy, "node "+s.Node+" may have a newer replica, which is kept")
 		}
 	}
 	return p, nil
@@ -94,7 +94,7 @@ func Back(c cluster.Container, m cluster.Migration, age, down time.Duration) Pro
 	p := promotion(c, m.Source, age, down)
 	if len(c.SnapshotFiles()) > 0 {
 		p.Manual = "its snapshots may be lost if it returns to " + m.Source
-		p.Warnings = append(p.Warnings, "there is no kept copy unless node "+m.Target+" has completed the migration")
+		p.Warn(cluster.CodeOlderData, "there is no kept copy unless node "+m.Target+" has completed the migration")
 	}
 	return p
 }
@@ -107,13 +107,13 @@ func promotion(c cluster.Container, to string, age, down time.Duration) Promotio
 		p.Manual = fmt.Sprintf("its replica on %s is too old for --max-data-loss %v", to, c.Spec.MaxDataLoss)
 	}
 	if n := len(c.Snapshots); n > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("%d snapshot(s) are not replicated, and stay with the kept copy on %s", n, c.Node))
+		p.Warn(cluster.CodeLeftOut, fmt.Sprintf("%d snapshot(s) are not replicated, and stay with the kept copy on %s", n, c.Node))
 	}
 	if c.IsSuspended() {
-		p.Warnings = append(p.Warnings, "its saved memory is not replicated, and stays with the kept copy on "+c.Node)
+		p.Warn(cluster.CodeLeftOut, "its saved memory is not replicated, and stays with the kept copy on "+c.Node)
 	}
 	if c.Spec.UsesHost() {
-		p.Warnings = append(p.Warnings, "bind mounts and devices are not replicated: it gets those of "+to)
+		p.Warn(cluster.CodeOtherHostPath, "bind mounts and devices are not replicated: it gets those of "+to)
 	}
 	return p
 }

@@ -311,6 +311,7 @@ func Apply(m *cluster.Migration, c *cluster.Container, ch Change, now time.Time)
 			_ = c.Move(cluster.ContainerStopped, "") // an edge of the table
 		}
 		c.Failed, c.Reason, c.Changed = c.RunGen, m.Stats.Lost, now
+		c.Diagnostic = cluster.Diagnose(cluster.CodeMoveFailed, cluster.Ref{Kind: "migration", Name: m.ID})
 	}
 	if ch.Close {
 		m.Closed = true

@@ -366,7 +366,8 @@ func (a *Agent) report(seq uint64) (*vzpb.Report, error) {
 		for _, c := range list {
 			cr := &vzpb.CopyReport{
 				Ctid: ctid, Epoch: uint64(c.Epoch), State: string(c.State), RunGen: c.RunGen, SpecGen: c.SpecGen, Pid: int32(c.Pid), Usage: c.usage,
-				Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn, Omitted: c.Omitted, Warning: c.Warning.Text, WarningGen: c.Warning.RunGen,
+				Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn, Omitted: c.Omitted,
+				Warning: c.Warning.Text, WarningCode: c.Warning.Diagnostic.Code, WarningGen: c.Warning.RunGen,
 			}
 			if c.State != cluster.CopyRetired && c.State != cluster.CopyStaged {
 				cr.ExecSessions = int32(min(len(a.workers.of(ctid).sessions), math.MaxInt32))

@@ -232,16 +232,17 @@ func cloneMigration(m cluster.Migration) cluster.Migration {
 }
 
 func clonePlan(p cluster.Plan) cluster.Plan {
-	p.Steps, p.Warnings, p.Nodes = slices.Clone(p.Steps), slices.Clone(p.Warnings), slices.Clone(p.Nodes)
+	p.Steps, p.Nodes = slices.Clone(p.Steps), slices.Clone(p.Nodes)
+	p.Warnings, p.WarningDiagnostics = slices.Clone(p.Warnings), slices.Clone(p.WarningDiagnostics)
 	return p
 }
 
 func cloneBatch(b cluster.Batch) cluster.Batch {
 	b.Spec, b.Pending = cloneContainer(cluster.Container{Spec: b.Spec}).Spec, slices.Clone(b.Pending)
-	b.Items, b.Warnings = slices.Clone(b.Items), slices.Clone(b.Warnings)
+	b.Items, b.Warnings, b.WarningDiagnostics = slices.Clone(b.Items), slices.Clone(b.Warnings), slices.Clone(b.WarningDiagnostics)
 	for i := range b.Items {
 		if s := cloneValue(b.Items[i].Recovery); s != nil {
-			s.Warnings, b.Items[i].Recovery = slices.Clone(s.Warnings), s
+			s.Warnings, s.WarningDiagnostics, b.Items[i].Recovery = slices.Clone(s.Warnings), slices.Clone(s.WarningDiagnostics), s
 		}
 	}
 	return b

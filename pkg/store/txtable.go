@@ -9,6 +9,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/diag"
 )
 
 // TxTable is the records of one kind as a transaction sees them.
@@ -49,6 +51,7 @@ func (t *TxTable[T]) All() iter.Seq[T] {
 // Put writes v under its id, over what was there. A bad id makes the transaction fail with ErrInvalid.
 func (t *TxTable[T]) Put(v T) {
 	v = t.kind.clone(v)
+	diag.Gate(&v, t.writes.tx.State().FormatInForce())
 	t.writes.put(t.kind.id(&v), &v)
 }
 

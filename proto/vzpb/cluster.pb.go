@@ -1880,19 +1880,20 @@ func (x *CreateContainerRequest) GetStart() bool {
 }
 
 type ContainerResponse struct {
-	state             protoimpl.MessageState `protogen:"open.v1"`
-	Json              []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                                                       // cluster.Container
-	UsageJson         []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"`                            // cluster.Usage from the last report; empty if none, or if its node is silent
-	NodeState         string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"`                            // cluster.NodeState of its node: unless online, the record says what was last known
-	Frozen            bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                                                  // a migration has frozen it; presumed during a switchover if its node cannot be asked
-	Status            string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                                                   // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
-	Warnings          []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                                               // of SetContainer: an unconfirmed change, and placement rules that do not hold now; of DestroyContainer: its forwards; of a dry run: what it could not find out
-	LoadJson          []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`                              // cluster.Load over the last minutes; empty if it is not known yet
-	WhyJson           []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`                                 // cluster.Placement: only of a dry run of CreateContainer
-	ReplicaStatusJson []byte                 `protobuf:"bytes,95,opt,name=replica_status_json,json=replicaStatusJson,proto3" json:"replica_status_json,omitempty"` // cluster.ReplicaStatus; empty without a replica or a kept copy
-	FailoverPlanJson  []byte                 `protobuf:"bytes,96,opt,name=failover_plan_json,json=failoverPlanJson,proto3" json:"failover_plan_json,omitempty"`    // cluster.FailoverPlan: only of Failover, unless its key was known already
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	state                  protoimpl.MessageState `protogen:"open.v1"`
+	Json                   []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                                                                     // cluster.Container
+	UsageJson              []byte                 `protobuf:"bytes,2,opt,name=usage_json,json=usageJson,proto3" json:"usage_json,omitempty"`                                          // cluster.Usage from the last report; empty if none, or if its node is silent
+	NodeState              string                 `protobuf:"bytes,3,opt,name=node_state,json=nodeState,proto3" json:"node_state,omitempty"`                                          // cluster.NodeState of its node: unless online, the record says what was last known
+	Frozen                 bool                   `protobuf:"varint,4,opt,name=frozen,proto3" json:"frozen,omitempty"`                                                                // a migration has frozen it; presumed during a switchover if its node cannot be asked
+	Status                 string                 `protobuf:"bytes,5,opt,name=status,proto3" json:"status,omitempty"`                                                                 // its state now, by cluster.Container.Status: unknown on a silent node, failed after a failed start
+	Warnings               []string               `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                             // of SetContainer: an unconfirmed change, and placement rules that do not hold now; of DestroyContainer: its forwards; of a dry run: what it could not find out
+	WarningDiagnosticsJson []byte                 `protobuf:"bytes,7,opt,name=warning_diagnostics_json,json=warningDiagnosticsJson,proto3" json:"warning_diagnostics_json,omitempty"` // []cluster.Diagnostic, one for each warning
+	LoadJson               []byte                 `protobuf:"bytes,60,opt,name=load_json,json=loadJson,proto3" json:"load_json,omitempty"`                                            // cluster.Load over the last minutes; empty if it is not known yet
+	WhyJson                []byte                 `protobuf:"bytes,61,opt,name=why_json,json=whyJson,proto3" json:"why_json,omitempty"`                                               // cluster.Placement: only of a dry run of CreateContainer
+	ReplicaStatusJson      []byte                 `protobuf:"bytes,95,opt,name=replica_status_json,json=replicaStatusJson,proto3" json:"replica_status_json,omitempty"`               // cluster.ReplicaStatus; empty without a replica or a kept copy
+	FailoverPlanJson       []byte                 `protobuf:"bytes,96,opt,name=failover_plan_json,json=failoverPlanJson,proto3" json:"failover_plan_json,omitempty"`                  // cluster.FailoverPlan: only of Failover, unless its key was known already
+	unknownFields          protoimpl.UnknownFields
+	sizeCache              protoimpl.SizeCache
 }
 
 func (x *ContainerResponse) Reset() {
@@ -1963,6 +1964,13 @@ func (x *ContainerResponse) GetStatus() string {
 func (x *ContainerResponse) GetWarnings() []string {
 	if x != nil {
 		return x.Warnings
+	}
+	return nil
+}
+
+func (x *ContainerResponse) GetWarningDiagnosticsJson() []byte {
+	if x != nil {
+		return x.WarningDiagnosticsJson
 	}
 	return nil
 }
@@ -5925,7 +5933,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05alias\x18= \x01(\tR\x05alias\x12!\n" +
 	"\ffrom_archive\x18> \x01(\bR\vfromArchive\x12\x1a\n" +
 	"\byielding\x18? \x03(\tR\byielding\x12\x14\n" +
-	"\x05start\x18@ \x01(\bR\x05start\"\xc7\x02\n" +
+	"\x05start\x18@ \x01(\bR\x05start\"\x81\x03\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +
@@ -5934,7 +5942,8 @@ const file_cluster_proto_rawDesc = "" +
 	"node_state\x18\x03 \x01(\tR\tnodeState\x12\x16\n" +
 	"\x06frozen\x18\x04 \x01(\bR\x06frozen\x12\x16\n" +
 	"\x06status\x18\x05 \x01(\tR\x06status\x12\x1a\n" +
-	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x12\x1b\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\x128\n" +
+	"\x18warning_diagnostics_json\x18\a \x01(\fR\x16warningDiagnosticsJson\x12\x1b\n" +
 	"\tload_json\x18< \x01(\fR\bloadJson\x12\x19\n" +
 	"\bwhy_json\x18= \x01(\fR\awhyJson\x12.\n" +
 	"\x13replica_status_json\x18_ \x01(\fR\x11replicaStatusJson\x12,\n" +

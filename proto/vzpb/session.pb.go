@@ -237,6 +237,7 @@ type CopyReport struct {
 	Warning       string                 `protobuf:"bytes,61,opt,name=warning,proto3" json:"warning,omitempty"`                 // about the start or stop order warning_gen
 	WarningGen    uint64                 `protobuf:"varint,62,opt,name=warning_gen,json=warningGen,proto3" json:"warning_gen,omitempty"`
 	ErrorCode     string                 `protobuf:"bytes,63,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"` // of error: one of cluster.Codes
+	WarningCode   string                 `protobuf:"bytes,64,opt,name=warning_code,json=warningCode,proto3" json:"warning_code,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -386,6 +387,13 @@ func (x *CopyReport) GetWarningGen() uint64 {
 func (x *CopyReport) GetErrorCode() string {
 	if x != nil {
 		return x.ErrorCode
+	}
+	return ""
+}
+
+func (x *CopyReport) GetWarningCode() string {
+	if x != nil {
+		return x.WarningCode
 	}
 	return ""
 }
@@ -1183,7 +1191,7 @@ const file_session_proto_rawDesc = "" +
 	"\rgateways_json\x18# \x01(\fR\fgatewaysJson\x12\x16\n" +
 	"\x06parked\x18( \x01(\bR\x06parked\x12\x1a\n" +
 	"\breleased\x18) \x01(\bR\breleased\x12$\n" +
-	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xc8\x03\n" +
+	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xeb\x03\n" +
 	"\n" +
 	"CopyReport\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1205,7 +1213,8 @@ const file_session_proto_rawDesc = "" +
 	"\vwarning_gen\x18> \x01(\x04R\n" +
 	"warningGen\x12\x1d\n" +
 	"\n" +
-	"error_code\x18? \x01(\tR\terrorCode\"\xf2\x02\n" +
+	"error_code\x18? \x01(\tR\terrorCode\x12!\n" +
+	"\fwarning_code\x18@ \x01(\tR\vwarningCode\"\xf2\x02\n" +
 	"\x0fMigrationReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +

@@ -96,18 +96,18 @@ func (r *Runtime) startAnew(ctx context.Context, c cluster.Container, rec *Recor
 	if err := r.copies.CheckListed(c); err != nil {
 		warning = strings.TrimSuffix(err.Error()+"; "+warning, "; ")
 	}
-	r.warn(ctx, rec, c.RunGen, warning)
+	r.warn(ctx, rec, c.RunGen, cluster.CodeGuestLimited, warning)
 	r.log.Info("container started", "ctid", c.CTID, "epoch", c.Epoch, "run_gen", c.RunGen)
 	return nil
 }
 
 // warn records a warning about an order. That must come before the order's effect shows, since nobody waits any longer than for that.
-func (r *Runtime) warn(ctx context.Context, rec *Record, gen uint64, text string) {
+func (r *Runtime) warn(ctx context.Context, rec *Record, gen uint64, code, text string) {
 	if text == "" {
 		return
 	}
 	r.log.Warn(text, "ctid", rec.CTID)
-	rec.Warning = cluster.Warning{RunGen: gen, Text: text}
+	rec.Warning = cluster.Warning{RunGen: gen, Text: text, Diagnostic: cluster.Diagnostic{Code: code}}
 	_ = r.copies.Record(ctx, *rec) // the order goes on, and records it again at its end
 }
 
@@ -137,7 +137,7 @@ func (r *Runtime) stop(ctx context.Context, c cluster.Container) error {
 		if err != nil {
 			return err
 		}
-		r.warn(ctx, &rec, c.RunGen, warning)
+		r.warn(ctx, &rec, c.RunGen, cluster.CodeKilled, warning)
 	}
 	if err := failpoint.Do(ctx, failpoint.HostKill, func() error { return r.boxes.Clean(c.CTID) }); err != nil {
 		return err

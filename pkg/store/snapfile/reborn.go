@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -30,8 +31,10 @@ func Count(data map[string]store.KV) map[string]int {
 // stay behind: each master enters itself again.
 func Reborn(data map[string]store.KV, term uint64) (map[string]store.KV, error) {
 	out := make(map[string]store.KV, len(data))
+	var meta store.Meta
+	_ = json.Unmarshal(data[store.MetaKey].Value, &meta) // its faults are reported below
 	for key, kv := range data {
-		value, keep, err := reborn(key, kv.Value, term)
+		value, keep, err := reborn(key, kv.Value, term, meta.Format)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", key, err)
 		}
@@ -54,7 +57,8 @@ func Reborn(data map[string]store.KV, term uint64) (map[string]store.KV, error) 
 	return out, nil
 }
 
-func reborn(key string, value []byte, term uint64) (_ []byte, keep bool, err error) {
+func reborn(key string, value []byte, term uint64, format int) (_ []byte, keep bool, err error) {
+	restored := diag.Say(cluster.CodeSuperseded, "the cluster was restored from a snapshot")
 	switch kind, id, _ := strings.Cut(key, "/"); kind {
 	case "master":
 		return nil, false, nil
@@ -62,39 +66,39 @@ func reborn(key string, value []byte, term uint64) (_ []byte, keep bool, err err
 		if strings.HasPrefix(id, "removed-master-") {
 			return nil, false, nil // of the old cluster, to which nobody belongs any more
 		}
-		return edit(value, func(c *store.Counter) error { c.Value += Jump; return nil })
+		return edit(value, format, func(c *store.Counter) error { c.Value += Jump; return nil })
 	case "container":
-		return edit(value, func(c *cluster.Container) error {
+		return edit(value, format, func(c *cluster.Container) error {
 			if c.Recovering() { // adoption finds out how it has ended
-				c.AbandonRecovery("the cluster was restored from a snapshot", c.Changed)
+				c.AbandonRecovery(restored.Text, c.Changed)
 			}
 			c.Epoch += Jump
 			c.Adopt, c.Reboot = true, false
 			if c.Task.Open && c.Task.Kind != cluster.TaskImport { // it has probably ended since, and a snapshot must not be restored twice
-				c.CloseTask(cluster.TaskResult{Error: "the cluster was restored from a snapshot"}, c.Changed)
+				c.CloseTask(cluster.TaskResult{Error: restored.Text, Diagnostic: restored.Diagnostic}, c.Changed)
 			}
 			return nil
 		})
 	case "maintenance": // it has probably ended since the snapshot; the operator decides
-		return edit(value, func(m *cluster.Maintenance) error { m.Paused = m.State.Open(); return nil })
+		return edit(value, format, func(m *cluster.Maintenance) error { m.Paused = m.State.Open(); return nil })
 	case "batch": // its orders have probably been given since, and what was said of a host may be false by now
-		return edit(value, func(b *cluster.Batch) error {
+		return edit(value, format, func(b *cluster.Batch) error {
 			for i, it := range b.Items {
 				if it.State.Open() {
-					b.State, b.Reason, b.Items[i].State = cluster.JobCancelled, "the cluster was restored from a snapshot", cluster.JobCancelled
+					b.State, b.Reason, b.Diagnostic, b.Items[i].State = cluster.JobCancelled, restored.Text, restored.Diagnostic, cluster.JobCancelled
 				}
 			}
 			return nil
 		})
 	case "rolling":
-		return edit(value, func(r *cluster.Rolling) error {
+		return edit(value, format, func(r *cluster.Rolling) error {
 			if r.State.Open() {
-				r.State, r.Reason = cluster.JobFailed, "the cluster was restored from a snapshot"
+				r.State, r.Reason, r.Diagnostic = cluster.JobFailed, restored.Text, restored.Diagnostic
 			}
 			return nil
 		})
 	case "meta":
-		return edit(value, func(m *store.Meta) error {
+		return edit(value, format, func(m *store.Meta) error {
 			if m.Format > store.Format {
 				return &store.FormatError{Have: m.Format, Know: store.Format}
 			}
@@ -110,7 +114,7 @@ func reborn(key string, value []byte, term uint64) (_ []byte, keep bool, err err
 	return value, true, nil
 }
 
-func edit[T any](value []byte, change func(*T) error) ([]byte, bool, error) {
+func edit[T any](value []byte, format int, change func(*T) error) ([]byte, bool, error) {
 	var v T
 	if err := json.Unmarshal(value, &v); err != nil {
 		return nil, false, err
@@ -118,6 +122,7 @@ func edit[T any](value []byte, change func(*T) error) ([]byte, bool, error) {
 	if err := change(&v); err != nil {
 		return nil, false, err
 	}
+	diag.Gate(&v, format)
 	b, err := json.Marshal(v)
 	return b, true, err
 }

@@ -39,11 +39,11 @@ export const Banner = ({
   </div>
 );
 
-export const Warnings = ({ of }: { of?: (string | false | undefined)[] | null }) => (
+export const Warnings = ({ of, diagnostics }: { of?: (string | false | undefined)[] | null; diagnostics?: Diagnostic[] | null }) => (
   <>
     {of?.filter(Boolean).map((text) => (
       <p class="alert warn" key={text}>
-        <Prose text={text} />
+        <Prose text={text} /> <Suggestion of={diagnostics?.[of.indexOf(text)]} />
       </p>
     ))}
   </>

@@ -19,6 +19,7 @@ const places: Record<string, [label: string, path: string]> = {
   "network show": ["See the network", "networks/*"],
   "node cordon": ["Cordon the node", "nodes/*"],
   "node recover": ["Recover the node", "nodes/*"],
+  "node show": ["See the node", "nodes/*"],
   rebalance: ["Plan a rebalancing", "rebalance"],
   restart: ["Restart it on its page", "containers/*"],
   restore: ["Return the node to service", "nodes/*/maintenance"],

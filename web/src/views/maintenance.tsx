@@ -75,8 +75,8 @@ function Progress({ job }: { job: Job }) {
         {summary}, {open ? `since ${time(job.started ?? job.created)}` : time(job.changed)}
       </small>
       {open && <Meter plain label={outlook(job)} value={job.progress} of={1} />}
-      <Alert error={job.reason} />
-      <Warnings of={job.warnings} />
+      <Alert error={job.reason} diagnostic={job.diagnostic} />
+      <Warnings of={job.warnings} diagnostics={job.warning_diagnostics} />
       <MoveTable job={job} />
     </Card>
   );
@@ -164,7 +164,7 @@ function Planner({ node, kind }: { node: string; kind: "evacuation" | "restore" 
       {preview && (
         <>
           <Alert error={why || preview.plan.reason} />
-          <Warnings of={preview.plan.warnings} />
+          <Warnings of={preview.plan.warnings} diagnostics={preview.plan.warning_diagnostics} />
           <MoveTable job={preview.plan} preview />
           <div class="actions">
             <Action

@@ -126,7 +126,7 @@ function PlanCard({ plan }: { plan: Plan }) {
         {count(plan.steps?.length ?? 0, "move")}: <Prose text={plan.cause} />.
         <Note text={plan.reason} />
       </p>
-      <Warnings of={plan.warnings} />
+      <Warnings of={plan.warnings} diagnostics={plan.warning_diagnostics} />
       <Table<Schema["PlanNode"]>
         rows={plan.nodes ?? []}
         id={(n) => n.name}

@@ -116,7 +116,7 @@ function Course({ job, stale }: { job: Job; stale: boolean }) {
   );
   return (
     <>
-      {job.state === "failed" ? <Alert error={job.reason} /> : <Warnings of={[job.reason]} />}
+      {job.state === "failed" ? <Alert error={job.reason} diagnostic={job.diagnostic} /> : <Warnings of={[job.reason]} />}
       {job.state === "failed" && (
         <Banner tone="warn" actions={resume("Resume")}>
           The job has stopped. Remove the cause, then resume it.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
@@ -40,10 +41,10 @@ func (s *Server) AdoptContainer(ctx context.Context, r *vzpb.AdoptRequest) (*vzp
 		c, err := recordFromNodes(tx.State(), r.Name, gone, p)
 		if was, exists := tx.Containers().Get(r.Name); exists && !replaced(r.Name) {
 			if err != nil || !was.Adopt || takeover.MoreAccess(was, c) == "" {
-				return "", rpcerr.Refuse("container %s has a record; 'copies %s' lists what nodes have of it", record.Label(was), was.CTID)
+				return "", rpcerr.Refuse("container %s has a record; %s lists what nodes have of it", record.Label(was), cluster.ContainerRef(was.CTID).Do("copies"))
 			}
 			was.Spec.Privileged, was.Spec.Binds, was.Spec.Devices = c.Spec.Privileged, c.Spec.Binds, c.Spec.Devices
-			was.IDBase, was.AttachmentsBefore, was.Reason = c.IDBase, c.AttachmentsBefore, ""
+			was.IDBase, was.AttachmentsBefore, was.Reason, was.Diagnostic = c.IDBase, c.AttachmentsBefore, "", cluster.Diagnostic{}
 			c = was
 		} else if err == nil {
 			lifecycle.StoreRuling(tx.Tx, was, nil, now)
@@ -85,7 +86,7 @@ func recordFromNodes(st *store.State, ctid string, gone cluster.Gone, p recovery
 		}
 	}
 	if best.Container == nil {
-		return c, rpcerr.Refuse("no upgraded node reports a record of it; 'verify' lists the copies that have none here")
+		return c, rpcerr.Refuse("no upgraded node reports a record of it; %s lists the copies that have none here", diag.Do("verify"))
 	}
 	if best.Cut {
 		return c, rpcerr.Refuse("the report of node %s has no room for its user data; adopt its containers with lower CTIDs first", node)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -95,7 +96,7 @@ func (s *Server) addAPIToken(ctx context.Context, method string, r keyed, user s
 		u.Tokens = slices.DeleteFunc(u.Tokens, func(o cluster.APIToken) bool { return !now.Before(o.Expires) })
 		if same := slices.DeleteFunc(slices.Clone(u.Tokens), func(o cluster.APIToken) bool { return o.Kind != t.Kind }); len(same) >= maxAPITokens {
 			if t.Kind == cluster.TokenAPI {
-				return "", rpcerr.Refuse("user %s has %d API tokens already; revoke one ('api-token list')", u.Name, maxAPITokens)
+				return "", rpcerr.Refuse("user %s has %d API tokens already; revoke one (%s)", u.Name, maxAPITokens, diag.Do("api-token list"))
 			}
 			u.Tokens = slices.DeleteFunc(u.Tokens, func(o cluster.APIToken) bool { return o.Hash == same[0].Hash })
 		}
@@ -125,7 +126,7 @@ func findAPIToken(st *store.State, id string) (cluster.User, cluster.APIToken, b
 }
 
 func unknownAPIToken(id string) error {
-	return rpcerr.NotFound("API token %.12q: unknown; 'api-token list' shows the tokens", id)
+	return rpcerr.NotFound("API token %.12q: unknown; %s shows the tokens", cluster.Ref{Kind: "api-token", Name: id}, diag.Do("api-token list"))
 }
 
 // ListAPITokens implements the Cluster service.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -97,7 +98,7 @@ func (s *Server) RotateAuthority(ctx context.Context, r *vzpb.RotateAuthorityReq
 		var former cluster.Authority
 		for a := range tx.Authorities().All() {
 			if !a.Replaced.IsZero() {
-				return "", rpcerr.Refuse("the old CA %s is still trusted; 'ca status' shows who needs it, 'ca drop %s' removes it", a.ID, a.ID)
+				return "", rpcerr.Refuse("the old CA %s is still trusted; %s shows who needs it, 'ca drop %s' removes it", a.ID, diag.Do("ca status"), a.ID)
 			}
 			former = a
 		}
@@ -137,9 +138,9 @@ func (s *Server) DropAuthority(ctx context.Context, r *vzpb.DropAuthorityRequest
 	if _, done := st.Operations().Get(r.OpKey); !done {
 		switch {
 		case !known:
-			return nil, rpcerr.NotFound("authority %q: unknown; 'ca status' shows them", r.Id)
+			return nil, rpcerr.NotFound("authority %q: unknown; %s shows them", cluster.Ref{Kind: "authority", Name: r.Id}, diag.Do("ca status"))
 		case a.Replaced.IsZero():
-			return nil, rpcerr.Refuse("authority %s is the one that signs; 'ca rotate' first", r.Id)
+			return nil, rpcerr.Refuse("authority %s is the one that signs; %s first", r.Id, diag.Do("ca rotate"))
 		}
 		if err := s.droppable(ctx, st, r); err != nil {
 			return nil, err

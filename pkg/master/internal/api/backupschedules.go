@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -49,7 +50,8 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryReques
 			c.Backups = cluster.BackupSchedule{Skipped: true}
 			return record.RequireFormat(tx.State(), cluster.Format5, "skipping a container")
 		case r.Schedule == "" && c.Backups.Policy != "":
-			return rpcerr.Refuse("container %s: it has no schedule of its own, and follows that of %s; 'backup-schedule skip %s' leaves it out", record.Label(*c), c.Backups.Policy, c.CTID)
+			return rpcerr.Refuse("container %s: it has no schedule of its own, and follows that of %s; %s leaves it out",
+				record.Label(*c), c.Backups.Policy, cluster.ContainerRef(c.CTID).Do("backup-schedule skip"))
 		case r.Schedule == "":
 			c.Backups = cluster.BackupSchedule{Set: schedule.SetAt(tx.State(), c.Backups.Set, now)}
 			c.Backups, _ = schedule.Inherited(tx.BackupPolicies(), c, now)
@@ -74,7 +76,7 @@ func (s *Server) SetBackupPolicy(ctx context.Context, r *vzpb.BackupPolicyReques
 		}
 		if r.Remove {
 			if _, ok := tx.BackupPolicies().Get(id); !ok {
-				return "", rpcerr.NotFound("there is no schedule for %s; 'backup-schedule list --policies' shows them", id)
+				return "", rpcerr.NotFound("there is no schedule for %s; %s shows them", id, diag.Do("backup-schedule list --policies"))
 			}
 			tx.BackupPolicies().Delete(id)
 			return id, nil

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/declared"
 	"github.com/vzcluster/vzcluster/internal/diag"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -216,10 +217,7 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		c.RunGen++
 		return c.Move(cluster.ContainerDestroying, "")
 	})
-	if err == nil {
-		out.Warnings = lost
-	}
-	return out, err
+	return warn(out, cluster.CodeLeftOut, lost...), err
 }
 
 // held is what the nodes report now.
@@ -281,4 +279,14 @@ func containerResponse(c cluster.Container, seen session.Snapshot) (*vzpb.Contai
 		out.UsageJson, err = record.Encode(u)
 	}
 	return out, err
+}
+
+// warn adds warnings about its container to an answer, which may be nil.
+func warn(out *vzpb.ContainerResponse, code string, texts ...string) *vzpb.ContainerResponse {
+	if out != nil && len(texts) > 0 {
+		s, _ := client.ContainerOf(out) // it was encoded here
+		cluster.Diagnose(code, cluster.ContainerRef(s.CTID)).AddTo(&out.Warnings, &s.WarningDiagnostics, texts...)
+		out.WarningDiagnosticsJson, _ = record.Encode(s.WarningDiagnostics)
+	}
+	return out
 }

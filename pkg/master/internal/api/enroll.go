@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
@@ -159,7 +160,7 @@ func (s *Server) ListTokens(ctx context.Context, _ *vzpb.ListTokensRequest) (*vz
 func (s *Server) DeleteToken(ctx context.Context, r *vzpb.DeleteTokenRequest) (*vzpb.DeleteTokenResponse, error) {
 	_, _, _, err := s.mutate(ctx, "DeleteToken", r, func(tx *store.Tx, _ time.Time) (string, error) {
 		if _, known := tx.Tokens().Get(r.Id); !known {
-			return "", rpcerr.NotFound("join token %q: unknown; 'token list' shows them", r.Id)
+			return "", rpcerr.NotFound("join token %q: unknown; %s shows them", cluster.Ref{Kind: "join-token", Name: r.Id}, diag.Do("token list"))
 		}
 		tx.Tokens().Delete(r.Id)
 		return r.Id, nil

@@ -85,7 +85,7 @@ func failOver(ctx context.Context, tx *placement.Txn, p recovery.Planner, r *vzp
 	}
 	t, err = p.Failover(tx, c, r.From)
 	if err == nil && r.LostNode != "" && (c.Node != r.LostNode || len(t.Silent) > 1) {
-		return t, rpcerr.Refuse("container %s: it may be on another host than %s by now; see 'copies %s'", record.Label(c), r.LostNode, c.CTID)
+		return t, rpcerr.Refuse("container %s: it may be on another host than %s by now; see %s", record.Label(c), r.LostNode, cluster.ContainerRef(c.CTID).Do("copies"))
 	}
 	if err = cmp.Or(err, mayUnpin(ctx, c, t)); err != nil || r.DryRun {
 		return t, cmp.Or(err, record.ErrDryRun)
@@ -142,7 +142,8 @@ func (s *Server) DropKept(ctx context.Context, r *vzpb.DropKeptRequest) (*vzpb.C
 			}
 		}
 		if !found {
-			return rpcerr.Refuse("container %s: no copy of it is kept on %s; 'show %s' lists its kept copies", record.Label(*c), cmp.Or(r.Node, "any node"), c.CTID)
+			return rpcerr.Refuse("container %s: no copy of it is kept on %s; %s lists its kept copies",
+				record.Label(*c), cmp.Or(r.Node, "any node"), cluster.ContainerRef(c.CTID).Do("show"))
 		}
 		c.Changed = now
 		return nil

@@ -27,7 +27,8 @@ func endLostMove(tx *store.Tx, c *cluster.Container, now time.Time) {
 	n, _ := tx.Nodes().Get(c.Node)
 	if m := record.OpenMigration(tx.Migrations(), *c); m != nil && (n.State == cluster.NodeOffline || c.Missing) && waitsFor(tx.State(), *m, c.Node) {
 		m.Phase, m.Closed, m.Changed, m.Stats.Lost = cluster.PhaseDone, true, now, "the container was given up on "+c.Node
-		m.Reason, c.Migration = m.Stats.Lost, ""
+		m.Reason, m.Diagnostic = record.MigrationReason(*m).Parts()
+		c.Migration = ""
 		tx.Migrations().Put(*m)
 	}
 }

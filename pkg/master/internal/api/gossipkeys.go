@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -41,7 +42,8 @@ func (s *Server) GossipKeys(ctx context.Context, _ *vzpb.GossipKeysRequest) (*vz
 func (s *Server) gossipKeys(ctx context.Context, st *store.State, seen session.Snapshot) (cluster.GossipKeys, error) {
 	ring, ok := st.Keyrings().Get(cluster.KeyringID)
 	if !ok {
-		return cluster.GossipKeys{}, rpcerr.Refuse("the gossip has no keys so far: the masters generate the first one when all of them support it (see 'master list' for their versions)")
+		return cluster.GossipKeys{}, rpcerr.Refuse("the gossip has no keys so far: the masters generate the first one when all of them support it (see %s for their versions)",
+			diag.Do("master list"))
 	}
 	return confirmations(ring, st, seen, s.peers.List(ctx, st), time.Now().Add(-s.cfg.Leases.Silent())), nil
 }
@@ -130,7 +132,7 @@ func rotate(ring *cluster.Keyring, action, id string) error {
 	i := slices.IndexFunc(ring.Keys, func(k cluster.GossipKey) bool { return k.ID == id })
 	switch {
 	case i < 0:
-		return rpcerr.NotFound("gossip key %q: unknown; 'gossip key list' shows the keys", id)
+		return rpcerr.NotFound("gossip key %q: unknown; %s shows the keys", cluster.Ref{Kind: "gossip-key", Name: id}, diag.Do("gossip key list"))
 	case action == keyUse && i == 0:
 		return rpcerr.Refuse("gossip key %s is in use already", id)
 	case action == keyUse:

@@ -104,8 +104,5 @@ func (s *Server) acceptBinds(ctx context.Context, r *vzpb.SetContainerRequest) (
 		c.Changed = now
 		return nil
 	})
-	if err == nil {
-		out.Warnings = append(out.Warnings, replaced...)
-	}
-	return out, err
+	return warn(out, cluster.CodeOtherHostPath, replaced...), err
 }

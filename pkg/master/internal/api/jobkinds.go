@@ -1,7 +1,6 @@
 package api
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
 
@@ -22,7 +22,7 @@ func migrationJobs(st *store.State) (jobs []cluster.Job) {
 }
 
 func migrationJob(m cluster.Migration) cluster.Job {
-	job := cluster.Job{ID: "migration/" + m.ID, Total: 1, Reason: m.Reason, Created: m.Created,
+	job := cluster.Job{ID: "migration/" + m.ID, Total: 1, Reason: m.Reason, Diagnostic: record.MigrationReason(m).Diagnostic, Created: m.Created,
 		Summary: fmt.Sprintf("%s from %s to %s", m.CTID, m.Source, m.Target)}
 	if m.Rehearse {
 		job.Summary = "rehearse " + job.Summary
@@ -53,8 +53,11 @@ func batchJobs(st *store.State) (jobs []cluster.Job) {
 		if b.Action != "" {
 			summary = strings.TrimSuffix(fmt.Sprintf("%s %d container(s) of %s", b.Action, b.Count, b.On), " of ")
 		}
-		jobs = append(jobs, cluster.Job{ID: "batch/" + b.ID, State: b.State, Done: b.Ready, Total: b.Count, Reason: cmp.Or(b.Reason, b.Error),
-			Created: b.Created, Summary: summary})
+		if b.Reason == "" && b.Error != "" {
+			b.Reason, b.Diagnostic = b.Error, cluster.Diagnostic{Code: cluster.CodePartial}
+		}
+		jobs = append(jobs, cluster.Job{ID: "batch/" + b.ID, State: b.State, Done: b.Ready, Total: b.Count, Reason: b.Reason,
+			Diagnostic: b.Diagnostic, Created: b.Created, Summary: summary})
 	}
 	return jobs
 }
@@ -68,12 +71,15 @@ func cancelBatch(_ *Term, tx *store.Tx, id, by string, now time.Time) (func(), e
 
 func planJobs(st *store.State) (jobs []cluster.Job) {
 	for p := range st.Plans().Where(func(p *cluster.Plan) bool { return p.State != cluster.PlanAdvised }) {
-		job := cluster.Job{ID: "plan/" + p.ID, State: cluster.JobDone, Total: len(p.Steps), Reason: p.Reason, Created: p.Created, Summary: "rebalance: " + p.Cause}
+		job := cluster.Job{ID: "plan/" + p.ID, State: cluster.JobDone, Total: len(p.Steps), Reason: p.Reason, Diagnostic: p.Diagnostic,
+			Created: p.Created, Summary: "rebalance: " + p.Cause}
 		for _, s := range p.Steps {
 			if s.State == cluster.StepDone {
 				job.Done++
 			}
-			job.Reason = cmp.Or(job.Reason, s.Error)
+			if job.Reason == "" {
+				job.Reason, job.Diagnostic = s.Error, s.Diagnostic
+			}
 		}
 		switch {
 		case p.State == cluster.PlanRunning:
@@ -94,7 +100,7 @@ func cancelPlan(_ *Term, tx *store.Tx, id, by string, now time.Time) (func(), er
 	if err != nil {
 		return nil, err
 	}
-	rebalance.Finish(&p, cluster.PlanStopped, "cancelled by "+by, now)
+	rebalance.Finish(&p, cluster.PlanStopped, record.CancelledBy(by), now)
 	tx.Plans().Put(p)
 	return nil, nil
 }

@@ -58,7 +58,7 @@ func findJob(st *store.State, seen session.Snapshot, ref string) (cluster.Job, e
 	if isKey {
 		return cluster.Job{}, rpcerr.Refuse("operation %s (%s) was committed when it was accepted and has no job", ref, op.Method)
 	}
-	return cluster.Job{}, rpcerr.NotFound("job %.140q: unknown; 'job list -a' shows the jobs", ref)
+	return cluster.Job{}, rpcerr.NotFound("job %.140q: unknown; 'job list -a' shows the jobs", cluster.Ref{Kind: "job", Name: ref})
 }
 
 // ListJobs implements the Cluster service.

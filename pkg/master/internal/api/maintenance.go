@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/maintenance"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
@@ -246,11 +247,11 @@ func maintenanceResponse(st *store.State, seen session.Snapshot, job cluster.Mai
 func maintenanceJobs(st *store.State) (jobs []cluster.Job) {
 	for m := range st.Maintenance().All() {
 		if m.Paused {
-			m.Reason = "paused"
+			m.Reason, m.Diagnostic = diag.Say(cluster.CodePaused, "paused").Parts()
 		} else if m.Reason == "" && m.State.Open() {
-			m.Reason = maintenance.Waits(m)
+			m.Reason, m.Diagnostic = diag.About(cluster.CodeWaiting, cluster.Ref{}, maintenance.Waits(m)).Parts()
 		}
-		jobs = append(jobs, cluster.Job{ID: maintenance.JobID(m.ID), State: m.State, Summary: m.Summary(), Reason: m.Reason,
+		jobs = append(jobs, cluster.Job{ID: maintenance.JobID(m.ID), State: m.State, Summary: m.Summary(), Reason: m.Reason, Diagnostic: m.Diagnostic,
 			Done: m.Count(cluster.MoveDone, cluster.MoveFellBack, cluster.MoveGone, cluster.MoveRehearsed), Total: len(m.Moves), Created: m.Created})
 	}
 	return jobs

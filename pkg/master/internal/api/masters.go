@@ -9,6 +9,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
@@ -84,7 +85,7 @@ func (s *Server) StepDown(ctx context.Context, r *vzpb.StepDownRequest) (*vzpb.S
 		case !s.peers.Embedded():
 			return nil, rpcerr.Refuse("with --store etcd the next leader cannot be chosen; leave --to out")
 		case i < 0:
-			return nil, rpcerr.NotFound("master %q: unknown; 'master list' shows the masters", r.To)
+			return nil, rpcerr.NotFound("master %q: unknown; %s shows the masters", cluster.Ref{Kind: "master", Name: r.To}, diag.Do("master list"))
 		case !infos[i].Voter:
 			return nil, rpcerr.Refuse("master %s does not vote (yet), so it can't lead", r.To)
 		case infos[i].State == nil:

@@ -180,7 +180,7 @@ func (s *Server) WatchMigration(r *vzpb.WatchMigrationRequest, stream grpc.Serve
 	return s.watch(stream.Context(), progressPeriod, func(st *store.State, seen session.Snapshot, sent *string) (done bool, err error) {
 		m, ok := st.Migrations().Get(r.Id)
 		if !ok {
-			return true, rpcerr.NotFound("migration %q: unknown", r.Id)
+			return true, rpcerr.NotFound("migration %q: unknown", cluster.Ref{Kind: "migration", Name: r.Id})
 		}
 		out, err := migrationResponse(m, seen)
 		if err != nil {

@@ -103,7 +103,7 @@ func (s *Server) awaitChange(ctx context.Context, r *vzpb.SetNetworkRequest, pla
 	}
 	switch def, _ := s.store.View().Networks().Get(r.Name); {
 	case problem != "":
-		return rpcerr.Refuse("network %s: the change is stored, but not in force: %s; see 'network show %[1]s'", r.Name, problem)
+		return rpcerr.Refuse("network %s: the change is stored, but not in force: %s; see %s", r.Name, problem, cluster.NetworkRef(r.Name).Do("network show"))
 	case r.GatewayNode != "" && def.GatewayNode != r.GatewayNode:
 		return rpcerr.Refuse("network %s: node %s could not take the gateway, which is on %s now; see the log of its agent", r.Name, r.GatewayNode, def.GatewayNode)
 	case r.GatewayNode != "" && planned && def.Role.Lost != "":

@@ -64,7 +64,8 @@ func (s *Server) CordonNode(ctx context.Context, r *vzpb.CordonNodeRequest) (*vz
 			return "", rpcerr.UnknownNode(r.Name)
 		}
 		if !r.Cordon && n.Maintenance.State.OutOfService() {
-			return "", rpcerr.Refuse("node %s is in maintenance (%s); 'restore %[1]s --skip' returns it to service without moving anything", n.Name, n.Maintenance.State)
+			return "", rpcerr.Refuse("node %s is in maintenance (%s); %s returns it to service without moving anything",
+				n.Name, n.Maintenance.State, cluster.NodeRef(n.Name).Do("restore --skip"))
 		}
 		if n.Cordoned != r.Cordon || (r.Cordon && n.CordonReason != record.ClipText(r.Reason)) {
 			n.Cordoned, n.CordonReason, n.Changed = r.Cordon, "", now

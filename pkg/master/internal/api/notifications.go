@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/notify"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -43,7 +44,7 @@ func (s *Server) SetNotifyTarget(ctx context.Context, r *vzpb.SetNotifyTargetReq
 }
 
 func unknownTarget(name string) error {
-	return rpcerr.NotFound("target %.80q: unknown; 'notify list' shows the targets", name)
+	return rpcerr.NotFound("target %.80q: unknown; %s shows the targets", cluster.Ref{Kind: "target", Name: name}, diag.Do("notify list"))
 }
 
 // RemoveNotifyTarget implements the Cluster service.

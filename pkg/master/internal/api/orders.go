@@ -111,7 +111,7 @@ func (s *Server) WatchBatch(r *vzpb.WatchBatchRequest, stream grpc.ServerStreami
 	return s.watch(stream.Context(), 0, func(st *store.State, _ session.Snapshot, _ *string) (done bool, err error) {
 		rev := st.Batches().Rev(r.Id)
 		if rev == 0 {
-			return true, rpcerr.NotFound("batch %.40q: unknown; 'job list -a' shows the jobs", r.Id)
+			return true, rpcerr.NotFound("batch %.40q: unknown; 'job list -a' shows the jobs", cluster.Ref{Kind: "batch", Name: r.Id})
 		} else if rev == sent {
 			return false, nil
 		}

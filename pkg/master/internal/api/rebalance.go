@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/declared"
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/rebalance"
@@ -49,8 +50,8 @@ func (s *Server) plan(ctx context.Context, method string, r *vzpb.RebalanceReque
 			_, err := t.Rebalance.Store(tx.Tx, plan, time.Now())
 			return err
 		}); rpcerr.Refused(err) {
-			plan.State, plan.Reason = cluster.PlanStopped, rpcerr.Message(err)
-			plan.Warnings = append(plan.Warnings, plan.Reason)
+			plan.State, plan.Reason, plan.Diagnostic = cluster.PlanStopped, rpcerr.Message(err), diag.Of(err)
+			plan.Warn(plan.Diagnostic.Code, plan.Diagnostic.Object, plan.Reason)
 		} else if err != nil {
 			return nil, rpcerr.ToStatus(err)
 		}
@@ -100,7 +101,7 @@ func (s *Server) SetRebalance(ctx context.Context, r *vzpb.SetRebalanceRequest) 
 			// What the cluster has begun by itself ends with the permission.
 			for p := range tx.Plans().All() {
 				if p.State == cluster.PlanRunning && p.Auto {
-					rebalance.Finish(&p, cluster.PlanStopped, "automatic rebalancing was turned off", now)
+					rebalance.Finish(&p, cluster.PlanStopped, diag.Say(cluster.CodeCancelled, "automatic rebalancing was turned off"), now)
 					tx.Plans().Put(p)
 				}
 			}
@@ -147,7 +148,7 @@ func (s *Server) ControlPlan(ctx context.Context, r *vzpb.ControlPlanRequest) (*
 			return "", err
 		}
 		if r.Action == "stop" {
-			rebalance.Finish(&p, cluster.PlanStopped, "stopped by an operator", now)
+			rebalance.Finish(&p, cluster.PlanStopped, diag.Say(cluster.CodeCancelled, "stopped by an operator"), now)
 		} else if err := p.Move(cluster.PlanRunning, ""); err != nil {
 			return "", err
 		}
@@ -181,7 +182,7 @@ func openPlan(tx *store.Tx, id, action string) (cluster.Plan, error) {
 	}
 	switch {
 	case id != "":
-		return cluster.Plan{}, rpcerr.NotFound("plan %q: unknown; 'rebalance history' shows the plans", id)
+		return cluster.Plan{}, rpcerr.NotFound("plan %q: unknown; %s shows the plans", cluster.Ref{Kind: "plan", Name: id}, diag.Do("rebalance history"))
 	case len(found) == 0:
 		return cluster.Plan{}, rpcerr.Refuse("there is no plan to %s", action)
 	case len(found) > 1:

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/lifecycle"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
@@ -36,12 +37,14 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	if err := cmp.Or(err, record.RequireFormat(st, cluster.Format5, "recovering a node"), invalid); err != nil {
 		return nil, err
 	}
-	var backups []cluster.StoredBackup
-	backups, plan.Warnings = s.backupsOf(ctx, st, from, slices.DeleteFunc(slices.Collect(st.ContainersOn(r.Node)), func(c cluster.Container) bool {
+	backups, unread := s.backupsOf(ctx, st, from, slices.DeleteFunc(slices.Collect(st.ContainersOn(r.Node)), func(c cluster.Container) bool {
 		return c.Spec.AllShared() && from[c.CTID] == "" && len(recovery.Usable(t.planner(nil, storages).Copies(st, c))) > 0
 	})...)
+	cluster.Diagnostic{Code: cluster.CodeUnavailable}.AddTo(&plan.Warnings, &plan.WarningDiagnostics, unread...)
 	if waiting := slices.Collect(st.Containers().Where(func(c *cluster.Container) bool { return c.Adopt && c.Node != r.Node })); len(waiting) > 0 && !plan.Reports {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("since the restore of the records, %d containers of other nodes wait for this one too; 'node remove %s --force' ends that", len(waiting), r.Node))
+		w := diag.Say(cluster.CodeWaiting, "since the restore of the records, %d containers of other nodes wait for this one too; %s ends that",
+			len(waiting), cluster.NodeRef(r.Node).Do("node remove --force"))
+		w.Diagnostic.AddTo(&plan.Warnings, &plan.WarningDiagnostics, w.Text)
 	}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
 		p := t.planner(backups, storages)
@@ -91,7 +94,7 @@ func (s *Server) ListCopies(ctx context.Context, r *vzpb.ListCopiesRequest) (*vz
 	}
 	c, ok := st.FindContainer(r.Name)
 	if _, held := s.held()[r.Name]; !ok && held {
-		return nil, rpcerr.NotFound("container %s: only nodes know of it; 'adopt %[1]s' makes its record from theirs", r.Name)
+		return nil, rpcerr.NotFound("container %s: only nodes know of it; %s makes its record from theirs", r.Name, cluster.ContainerRef(r.Name).Do("adopt"))
 	} else if !ok {
 		return nil, rpcerr.UnknownContainer(r.Name)
 	}

@@ -73,7 +73,8 @@ func (s *Server) rolling(ctx context.Context, r *vzpb.StartRollingRequest, dryRu
 	}
 	for i, listed := 0, 0; i < len(plans); i++ {
 		if listed += len(plans[i].Moves); listed > maxListedMoves {
-			plans[i].Moves, plans[i].Warnings = nil, append(plans[i].Warnings, fmt.Sprintf("its %d moves are not listed", len(plans[i].Moves)))
+			plans[i].Warn(cluster.CodeLimited, cluster.Ref{}, fmt.Sprintf("its %d moves are not listed", len(plans[i].Moves)))
+			plans[i].Moves = nil
 		}
 	}
 	out := &vzpb.RollingResponse{}
@@ -144,7 +145,7 @@ func rollingResponse(st *store.State, id string) (*vzpb.RollingResponse, error) 
 func rollingJobs(st *store.State) (jobs []cluster.Job) {
 	for r := range st.Rollings().All() {
 		jobs = append(jobs, cluster.Job{ID: "rolling/" + r.ID, State: r.State, Summary: fmt.Sprintf("rolling maintenance of %d nodes", len(r.Nodes)),
-			Done: len(r.At(cluster.RollingDone)), Total: len(r.Nodes), Reason: r.Reason, Created: r.Created})
+			Done: len(r.At(cluster.RollingDone)), Total: len(r.Nodes), Reason: r.Reason, Diagnostic: r.Diagnostic, Created: r.Created})
 	}
 	return jobs
 }

@@ -97,12 +97,10 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
-		warnings = append(warnings, brokenRules(st, ctid)...)
-	}
 	out, err := s.containerNow(st, ctid)
-	if err == nil {
-		out.Warnings = warnings
+	warn(out, cluster.CodeUnconfirmed, warnings...)
+	if slices.ContainsFunc(r.Fields, func(f string) bool { return strings.HasPrefix(f, "rules.") }) {
+		warn(out, cluster.CodeRuleBroken, brokenRules(st, ctid)...)
 	}
 	return out, err
 }

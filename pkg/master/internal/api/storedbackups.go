@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -145,7 +146,7 @@ func (s *Server) chooseBackup(ctx context.Context, st *store.State, q *vzpb.Back
 		return b, err
 	}
 	if len(all) == 0 {
-		return b, rpcerr.NotFound("repository %s has no such backup of %.80q; 'backup list' shows what it has", q.Repository, q.Name)
+		return b, rpcerr.NotFound("repository %s has no such backup of %.80q; %s shows what it has", q.Repository, q.Name, diag.Do("backup list"))
 	}
 	slices.SortFunc(all, cluster.NewestBackupFirst)
 	b = all[0]

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/schedule"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -20,9 +21,9 @@ func describe(job *cluster.Job, st *store.State, node string, p *vzpb.Progress, 
 	job.State = cluster.JobRunning
 	switch n, _ := st.Nodes().Get(node); {
 	case n.State != cluster.NodeOnline:
-		job.Reason = fmt.Sprintf("waiting for its node %s, which is %s", node, n.State)
+		job.Reason, job.Diagnostic = diag.Say(cluster.CodeWaiting, "waiting for its node %s, which is %s", cluster.NodeRef(node), n.State).Parts()
 	case wait != vzpb.LockWait_LOCK_WAIT_UNSPECIFIED:
-		job.Reason = record.ClipText(p.GetWhat())
+		job.Reason, job.Diagnostic = diag.About(cluster.CodeWaiting, cluster.Ref{}, record.ClipText(p.GetWhat())).Parts()
 	case p.GetWhat() != "":
 		job.Summary += ": " + record.ClipText(p.GetWhat())
 	}
@@ -32,7 +33,7 @@ func describe(job *cluster.Job, st *store.State, node string, p *vzpb.Progress, 
 func taskJobs(st *store.State, seen session.Snapshot) (jobs []cluster.Job) {
 	for c := range st.Containers().Where(func(c *cluster.Container) bool { return c.Task.ID != 0 }) {
 		t := c.Task
-		job := cluster.Job{ID: c.TaskJob(), State: cluster.JobFailed, Total: 1, Reason: cmp.Or(t.Error, t.Warning), Created: t.Began,
+		job := cluster.Job{ID: c.TaskJob(), State: cluster.JobFailed, Total: 1, Reason: cmp.Or(t.Error, t.Warning), Diagnostic: t.Diagnostic, Created: t.Began,
 			Summary: fmt.Sprintf("%s of %s", t.Title(), c.CTID)}
 		if t.Repository != "" {
 			job.Summary += " to " + t.Repository
@@ -73,13 +74,13 @@ func dueBackupJobs(st *store.State, seen session.Snapshot) (jobs []cluster.Job) 
 	due, _ := schedule.Queue(st, seen, time.Now())
 	for _, d := range due {
 		jobs = append(jobs, cluster.Job{ID: "backup/" + d.CTID, State: cluster.JobQueued, Total: 1, Reason: d.Wait, Created: d.Backups.Next,
-			Summary: fmt.Sprintf("backup of %s to %s", d.CTID, d.Backups.Repository)})
+			Diagnostic: cluster.Diagnostic{Code: cluster.CodeWaiting}, Summary: fmt.Sprintf("backup of %s to %s", d.CTID, d.Backups.Repository)})
 	}
 	return jobs
 }
 
 func cancelDueBackup(_ *Term, _ *store.Tx, ctid, _ string, _ time.Time) (func(), error) {
-	return nil, rpcerr.Refuse("job backup/%s has not begun; 'backup-schedule set %[1]s' or 'backup-schedule delete %[1]s' drops it", ctid)
+	return nil, rpcerr.Refuse("job backup/%s has not begun; %s or 'backup-schedule delete %s' drops it", ctid, cluster.ContainerRef(ctid).Do("backup-schedule set"), ctid)
 }
 
 // pruneJobs lists the prune of each repository that is due, or else the latest.
@@ -95,7 +96,8 @@ func pruneJobs(st *store.State, seen session.Snapshot) (jobs []cluster.Job) {
 			Summary: fmt.Sprintf("remove old backups from %s, on %s", r.Name, p.Node)}
 		switch next := schedule.NextPrune(st, r, due, now); {
 		case next != nil:
-			job.State, job.Done, job.Total, job.Reason, job.Created = cluster.JobQueued, 0, len(next.Expiries), next.Wait, next.Since
+			job.State, job.Done, job.Total, job.Created = cluster.JobQueued, 0, len(next.Expiries), next.Since
+			job.Reason, job.Diagnostic = diag.About(cluster.CodeWaiting, cluster.Ref{}, next.Wait).Parts()
 			job.Summary = "remove old backups from " + r.Name
 		case p.ID == 0:
 			continue
@@ -103,9 +105,9 @@ func pruneJobs(st *store.State, seen session.Snapshot) (jobs []cluster.Job) {
 			seen := seen.PruneOf(p)
 			describe(&job, st, p.Node, seen.Progress, seen.LockWait)
 		case p.Interrupted != "":
-			job.State, job.Reason = cluster.JobCancelled, p.Interrupted
+			job.State, job.Reason, job.Diagnostic = cluster.JobCancelled, p.Interrupted, cluster.Diagnostic{Code: cluster.CodeCancelled}
 		case p.Error != "":
-			job.State, job.Reason = cluster.JobFailed, p.Error
+			job.State, job.Reason, job.Diagnostic = cluster.JobFailed, p.Error, cluster.Diagnostic{Code: cluster.CodePruneFailed}
 		}
 		jobs = append(jobs, job)
 	}

@@ -72,7 +72,8 @@ func (s *Server) CreateContainerSnapshot(ctx context.Context, r *vzpb.ContainerS
 func findSnapshot(c cluster.Container, name string) (cluster.Snapshot, error) {
 	snap, ok := c.FindSnapshot(name)
 	if !ok {
-		return snap, rpcerr.NotFound("container %s: it has no snapshot %.80q; 'snapshot list %s' shows them", record.Label(c), name, c.CTID)
+		return snap, rpcerr.NotFound("container %s: it has no snapshot %.80q; %s shows them", record.Label(c),
+			cluster.Ref{Kind: "snapshot", Name: name}, cluster.ContainerRef(c.CTID).Do("snapshot list"))
 	}
 	return snap, nil
 }

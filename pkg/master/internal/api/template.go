@@ -174,7 +174,7 @@ func (s *Server) RemoveTemplate(ctx context.Context, r *vzpb.RemoveTemplateReque
 	_, _, _, err := s.reserve(ctx, "RemoveTemplate", r, func(_ *Term, tx *placement.Txn, _ time.Time) (string, error) {
 		t, ok := tx.Templates().Get(r.Name)
 		if !ok {
-			return "", rpcerr.NotFound("template %q: unknown; 'template list' shows the templates", r.Name)
+			return "", rpcerr.NotFound("template %q: unknown; %s shows the templates", cluster.Ref{Kind: "template", Name: r.Name}, diag.Do("template list"))
 		}
 		for c := range tx.State().Containers().All() {
 			if c.State == cluster.ContainerCreating && c.Spec.Template == t.Name {
@@ -183,7 +183,7 @@ func (s *Server) RemoveTemplate(ctx context.Context, r *vzpb.RemoveTemplateReque
 		}
 		for b := range tx.State().Batches().All() {
 			if b.State == cluster.JobRunning && b.Spec.Template == t.Name {
-				return "", rpcerr.Refuse("template %s: a batch is being created from it; see 'job list', and wait for it or cancel it", t.Name)
+				return "", rpcerr.Refuse("template %s: a batch is being created from it; see %s, and wait for it or cancel it", t.Name, diag.Do("job list"))
 			}
 		}
 		tx.Templates().Delete(t.Name)

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
@@ -19,7 +20,7 @@ import (
 )
 
 func unknownUser(name string) error {
-	return rpcerr.NotFound("user %q: unknown; 'user list' shows the users", name)
+	return rpcerr.NotFound("user %q: unknown; %s shows the users", cluster.Ref{Kind: "user", Name: name}, diag.Do("user list"))
 }
 
 // AddUser implements the Cluster service.

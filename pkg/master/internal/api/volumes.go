@@ -18,7 +18,8 @@ import (
 func releasable(c cluster.Container, name, action string) (cluster.Volume, error) {
 	v, ok := c.Spec.Volume(name)
 	if !ok || v.IsRoot() {
-		return v, rpcerr.NotFound("container %s: it has no volume %.80q; 'volume list %s' shows them", record.Label(c), name, c.CTID)
+		return v, rpcerr.NotFound("container %s: it has no volume %.80q; %s shows them", record.Label(c),
+			cluster.Ref{Kind: "volume", Name: name}, cluster.ContainerRef(c.CTID).Do("volume list"))
 	}
 	if err := cmp.Or(record.Unprotected(c, action+" its volumes"), record.Awake(c), inUse(c, "volume "+name, action)); err != nil {
 		return v, err

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -73,7 +74,7 @@ func removable(infos []cluster.MasterInfo, ids []string, force bool) error {
 			return rpcerr.Invalid("master", id, "named twice", "name each once")
 		}
 		if !slices.ContainsFunc(infos, func(m cluster.MasterInfo) bool { return m.ID == id }) {
-			return rpcerr.NotFound("master %q: unknown; 'master list' shows the masters", id)
+			return rpcerr.NotFound("master %q: unknown; %s shows the masters", cluster.Ref{Kind: "master", Name: id}, diag.Do("master list"))
 		}
 	}
 	before, after, answering := 0, 0, 0

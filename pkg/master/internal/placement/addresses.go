@@ -330,7 +330,7 @@ func (tx *Txn) CheckNetworks(c cluster.Container, n cluster.Network) error {
 		case len(node.Info.Net.Networks) == 0:
 			return rpcerr.Refuse("container %s: the agent of node %s is too old for these network parameters; upgrade it", record.Label(c), c.Node)
 		default:
-			return rpcerr.Refuse("container %s: its node %s does not have the network %s; see 'network show %[3]s'", record.Label(c), c.Node, name)
+			return rpcerr.Refuse("container %s: its node %s does not have the network %s; see %s", record.Label(c), c.Node, name, cluster.NetworkRef(name).Do("network show"))
 		}
 	}
 	if why := node.Info.CannotConnect(n); why != "" && why != node.Info.CannotConnect(c.Spec.Net) && !slices.ContainsFunc(n.Needs(), func(name string) bool { return !node.Info.Net.Has(name) }) {

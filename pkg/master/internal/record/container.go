@@ -71,8 +71,8 @@ func unlocked(migrations Getter[cluster.Migration], c cluster.Container) error {
 				Label(c), c.Task.Title(), c.TaskJob(), c.CTID))
 	}
 	if c.Adopt {
-		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found, or see 'copies %s'",
-			Label(c), cmp.Or(c.Reason, "the nodes are being asked"), c.CTID)
+		return rpcerr.RefuseForNow("container %s: the records were restored, and it is not known yet where it is (%s); wait until it is found, or see %s",
+			Label(c), cmp.Or(c.Reason, "the nodes are being asked"), cluster.ContainerRef(c.CTID).Do("copies"))
 	}
 	if m := OpenMigration(migrations, c); m != nil {
 		advice := fmt.Sprintf("wait for its end ('migrations %s' shows it)", m.ID)
@@ -101,13 +101,15 @@ func DiskSettled(c cluster.Container) error {
 		return rpcerr.Refuse("container %s: %s", Label(c), MissingFiles(c))
 	}
 	if c.Replica.Promote {
-		return rpcerr.RefuseForNow("container %s: node %s has yet to create it from its replica; wait, or 'start %s' if that has failed", Label(c), c.Node, c.CTID)
+		return rpcerr.RefuseForNow("container %s: node %s has yet to create it from its replica; wait, or %s if that has failed",
+			Label(c), c.Node, cluster.ContainerRef(c.CTID).Do("start"))
 	}
 	if c.DiskBefore != nil {
-		return rpcerr.RefuseForNow("container %s: node %s is still changing its disk; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)
+		return rpcerr.RefuseForNow("container %s: node %s is still changing its disk; wait until %s no longer says so", Label(c), c.Node, cluster.ContainerRef(c.CTID).Do("show"))
 	}
 	if c.AttachmentsBefore != nil {
-		return rpcerr.RefuseForNow("container %s: node %s is still changing its mounts or devices; wait until 'show %s' no longer says so", Label(c), c.Node, c.CTID)
+		return rpcerr.RefuseForNow("container %s: node %s is still changing its mounts or devices; wait until %s no longer says so",
+			Label(c), c.Node, cluster.ContainerRef(c.CTID).Do("show"))
 	}
 	return nil
 }
@@ -153,8 +155,8 @@ func Steady(c cluster.Container) error {
 func NothingGiven(c cluster.Container) error {
 	if len(c.Given) > 0 {
 		g := c.Given[0]
-		return rpcerr.RefuseForNow("container %s: its replica keeps the volume %s until that of container %s has it; wait for that, or give it up with 'drop-kept %s'",
-			Label(c), g.Volume.Name, g.To, strings.TrimSuffix(c.CTID+" --node "+c.Replica.Node, " --node "))
+		return rpcerr.RefuseForNow("container %s: its replica keeps the volume %s until that of container %s has it; wait for that, or give it up with %s",
+			Label(c), g.Volume.Name, g.To, cluster.ContainerRef(c.CTID).Do(strings.TrimSuffix("drop-kept --node "+c.Replica.Node, " --node ")))
 	}
 	return nil
 }
@@ -166,4 +168,19 @@ func Tombstone(st *store.State, c cluster.Container, now time.Time) cluster.Gone
 		gone.Created = c.Created
 	}
 	return gone
+}
+
+// MigrationReason says what was lost by a migration, or else why it was aborted or cannot end.
+func MigrationReason(m cluster.Migration) diag.Message {
+	it := cluster.Ref{Kind: "migration", Name: m.ID}
+	why := diag.Read(m.Reason, m.Diagnostic, cluster.CodeFailed)
+	if why.Diagnostic.Code == cluster.CodeFailed {
+		why.Diagnostic = cluster.Diagnose(cluster.CodeMoveFailed, it)
+	}
+	return cmp.Or(diag.About(cluster.CodeMemoryLost, it, m.Stats.Lost), why)
+}
+
+// Explain sets a container's reason; an empty text removes it.
+func Explain(c *cluster.Container, code, text string) {
+	c.Reason, c.Diagnostic = diag.About(code, cluster.ContainerRef(c.CTID), text).Parts()
 }

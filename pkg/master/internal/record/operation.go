@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/internal/declared"
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -67,4 +68,9 @@ func noteOrder(tx *store.Tx, op *cluster.Operation) {
 	if tx.State().FormatInForce() < cluster.Format6 {
 		op.Task, op.SpecGen = 0, 0
 	}
+}
+
+// CancelledBy is the reason of a job that somebody has cancelled.
+func CancelledBy(who string) diag.Message {
+	return diag.Say(cluster.CodeCancelled, "cancelled by %s", who)
 }

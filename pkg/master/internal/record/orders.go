@@ -12,13 +12,13 @@ const DefaultStopTimeout = 60 * time.Second
 // OrderStart orders c to run in the present boot of its node n.
 func OrderStart(c *cluster.Container, n cluster.Node) {
 	DoubtGuard(c)
-	c.Want, c.BootID, c.Force, c.Reason, c.Failed = cluster.WantRunning, n.BootID, false, "", 0
+	c.Want, c.BootID, c.Force, c.Reason, c.Diagnostic, c.Failed = cluster.WantRunning, n.BootID, false, "", cluster.Diagnostic{}, 0
 	c.RunGen, c.Reboot = c.RunGen+1, false
 }
 
 // OrderStop orders c to stop.
 func OrderStop(c *cluster.Container, force bool, timeout time.Duration) {
-	c.Want, c.BootID, c.Force, c.StopTimeout, c.Reason, c.Failed = cluster.WantStopped, "", force, timeout, "", 0
+	c.Want, c.BootID, c.Force, c.StopTimeout, c.Reason, c.Diagnostic, c.Failed = cluster.WantStopped, "", force, timeout, "", cluster.Diagnostic{}, 0
 	c.RunGen, c.Reboot = c.RunGen+1, false
 }
 

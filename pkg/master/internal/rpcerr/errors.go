@@ -4,7 +4,6 @@ package rpcerr
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -16,7 +15,8 @@ import (
 
 // NotFound makes the error about an object that does not exist.
 func NotFound(format string, args ...any) error {
-	return diag.Status(codes.NotFound, fmt.Sprintf(format, args...), cluster.Diagnostic{}).Err()
+	why := diag.Say(cluster.CodeUnknownObject, format, args...)
+	return diag.Status(codes.NotFound, why.Text, why.Diagnostic).Err()
 }
 
 // Invalid makes the error about a request that could never be carried out.

@@ -1,6 +1,7 @@
 package rpcerr
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -15,26 +16,33 @@ import (
 type Refusal struct {
 	Text string
 	// Retryable: the cause may pass, such as a full or offline node. Otherwise the request or the configuration has to change.
-	Retryable bool
+	Retryable  bool
+	Diagnostic cluster.Diagnostic
 }
 
 func (r *Refusal) Error() string { return r.Text }
 
 // GRPCStatus makes a Refusal a FAILED_PRECONDITION.
 func (r *Refusal) GRPCStatus() *status.Status {
-	var d cluster.Diagnostic
+	d := r.Diagnostic
 	if r.Retryable {
-		d.Code = cluster.CodeRefusedForNow
+		d.Code = cmp.Or(d.Code, cluster.CodeRefusedForNow)
 	}
 	return diag.Status(codes.FailedPrecondition, r.Text, d)
 }
 
-// Refuse returns a permanent [Refusal].
-func Refuse(format string, args ...any) error { return &Refusal{Text: fmt.Sprintf(format, args...)} }
+// Refuse returns a permanent [Refusal]. The arguments are those of [diag.Say].
+func Refuse(format string, args ...any) error {
+	return RefuseWith(diag.Say(cluster.CodeRefused, format, args...))
+}
+
+// RefuseWith is [Refuse] for a reason that has its code.
+func RefuseWith(why diag.Message) error { return &Refusal{why.Text, false, why.Diagnostic} }
 
 // RefuseForNow returns a retryable [Refusal].
 func RefuseForNow(format string, args ...any) error {
-	return &Refusal{Text: fmt.Sprintf(format, args...), Retryable: true}
+	why := diag.Say(cluster.CodeRefusedForNow, format, args...)
+	return &Refusal{why.Text, true, why.Diagnostic}
 }
 
 // Refused reports whether err is a [Refusal].
@@ -52,9 +60,14 @@ func Retryable(err error) bool {
 // Message is the text of err without a gRPC prefix, for storing in a record.
 func Message(err error) string { return status.Convert(ToStatus(err)).Message() }
 
+// Reason is [Message] with the diagnostic.
+func Reason(err error) diag.Message {
+	return diag.Message{Text: Message(err), Diagnostic: diag.Of(ToStatus(err))}
+}
+
 // Because returns a [Refusal] with another text, and the diagnostic of its cause. It is retryable if that is.
 func Because(cause error, format string, args ...any) error {
-	return diag.With(diag.Of(cause), &Refusal{Text: fmt.Sprintf(format, args...), Retryable: Retryable(cause)})
+	return &Refusal{fmt.Sprintf(format, args...), Retryable(cause), diag.Of(cause)}
 }
 
 // InUse refuses an address that is taken.

@@ -122,7 +122,7 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 		out.Copies = append(out.Copies, CopyReport{
 			CopyInfo: cluster.CopyInfo{CTID: c.Ctid, Epoch: cluster.Epoch(c.Epoch), State: cluster.CopyState(c.State), Pid: int(c.Pid), Error: record.ClipText(c.Error)},
 			RunGen:   c.RunGen, SpecGen: c.SpecGen, ErrorGen: c.ErrorGen, Usage: usage(c.Usage), Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn,
-			Omitted: record.ClipText(c.Omitted), Warning: cluster.Warning{RunGen: c.WarningGen, Text: record.ClipText(c.Warning)},
+			Omitted: record.ClipText(c.Omitted), Warning: cluster.Warning{RunGen: c.WarningGen, Text: record.ClipText(c.Warning), Diagnostic: diagnose(c.WarningCode, c.Ctid)},
 			Diagnostic: diagnose(c.ErrorCode, c.Ctid),
 		})
 	}

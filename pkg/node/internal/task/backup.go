@@ -70,7 +70,7 @@ func (t *taskRun) backUpToRepository(ctx context.Context) error {
 	repo.Patience = inlinePatience
 	p := cluster.Prune{Free: true, Expiries: []cluster.Expiry{{CTID: t.c.CTID, Created: t.c.Created, Keep: t.c.Task.Keep, ResticID: made.ID}}}
 	if result := prune(ctx, repo, p, t.TaskEnv); result.Error != "" {
-		t.result.Warning = "old backups were not removed: " + result.Error
+		t.result.Warning, t.result.Diagnostic.Code = "old backups were not removed: "+result.Error, cluster.CodePruneFailed
 	}
 	return nil
 }

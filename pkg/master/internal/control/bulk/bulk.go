@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/internal/batch"
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/client"
@@ -60,7 +61,8 @@ func Supersede(tx *store.Tx, action, ctid string, by auth.Caller, now time.Time)
 		}
 		for i := range b.Items {
 			if it := &b.Items[i]; queued(*it) {
-				it.State, it.Error = cluster.JobCancelled, "superseded by a later "+action+" of "+by.Peer.String()
+				it.State = cluster.JobCancelled
+				it.Error, it.Diagnostic = diag.Say(cluster.CodeSuperseded, "superseded by a later %s of %s", action, by.Peer).Parts()
 			}
 		}
 		batch.Settle(&b)
@@ -81,10 +83,11 @@ func Repeat(tx *store.Tx, id string, by auth.Caller, now time.Time) {
 // Cancel drops the orders that have not been given. The others go on.
 func Cancel(tx *store.Tx, b cluster.Batch, by string, now time.Time) error {
 	if batch.Shift(&b, cluster.JobQueued, cluster.JobCancelled) {
-		b.Reason, b.Changed = "cancelled by "+by, now
+		b.Reason, b.Diagnostic = record.CancelledBy(by).Parts()
+		b.Changed = now
 		tx.Batches().Put(b)
 	} else if b.Reason == "" {
-		return rpcerr.Refuse("batch %s: too late to cancel, all %d containers have their orders; 'job list' shows what is under way", b.ID, b.Count)
+		return rpcerr.Refuse("batch %s: too late to cancel, all %d containers have their orders; %s shows what is under way", b.ID, b.Count, diag.Do("job list"))
 	}
 	return nil
 }

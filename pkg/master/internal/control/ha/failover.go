@@ -106,7 +106,8 @@ func (ctl *Controller) failOverTx(tx *placement.Txn, ctid string, seen session.S
 		if c.Reason == why {
 			return nil, nil
 		}
-		c.Reason, c.Changed = why, now
+		record.Explain(&c, cluster.CodeContainerDown, why)
+		c.Changed = now
 		tx.PutContainer(c)
 		return func() { slog.Error("no node for a fail-over", "ctid", ctid, "reason", why) }, nil
 	}
@@ -144,7 +145,7 @@ func Give(c *cluster.Container, to cluster.Node, p *failover.Promotion, seen ses
 		return
 	}
 	c.RevertAttachments()
-	p.Warnings = append(p.Warnings, takeover.TakeGiven(c, seen.Nodes[to.Name].ReplicaOf(c.CTID, now).Volumes)...)
+	p.Warn(cluster.CodeOlderData, takeover.TakeGiven(c, seen.Nodes[to.Name].ReplicaOf(c.CTID, now).Volumes)...)
 	failover.Promote(c, to, *p, now)
 }
 

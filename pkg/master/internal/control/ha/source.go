@@ -52,7 +52,7 @@ func standby(st *store.State, c cluster.Container, node string, seen session.Sna
 func unattended(st *store.State, c cluster.Container, seen session.Snapshot, now time.Time, l session.Leases) (failover.Promotion, error) {
 	p, err := Source(st, c, seen, now, l)
 	if err == nil && p.Manual != "" {
-		err = rpcerr.RefuseForNow("%s; only 'failover %s' starts it from that", p.Manual, c.CTID)
+		err = rpcerr.RefuseForNow("%s; only %s starts it from that", p.Manual, cluster.ContainerRef(c.CTID).Do("failover"))
 	}
 	return p, err
 }

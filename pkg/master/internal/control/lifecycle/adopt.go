@@ -67,7 +67,7 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 		}
 	}
 	wait := func(why string) adoption {
-		c.Reason = why
+		record.Explain(&c, cluster.CodeNotFound, why)
 		return adoption{c: c}
 	}
 	a := attemptOf(c.CTID, m, seen)
@@ -94,7 +94,8 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 	c.Adopt, c.Migration, c.BootID = false, "", ""
 	if c.State != cluster.ContainerCreating && c.State != cluster.ContainerDestroying && c.State != cluster.ContainerFailed {
 		// A new beginning, not an edge: the record was of another time.
-		c.State, c.Want, c.Reason = cluster.ContainerStopped, cluster.WantStopped, "no node has it any more"
+		c.State, c.Want = cluster.ContainerStopped, cluster.WantStopped
+		record.Explain(&c, cluster.CodeNotFound, "no node has it any more")
 	}
 	out := ruling(m, a, c, holder{node: "nobody"}, now, finish)
 	if a != nil { // its sides learn of the end as after any absence
@@ -108,7 +109,7 @@ func adopt(c cluster.Container, m *cluster.Migration, nodes []cluster.Node, seen
 // take makes the container the holder's.
 func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now time.Time, finish time.Duration) adoption {
 	wasBoot, wasWant := c.BootID, c.Want
-	c.Adopt, c.Node, c.Migration, c.Reason, c.Failed = false, h.node, "", "", 0
+	c.Adopt, c.Node, c.Migration, c.Reason, c.Diagnostic, c.Failed = false, h.node, "", "", cluster.Diagnostic{}, 0
 	c.Epoch = max(c.Epoch, h.c.Epoch+1)
 	c.RunGen = max(c.RunGen, h.c.RunGen)
 	if h.c.SpecGen > c.SpecGen {
@@ -127,7 +128,8 @@ func take(c cluster.Container, m *cluster.Migration, h holder, a *attempt, now t
 	case h.c.State == cluster.CopyRunning, h.frozen, h.c.Fenced: // one that its guard has killed is restarted as usual
 		c.State, c.Want, c.BootID = cluster.ContainerRunning, cluster.WantRunning, h.boot
 	case wasWant == cluster.WantRunning && c.Spec.OnBoot && wasBoot != "" && wasBoot != h.boot:
-		c.State, c.BootID, c.Reason = cluster.ContainerStopped, h.boot, "its host has booted"
+		c.State, c.BootID = cluster.ContainerStopped, h.boot
+		record.Explain(&c, cluster.CodeHostBooted, "its host has booted")
 		c.RunGen++
 	default:
 		c.State, c.Want, c.BootID = cluster.ContainerStopped, cluster.WantStopped, ""
@@ -149,7 +151,7 @@ func ruling(m *cluster.Migration, a *attempt, c cluster.Container, h holder, now
 		m = &cluster.Migration{ID: a.id, CTID: c.CTID, Source: a.source, Target: a.target, Epoch: a.epoch, Mode: cluster.ModeAuto, Created: now}
 	}
 	out := *m
-	out.Changed, out.Deadline, out.Reason = now, now.Add(finish), "decided by where the container is after the restore of the records"
+	out.Changed, out.Deadline, out.Diagnostic, out.Reason = now, now.Add(finish), cluster.Diagnostic{}, "decided by where the container is after the restore of the records"
 	if h.node == out.Target {
 		out.Phase, out.From.Step, out.To.Step = cluster.PhaseCommitted, cluster.SourceShipped, cluster.TargetRunning
 	} else {
@@ -164,7 +166,7 @@ func closed(m *cluster.Migration, now time.Time) *cluster.Migration {
 		return nil
 	}
 	out := *m
-	out.Closed, out.Changed, out.Reason = true, now, "nothing was left of it after the restore of the records"
+	out.Closed, out.Changed, out.Diagnostic, out.Reason = true, now, cluster.Diagnostic{}, "nothing was left of it after the restore of the records"
 	if !out.Phase.Decided() || out.Phase == cluster.PhaseAborting {
 		out.Phase = cluster.PhaseFailed
 	} else {

@@ -41,7 +41,7 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		err = record.RequireSpecFormat(st, newer.Spec)
 	}
 	if err != nil {
-		c.Reason = record.ClipText("not adopted yet: " + rpcerr.Message(err))
+		record.Explain(&c, cluster.CodeNotFound, record.ClipText("not adopted yet: "+rpcerr.Message(err)))
 		return c, nil, false
 	}
 	a = adopt(newer, open, nodes, seen, now, ctl.finish())
@@ -65,7 +65,7 @@ func (ctl *Controller) Find(st *store.State, c cluster.Container, nodes []cluste
 		next.Replica.EndPromotion()
 	}
 	if next.Untraced {
-		next.Reason = record.MissingFiles(next)
+		record.Explain(&next, cluster.CodeNotFound, record.MissingFiles(next))
 	}
 	if current || !next.Spec.AllShared() && st.FormatInForce() >= cluster.Format5 && (found || missing) {
 		adoptCopies(&next, a.from, a.m, seen, now.UTC())

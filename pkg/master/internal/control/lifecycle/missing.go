@@ -15,20 +15,22 @@ func observeMissing(c *cluster.Container, r *session.Report) bool {
 	lacks, runs := r.Lacks(*c)
 	switch cp, there := r.Find(c.CTID); {
 	case c.Missing && there && takeover.Whole(cp.CopyInfo) && !c.Keeps(c.Node, cp.Epoch):
-		c.Missing, c.Untraced, c.Reason, c.Failed = false, false, "", 0
+		c.Missing, c.Untraced, c.Reason, c.Diagnostic, c.Failed = false, false, "", cluster.Diagnostic{}, 0
 		c.RunGen = max(c.RunGen, cp.RunGen) + 1 // restored records may be behind the copy
 		return true
 	case !lacks:
 		return c.Missing
 	case !c.Missing:
-		c.Missing, c.Reason = true, record.MissingFiles(*c)
+		c.Missing = true
+		record.Explain(c, cluster.CodeCopyMissing, record.MissingFiles(*c))
 		c.Epoch++ // by which the node confirms that it knows
 	}
 	if !runs && c.State == cluster.ContainerRunning {
-		_ = c.Move(cluster.ContainerStopped, record.MissingFiles(*c)) // an edge of the table
+		move(c, cluster.ContainerStopped, cluster.CodeCopyMissing, record.MissingFiles(*c))
 	}
 	if !runs && c.Want == cluster.WantRunning && c.Failed != c.RunGen {
-		c.Failed, c.Reason = c.RunGen, record.MissingFiles(*c)
+		c.Failed = c.RunGen
+		record.Explain(c, cluster.CodeCopyMissing, record.MissingFiles(*c))
 	}
 	return true
 }

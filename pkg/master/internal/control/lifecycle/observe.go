@@ -57,7 +57,7 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 	if c.State == cluster.ContainerDestroying {
 		out.gone = !heldUpTo(r, c.CTID, c.Epoch)
 		if there && cp.Error != "" {
-			out.c.Reason = "destroy: " + cp.Error
+			record.Explain(&out.c, cluster.CodeFailed, "destroy: "+cp.Error)
 		}
 		return out
 	}
@@ -90,14 +90,21 @@ func observeCommitted(c *cluster.Container, owner cluster.Node, m *cluster.Migra
 	cp, there := r.Find(c.CTID)
 	if why := m.CleanupError(); why != "" && !cluster.Live(m.Mode) && cp.State != cluster.CopyRunning { // the target keeps trying
 		if c.State == cluster.ContainerRunning {
-			_ = c.Move(cluster.ContainerStopped, why)
+			move(c, cluster.ContainerStopped, cluster.CodeCleanupFailed, why)
 		}
 		return
 	}
 	if there && !cp.Torn && c.Want == cluster.WantRunning && m.To.Step != cluster.TargetRunning && // a torn one's migration is about to end: see fenced
 		cp.State == cluster.CopyStopped && cp.Epoch == c.Epoch && cp.RunGen == c.RunGen {
 		c.RunGen++
-		c.Reason = "its processes were lost at " + c.Node + " after the commit of its migration; restarted from its disk"
+		record.Explain(c, cluster.CodeMemoryLost, "its processes were lost at "+c.Node+" after the commit of its migration; restarted from its disk")
+	}
+}
+
+// move takes an edge of the table of states, for a reason.
+func move(c *cluster.Container, to cluster.ContainerState, code, reason string) {
+	if c.Move(to, reason) == nil {
+		record.Explain(c, code, reason)
 	}
 }
 
@@ -110,7 +117,7 @@ func rebooted(c cluster.Container, owner cluster.Node) bool {
 // coldStart: the host has booted, so no task is left. The epoch goes up, so that no image of the past can come back (R9).
 func coldStart(c *cluster.Container, owner cluster.Node) {
 	if c.State == cluster.ContainerRunning {
-		_ = c.Move(cluster.ContainerStopped, "host "+owner.Name+" booted")
+		move(c, cluster.ContainerStopped, cluster.CodeHostBooted, "host "+owner.Name+" booted")
 	}
 	if !c.Spec.OnBoot {
 		c.Want, c.BootID = cluster.WantStopped, ""
@@ -125,8 +132,8 @@ func coldStart(c *cluster.Container, owner cluster.Node) {
 func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wake time.Time) {
 	switch {
 	case c.State == cluster.ContainerCreating && (cp.State == cluster.CopyFailed || (cp.State == cluster.CopyCreating && cp.Error != "")):
-		_ = c.Move(cluster.ContainerFailed, cmp.Or(cp.Error, "it could not be created"))
 		c.Want, c.BootID = cluster.WantStopped, ""
+		move(c, cluster.ContainerFailed, cluster.CodeNotCreated, cmp.Or(cp.Error, "it could not be created"))
 		return
 	case c.State == cluster.ContainerCreating && (cp.State == cluster.CopyStopped || cp.State == cluster.CopyRunning):
 		_ = c.Move(cluster.ContainerStopped, "")
@@ -145,33 +152,34 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 	if ordered && cp.Fenced && cp.State == cluster.CopyStopped {
 		fenced(c)
 		if cp.Torn {
-			c.Reason = "its memory could not be completed after a migration; restarted from its disk"
+			record.Explain(c, cluster.CodeMemoryLost, "its memory could not be completed after a migration; restarted from its disk")
 		}
 		return
 	}
 	switch {
 	case cp.State == cluster.CopyRunning && c.State == cluster.ContainerStopped:
-		reason := ""
+		code, reason := c.Diagnostic.Code, ""
 		if c.StartFailed() && cp.Error == "" { // a later try has succeeded
 			c.Failed = 0
 		}
 		if c.Failed == c.RunGen {
 			reason = c.Reason
 		}
-		_ = c.Move(cluster.ContainerRunning, reason)
+		move(c, cluster.ContainerRunning, code, reason)
 	case cp.State == cluster.CopyStopped && c.State == cluster.ContainerRunning:
-		reason := ""
+		code, reason := c.Diagnostic.Code, ""
 		if c.Want == cluster.WantRunning && c.Failed == c.RunGen { // a migration has stopped it, and the start after its abort failed
 			reason = c.Reason
 		} else if ordered {
-			reason, c.Want, c.BootID = "it ended by itself", cluster.WantStopped, ""
+			code, reason, c.Want, c.BootID = cluster.CodeExited, "it ended by itself", cluster.WantStopped, ""
 		}
-		_ = c.Move(cluster.ContainerStopped, reason)
+		move(c, cluster.ContainerStopped, code, reason)
 	case cp.State == cluster.CopyStopped && c.State == cluster.ContainerStopped && ordered && c.Failed != c.RunGen:
 		if again := c.Changed.Add(startGrace); !cluster.Come(again, now, startGrace) {
 			return again
 		}
-		c.Want, c.BootID, c.Reason = cluster.WantStopped, "", "it ended by itself right after its start"
+		c.Want, c.BootID = cluster.WantStopped, ""
+		record.Explain(c, cluster.CodeExited, "it ended by itself right after its start")
 	}
 	return
 }
@@ -182,7 +190,7 @@ func fenced(c *cluster.Container) {
 	if c.State == cluster.ContainerRunning {
 		_ = c.Move(cluster.ContainerStopped, "")
 	}
-	c.Reason = "its node had to stop it; restarted"
+	record.Explain(c, cluster.CodeFenced, "its node had to stop it; restarted")
 	c.RunGen++
 	c.Epoch++
 }
@@ -202,7 +210,7 @@ func observeError(c *cluster.Container, cp session.CopyReport) {
 			c.Failed, c.Reason, c.Diagnostic = c.RunGen, cp.Error, cp.Diagnostic
 		}
 	case cp.ErrorGen == c.SpecGen:
-		c.Reason = cp.Error
+		c.Reason, c.Diagnostic = cp.Error, cp.Diagnostic
 	}
 }
 
@@ -210,6 +218,18 @@ func observeError(c *cluster.Container, cp session.CopyReport) {
 // reports it for as long as it is wanted, and what may be left of it is discarded by name.
 func heldUpTo(r *session.Report, ctid string, e cluster.Epoch) bool {
 	return slices.ContainsFunc(r.CopiesOf(ctid), func(c cluster.CopyInfo) bool { return c.Epoch <= e && c.State != cluster.CopyFailed })
+}
+
+// observeAll is [observe] with all else that follows from a report, as far as the store format can hold it.
+func observeAll(st *store.State, c cluster.Container, owner cluster.Node, m *cluster.Migration, r *session.Report, now time.Time) observed {
+	o := observe(c, owner, m, storable(r, st.FormatInForce()), now)
+	observeRemarks(&o.c, st, r)
+	continueRestart(&o.c, owner, r)
+	if st.FormatInForce() < cluster.Format6 { // as diag.Gate does, which is too slow for each container in each pass
+		var none cluster.Diagnostic
+		o.c.Diagnostic, o.c.Task.Diagnostic, o.c.Warning.Diagnostic = none, none, none
+	}
+	return o
 }
 
 // Containers is the reconciler that writes what is of containers.
@@ -225,9 +245,7 @@ func (ctl *Controller) Containers(st *store.State, seen session.Snapshot, now ti
 			}})
 		}
 		owner, _ := st.Nodes().Get(c.Node)
-		o := observe(c, owner, record.OpenMigration(st.Migrations(), c), storable(seen.Nodes[c.Node], st.FormatInForce()), now)
-		observeRemarks(&o.c, st, seen.Nodes[c.Node])
-		continueRestart(&o.c, owner, seen.Nodes[c.Node])
+		o := observeAll(st, c, owner, record.OpenMigration(st.Migrations(), c), seen.Nodes[c.Node], now)
 		wake = reconcile.Soonest(wake, o.wake)
 		if !o.gone && record.SameContainer(c, o.c) {
 			continue
@@ -245,9 +263,7 @@ func observeTx(tx *store.Tx, ctid string, seen session.Snapshot, now time.Time) 
 		return nil, nil
 	}
 	owner, _ := tx.Nodes().Get(c.Node)
-	o := observe(c, owner, record.OpenMigration(tx.Migrations(), c), storable(seen.Nodes[c.Node], tx.State().FormatInForce()), now)
-	observeRemarks(&o.c, tx.State(), seen.Nodes[c.Node])
-	continueRestart(&o.c, owner, seen.Nodes[c.Node])
+	o := observeAll(tx.State(), c, owner, record.OpenMigration(tx.Migrations(), c), seen.Nodes[c.Node], now)
 	if o.gone {
 		tx.Containers().Delete(c.CTID)
 		tx.Gone().Put(record.Tombstone(tx.State(), c, now))
@@ -283,7 +299,7 @@ func recordLostMemory(tx *store.Tx, c cluster.Container) {
 		return
 	}
 	last.Stats.Lost = "its memory could not be completed at " + c.Node + "; the container could only be restarted from its disk"
-	last.Reason = last.Stats.Lost
+	last.Reason, last.Diagnostic = record.MigrationReason(last).Parts()
 	tx.Migrations().Put(last)
 }
 

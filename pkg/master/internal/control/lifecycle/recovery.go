@@ -1,6 +1,7 @@
 package lifecycle
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/takeover"
@@ -15,7 +16,7 @@ import (
 func endRecovery(c *cluster.Container, to cluster.Node, result cluster.TaskResult, now time.Time) {
 	if result.Error != "" {
 		c.AbandonRecovery(result.Error, now)
-		c.Task.Diagnostic = result.Diagnostic
+		c.Task.Diagnostic = cmp.Or(result.Diagnostic, c.Task.Diagnostic)
 		return
 	}
 	c.CloseTask(result, now)

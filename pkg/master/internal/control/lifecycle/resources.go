@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 )
@@ -15,10 +16,11 @@ func observeDisk(c *cluster.Container, cp session.CopyReport) {
 		return
 	}
 	if cp.ChangeFailed() && cp.ErrorGen == c.SpecGen {
-		c.Spec, c.DiskBefore, c.Reason = c.Spec.WithDisk(*c.DiskBefore), nil, strings.TrimPrefix(cp.Error, "apply: ")
+		c.Spec, c.DiskBefore = c.Spec.WithDisk(*c.DiskBefore), nil
+		record.Explain(c, cluster.CodeChangeFailed, strings.TrimPrefix(cp.Error, "apply: "))
 		c.SpecGen++
 	} else if cp.SpecGen >= c.SpecGen {
-		c.DiskBefore, c.Reason = nil, ""
+		c.DiskBefore, c.Reason, c.Diagnostic = nil, "", cluster.Diagnostic{}
 	}
 }
 
@@ -29,20 +31,16 @@ func observeAttachments(c *cluster.Container, cp session.CopyReport, gen uint64)
 	}
 	if cp.ChangeFailed() && cp.ErrorGen == gen {
 		c.RevertAttachments()
-		c.Reason = strings.TrimPrefix(cp.Error, "apply: ")
+		record.Explain(c, cluster.CodeChangeFailed, strings.TrimPrefix(cp.Error, "apply: "))
 	} else if cp.SpecGen >= gen {
 		if c.AttachmentsBefore = nil; !c.StartFailed() {
-			c.Reason = ""
+			record.Explain(c, "", "")
 		}
 	}
 }
 
 // observeRemarks keeps what the node that has made a container says of attributes that were left out, and its warning about the last order.
 func observeRemarks(c *cluster.Container, st *store.State, r *session.Report) {
-	if c.Failed != c.RunGen {
-		c.Diagnostic = cluster.Diagnostic{}
-	}
-	c.Diagnostic, c.Task.Diagnostic = c.Diagnostic.Stored(st.FormatInForce()), c.Task.Diagnostic.Stored(st.FormatInForce())
 	if r == nil || st.FormatInForce() < cluster.Format5 {
 		return
 	}

@@ -21,7 +21,7 @@ func observeTask(c *cluster.Container, owner cluster.Node, r *session.Report, no
 	case reported.Result != nil && r.BootID == owner.BootID:
 		closeTask(c, owner, *reported.Result, now)
 	case owner.State == cluster.NodeOffline && !waits:
-		closeTask(c, owner, cluster.TaskResult{Error: "its node " + c.Node + " went offline"}, now)
+		closeTask(c, owner, cluster.TaskResult{Error: "its node " + c.Node + " went offline", Diagnostic: cluster.Diagnose(cluster.CodeNodeOffline, cluster.NodeRef(c.Node))}, now)
 	default:
 		return t.Stops()
 	}
@@ -37,7 +37,7 @@ func closeTask(c *cluster.Container, owner cluster.Node, result cluster.TaskResu
 	t := c.Task
 	if t.Kind == cluster.TaskImport && t.Error != "" { // nothing remains, so that it can be tried again
 		c.RunGen++
-		_ = c.Move(cluster.ContainerDestroying, t.Error)
+		move(c, cluster.ContainerDestroying, cluster.CodeFailed, t.Error)
 	}
 	if t.Error != "" || !t.Stops() {
 		return
@@ -49,5 +49,5 @@ func closeTask(c *cluster.Container, owner cluster.Node, result cluster.TaskResu
 		record.OrderStart(c, owner)
 		return
 	}
-	c.Want, c.BootID, c.Reason = cluster.WantStopped, "", ""
+	c.Want, c.BootID, c.Reason, c.Diagnostic = cluster.WantStopped, "", "", cluster.Diagnostic{}
 }

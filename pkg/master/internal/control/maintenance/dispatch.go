@@ -89,7 +89,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 		return m, rpcerr.RefuseForNow("it is being destroyed")
 	}
 	if found := c.Remembered(); len(found) > 0 && mv.Fallback == "" { // since the plan; without a fallback the queue refuses it
-		r.fallBack(c, mv, found.Error())
+		r.fallBack(c, mv, about(mv, cluster.CodeBlocked, found.Error()))
 	}
 	if mv.Fallback == cluster.FallbackStop && !stopped(c) {
 		return m, r.stop(mv, c)
@@ -190,13 +190,13 @@ func (r *run) postpone(mv *cluster.PlannedMove, c cluster.Container, refusal err
 	if mv.RefusedSince.IsZero() {
 		mv.RefusedSince = r.now
 	}
-	why := clip(rpcerr.Message(refusal))
+	why := rpcerr.Reason(refusal)
 	if !rpcerr.Retryable(refusal) || cluster.Come(mv.RefusedSince.Add(refusalTimeout), r.now, refusalTimeout) {
 		r.giveUp(mv, why)
 		return
 	}
 	if mv.Fallback == "" {
-		mv.Reason = why
+		explain(mv, why)
 	}
 	mv.RetryAt = r.now.Add(max(tick, r.now.Sub(mv.RefusedSince)/8))
 	if mv.To != "" {

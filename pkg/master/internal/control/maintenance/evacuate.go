@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -59,12 +60,14 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 		return job, err
 	}
 	if len(moves) > 0 && job.Count(cluster.MovePending) == 0 {
-		job.Reason = nothingMoves(st, job)
+		job.Reason, job.Diagnostic = nothingMoves(st, job).Parts()
 	}
 	if risk := ctl.quorumRisk(st, s.Masters, nodes...); risk != "" {
-		job.Warnings = append(job.Warnings, risk+": while the host is down, the cluster takes no commands")
+		job.Warn(cluster.CodeQuorumRisk, cluster.Ref{}, risk+": while the host is down, the cluster takes no commands")
 	}
-	job.Warnings = append(job.Warnings, cluster.FixedGatewayWarnings(nodes)...)
+	for i, n := range nodes {
+		job.Warn(cluster.CodeFixedGateway, cluster.NodeRef(n.Name), cluster.FixedGatewayWarnings(nodes[i:i+1])...)
+	}
 	planStandby(tx, &job, nodes)
 	err = planGateways(st, &job, req, s)
 	return job, err
@@ -97,13 +100,13 @@ func wishesOf(st *store.State, req cluster.Maintenance) (wishes []Wish) {
 }
 
 // nothingMoves explains a plan that would achieve nothing.
-func nothingMoves(st *store.State, job cluster.Maintenance) string {
+func nothingMoves(st *store.State, job cluster.Maintenance) diag.Message {
 	for n := range st.Nodes().Where(schedulable) {
 		if !slices.Contains(job.Nodes, n.Name) {
-			return cmp.Or(job.Reason, "no container can move: "+unfinished(job))
+			return cmp.Or(jobReason(&job), diag.Say(cluster.CodeRefused, "no container can move: %s", unfinished(job)))
 		}
 	}
-	return "no other node is online and uncordoned; add, restore or uncordon one first"
+	return diag.Say(cluster.CodeNoRoom, "no other node is online and uncordoned; add, restore or uncordon one first")
 }
 
 // differences lists what has changed from one plan to another.
@@ -157,7 +160,7 @@ func Save(tx *store.Tx, job cluster.Maintenance) string {
 // Start stores a planned job as running, cordons or uncordons its nodes, and returns its ID.
 func Start(tx *store.Tx, job cluster.Maintenance, now time.Time) (string, error) {
 	if job.Reason != "" {
-		return "", rpcerr.Refuse("%s: %s; nothing was changed", job.Summary(), job.Reason)
+		return "", diag.With(job.Diagnostic, rpcerr.Refuse("%s: %s; nothing was changed", job.Summary(), job.Reason))
 	}
 	job.State, job.Started = cluster.JobRunning, now
 	id := Save(tx, job)

@@ -9,6 +9,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/networks"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -47,13 +48,14 @@ func (ctl *Controller) countConnections(ctx context.Context, st *store.State) ma
 // stored is the plan that is being applied, if any.
 func planGateways(st *store.State, job *cluster.Maintenance, stored cluster.Maintenance, s Survey) error {
 	for def := range st.Networks().Where(func(d *cluster.NetworkDef) bool { return slices.Contains(job.Nodes, d.GatewayNode) }) {
+		network := cluster.NetworkRef(def.Name)
 		if st.FormatInForce() < cluster.Format5 {
 			why := fmt.Sprintf("%s is the gateway of network %s, and not all masters can hand that over; move it first with 'network set %[2]s --gateway-node NODE'",
 				def.GatewayNode, def.Name)
 			if job.Options.Fallback == cluster.FallbackLeave {
-				job.Warnings = append(job.Warnings, why)
+				job.Warn(cluster.CodeGatewayStuck, network, why)
 			} else {
-				job.Reason = cmp.Or(job.Reason, why)
+				job.Reason, job.Diagnostic = cmp.Or(jobReason(job), diag.About(cluster.CodeGatewayStuck, network, why)).Parts()
 			}
 			continue
 		}
@@ -72,15 +74,15 @@ func planGateways(st *store.State, job *cluster.Maintenance, stored cluster.Main
 		}
 		switch {
 		case mv.To != "":
-			mv.Reason = handoverHarm(def, mv)
+			markGateway(&mv, mv.State, cluster.CodeConnectionsBreak, handoverHarm(def, mv))
 		case job.Options.Fallback == cluster.FallbackLeave:
 			mv.State = cluster.MoveLeft
 		default:
 			mv.State = cluster.MoveBlocked
-			job.Reason = cmp.Or(job.Reason, fmt.Sprintf("%s is the gateway of network %s, and %s", mv.From, def.Name, mv.Reason))
+			job.Reason, job.Diagnostic = cmp.Or(jobReason(job), diag.Say(cluster.CodeGatewayStuck, "%s is the gateway of network %s, and %s", mv.From, network, mv.Reason)).Parts()
 		}
 		if mv.To != "" && mv.Reason != "" {
-			job.Warnings = append(job.Warnings, fmt.Sprintf("the gateway of network %s moves to %s: %s", def.Name, mv.To, mv.Reason))
+			job.Warn(cluster.CodeConnectionsBreak, network, fmt.Sprintf("the gateway of network %s moves to %s: %s", def.Name, mv.To, mv.Reason))
 		}
 		job.Gateways = append(job.Gateways, mv)
 	}
@@ -93,7 +95,7 @@ func chooseGateway(st *store.State, def cluster.NetworkDef, mv *cluster.GatewayM
 		return
 	}
 	if mv.To = networks.Successor(st, def, leaving...); mv.To == "" {
-		mv.Reason = clip(networks.NoSuccessor(st, def, leaving...))
+		markGateway(mv, mv.State, cluster.CodeGatewayStuck, networks.NoSuccessor(st, def, leaving...))
 	}
 }
 
@@ -140,25 +142,25 @@ func (r *run) handOverGateway(mv *cluster.GatewayMove) {
 	here := slices.Contains(r.job.Nodes, def.GatewayNode)
 	switch {
 	case !exists:
-		mv.State, mv.Reason = cluster.MoveGone, ""
+		markGateway(mv, cluster.MoveGone, "", "")
 	case !here && networks.HandedOver(def):
 		if mv.State, mv.To = cluster.MoveDone, def.GatewayNode; def.Role.Lost != "" {
-			mv.State, mv.Reason = cluster.MoveFailed, clip("it has moved, but its connections have not: "+def.Role.Lost)
+			markGateway(mv, cluster.MoveFailed, cluster.CodeConnectionsBreak, "it has moved, but its connections have not: "+def.Role.Lost)
 		}
 	case mv.State == cluster.MoveRunning:
 		if cluster.Come(mv.Started.Add(gatewayPatience), r.now, gatewayPatience) {
-			mv.State, mv.Reason = cluster.MoveFailed, clip(networks.GatewayProblem(r.st, def))
+			markGateway(mv, cluster.MoveFailed, cluster.CodeGatewayStuck, networks.GatewayProblem(r.st, def))
 		}
 	case !here: // somebody else has begun it
 		mv.State, mv.Started = cluster.MoveRunning, r.now
 	case r.job.Abort.State != "":
-		mv.State, mv.Reason = cluster.MoveLeft, clip(r.job.Reason)
+		markGateway(mv, cluster.MoveLeft, jobReason(r.job).Diagnostic.Code, r.job.Reason)
 	case r.job.Paused || !r.spend():
 	default:
 		if chooseGateway(r.st, def, mv, r.job.Nodes); mv.To == "" {
 			mv.State = cluster.MoveFailed
 		} else if err := networks.MoveGateway(r.tx.Tx, def.Name, mv.To); err != nil {
-			mv.State, mv.Reason = cluster.MoveFailed, clip(rpcerr.Message(err))
+			markGateway(mv, cluster.MoveFailed, cluster.CodeGatewayStuck, rpcerr.Message(err))
 		} else {
 			mv.State, mv.Started = cluster.MoveRunning, r.now
 		}

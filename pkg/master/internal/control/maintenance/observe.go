@@ -5,8 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 )
 
 const (
@@ -34,11 +36,12 @@ func (r *run) observe(mv *cluster.PlannedMove) {
 	}
 	switch inside := slices.Contains(r.job.Nodes, c.Node); {
 	case !exists:
-		mv.State, mv.Reason = cluster.MoveGone, ""
+		mark(mv, cluster.MoveGone, diag.Message{})
 	case mv.RoomFor != "" && c.Node != mv.From:
-		r.giveUp(mv, "it is on "+c.Node+" now")
+		r.giveUp(mv, about(mv, cluster.CodeMoved, "it is on "+c.Node+" now"))
 	case mv.RoomFor == "" && inside == (r.job.Kind == cluster.Restoration):
-		mv.State, mv.To, mv.Committed, mv.Reason = cluster.MoveDone, c.Node, true, "by another migration or a failover"
+		mv.To, mv.Committed = c.Node, true
+		mark(mv, cluster.MoveDone, about(mv, cluster.CodeMoved, "by another migration or a failover"))
 	default:
 		mv.From = c.Node
 	}
@@ -57,14 +60,14 @@ func (r *run) observeMigration(mv *cluster.PlannedMove, c cluster.Container) {
 	mv.Actual = cluster.MoveCost{Bytes: m.Stats.Moved(), Downtime: m.Stats.Frozen}
 	switch {
 	case r.stalled(m) || m.Lost():
-		mv.State, mv.Reason = cluster.MoveFailed, clip(cmp.Or(m.Stats.Lost, m.Reason))
+		mark(mv, cluster.MoveFailed, record.MigrationReason(m))
 	case !m.Closed:
 	case mv.Committed && mv.Fallback != "":
 		mv.State = cluster.MoveFellBack
 	case mv.Committed:
-		mv.State, mv.Reason = cluster.MoveDone, purpose(r.job.Kind, *mv)
+		mark(mv, cluster.MoveDone, purpose(r.job.Kind, *mv))
 	case migration.Cancelled(m):
-		mv.State, mv.Reason = cluster.MoveLeft, clip(cmp.Or(r.job.Reason, m.Reason))
+		mark(mv, cluster.MoveLeft, cmp.Or(jobReason(r.job), record.MigrationReason(m)))
 	default:
 		r.retry(mv, c, m)
 	}
@@ -82,13 +85,15 @@ func (r *run) stalled(m cluster.Migration) bool {
 // retry schedules the next attempt after m has failed, falls back, or gives up. What the container's record remembers is not tried again.
 func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migration) {
 	mv.RetryAt = r.now.Add(firstBackoff << (len(mv.Tried) % maxAttempts))
-	mv.State, mv.Reason, mv.Tried = cluster.MovePending, clip(m.Reason), append(mv.Tried, m.Target)
+	mv.Tried = append(mv.Tried, m.Target)
+	why := record.MigrationReason(m)
+	mark(mv, cluster.MovePending, why)
 	switch {
 	case len(mv.Tried)%maxAttempts != 0 && (!cluster.Live(m.Mode) || len(c.Remembered()) == 0):
-	case cluster.Live(m.Mode) && r.fallBack(c, mv, m.Reason):
+	case cluster.Live(m.Mode) && r.fallBack(c, mv, why):
 		mv.RetryAt = time.Time{}
 	default:
-		r.giveUp(mv, m.Reason)
+		r.giveUp(mv, why)
 		return
 	}
 	r.tx.Plan(c, mv.To)

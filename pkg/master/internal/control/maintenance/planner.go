@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -125,7 +126,7 @@ func (p *planner) plan(wishes []Wish, makeRoom bool) []cluster.PlannedMove {
 		mv := &moves[i]
 		*mv, at[w.CTID] = newMove(w.Container, w.RoomFor), i
 		how, why, note := p.departure(w.Container, mv)
-		if mv.Reason = clip(cmp.Or(why, note)); w.State == cluster.ContainerDestroying {
+		if explain(mv, about(mv, cluster.CodeBlocked, cmp.Or(why, note))); w.State == cluster.ContainerDestroying {
 			mv.Mode = ""
 		} else {
 			goals = append(goals, scheduler.Goal{ID: w.CTID, To: w.To, How: how})
@@ -143,7 +144,7 @@ func (p *planner) plan(wishes []Wish, makeRoom bool) []cluster.PlannedMove {
 	}
 	for _, t := range found.Stuck {
 		w, mv := wishes[at[t.Container]], &moves[at[t.Container]]
-		why := cmp.Or(p.refusalOf(w, t), mv.Reason)
+		why := cmp.Or(p.refusalOf(w, t), moveReason(mv))
 		if p.policy(w.Container, mv) != cluster.FallbackStop || w.State == cluster.ContainerFailed {
 			p.stay(w.Container, mv, why)
 		} else {
@@ -161,35 +162,35 @@ func (p *planner) assign(mv *cluster.PlannedMove, c cluster.Container, s schedul
 	}
 	switch {
 	case s.Cold && restarted(c).Want == cluster.WantRunning && mv.Fallback == "":
-		if why := cmp.Or(mv.Reason, "no node can take it live"); !p.fallBack(c, mv, why) {
-			mv.Reason = why
+		if why := cmp.Or(moveReason(mv), about(mv, cluster.CodeNoRoom, "no node can take it live")); !p.fallBack(c, mv, why) {
+			explain(mv, why)
 		}
 	case mv.Fallback == "":
-		mv.Reason = cmp.Or(purpose(p.job.Kind, *mv), mv.Reason)
+		explain(mv, cmp.Or(purpose(p.job.Kind, *mv), moveReason(mv)))
 		if why := p.survey.Unchecked[c.CTID]; why != "" && cluster.Live(mv.Mode) {
-			mv.Reason = clip(strings.TrimPrefix(mv.Reason+"; not checked: "+why, "; "))
+			explain(mv, about(mv, cluster.CodeUnchecked, strings.TrimPrefix(mv.Reason+"; not checked: "+why, "; ")))
 		}
 	}
 	p.tx.Plan(c, s.To)
 }
 
 // purpose is the note on a move that is more than a container's way off or back to its node; empty for others.
-func purpose(kind cluster.MaintenanceKind, mv cluster.PlannedMove) string {
+func purpose(kind cluster.MaintenanceKind, mv cluster.PlannedMove) diag.Message {
 	if mv.RoomFor != "" && kind == cluster.Restoration {
-		return "moves with the return of " + mv.RoomFor
+		return about(&mv, cluster.CodeSideMove, "moves with the return of "+mv.RoomFor)
 	}
-	return scheduler.Step{RoomFor: mv.RoomFor, Relaxed: mv.Relaxed}.Why()
+	return about(&mv, cluster.CodeSideMove, scheduler.Step{RoomFor: mv.RoomFor, Relaxed: mv.Relaxed}.Why())
 }
 
 // refusalOf says why a goal is stuck. A named target is explained in more detail than the scheduler's filters give.
-func (p *planner) refusalOf(w Wish, t scheduler.Stuck) string {
+func (p *planner) refusalOf(w Wish, t scheduler.Stuck) diag.Message {
 	if w.To != "" && t.Why != "" && len(w.Spec.Rules.Affinity) == 0 {
 		defer p.tx.Relax(p.job.Options.Relax)()
 		if _, err := p.tx.Choose(placement.Request{Container: w.Container, Arrival: placement.ArrivalOf(w.Container, cluster.ModeAuto), Node: w.To}); err != nil {
-			return rpcerr.Message(err)
+			return rpcerr.Reason(err)
 		}
 	}
-	return t.Why
+	return diag.About(cluster.CodeNoRoom, cluster.ContainerRef(w.CTID), t.Why)
 }
 
 // advise looks for the options with which the stuck goals would be reached.
@@ -217,7 +218,7 @@ func (p *planner) advise(goals []scheduler.Goal, found scheduler.Relocation, l s
 }
 
 // fallBack switches mv to a restart or a stop if its policy allows one. Nothing else in this package does.
-func (p *planner) fallBack(c cluster.Container, mv *cluster.PlannedMove, why string) bool {
+func (p *planner) fallBack(c cluster.Container, mv *cluster.PlannedMove, why diag.Message) bool {
 	switch policy := p.policy(c, mv); {
 	case policy == cluster.FallbackRestart && restarted(c).Want == cluster.WantRunning:
 		mv.Mode, mv.Fallback = cluster.ModeRestart, policy
@@ -226,13 +227,14 @@ func (p *planner) fallBack(c cluster.Container, mv *cluster.PlannedMove, why str
 	default:
 		return false
 	}
-	mv.Reason = clip(why)
+	explain(mv, why)
 	return true
 }
 
 // stay marks a container that cannot move. Unless its policy accepts that, it blocks the plan.
-func (p *planner) stay(c cluster.Container, mv *cluster.PlannedMove, why string) {
-	mv.To, mv.Mode, mv.Fallback, mv.State, mv.Reason = "", "", "", cluster.MoveBlocked, clip(why)
+func (p *planner) stay(c cluster.Container, mv *cluster.PlannedMove, why diag.Message) {
+	mv.To, mv.Mode, mv.Fallback = "", "", ""
+	mark(mv, cluster.MoveBlocked, why)
 	if p.policy(c, mv) == cluster.FallbackLeave {
 		mv.State = cluster.MoveLeft
 	}
@@ -269,15 +271,16 @@ func (p *planner) estimate(mv *cluster.PlannedMove) {
 // the end.
 func (p *planner) finish(moves []cluster.PlannedMove) {
 	var blocked []string
+	var first cluster.Diagnostic
 	own := 0
 	for i := range moves {
 		mv := &moves[i]
 		p.estimate(mv)
 		if limit := p.job.Options.MaxDowntime; limit > 0 && mv.Estimate.Downtime > limit {
-			mv.Reason = "may exceed --max-downtime; its agent decides before the freeze"
+			explain(mv, about(mv, cluster.CodeLongPause, "may exceed --max-downtime; its agent decides before the freeze"))
 		}
 		if mv.State == cluster.MoveBlocked {
-			blocked = append(blocked, label(*mv)+": "+mv.Reason)
+			blocked, first = append(blocked, label(*mv)+": "+mv.Reason), cmp.Or(first, mv.Diagnostic)
 		}
 		if mv.RoomFor == "" {
 			own++
@@ -289,12 +292,13 @@ func (p *planner) finish(moves []cluster.PlannedMove) {
 	p.job.Moves = append([]cluster.PlannedMove{}, moves...)
 	switch {
 	case len(blocked) > 0:
-		p.job.Reason = fmt.Sprintf("%d of %d containers cannot move: %s; %s", len(blocked), own, brief(blocked),
+		p.job.Diagnostic, p.job.Reason = first, fmt.Sprintf("%d of %d containers cannot move: %s; %s", len(blocked), own, brief(blocked),
 			cmp.Or(p.advice, "remove the cause, or choose another --fallback"))
 	case len(moves) > cluster.MaxMaintenanceMoves:
-		p.job.Reason = fmt.Sprintf("with those that make room %d containers would move, and one job takes at most %d; name fewer nodes", len(moves), cluster.MaxMaintenanceMoves)
+		p.job.Reason, p.job.Diagnostic = diag.Say(cluster.CodeLimited, "with those that make room %d containers would move, and one job takes at most %d; name fewer nodes",
+			len(moves), cluster.MaxMaintenanceMoves).Parts()
 	}
 	if most := perNode(p.tx.State(), p.job) * len(p.job.Nodes); p.job.Options.Parallel > most {
-		p.job.Warnings = append(p.job.Warnings, fmt.Sprintf("the cluster's migration limits allow only %d moves at a time", most))
+		p.job.Warn(cluster.CodeLimited, cluster.Ref{}, fmt.Sprintf("the cluster's migration limits allow only %d moves at a time", most))
 	}
 }

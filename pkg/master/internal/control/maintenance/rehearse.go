@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -47,35 +48,35 @@ func (ctl *Controller) PlanRehearsal(tx *placement.Txn, req cluster.Maintenance,
 		return job, err
 	}
 	for _, gw := range job.Gateways {
-		job.Warnings = append(job.Warnings, "the handover of the gateway of network "+gw.Network+" is not rehearsed")
+		job.Warn(cluster.CodeNotRehearsed, cluster.NetworkRef(gw.Network), "the handover of the gateway of network "+gw.Network+" is not rehearsed")
 	}
 	job.ID, job.Kind, job.Gateways = "", cluster.Rehearsal, nil
 	if job.Count(cluster.MoveBlocked, cluster.MoveLeft) > 0 {
-		job.Reason = "" // the moves say it
+		job.Reason, job.Diagnostic = "", cluster.Diagnostic{} // the moves say it
 	}
 	for i := range job.Moves {
 		switch mv := &job.Moves[i]; {
 		case mv.State == cluster.MoveBlocked:
 		case mv.State == cluster.MoveLeft:
-			skip(mv, "it would stay: "+mv.Reason)
+			skip(mv, moveReason(mv).After("it would stay: "))
 		case mv.Fallback == cluster.FallbackStop:
-			skip(mv, "it would be stopped: "+mv.Reason)
+			skip(mv, moveReason(mv).After("it would be stopped: "))
 		case mv.Mode == cluster.ModeRestart:
-			skip(mv, "it would be restarted: "+mv.Reason)
+			skip(mv, moveReason(mv).After("it would be restarted: "))
 		case slices.ContainsFunc(s.Blockers[mv.CTID], func(b cluster.Blocker) bool { return b.Code == cluster.BlockerSession }):
-			skip(mv, "it has open sessions, which only the evacuation closes")
+			skip(mv, about(mv, cluster.BlockerSession, "it has open sessions, which only the evacuation closes"))
 		}
 	}
 	return job, nil
 }
 
-func skip(mv *cluster.PlannedMove, why string) { mv.State, mv.Reason = cluster.MoveSkipped, clip(why) }
+func skip(mv *cluster.PlannedMove, why diag.Message) { mark(mv, cluster.MoveSkipped, why) }
 
 // giveWay ends a rehearsal once another job works on one of its nodes.
 func (r *run) giveWay() {
 	for _, node := range r.job.Nodes {
 		if r.job.Kind == cluster.Rehearsal && idle(r.st, node) != nil {
-			abort(r.job, cluster.JobCancelled, "cancelled: another job works on node "+node, r.now)
+			abort(r.job, cluster.JobCancelled, diag.Say(cluster.CodeCancelled, "cancelled: another job works on node %s", cluster.NodeRef(node)), r.now)
 		}
 	}
 }
@@ -92,9 +93,9 @@ func (r *run) rehearse(mv *cluster.PlannedMove, bandwidth uint64) (cluster.Migra
 	m, err := r.ctl.Mover.Enqueue(r.tx, c, req, r.now)
 	switch {
 	case rpcerr.Refused(err) && mv.Stage > 0:
-		skip(mv, "it depends on moves of an earlier stage: "+rpcerr.Message(err))
+		skip(mv, about(mv, cluster.CodeNotRehearsed, "it depends on moves of an earlier stage: "+rpcerr.Message(err)))
 	case rpcerr.Refused(err):
-		skip(mv, rpcerr.Message(err))
+		skip(mv, rpcerr.Reason(err))
 	case err != nil:
 		return m, err
 	default:
@@ -113,20 +114,20 @@ func (r *run) observeRehearsal(mv *cluster.PlannedMove) {
 	}
 	switch {
 	case !begun && !exists:
-		mv.State, mv.Reason = cluster.MoveGone, ""
+		mark(mv, cluster.MoveGone, diag.Message{})
 	case !begun && c.Node != mv.From:
-		skip(mv, "it is on "+c.Node+" now")
+		skip(mv, about(mv, cluster.CodeMoved, "it is on "+c.Node+" now"))
 	case !begun:
 		mv.State = cluster.MovePending
 	case !m.Closed:
 	case m.Rehearsed():
-		mv.State, mv.Reason = cluster.MoveRehearsed, purpose(r.job.Kind, *mv)
+		mark(mv, cluster.MoveRehearsed, purpose(r.job.Kind, *mv))
 	case migration.Cancelled(m):
-		skip(mv, cmp.Or(r.job.Reason, m.Reason))
-	case m.WouldCommit:
-		mv.State, mv.Reason = cluster.MoveFailed, clip(cmp.Or(m.Stats.Lost, "node "+m.Source+" has not reported that it is running again"))
+		skip(mv, cmp.Or(jobReason(r.job), record.MigrationReason(m)))
+	case m.WouldCommit && m.Stats.Lost == "":
+		mark(mv, cluster.MoveFailed, about(mv, cluster.CodeUnknownOutcome, "node "+m.Source+" has not reported that it is running again"))
 	default:
-		mv.State, mv.Reason = cluster.MoveFailed, clip(m.Reason)
+		mark(mv, cluster.MoveFailed, record.MigrationReason(m))
 	}
 }
 

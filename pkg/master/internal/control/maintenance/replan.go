@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
@@ -131,7 +132,7 @@ func (r *run) adopt(found scheduler.Relocation) {
 		switch mv := &r.job.Moves[i]; {
 		case mv.State != cluster.MovePending || mv.To == "" || planned[mv.CTID]:
 		case mv.RoomFor != "":
-			r.giveUp(mv, "the plan has changed")
+			r.giveUp(mv, about(mv, cluster.CodeSuperseded, "the plan has changed"))
 		default:
 			c, _ := r.st.Containers().Get(mv.CTID)
 			if r.tx.Plan(c, mv.To); r.staged() {
@@ -142,8 +143,8 @@ func (r *run) adopt(found scheduler.Relocation) {
 }
 
 // giveUp ends a move that has harmed nothing. One that only makes room is no failure of the job.
-func (r *run) giveUp(mv *cluster.PlannedMove, why string) {
-	if mv.State, mv.Reason = cluster.MoveFailed, clip(why); mv.RoomFor != "" {
+func (r *run) giveUp(mv *cluster.PlannedMove, why diag.Message) {
+	if mark(mv, cluster.MoveFailed, why); mv.RoomFor != "" {
 		mv.State = cluster.MoveLeft
 	}
 }

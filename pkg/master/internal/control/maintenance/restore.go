@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -25,7 +26,7 @@ func CheckRestore(st *store.State, name string) (cluster.Node, error) {
 	}
 	for r := range st.Rollings().Where(rolling) {
 		if slices.Contains(r.At(cluster.RollingExecuting), name) {
-			return n, rpcerr.RefuseForNow("job rolling/%s is running its command for node %s; wait, or end it with 'rolling --cancel'", r.ID, name)
+			return n, rpcerr.RefuseForNow("job rolling/%s is running its command for node %s; wait, or end it with %s", r.ID, name, diag.Do("rolling --cancel"))
 		}
 	}
 	return n, idle(st, name)
@@ -101,10 +102,10 @@ func (r *run) start(s *cluster.PlannedStart) {
 		s.State = cluster.JobCancelled
 	case c.State == cluster.ContainerRunning && c.Want == cluster.WantRunning:
 		s.State = cluster.JobDone
-	case noStartOn(n) != "":
-		s.State, s.Reason = cluster.JobFailed, noStartOn(n)
+	case noStartOn(n).Text != "":
+		failStart(s, noStartOn(n))
 	case s.State == cluster.JobRunning && (c.Failed == c.RunGen || c.Want == cluster.WantStopped):
-		s.State, s.Reason = cluster.JobFailed, clip(cmp.Or(c.Reason, "it has stopped again"))
+		failStart(s, diag.Read(cmp.Or(c.Reason, "it has stopped again"), c.Diagnostic, cluster.CodeFailed))
 	case s.State == cluster.JobQueued && c.Migration == "" && !c.Adopt && !r.job.Paused && r.spend():
 		c, _ = r.tx.Containers().Get(s.CTID)
 		record.OrderStart(&c, n)
@@ -114,9 +115,9 @@ func (r *run) start(s *cluster.PlannedStart) {
 }
 
 // noStartOn says why a restore starts no container on n, or "".
-func noStartOn(n cluster.Node) string {
+func noStartOn(n cluster.Node) diag.Message {
 	if n.State == cluster.NodeOffline || n.Maintenance.State.OutOfService() {
-		return "its node " + n.Name + " is out of service"
+		return diag.Say(cluster.CodeUnavailable, "its node %s is out of service", cluster.NodeRef(n.Name))
 	}
-	return ""
+	return diag.Message{}
 }

@@ -115,6 +115,7 @@ func (p *planner) planReturns(wishes []Wish) []cluster.PlannedMove {
 				staying = append(staying, fmt.Sprintf("%s on %s: %s", label(mv), mv.From, cmp.Or(mv.Reason, "not all evacuated containers can return")))
 			}
 		}
-		wishes, p.job.Warnings = rest, append(p.job.Warnings, "containers stay where they have made room: "+brief(staying))
+		wishes = rest
+		p.job.Warn(cluster.CodeLeftOut, cluster.Ref{}, "containers stay where they have made room: "+brief(staying))
 	}
 }

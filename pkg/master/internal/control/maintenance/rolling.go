@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
@@ -107,7 +108,7 @@ func (p rollingPass) advance(tx *placement.Txn, id string) error {
 		return nil
 	}
 	was := job.Clone()
-	job.Reason = p.waiting
+	waitFor(&job, p.waiting)
 	var err error
 	if len(p.batch) > 0 && len(job.At(inBatch...)) == 0 {
 		if err = p.surveyErr; err == nil {
@@ -122,13 +123,13 @@ func (p rollingPass) advance(tx *placement.Txn, id string) error {
 	case p.ctl.Context.Err() != nil:
 		return p.ctl.Context.Err() // the survey was cut short
 	case err != nil:
-		job.State, job.Reason = cluster.JobFailed, rpcerr.Message(err)
+		markRolling(&job, cluster.JobFailed, rpcerr.Reason(err))
 	case serviced(job) && job.Rebalance:
 		p.evenOut(tx.Tx, &job)
 	case serviced(job):
 		job.State = cluster.JobDone
 	}
-	if !reflect.DeepEqual(was, job) {
+	if diag.Gate(&job, tx.State().FormatInForce()); !reflect.DeepEqual(was, job) {
 		job.Changed = p.now
 		tx.Rollings().Put(job)
 	}
@@ -188,17 +189,18 @@ func (p rollingPass) advanceNode(tx *placement.Txn, job *cluster.Rolling, rn *cl
 	case cluster.RollingEvacuating, cluster.RollingReady:
 		if n.Maintenance.State != cluster.NodeDrained || latest.Count(cluster.MoveFailed) > 0 {
 			rn.Stage = cluster.RollingPending
-			return rpcerr.Refuse("the evacuation of %s did not succeed: %s", n.Name, cmp.Or(latest.Reason, "the node is in use again"))
+			return diag.With(latest.Diagnostic, rpcerr.Refuse("the evacuation of %s did not succeed: %s", n.Name, cmp.Or(latest.Reason, "the node is in use again")))
 		}
 		rn.Stage = cluster.RollingReady
 		if why := p.ctl.gate(st, *job, p.survey.Masters, p.now, n); why != "" {
-			rn.Stage, job.Reason = cluster.RollingEvacuating, why
+			rn.Stage = cluster.RollingEvacuating
+			waitFor(job, why)
 		}
 	case cluster.RollingChecking:
 		return p.check(tx, job, rn, n)
 	case cluster.RollingRestoring:
 		if rn.Stage = cluster.RollingDone; latest.State != cluster.JobDone {
-			return rpcerr.Refuse("%s: %s", latest.Summary(), latest.Reason)
+			return diag.With(latest.Diagnostic, rpcerr.Refuse("%s: %s", latest.Summary(), latest.Reason))
 		}
 	}
 	return nil
@@ -208,9 +210,10 @@ func (p rollingPass) advanceNode(tx *placement.Txn, job *cluster.Rolling, rn *cl
 func (p rollingPass) check(tx *placement.Txn, job *cluster.Rolling, rn *cluster.RollingNode, n cluster.Node) error {
 	if why := p.unhealthy(*job, *rn, n); why != "" {
 		if p.now.Sub(rn.Executed) >= job.HealthTimeout {
-			return rpcerr.Refuse("node %s is not healthy after %v: %s", n.Name, job.HealthTimeout, why)
+			return rpcerr.RefuseWith(diag.Say(cluster.CodeUnhealthy, "node %s is not healthy after %v: %s", cluster.NodeRef(n.Name), job.HealthTimeout, why))
 		}
-		rn.HealthySince, job.Reason = time.Time{}, "waiting for "+n.Name+": "+why
+		rn.HealthySince = time.Time{}
+		waitFor(job, "waiting for "+n.Name+": "+why)
 		return nil
 	}
 	if rn.HealthySince.IsZero() || rn.HealthySince.After(p.now) {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -45,7 +46,7 @@ func (ctl *Controller) proposeEvening(st *store.State, job cluster.Rolling) *clu
 
 // evenOut starts the next plan, or ends the job.
 func (p rollingPass) evenOut(tx *store.Tx, job *cluster.Rolling) {
-	if job.Reason = rebalancing(tx.State(), *job); job.Reason != "" || p.even == nil {
+	if waitFor(job, rebalancing(tx.State(), *job)); job.Reason != "" || p.even == nil {
 		return
 	}
 	var last cluster.Plan
@@ -54,24 +55,25 @@ func (p rollingPass) evenOut(tx *store.Tx, job *cluster.Rolling) {
 	}
 	undone := slices.IndexFunc(last.Steps, func(s cluster.PlanStep) bool { return s.State != cluster.StepDone })
 	harmed := slices.IndexFunc(last.Steps, func(s cluster.PlanStep) bool { return s.State == cluster.StepDone && s.Error != "" })
-	fail := func(why string) {
-		job.State, job.Reason = cluster.JobFailed, clip("rebalancing: plan "+last.ID+": "+why)
+	fail := func(why string, d cluster.Diagnostic) {
+		markRolling(job, cluster.JobFailed, diag.Read(clip("rebalancing: plan "+last.ID+": "+why), d, cluster.CodePartial))
 	}
 	switch {
 	case harmed >= 0:
-		fail("container " + last.Steps[harmed].CTID + ": " + last.Steps[harmed].Error)
+		fail("container "+last.Steps[harmed].CTID+": "+last.Steps[harmed].Error, last.Steps[harmed].Diagnostic)
 	case len(p.even.Steps) == 0, len(job.Plans) >= maxPlans && undone < 0:
-		job.State, job.Reason = cluster.JobDone, clip(brief(p.even.Warnings))
+		markRolling(job, cluster.JobDone, diag.About(cluster.CodeLeftOut, cluster.Ref{}, clip(brief(p.even.Warnings))))
 	case last.State == cluster.PlanStopped:
-		fail(last.Reason)
+		fail(last.Reason, last.Diagnostic)
 	case len(job.Plans) >= maxPlans:
-		fail("container " + last.Steps[undone].CTID + ": " + cmp.Or(last.Steps[undone].Error, "it was not moved"))
+		fail("container "+last.Steps[undone].CTID+": "+cmp.Or(last.Steps[undone].Error, "it was not moved"), last.Steps[undone].Diagnostic)
 	default:
 		id, err := p.ctl.Balance.Store(tx, *p.even, p.now)
 		if err != nil {
-			job.Reason = "rebalancing: " + rpcerr.Message(err)
+			waitFor(job, "rebalancing: "+rpcerr.Message(err))
 			return
 		}
-		job.Plans, job.Reason = append(slices.Clone(job.Plans), id), "rebalancing: plan "+id+" is being carried out"
+		job.Plans = append(slices.Clone(job.Plans), id)
+		waitFor(job, "rebalancing: plan "+id+" is being carried out")
 	}
 }

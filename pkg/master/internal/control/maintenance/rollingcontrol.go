@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -39,7 +40,7 @@ func FindRolling(st *store.State, id string) (cluster.Rolling, error) {
 func soleRolling(tx *store.Tx, id string) error {
 	for r := range tx.Rollings().All() {
 		if r.ID != id && r.State.Open() {
-			return rpcerr.Refuse("job rolling/%s is in progress; continue it with 'rolling --resume', or end it with 'rolling --cancel'", r.ID)
+			return rpcerr.Refuse("job rolling/%s is in progress; continue it with %s, or end it with 'rolling --cancel'", r.ID, diag.Do("rolling --resume"))
 		}
 	}
 	return nil
@@ -107,7 +108,7 @@ func ResumeRolling(tx *store.Tx, id, runner string, more cluster.MaintenanceOpti
 		if !job.State.Open() {
 			job.Plans = nil
 		}
-		job.State, job.Reason, job.Runner = cluster.JobRunning, "", runner
+		job.State, job.Reason, job.Diagnostic, job.Runner = cluster.JobRunning, "", cluster.Diagnostic{}, runner
 		for i := range job.Nodes {
 			switch rn := &job.Nodes[i]; rn.Stage {
 			case cluster.RollingExecuting, cluster.RollingReady:
@@ -123,7 +124,7 @@ func ResumeRolling(tx *store.Tx, id, runner string, more cluster.MaintenanceOpti
 // CancelRolling ends a job and its evacuation. Nodes that are out of service stay so.
 func CancelRolling(tx *store.Tx, id, by string, now time.Time) error {
 	return changeRolling(tx, id, now, func(job *cluster.Rolling) error {
-		job.State, job.Reason = cluster.JobCancelled, "cancelled by "+by
+		markRolling(job, cluster.JobCancelled, record.CancelledBy(by))
 		for m := range tx.State().Maintenance().Where(running) {
 			if m.Rolling == id && m.Kind == cluster.Evacuation {
 				return Control(tx, m.ID, "cancel", by, now)
@@ -172,7 +173,7 @@ func EndWork(tx *store.Tx, id, runner, node, failure string, now time.Time) erro
 			return err
 		}
 		if failure != "" {
-			job.State, job.Reason = cluster.JobFailed, fmt.Sprintf("the command failed for %s: %s", node, clip(failure))
+			markRolling(job, cluster.JobFailed, diag.Say(cluster.CodeCommandFailed, "the command failed for %s: %s", cluster.NodeRef(node), clip(failure)))
 		} else {
 			rn.Stage, rn.Executed = cluster.RollingChecking, now
 		}

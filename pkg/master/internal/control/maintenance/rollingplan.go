@@ -3,9 +3,9 @@ package maintenance
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -33,9 +33,10 @@ func (ctl *Controller) PlanRolling(ctx context.Context, st *store.State, o clust
 		}
 		switch {
 		case ctx.Err() != nil:
-			job = cluster.Maintenance{Kind: cluster.Evacuation, State: cluster.JobPlanned, Nodes: []string{node}, Reason: fmt.Sprintf("it could not be planned within %v", limit.Round(time.Second))}
+			job = cluster.Maintenance{Kind: cluster.Evacuation, State: cluster.JobPlanned, Nodes: []string{node}}
+			job.Reason, job.Diagnostic = diag.Say(cluster.CodeDeadline, "it could not be planned within %v", limit.Round(time.Second)).Parts()
 		case rpcerr.Retryable(err):
-			job.Reason = "it could not be planned now: " + rpcerr.Message(err)
+			job.Reason, job.Diagnostic = rpcerr.Reason(err).After("it could not be planned now: ").Parts()
 		case err != nil:
 			return nil, err
 		case undrained(job) != "":

@@ -8,8 +8,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -49,7 +51,7 @@ func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id stri
 	}
 	r.giveWay()
 	if d := job.Options.Deadline; d > 0 && now.Sub(job.Started) >= d {
-		abort(&job, cluster.JobFailed, fmt.Sprintf("the deadline of %v has passed", d), now)
+		abort(&job, cluster.JobFailed, diag.Say(cluster.CodeDeadline, "the deadline of %v has passed", d), now)
 	}
 	switch settled := r.handOverGateways(); {
 	case job.Abort.State != "":
@@ -64,7 +66,7 @@ func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id stri
 	if job.Count(cluster.MovePending, cluster.MoveRunning) == 0 && !r.awaitsGateways() && (job.Abort.State != "" || r.startStopped() && !r.awaitsOthers()) {
 		r.end()
 	}
-	if !reflect.DeepEqual(was, job) {
+	if diag.Gate(&job, r.st.FormatInForce()); !reflect.DeepEqual(was, job) {
 		job.Changed = now
 		tx.Maintenance().Put(job)
 	}
@@ -114,9 +116,10 @@ func (r *run) awaitsOthers() bool {
 	return len(r.arrivals()) > 0
 }
 
-func abort(job *cluster.Maintenance, state cluster.JobState, why string, now time.Time) {
+func abort(job *cluster.Maintenance, state cluster.JobState, why diag.Message, now time.Time) {
 	if job.Abort.State == "" {
-		job.Abort, job.Reason, job.Paused = cluster.MaintenanceAbort{State: state, Since: now}, why, false
+		job.Abort, job.Paused = cluster.MaintenanceAbort{State: state, Since: now}, false
+		job.Reason, job.Diagnostic = why.Parts()
 	}
 }
 
@@ -125,14 +128,14 @@ func (r *run) unwind() error {
 	for i := range r.job.Moves {
 		mv := &r.job.Moves[i]
 		if mv.State == cluster.MovePending {
-			mv.State, mv.Reason = cluster.MoveLeft, clip(r.job.Reason)
+			mark(mv, cluster.MoveLeft, jobReason(r.job))
 		}
 		if mv.State != cluster.MoveRunning {
 			continue
 		}
 		switch m, _ := r.st.Migrations().Get(mv.Migration); {
 		case m.Phase.Decided() && cluster.Come(r.job.Abort.Since.Add(abortGrace), r.now, abortGrace):
-			mv.State, mv.Reason = cluster.MoveFailed, fmt.Sprintf("migration %s is still open (%s)", m.ID, m.Phase)
+			mark(mv, cluster.MoveFailed, diag.Say(cluster.CodeMoveFailed, "migration %s is still open (%s)", cluster.Ref{Kind: "migration", Name: m.ID}, m.Phase))
 		case !m.Phase.Decided() && r.spend():
 			logged, err := r.ctl.Mover.Cancel(r.tx.Tx, m.ID, JobID(r.job.ID), r.now)
 			if err == nil {
@@ -173,9 +176,10 @@ func (r *run) end() {
 		r.tx.Nodes().Put(n)
 	}
 	if job.Paused = false; why == "" {
-		job.State, job.Reason = cluster.JobDone, ""
+		job.State, job.Reason, job.Diagnostic = cluster.JobDone, "", cluster.Diagnostic{}
 	} else {
-		job.State, job.Reason = cmp.Or(job.Abort.State, cluster.JobFailed), cmp.Or(job.Reason, why)
+		job.State = cmp.Or(job.Abort.State, cluster.JobFailed)
+		job.Reason, job.Diagnostic = cmp.Or(jobReason(job), diag.Say(cluster.CodePartial, "%s", why)).Parts()
 	}
 	job.Abort = cluster.MaintenanceAbort{}
 	r.logs = append(r.logs, func() {
@@ -214,11 +218,12 @@ func Control(tx *store.Tx, id, action, by string, now time.Time) error {
 	case action == "cancel" && job.State == cluster.JobCancelled:
 		return nil
 	case action == "cancel" && job.State == cluster.JobPlanned:
-		job.State, job.Reason = cluster.JobCancelled, "cancelled by "+by
+		job.State = cluster.JobCancelled
+		job.Reason, job.Diagnostic = record.CancelledBy(by).Parts()
 	case !job.State.Open():
 		return rpcerr.Refuse("job %s (%s) is %s, so there is nothing to %s; '%[2]s' starts a new one", JobID(id), job.Summary(), job.State, action)
 	case action == "cancel":
-		abort(&job, cluster.JobCancelled, "cancelled by "+by, now)
+		abort(&job, cluster.JobCancelled, record.CancelledBy(by), now)
 	case job.Abort.State != "":
 		return rpcerr.Refuse("job %s is ending: %s", JobID(id), job.Reason)
 	default:

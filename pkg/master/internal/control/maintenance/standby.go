@@ -20,7 +20,7 @@ func planStandby(tx *placement.Txn, job *cluster.Maintenance, nodes []cluster.No
 	for _, n := range nodes {
 		if n.Info.Replicas && !job.Options.NoRetain && tx.DiskFull(n.Name) {
 			job.Options.NoRetain = true
-			job.Warnings = append(job.Warnings, "the disk of "+n.Name+" is full, so no copies are kept for the way back")
+			job.Warn(cluster.CodeLeftOut, cluster.NodeRef(n.Name), "the disk of "+n.Name+" is full, so no copies are kept for the way back")
 		}
 	}
 	var exposed []string
@@ -33,7 +33,7 @@ func planStandby(tx *placement.Txn, job *cluster.Maintenance, nodes []cluster.No
 		}
 	}
 	if len(exposed) > 0 {
-		job.Warnings = append(job.Warnings, "these containers cannot fail over until they have a replica on a node in service again: "+brief(exposed))
+		job.Warn(cluster.CodeNoFailover, cluster.Ref{}, "these containers cannot fail over until they have a replica on a node in service again: "+brief(exposed))
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -28,7 +29,7 @@ func Find(st *store.State, id, node string) (cluster.Maintenance, error) {
 	}
 	job, ok := st.Maintenance().Get(strings.TrimPrefix(id, JobID("")))
 	if !ok || node != "" && !slices.Contains(job.Nodes, node) {
-		return cluster.Maintenance{}, rpcerr.NotFound("maintenance job %.40q: unknown; 'job list -a' shows the jobs", id)
+		return cluster.Maintenance{}, rpcerr.NotFound("maintenance job %.40q: unknown; 'job list -a' shows the jobs", cluster.Ref{Kind: "maintenance", Name: id})
 	}
 	return job, nil
 }
@@ -104,7 +105,7 @@ func foreseen(st *store.State, job cluster.Maintenance) string {
 		switch from, _ := st.Nodes().Get(mv.From); {
 		case mv.State != cluster.MovePending:
 		case from.State == cluster.NodeOffline:
-			mv.State, mv.Reason = cluster.MoveLeft, "its node "+mv.From+" is offline"
+			mark(mv, cluster.MoveLeft, diag.Say(cluster.CodeNodeOffline, "its node %s is offline", cluster.NodeRef(mv.From)))
 		case job.Kind == cluster.Rehearsal:
 			mv.State = cluster.MoveRehearsed
 		case mv.Fallback == cluster.FallbackStop && mv.To == "":
@@ -116,8 +117,8 @@ func foreseen(st *store.State, job cluster.Maintenance) string {
 	for i, s := range job.Starts {
 		c, _ := st.Containers().Get(s.CTID)
 		n, _ := st.Nodes().Get(c.Node)
-		if job.Starts[i].State = cluster.JobDone; !arrives[c.CTID] && !slices.Contains(job.Nodes, c.Node) && noStartOn(n) != "" {
-			job.Starts[i].State, job.Starts[i].Reason = cluster.JobFailed, noStartOn(n)
+		if job.Starts[i].State = cluster.JobDone; !arrives[c.CTID] && !slices.Contains(job.Nodes, c.Node) && noStartOn(n).Text != "" {
+			failStart(&job.Starts[i], noStartOn(n))
 		}
 	}
 	return unfinished(job)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -15,17 +16,18 @@ const backupPatience = 10 * time.Minute
 // awaitsTask reports whether mv has to wait for its container's task, which counts as no refusal. An evacuation cancels a backup that
 // takes too long or waits for a lock; a scheduled one is then due again.
 func (r *run) awaitsTask(mv *cluster.PlannedMove, c cluster.Container) bool {
-	mv.Diagnostic = cluster.Diagnostic{}
+	if mv.Diagnostic.Code == cluster.CodeWaiting {
+		explain(mv, diag.Message{})
+	}
 	if n, _ := r.st.Nodes().Get(c.Node); !c.Task.Open || n.State == cluster.NodeOffline {
 		return false
 	}
 	if mv.RoomFor != "" { // not worth a wait, or another's backup
-		r.giveUp(mv, fmt.Sprintf("it is locked by its %s", c.Task.Kind))
+		r.giveUp(mv, about(mv, cluster.CodeLocked, "it is locked by its "+string(c.Task.Kind)))
 		return true
 	}
 	if mv.RefusedSince = (time.Time{}); mv.Fallback == "" {
-		mv.Reason = fmt.Sprintf("waiting for its %s (job %s)", c.Task.Kind, c.TaskJob())
-		mv.Diagnostic = cluster.Diagnose(cluster.CodeWaiting, cluster.ContainerRef(c.CTID)).Stored(r.st.FormatInForce())
+		explain(mv, about(mv, cluster.CodeWaiting, fmt.Sprintf("waiting for its %s (job %s)", c.Task.Kind, c.TaskJob())))
 	}
 	patience := backupPatience
 	if d := r.job.Options.Deadline; d > 0 {

@@ -3,6 +3,7 @@ package migration
 import (
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -23,7 +24,7 @@ func Cancelled(m cluster.Migration) bool {
 func (q *Queue) Cancel(tx *store.Tx, id, by string, now time.Time) (logged func(), err error) {
 	m, ok := tx.Migrations().Get(id)
 	if !ok {
-		return nil, rpcerr.NotFound("migration %q: unknown; 'job list' shows the jobs", id)
+		return nil, rpcerr.NotFound("migration %q: unknown; %s shows the jobs", cluster.Ref{Kind: "migration", Name: id}, diag.Do("job list"))
 	}
 	c, _ := tx.Containers().Get(m.CTID)
 	switch {
@@ -40,7 +41,7 @@ func (q *Queue) Cancel(tx *store.Tx, id, by string, now time.Time) (logged func(
 			return nil, err
 		}
 	}
-	m.Diagnostic = cluster.Diagnostic{Code: cluster.CodeCancelled}.Stored(tx.State().FormatInForce())
+	m.Diagnostic = cluster.Diagnostic{Code: cluster.CodeCancelled}
 	tx.Migrations().Put(m)
 	tx.Containers().Put(c)
 	return func() { logMigration(q.Term, was, m, steps) }, nil

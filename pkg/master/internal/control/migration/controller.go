@@ -196,9 +196,6 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 	if err != nil || !changed {
 		return nil, err
 	}
-	for _, d := range []*cluster.Diagnostic{&m.Diagnostic, &m.From.Diagnostic, &m.To.Diagnostic} {
-		*d = d.Stored(tx.State().FormatInForce())
-	}
 	if tx.State().FormatInForce() < cluster.Format4 {
 		m.Stats.PreCopy = nil
 	}

@@ -117,7 +117,7 @@ func (q *Queue) planGroup(tx *placement.Txn, group []cluster.Container, r Reques
 			for _, c := range group {
 				tx.Unplan(c.CTID)
 			}
-			return &rpcerr.Refusal{Text: "its affinity group cannot go to " + r.Target + " as a whole: " + record.Label(c) + ": " + rpcerr.Message(err), Retryable: rpcerr.Retryable(err)}
+			return rpcerr.Because(err, "its affinity group cannot go to %s as a whole: %s: %s", r.Target, record.Label(c), rpcerr.Message(err))
 		}
 		if i < len(group)-1 {
 			tx.Plan(c, r.Target)

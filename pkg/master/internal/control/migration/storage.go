@@ -23,9 +23,9 @@ func checkStorage(st *store.State, c cluster.Container, arrived cluster.Spec, r 
 	case c.Spec.Replica != "" && c.Spec.HA:
 		return nil, rpcerr.Refuse("container %s: it has high availability with a replica, which cannot hold files of a shared storage; 'set %s --ha no --replica none' first", name, c.CTID)
 	case c.Spec.Replica != "":
-		return nil, rpcerr.Refuse("container %s: it has a replica, which cannot hold files of a shared storage; 'set %s --replica none' first", name, c.CTID)
+		return nil, rpcerr.Refuse("container %s: it has a replica, which cannot hold files of a shared storage; %s first", name, cluster.ContainerRef(c.CTID).Do("set --replica none"))
 	case c.Spec.HA:
-		return nil, rpcerr.Refuse("container %s: it has high availability, which depends on its storage; 'set %s --ha no' first", name, c.CTID)
+		return nil, rpcerr.Refuse("container %s: it has high availability, which depends on its storage; %s first", name, cluster.ContainerRef(c.CTID).Do("set --ha no"))
 	case len(c.SnapshotFiles()) > 0:
 		return nil, rpcerr.Refuse("container %s: its snapshots and saved memory cannot change their storage; delete the snapshots, and resume it if it is suspended", name)
 	}

@@ -55,7 +55,8 @@ func AddForward(tx *store.Tx, network, ref string, f cluster.Forward) error {
 	i, taken := findForward(def, f)
 	switch {
 	case len(def.NATAddresses) == 0:
-		return rpcerr.Refuse("network %s has no NAT address to publish a port on; a vxlan network with --nat gets one with 'network set %[1]s --nat-address IP'", network)
+		return rpcerr.Refuse("network %s has no NAT address to publish a port on; a vxlan network with --nat gets one with %s",
+			network, cluster.NetworkRef(network).Do("network set --nat-address IP"))
 	case c.State == cluster.ContainerDestroying:
 		return rpcerr.Refuse("container %s is being destroyed", record.Label(c))
 	case len(def.RoutesOf(f, c)) == 0:
@@ -79,7 +80,8 @@ func RemoveForward(tx *store.Tx, network string, f cluster.Forward) error {
 	def.Forwards = record.LiveForwards(tx.State(), def)
 	i, ok := findForward(def, f)
 	if !ok {
-		return rpcerr.NotFound("network %s does not forward port %s; see 'network forward list %[1]s'", network, f.Label())
+		return rpcerr.NotFound("network %s does not forward port %s; see %s", network, cluster.Ref{Kind: "forward", Name: f.Label()},
+			cluster.NetworkRef(network).Do("network forward list"))
 	}
 	def.Forwards = slices.Delete(def.Forwards, i, i+1)
 	tx.Networks().Put(def)

@@ -221,7 +221,7 @@ func Remove(tx *store.Tx, name string) error {
 		return err
 	}
 	for c := range tx.State().Containers().Where(uses(name)) {
-		return rpcerr.Refuse("network %s: container %s is in it; 'network show %[1]s' lists all that must leave it first", name, record.Label(c))
+		return rpcerr.Refuse("network %s: container %s is in it; %s lists all that must leave it first", name, record.Label(c), cluster.NetworkRef(name).Do("network show"))
 	}
 	if Default(tx.State()) == name {
 		return rpcerr.Refuse("network %s: new containers join it; choose another with 'network default', or run 'network default --clear'", name)

@@ -130,7 +130,8 @@ func CheckRemoval(st *store.State, node string, force bool) error {
 			return rpcerr.Refuse("node %s is the gateway of network %s: hand that over with 'evacuate %[1]s' or 'network set %[2]s --gateway-node NODE'. "+
 				"If the host is permanently lost, --force moves the gateway to another node", node, def.Name)
 		case !managed(st):
-			return rpcerr.Refuse("node %s is the gateway of network %s: choose another first, with 'network set %[2]s --gateway-node NODE'", node, def.Name)
+			return rpcerr.Refuse("node %s is the gateway of network %s: choose another first, with %s",
+				node, def.Name, cluster.NetworkRef(def.Name).Do("network set --gateway-node NODE"))
 		}
 	}
 	return nil

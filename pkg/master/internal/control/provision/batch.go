@@ -3,11 +3,11 @@ package provision
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/reconcile"
@@ -64,7 +64,8 @@ func CancelBatch(tx *store.Tx, id, by string, now time.Time) error {
 	case b.Placed == b.Count:
 		return rpcerr.Refuse("batch %s: too late to cancel, all %d containers are placed; destroy those you do not need", id, b.Count)
 	}
-	b.State, b.Reason, b.Changed = cluster.JobCancelled, fmt.Sprintf("cancelled by %s after %d containers", by, b.Placed), now
+	b.State, b.Changed = cluster.JobCancelled, now
+	b.Reason, b.Diagnostic = diag.Say(cluster.CodeCancelled, "cancelled by %s after %d containers", by, b.Placed).Parts()
 	tx.Batches().Put(b)
 	return nil
 }
@@ -97,7 +98,7 @@ func (ctl *Controller) advance(tx *placement.Txn, id string, now time.Time) {
 	collect(tx.State(), &b)
 	if needsMore(b) {
 		err := ctl.fill(tx, &b, now)
-		if b.Reason = rpcerr.Message(err); err != nil && !rpcerr.Retryable(err) {
+		if b.Reason, b.Diagnostic = rpcerr.Reason(err).Parts(); err != nil && !rpcerr.Retryable(err) {
 			b.State = cluster.JobFailed
 		}
 	}

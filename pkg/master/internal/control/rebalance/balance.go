@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -139,7 +140,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 		return
 	}
 	p := Record(plan, now)
-	p.Warnings = append(p.Warnings, ctl.balance.screening.Warnings(plan)...)
+	ctl.balance.screening.Warn(&p, plan)
 	p.Nodes = Effect(st, v.Snapshot, p.Steps)
 	p.Auto, p.Cause, p.State = true, d.Cause, cluster.PlanAdvised
 	if set.Mode == cluster.RebalanceAuto {
@@ -213,7 +214,7 @@ func Supersede(tx *store.Tx, why string, now time.Time) {
 	var closed []cluster.Plan
 	for p := range tx.Plans().All() {
 		if p.State == cluster.PlanAdvised {
-			Finish(&p, cluster.PlanStopped, why, now)
+			Finish(&p, cluster.PlanStopped, diag.Say(cluster.CodeSuperseded, "%s", why), now)
 			tx.Plans().Put(p)
 		} else if !p.State.Open() {
 			closed = append(closed, p)
@@ -233,7 +234,7 @@ func sameSteps(a, b cluster.Plan) bool {
 func Record(p *scheduler.Plan, now time.Time) cluster.Plan {
 	out := cluster.Plan{Objective: p.Before.String(), Score: p.Before.Score(), Created: now, Changed: now}
 	if len(p.Moves) > maxSteps {
-		out.Warnings = append(out.Warnings, "only the first "+strconv.Itoa(maxSteps)+" moves are in the plan; repeat the command when they are done")
+		out.Warn(cluster.CodeLimited, cluster.Ref{}, "only the first "+strconv.Itoa(maxSteps)+" moves are in the plan; repeat the command when they are done")
 		p = balance.Cut(p, maxSteps)
 	}
 	out.Final, out.After = p.After.String(), p.After.Score()
@@ -242,7 +243,7 @@ func Record(p *scheduler.Plan, now time.Time) cluster.Plan {
 			Why: m.Why, Predicted: cluster.Prediction{Frozen: m.Cost.Frozen, Duration: m.Cost.Duration, Bytes: m.Cost.Bytes}, State: cluster.StepWaiting})
 	}
 	for _, s := range p.Stuck {
-		out.Warnings = append(out.Warnings, "container "+s.Container+" can't leave "+s.Node+": "+s.Why)
+		out.Warn(cluster.CodeNoRoom, cluster.ContainerRef(s.Container), "container "+s.Container+" can't leave "+s.Node+": "+s.Why)
 	}
 	return out
 }

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/worklist"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
@@ -72,17 +73,17 @@ func (ctl *Controller) execute(ctx context.Context, id string, now time.Time) (w
 		was.Steps = slices.Clone(p.Steps)
 		changed := settle(&p, tx.Migrations())
 		if job, _ := tx.State().Rollings().Get(p.Rolling); p.Rolling != "" && p.State == cluster.PlanRunning && !job.State.Open() {
-			Finish(&p, cluster.PlanStopped, "job rolling/"+p.Rolling+" has ended", now)
+			Finish(&p, cluster.PlanStopped, diag.Say(cluster.CodeCancelled, "job rolling/%s has ended", p.Rolling), now)
 			changed = true
 		}
 		if p.State == cluster.PlanRunning {
 			begun, again := ctl.begin(tx, &p, now)
 			changed, wake = changed || begun, again
 			if f := failuresInARow(p); f != "" {
-				Finish(&p, cluster.PlanStopped, fmt.Sprintf("%d migrations in a row failed, the last one: %s", maxInARow, f), now)
+				Finish(&p, cluster.PlanStopped, diag.Say(cluster.CodeMoveFailed, "%d migrations in a row failed, the last one: %s", maxInARow, f), now)
 				changed = true
 			} else if !slices.ContainsFunc(p.Steps, func(s cluster.PlanStep) bool { return s.State == cluster.StepWaiting || s.State == cluster.StepMoving }) {
-				Finish(&p, cluster.PlanDone, "", now)
+				Finish(&p, cluster.PlanDone, diag.Message{}, now)
 				changed = true
 			}
 		}
@@ -107,22 +108,26 @@ func settle(p *cluster.Plan, migrations record.Getter[cluster.Migration]) (chang
 		m, ok := migrations.Get(s.Migration)
 		switch {
 		case !ok:
-			s.State, s.Error, changed = cluster.StepFailed, "its migration is not known any more", true
+			s.State, changed = cluster.StepFailed, true
+			s.Error, s.Diagnostic = diag.Say(cluster.CodeUnknownOutcome, "its migration is not known any more").Parts()
 		case m.Phase == cluster.PhaseDone:
-			s.State, s.Error, s.Frozen, s.Bytes, changed = cluster.StepDone, m.Stats.Lost, m.Stats.Frozen, m.Stats.Moved(), true
+			s.State, s.Frozen, s.Bytes, changed = cluster.StepDone, m.Stats.Frozen, m.Stats.Moved(), true
+			s.Error, s.Diagnostic = diag.About(cluster.CodeMemoryLost, cluster.ContainerRef(s.CTID), m.Stats.Lost).Parts()
 		case m.Phase == cluster.PhaseFailed:
-			s.State, s.Error, changed = cluster.StepFailed, cmp.Or(m.Reason, "it was aborted"), true
+			s.State, changed = cluster.StepFailed, true
+			s.Error, s.Diagnostic = cmp.Or(record.MigrationReason(m), diag.Say(cluster.CodeMoveFailed, "it was aborted")).Parts()
 		}
 	}
 	return changed
 }
 
 // Finish ends a plan. What has begun goes on to its own end; the rest is left.
-func Finish(p *cluster.Plan, to cluster.PlanState, why string, now time.Time) {
-	if err := p.Move(to, why); err != nil {
+func Finish(p *cluster.Plan, to cluster.PlanState, why diag.Message, now time.Time) {
+	if err := p.Move(to, why.Text); err != nil {
 		slog.Error("plan", "err", err)
 		return
 	}
+	p.Diagnostic = why.Diagnostic
 	p.Changed = now
 	for i := range p.Steps {
 		if p.Steps[i].State == cluster.StepWaiting {
@@ -163,7 +168,8 @@ func (ctl *Controller) begin(tx *placement.Txn, p *cluster.Plan, now time.Time) 
 		case rpcerr.Retryable(err) && t.Running > 0: // what is under way may make room
 			wake = now.Add(fitRetry)
 		default:
-			s.State, s.Error, changed = cluster.StepSkipped, rpcerr.Message(err), true
+			s.State, changed = cluster.StepSkipped, true
+			s.Error, s.Diagnostic = rpcerr.Reason(err).Parts()
 		}
 		return states[s.State], wake.IsZero()
 	})

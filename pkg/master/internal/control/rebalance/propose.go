@@ -5,6 +5,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
@@ -33,8 +34,8 @@ func (ctl *Controller) Propose(ctx context.Context, st *store.State, maxMoves in
 		return p
 	})
 	plan := Record(moves, now)
-	plan.Reason = whyNot
-	plan.Warnings = append(plan.Warnings, screening.Warnings(moves)...)
+	plan.Reason, plan.Diagnostic = diag.About(cluster.CodeNoGain, cluster.Ref{}, whyNot).Parts()
+	screening.Warn(&plan, moves)
 	plan.Nodes = Effect(st, v.Snapshot, plan.Steps)
 	return plan
 }
@@ -43,7 +44,7 @@ func (ctl *Controller) Propose(ctx context.Context, st *store.State, maxMoves in
 func (*Controller) Store(tx *store.Tx, plan cluster.Plan, now time.Time) (id string, err error) {
 	for p := range tx.Plans().All() {
 		if p.State == cluster.PlanRunning {
-			return "", rpcerr.Refuse("plan %s is being carried out; wait for its end or stop it ('rebalance stop')", p.ID)
+			return "", rpcerr.Refuse("plan %s is being carried out; wait for its end or stop it (%s)", p.ID, diag.Do("rebalance stop"))
 		}
 	}
 	if len(plan.Steps) == 0 {

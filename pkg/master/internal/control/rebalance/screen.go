@@ -2,7 +2,6 @@ package rebalance
 
 import (
 	"context"
-	"fmt"
 	"maps"
 	"slices"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/balance"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
@@ -38,27 +38,29 @@ type answer struct {
 	at       time.Time // zero: it holds for one plan only
 }
 
-// Warnings names the containers that were left out of p, and those in it that could not be checked.
-func (s *Screening) Warnings(p *scheduler.Plan) []string {
-	var blocked, unchecked []string
+// Warn names in out the containers that were left out of p, and those in it that could not be checked.
+func (s *Screening) Warn(out *cluster.Plan, p *scheduler.Plan) {
+	var blocked, unchecked []diag.Message
 	for _, ctid := range slices.Sorted(maps.Keys(s.answers)) {
-		a := s.answers[ctid]
+		a, c := s.answers[ctid], cluster.ContainerRef(ctid)
 		if a.blockers != "" {
-			blocked = append(blocked, "container "+ctid+" cannot be moved live: "+a.blockers)
+			blocked = append(blocked, diag.Say(cluster.CodeBlocked, "container %s cannot be moved live: %s", c, a.blockers))
 		} else if a.failure != "" && slices.ContainsFunc(p.Moves, func(m scheduler.Move) bool { return m.Container == ctid }) {
-			unchecked = append(unchecked, "container "+ctid+" was not checked for blockers ("+a.failure+"), so its migration may be refused")
+			unchecked = append(unchecked, diag.Say(cluster.CodeUnchecked, "container %s was not checked for blockers (%s), so its migration may be refused", c, a.failure))
 		}
 	}
-	return append(abridge(blocked, "cannot be moved live"), abridge(unchecked, "were not checked for blockers")...)
+	for _, w := range append(abridge(blocked, "cannot be moved live"), abridge(unchecked, "were not checked for blockers")...) {
+		out.Warn(w.Diagnostic.Code, w.Diagnostic.Object, w.Text)
+	}
 }
 
 // abridge replaces the end of a long list of containers by a count.
-func abridge(lines []string, what string) []string {
+func abridge(lines []diag.Message, what string) []diag.Message {
 	const most = 20
 	if len(lines) <= most+1 {
 		return lines
 	}
-	return append(lines[:most], fmt.Sprintf("%d more containers %s", len(lines)-most, what))
+	return append(lines[:most], diag.Say(lines[0].Diagnostic.Code, "%d more containers %s", len(lines)-most, what))
 }
 
 // Screened calls plan until it moves no container that has blockers. plan may return nil.

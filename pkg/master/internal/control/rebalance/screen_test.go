@@ -42,7 +42,9 @@ func screened(containers int, takes time.Duration, check func(ctid string) (clus
 	for _, m := range p.Moves {
 		moved = append(moved, m.Container)
 	}
-	return moved, strings.Join(s.Warnings(p), "\n")
+	var warned cluster.Plan
+	s.Warn(&warned, p)
+	return moved, strings.Join(warned.Warnings, "\n")
 }
 
 func TestSlowChecksFindAllBlockers(t *testing.T) {

@@ -56,7 +56,7 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 		c.Spec.HA = false
 	}
 	if c.Spec.AllShared() {
-		return rpcerr.Refuse("its files are on shared storage; 'failover %s' takes them over", c.CTID)
+		return rpcerr.Refuse("its files are on shared storage; %s takes them over", cluster.ContainerRef(c.CTID).Do("failover"))
 	}
 	unfit := record.WithoutRepository(st, b.Repository)
 	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return n.State == cluster.NodeOnline }) {
@@ -73,7 +73,8 @@ func (p Planner) restore(tx *placement.Txn, t *Takeover, b cluster.StoredBackup,
 		to, err = tx.Choose(placement.Request{Container: *c, Node: on, Exclude: unfit})
 	}
 	cp := p.describe(*c, b)
-	t.Backup, t.To, t.Source, t.Age, t.Loss, t.Warnings = b.BackupRef, to.Name, cluster.FromBackup, cp.Age, cp.Age, append(gaps(*c, cp), moved...)
+	t.Backup, t.To, t.Source, t.Age, t.Loss, t.Warnings, t.WarningDiagnostics = b.BackupRef, to.Name, cluster.FromBackup, cp.Age, cp.Age, nil, nil
+	t.Warn(cluster.CodeLeftOut, append(gaps(*c, cp), moved...)...)
 	if !t.OwnerReports {
 		t.Unfenced = cmp.Or(t.Unfenced, "a restore does not wait for fencing")
 	}

@@ -58,7 +58,7 @@ func pick(c cluster.Container, all []takeover.Copy, name string) (takeover.Copy,
 	named := slices.DeleteFunc(slices.Clone(all), func(cp takeover.Copy) bool { return name != cp.ID && name != cp.Kind && name != cp.Kind+":"+cp.Node })
 	switch usable := Usable(named); {
 	case len(named) == 0:
-		return takeover.Copy{}, rpcerr.Refuse("it has no copy %.80q; 'copies %s' lists them", name, c.CTID)
+		return takeover.Copy{}, rpcerr.Refuse("it has no copy %.80q; %s lists them", name, cluster.ContainerRef(c.CTID).Do("copies"))
 	case len(usable) == 0:
 		return takeover.Copy{}, rpcerr.RefuseForNow("its copy %s: %s", named[0].ID, cmp.Or(named[0].Problem, "that is the container itself"))
 	case len(usable) > 1 && name != cluster.FromBackup:

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/takeover"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/ha"
@@ -70,7 +71,7 @@ func (p Planner) Plan(tx *placement.Txn, node string, from map[string]string) []
 		t.notePaths(tx.State())
 		step := t.RecoveryStep
 		if err != nil {
-			step = cluster.RecoveryStep{FailoverPlan: cluster.FailoverPlan{Age: -1, Loss: -1}, Problem: rpcerr.Message(err)}
+			step = cluster.RecoveryStep{FailoverPlan: cluster.FailoverPlan{Age: -1, Loss: -1}, Problem: rpcerr.Message(err), Diagnostic: diag.Of(err)}
 		} else {
 			c.Node, c.Spec, c.Replica = step.To, t.next.Spec, cluster.Replica{}
 			tx.Hold(c)
@@ -99,7 +100,7 @@ func (p Planner) step(tx *placement.Txn, c cluster.Container, from string) (Take
 	older, whole, err := p.fallBack(tx, t)
 	switch {
 	case refused == nil && err == nil && whole && older.Age >= 0 && older.Age < taken.Age:
-		older.Warnings = append(older.Warnings, "its replica on "+taken.To+" is older, and is kept")
+		older.Warn(cluster.CodeOtherCopy, "its replica on "+taken.To+" is older, and is kept")
 	case refused == nil:
 		return taken, nil
 	case taken.Copy == "" && !p.mayHaveNewer(tx, t):
@@ -124,7 +125,7 @@ func (p Planner) mayHaveNewer(tx *placement.Txn, t Takeover) bool {
 func (p Planner) passOver(t *Takeover, why string) error {
 	switch {
 	case p.AcceptOlder:
-		t.Warnings = append(t.Warnings, why)
+		t.Warn(cluster.CodeOlderData, why)
 		return nil
 	case t.Source == cluster.FromBackup && t.Age >= 0:
 		return rpcerr.Refuse("%s; --accept-older takes a backup that is %v old", why, t.Age.Round(time.Second))
@@ -149,7 +150,7 @@ func (p Planner) fallBack(tx *placement.Txn, t Takeover) (_ Takeover, whole bool
 	case len(behind) > 0 && (noBackup != nil || behind[0].Age >= 0 && behind[0].Age < cp.Age):
 		cp = behind[0]
 	case noBackup != nil && last.Taken.IsZero():
-		return t, false, rpcerr.Refuse("no replica and no backup of it were found; 'copies %s' lists what is left", c.CTID)
+		return t, false, rpcerr.Refuse("no replica and no backup of it were found; %s lists what is left", cluster.ContainerRef(c.CTID).Do("copies"))
 	case noBackup != nil:
 		return t, false, rpcerr.Refuse("%s; make sure that another node can read that repository", missing)
 	}

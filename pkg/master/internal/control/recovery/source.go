@@ -38,7 +38,8 @@ func (p Planner) present(tx *placement.Txn, t Takeover) (Takeover, error) {
 			t.Source = cluster.FromStorage
 			return t, nil
 		}
-		t.Age, t.Loss, t.Warnings = -1, -1, []string{"it lacks what it has written on " + strings.Join(t.Silent, " or ") + ", if it was there later"}
+		t.Age, t.Loss, t.Warnings, t.WarningDiagnostics = -1, -1, nil, nil
+		t.Warn(cluster.CodeOlderData, "it lacks what it has written on "+strings.Join(t.Silent, " or ")+", if it was there later")
 		return t, nil
 	}
 	m := record.OpenMigration(tx.State().Migrations(), c)
@@ -78,16 +79,16 @@ func (p Planner) give(tx *placement.Txn, t Takeover, found failover.Promotion) (
 	}
 	to, err := tx.Choose(r)
 	if found.Source == cluster.FromStorage && t.next.Spec.UsesHost() {
-		found.Warnings = append(found.Warnings, "it gets the bind mounts and devices of "+to.Name)
+		found.Warn(cluster.CodeOtherHostPath, "it gets the bind mounts and devices of "+to.Name)
 	}
 	if found.Source == cluster.FromStorage && (t.restored || t.next.Untraced) {
-		found.Warnings = append(found.Warnings, "the restored records lack the volumes and snapshots that it has got since; 'set --volume' takes such a volume over")
+		found.Warn(cluster.CodeLeftOut, "the restored records lack the volumes and snapshots that it has got since; 'set --volume' takes such a volume over")
 	}
 	t.next.Kept = slices.Clone(t.next.Kept)
 	ha.Give(&t.next, to, &found, p.Seen, p.Now.UTC())
 	found.From, found.To, found.Copy, found.Unfenced = t.From, to.Name, cp.ID, t.Unfenced
 	t.FailoverPlan = found.FailoverPlan
-	t.Warnings = append(t.Warnings, alternatives(t.copies, cp)...)
+	t.Warn(cluster.CodeOtherCopy, alternatives(t.copies, cp)...)
 	return t, err
 }
 
@@ -105,7 +106,9 @@ func (p Planner) from(tx *placement.Txn, t Takeover, cp takeover.Copy) (_ Takeov
 		if m := record.OpenMigration(tx.State().Migrations(), c); m != nil && m.Storage != nil && m.Phase == cluster.PhaseCommitted {
 			t.next.Keep(m.Source, p.Now.UTC()) // nobody has confirmed its successor
 		}
-		return p.give(tx, t, failover.Promotion{FailoverPlan: cluster.FailoverPlan{CTID: c.CTID, Source: cluster.FromStorage, Warnings: cp.Notes}})
+		plan := cluster.FailoverPlan{CTID: c.CTID, Source: cluster.FromStorage}
+		plan.Warn(cluster.CodeOlderData, cp.Notes...)
+		return p.give(tx, t, failover.Promotion{FailoverPlan: plan})
 	case cp.Kind == cluster.FromBackup:
 		err = p.restore(tx, &t, p.Backups[slices.IndexFunc(p.Backups, func(b cluster.StoredBackup) bool { return backupID(b.BackupRef) == cp.ID })], "")
 	case cp.Role != cluster.HeldAsReplica && !p.revives(tx, cp):
@@ -120,6 +123,6 @@ func (p Planner) from(tx *placement.Txn, t Takeover, cp takeover.Copy) (_ Takeov
 		t.FailoverPlan = plan
 		_, err = tx.Choose(placement.Request{Container: c, Node: cp.Node})
 	}
-	t.Warnings = append(t.Warnings, alternatives(t.copies, cp)...)
+	t.Warn(cluster.CodeOtherCopy, alternatives(t.copies, cp)...)
 	return t, err
 }

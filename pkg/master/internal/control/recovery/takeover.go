@@ -54,7 +54,7 @@ func withChoice(refusal error, c cluster.Container) error {
 func (t *Takeover) notePaths(st *store.State) {
 	to, _ := st.Nodes().Get(t.To)
 	if why := cluster.UnmetPaths(t.next.HostPaths(), to.Info.Paths); why != "" {
-		t.Warnings = append(t.Warnings, "it will not start on "+t.To+" as it is: "+why)
+		t.Warn(cluster.CodeHostPathMissing, "it will not start on "+t.To+" as it is: "+why)
 	}
 }
 
@@ -103,13 +103,13 @@ func (p Planner) begin(tx *placement.Txn, c cluster.Container, named bool) (t Ta
 	}
 	switch c, m := t.next, record.OpenMigration(st.Migrations(), t.next); {
 	case c.Recovering():
-		return t, rpcerr.RefuseForNow("it is being restored on %s; wait for that, or abort it with 'cancel %s'", c.Node, c.CTID)
+		return t, rpcerr.RefuseForNow("it is being restored on %s; wait for that, or abort it with %s", c.Node, cluster.ContainerRef(c.CTID).Do("cancel"))
 	case c.State == cluster.ContainerCreating:
 		return t, rpcerr.Refuse("it was never complete; destroy it")
 	case m != nil && !m.Phase.Decided():
 		return t, rpcerr.RefuseForNow("its migration %s is still open; wait for its end", m.ID)
 	case c.Spec.SharedStorage() != "" && c.Task.Open && c.Task.Kind == cluster.TaskRestoreSnapshot:
-		return t, rpcerr.Refuse("its node may be replacing its files with a snapshot's; 'cancel %s' aborts that", c.CTID)
+		return t, rpcerr.Refuse("its node may be replacing its files with a snapshot's; %s aborts that", cluster.ContainerRef(c.CTID).Do("cancel"))
 	}
 	return t, record.Usable(t.next)
 }
@@ -131,7 +131,7 @@ func (p Planner) heldDown(st *store.State, c cluster.Container, owner cluster.No
 	case !named && !broken:
 		return rpcerr.RefuseForNow("its node %s is online, not offline; 'migrate' moves it from a node that works", c.Node)
 	case c.Want == cluster.WantRunning && (runs || !c.Missing):
-		return rpcerr.Refuse("its node %s is online, and may run it; 'stop %s --force' first", c.Node, c.CTID)
+		return rpcerr.Refuse("its node %s is online, and may run it; %s first", c.Node, cluster.ContainerRef(c.CTID).Do("stop --force"))
 	}
 	return rpcerr.RefuseForNow("its node %s has not confirmed that it does not run; try again, or power that host off", c.Node)
 }
@@ -151,7 +151,8 @@ func (p Planner) find(tx *placement.Txn, t *Takeover, named bool) error {
 		case n.State != cluster.NodeOffline:
 			return rpcerr.RefuseForNow("the records were restored, and node %s may yet report it; try again when that is offline", n.Name)
 		case n.Name != c.Node && !named:
-			return rpcerr.RefuseForNow("the records were restored, and it may be on node %s by now. If that host is off too, choose from 'copies %s' with --from", n.Name, c.CTID)
+			return rpcerr.RefuseForNow("the records were restored, and it may be on node %s by now. If that host is off too, choose from %s with --from",
+				n.Name, cluster.ContainerRef(c.CTID).Do("copies"))
 		case n.Name != c.Node:
 			t.Silent = append(t.Silent, n.Name)
 		}
