@@ -35,8 +35,8 @@ func (w *world) checkDiagnostics() {
 			}
 		}
 	}
-	doc, err := json.Marshal([]any{slices.Collect(st.Containers().All()), slices.Collect(st.Maintenance().All()), slices.Collect(st.Rollings().All()),
-		slices.Collect(st.Plans().All()), slices.Collect(st.Batches().All())})
+	doc, err := json.Marshal([]any{slices.Collect(st.Containers().Values()), slices.Collect(st.Maintenance().Values()), slices.Collect(st.Rollings().Values()),
+		slices.Collect(st.Plans().Values()), slices.Collect(st.Batches().Values())})
 	w.must(err)
 	var all any
 	w.must(json.Unmarshal(doc, &all))
