@@ -49,7 +49,7 @@ func TestWorldReasonsAndWarningsAreData(t *testing.T) {
 		w.create("a --on n1")
 		w.want(0, "evacuate n1 --parallel 30 --dry-run -j", "warning_diagnostics", code(cluster.CodeLimited))
 		w.want(0, "evacuate n2")
-		w.want(4, "node uncordon n2 -j", `"restore n2 --skip"`)
+		w.want(4, "node uncordon n2 -j", `"next": "vzctl-cluster restore n2 --skip"`)
 		w.want(3, "snapshot delete a none -j", `"kind": "snapshot"`)
 
 		w.want(0, "node cordon n3")

@@ -71,6 +71,8 @@ func TestCodesOfAgentsAreStoredFromFormat6(t *testing.T) {
 			if (m.Diagnostic.Code == cluster.CodeCancelled) != stored || (m.CleanupError() != "") != stored {
 				w.t.Errorf("format %d: %+v", format, m)
 			}
+			a.do(func() { a.copy(ctid, cluster.CopyStopped).Error = "" }) // else it would be taken for that of the spec, which has the same number
+			w.settle(time.Second)
 			w.succeeds(admin.StartContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: ctid}))
 			if w.settle(2 * time.Second); w.container(ctid).Diagnostic.Code != "" {
 				w.t.Error("the diagnostic has outlived its order")

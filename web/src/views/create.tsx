@@ -1,7 +1,7 @@
 import { api, ok, type Schema } from "../api";
 import { parseDuration, parseList, parseNumber, parseSize, title } from "../format";
 import { go, toError } from "../hooks";
-import { created, start } from "../orders";
+import { created, settled, start } from "../orders";
 import { Dialog } from "../ui/dialog";
 import { Check, Field, More, Select } from "../ui/fields";
 import { type Run, useValues } from "../ui/form";
@@ -22,14 +22,15 @@ const create: Run = async (v, progress) => {
     ha: !!v("ha"),
     ...(replicated && { replica: "auto", max_data_loss: parseDuration(v("loss")) }),
   };
-  let c = await ok(api.POST("/v1/containers", { body: { name: v("name"), on: v("node"), spec } }));
+  let c = await ok(api.POST("/v1/containers", { body: { name: v("name"), on: v("node"), spec, start: !!v("start") } }));
+  const ordered = c; // an older leader ignores `start`
   // From here on it exists, so a failure must not invite sending the form again.
   let step = "it is not complete";
   try {
     progress("Unpacking the template…");
     c = await created(c);
     step = logins ? "it was not started, and has no password or keys" : "it was not started";
-    if (v("start")) c = await start(c);
+    if (v("start")) c = await (ordered.want === "running" ? settled(ordered) : start(c));
     step = "its password and keys were not set";
     if (logins) await setLogins(c.ctid, logins);
     notify(`${title(c)} was created on ${c.node}.`);

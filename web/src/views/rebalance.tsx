@@ -76,6 +76,7 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
     title="Rebalancing settings"
     submit="Save"
     run={async (v) => {
+      const downtime = parseNumber(v("downtime"), 1e6) ?? 0;
       const settings: Schema["RebalanceInput"] = {
         mode: v.choice("mode"),
         threshold: parseNumber(v("threshold")),
@@ -83,6 +84,7 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
         budget: parseNumber(v("budget")),
         // Only a change is sent: an older leader refuses the name.
         ...(!v("throttle") !== !!s.no_throttle && { no_throttle: !v("throttle") }),
+        ...(downtime !== (s.downtime ?? 0) && { downtime }),
       };
       await ok(api.PATCH("/v1/rebalance", { body: { settings } }));
     }}
@@ -96,6 +98,7 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
     <Field label="Hot above (%)" name="threshold" value={String(s.threshold)} />
     <Field label="Cooldown (minutes)" name="cooldown" value={String(s.cooldown / 60e9)} />
     <Field label="Moves an hour" name="budget" value={String(s.budget)} />
+    <Field label="Longest pause (ms)" name="downtime" value={s.downtime ? String(s.downtime / 1e6) : ""} hint="Empty: the masters' goal" />
     <Check label="Slow down heavy writers" name="throttle" checked={!s.no_throttle} />
   </Dialog>
 );
