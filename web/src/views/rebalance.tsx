@@ -76,7 +76,7 @@ const Settings = ({ settings: s }: { settings: Schema["Rebalance"] }) => (
     title="Rebalancing settings"
     submit="Save"
     run={async (v) => {
-      const downtime = parseNumber(v("downtime"), 1e6) ?? 0;
+      const downtime = parseNumber(v("downtime") || "0", 1e6);
       const settings: Schema["RebalanceInput"] = {
         mode: v.choice("mode"),
         threshold: parseNumber(v("threshold")),
