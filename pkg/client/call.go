@@ -5,9 +5,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
 	"github.com/vzcluster/vzcluster/pkg/internal/masterconn"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -46,6 +49,42 @@ func QueryRecord[T, Req any, Resp jsonResponse](ctx context.Context, c *Client, 
 func SubmitRecord[T any, Req Keyed, Resp jsonResponse](ctx context.Context, c *Client, m Method[Req, Resp], req Req) (T, error) {
 	return Record[T](Submit(ctx, c, m, req))
 }
+
+// pollPeriod is how often a record is read that has no watch.
+const pollPeriod = 250 * time.Millisecond
+
+// PollRecord repeats [QueryRecord] until done says yes. It returns the last record that it has read, also with an error.
+func PollRecord[T, Req any, Resp jsonResponse](ctx context.Context, c *Client, m Method[Req, Resp], req Req, done func(T) bool) (T, error) {
+	return poll(ctx, func() (T, error) { return QueryRecord[T](ctx, c, m, req) }, done)
+}
+
+func poll[T any](ctx context.Context, read func() (T, error), done func(T) bool) (last T, _ error) {
+	for {
+		now, err := read()
+		if err != nil {
+			return last, err
+		}
+		if last = now; done(now) {
+			return last, nil
+		}
+		if err := wait.Sleep(ctx, pollPeriod); err != nil {
+			return last, err
+		}
+	}
+}
+
+// only reads the object that a list was asked for by its name. kind is as in "node".
+func only[R, T any](kind, name string, list []R, err error, convert func(R) (T, error)) (T, error) {
+	if err == nil && (name == "" || len(list) != 1) {
+		err = clienterr.Errorf(NotFound, "no %s %q", kind, name)
+	}
+	if err != nil {
+		return *new(T), err
+	}
+	return convert(list[0])
+}
+
+func recordOf[T any, R jsonResponse](r R) (T, error) { return Record[T](r, nil) }
 
 // jsonResponse is an answer that holds a record.
 type jsonResponse interface{ GetJson() []byte }

@@ -80,13 +80,7 @@ func (c *Client) Container(ctx context.Context, name string) (ContainerStatus, e
 		return ContainerStatus{}, clienterr.Errorf(Usage, "the container's name is empty; give a CTID or a name")
 	}
 	r, err := Query(ctx, c, vzpb.ClusterClient.ListContainers, &vzpb.ListContainersRequest{Name: name})
-	if err == nil && len(r.Containers) != 1 {
-		err = clienterr.Errorf(NotFound, "no container %q", name)
-	}
-	if err != nil {
-		return ContainerStatus{}, err
-	}
-	return ContainerOf(r.Containers[0])
+	return only("container", name, r.GetContainers(), err, ContainerOf)
 }
 
 // ContainerOperation is a change of a container.

@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -18,13 +17,7 @@ func (c *Client) Networks(ctx context.Context) ([]cluster.NetworkStatus, error) 
 // Network returns one network with its containers' addresses.
 func (c *Client) Network(ctx context.Context, name string) (cluster.NetworkStatus, error) {
 	r, err := Query(ctx, c, vzpb.ClusterClient.ListNetworks, &vzpb.ListNetworksRequest{Name: name})
-	if err == nil && (name == "" || len(r.Networks) != 1) {
-		err = clienterr.Errorf(NotFound, "no network %q", name)
-	}
-	if err != nil {
-		return cluster.NetworkStatus{}, err
-	}
-	return Record[cluster.NetworkStatus](r.Networks[0], nil)
+	return only("network", name, r.GetNetworks(), err, recordOf[cluster.NetworkStatus])
 }
 
 // CreateNetwork returns when the online nodes have set the network up. Those that could not are in the result's Problems.

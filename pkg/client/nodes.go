@@ -5,11 +5,10 @@ import (
 	"context"
 	"iter"
 	"slices"
-	"time"
 
-	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
+	"github.com/vzcluster/vzcluster/pkg/internal/masterconn"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -62,8 +61,6 @@ func (c *Client) RestoreNode(ctx context.Context, node string, o *vzpb.Maintenan
 	return maintain(ctx, c, vzpb.ClusterClient.RestoreNode, &vzpb.RestoreNodeRequest{OpKey: Key(ctx), Node: node, Options: o}, o)
 }
 
-const maintenancePoll = 250 * time.Millisecond
-
 func maintain[Req Keyed](ctx context.Context, c *Client, m Method[Req, *vzpb.MaintenanceResponse], req Req, o *vzpb.MaintenanceOptions) (*MaintenanceOperation, error) {
 	if o.GetAudit() {
 		if err := c.RequireFormat(ctx, cluster.Format5, "audit"); err != nil {
@@ -85,19 +82,16 @@ func maintain[Req Keyed](ctx context.Context, c *Client, m Method[Req, *vzpb.Mai
 
 // AwaitMaintenance returns a job's status when it has ended. progress may be nil.
 func (c *Client) AwaitMaintenance(ctx context.Context, job cluster.MaintenanceStatus, progress func(cluster.MaintenanceStatus)) (cluster.MaintenanceStatus, error) {
-	for job.State.Open() {
-		if err := wait.Sleep(ctx, maintenancePoll); err != nil {
-			return job, err
-		}
-		next, err := QueryRecord[cluster.MaintenanceStatus](ctx, c.Patient(), vzpb.ClusterClient.GetMaintenance, &vzpb.GetMaintenanceRequest{Id: job.ID})
-		if err != nil {
-			return job, err
-		}
-		if job = next; progress != nil {
+	if !job.State.Open() {
+		return job, nil
+	}
+	_, err := PollRecord(ctx, c.Patient(), vzpb.ClusterClient.GetMaintenance, &vzpb.GetMaintenanceRequest{Id: job.ID}, func(now cluster.MaintenanceStatus) bool {
+		if job = now; progress != nil {
 			progress(job)
 		}
-	}
-	return job, nil
+		return !job.State.Open()
+	})
+	return job, err
 }
 
 // MaintenanceError is nil for a job that has succeeded and for a plan that can be applied.
@@ -119,7 +113,29 @@ func (c *Client) Jobs(ctx context.Context, all bool) iter.Seq2[cluster.Job, erro
 	return paged(func(p *vzpb.Page) ([]*vzpb.JobResponse, string, error) {
 		r, err := Query(ctx, c, vzpb.ClusterClient.ListJobs, &vzpb.ListJobsRequest{All: all, Page: p})
 		return r.GetJobs(), r.GetNextPageToken(), err
-	}, func(r *vzpb.JobResponse) (cluster.Job, error) { return Record[cluster.Job](r, nil) })
+	}, recordOf[cluster.Job])
+}
+
+// Job returns one job, named by its ID or by the key of the operation that began it.
+func (c *Client) Job(ctx context.Context, id string) (cluster.Job, error) {
+	r, err := Query(ctx, c, vzpb.ClusterClient.ListJobs, &vzpb.ListJobsRequest{Id: id, All: true, Page: &vzpb.Page{}})
+	return only("job", id, r.GetJobs(), err, recordOf[cluster.Job])
+}
+
+// AwaitJob returns a job when it has ended. progress may be nil.
+func (c *Client) AwaitJob(ctx context.Context, id string, progress func(cluster.Job)) (cluster.Job, error) {
+	patient := *c // it may be stale
+	patient.timeout = c.changeWindow()
+	job, err := poll(ctx, func() (cluster.Job, error) { return patient.Job(ctx, id) }, func(job cluster.Job) bool {
+		if progress != nil {
+			progress(job)
+		}
+		return !job.State.Open()
+	})
+	if Is(err, Unreachable) || Is(err, Interrupted) {
+		err = cmp.Or(ctx.Err(), masterconn.ErrWatchLost)
+	}
+	return job, err
 }
 
 // CancelJob aborts a job, named by its ID or by the key of the operation that began it.
@@ -130,11 +146,5 @@ func (c *Client) CancelJob(ctx context.Context, id string) (cluster.Job, error) 
 // Node returns one node.
 func (c *Client) Node(ctx context.Context, name string) (NodeStatus, error) {
 	r, err := Query(ctx, c, vzpb.ClusterClient.ListNodes, &vzpb.ListNodesRequest{Name: name})
-	if err == nil && (name == "" || len(r.Nodes) != 1) {
-		err = clienterr.Errorf(NotFound, "no node %q", name)
-	}
-	if err != nil {
-		return NodeStatus{}, err
-	}
-	return NodeOf(r.Nodes[0])
+	return only("node", name, r.GetNodes(), err, NodeOf)
 }

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"io"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -11,21 +12,30 @@ import (
 )
 
 func (c *Client) awaitTask(ctx context.Context, s ContainerStatus) (ContainerStatus, error) {
-	end, err := c.AwaitTask(ctx, s.Container, nil)
+	return c.FinishTask(ctx, s, nil)
+}
+
+// FinishTask waits for a container's task, and for the start that follows a restore. It fails unless they succeed. progress may be nil.
+func (c *Client) FinishTask(ctx context.Context, s ContainerStatus, progress func(*vzpb.Progress)) (ContainerStatus, error) {
+	end, err := c.AwaitTask(ctx, s.Container, progress)
 	if err != nil {
 		return s, err
 	}
-	s = ContainerStatus{Container: end, Status: end.Status("")}
-	if end.Task.Error != "" {
-		return s, clienterr.Errorf(Conflict, "container %s: its %s failed on %s: %s", plaintext.Title(&end), end.Task.Title(), end.Node, end.Task.Error).Because(end.Task.Diagnostic)
+	t, title := end.Task, plaintext.Title(&end)
+	on := s.Node // a recovery that fails returns the container to its lost node
+	if s.Task.Open {
+		s = ContainerStatus{Container: end, Status: end.Status("")}
 	}
-	if (end.Task.Kind == cluster.TaskRestoreSnapshot || end.Task.Lost.Node != "") && end.Want == cluster.WantRunning {
-		if s, err = c.awaitRun(cluster.WantRunning)(ctx, s); Is(err, Conflict) {
-			err = clienterr.Partly(err, "container "+plaintext.Title(&end)+" was restored", "")
+	if t.Error != "" {
+		return s, clienterr.Errorf(Conflict, "container %s: its %s failed on %s: %s", title, t.Title(), on, t.Error).Because(t.Diagnostic)
+	}
+	if (t.Kind == cluster.TaskRestoreSnapshot || t.Source.ID != "" || t.Lost.Node != "") && end.Want == cluster.WantRunning {
+		if s, err = c.awaitRun(cluster.WantRunning)(ctx, s); errors.As(err, new(*Error)) {
+			err = clienterr.Partly(err, "container "+title+" was restored", "")
 		}
 	}
-	if end.Task.Warning != "" {
-		end.Task.Diagnostic.AddTo(&s.Warnings, &s.WarningDiagnostics, end.Task.Warning)
+	if t.Warning != "" {
+		t.Diagnostic.AddTo(&s.Warnings, &s.WarningDiagnostics, t.Warning)
 	}
 	return s, err
 }

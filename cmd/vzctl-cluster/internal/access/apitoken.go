@@ -94,10 +94,8 @@ func apiTokenRevokeCommand(a *app.Invocation) *cobra.Command {
 			if token, ok := identity.ParseBearer(req.Id); ok {
 				req.Id = cluster.APIToken{Hash: token.Hash()}.ID()
 			}
-			if _, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.RevokeAPIToken, req); err != nil {
-				return err
-			}
-			return a.Result(map[string]string{"id": req.Id, "op": req.OpKey}, "token %s is revoked", req.Id)
+			_, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.RevokeAPIToken, req)
+			return a.Report(err, map[string]string{"id": req.Id, "op": req.OpKey}, "token %s is revoked", req.Id)
 		},
 	}
 }

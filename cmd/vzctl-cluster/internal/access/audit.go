@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -69,14 +68,7 @@ func auditColumns() []cli.Column[audit.Record] {
 		app.TextColumn("caller", "CALLER", "who: a user, a master or a node", func(r d) string { return r.Caller }),
 		app.TextColumn("method", "METHOD", "what", func(r d) string { return r.Method }),
 		app.TextColumn("object", "OBJECT", "the object of the request", func(r d) string { return r.Object }),
-		app.TextColumn("params", "PARAMS", "the request's other parameters", func(r d) string {
-			var p []string
-			for k, v := range r.Params {
-				p = append(p, k+"="+v)
-			}
-			slices.Sort(p)
-			return strings.Join(p, " ")
-		}),
+		app.TextColumn("params", "PARAMS", "the request's other parameters", func(r d) string { return strings.Join(app.Entries(r.Params, "%s=%s"), " ") }),
 		app.TextColumn("result", "RESULT", "the result", func(r d) string { return r.Result }),
 		{Name: "epoch", Title: "EPOCH", Help: "of the container", Right: true, Value: func(r d) any { return r.Epoch }},
 		app.TextColumn("op", "OP", "operation key", func(r d) string { return r.Op }),
@@ -109,13 +101,9 @@ func auditVerifyCommand(a *app.Invocation) *cobra.Command {
 			}
 			switch {
 			case len(bad) > 0:
-				e := cli.Errorf(cli.Conflict, "the audit log was changed or damaged: %s", strings.Join(append(bad, silent...), "; "))
-				e.Details = reports
-				return e
+				return app.Failed(cli.Conflict, reports, "the audit log was changed or damaged: %s", strings.Join(append(bad, silent...), "; "))
 			case len(silent) > 0:
-				e := cli.Errorf(cli.Partial, "the audit logs that could be read are intact; not read: %s", strings.Join(silent, "; "))
-				e.Details = reports
-				return e
+				return app.Failed(cli.Partial, reports, "the audit logs that could be read are intact; not read: %s", strings.Join(silent, "; "))
 			}
 			records := uint64(0)
 			for _, r := range reports {

@@ -1,7 +1,6 @@
 package access
 
 import (
-	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -22,22 +21,19 @@ func authorities(a *app.Invocation, list []cluster.AuthorityInfo, err error) err
 	if err != nil {
 		return err
 	}
-	if a.JSON {
-		return a.Document(list)
-	}
 	for _, ca := range list {
 		switch {
 		case ca.Signs:
-			fmt.Fprintf(a.Out, "%s  signs, since %s\n", ca.ID, app.Stamp(ca.Created))
+			a.Print("%s  signs, since %s\n", ca.ID, app.Stamp(ca.Created))
 		case len(ca.NeededBy) > 0:
-			fmt.Fprintf(a.Out, "%s  old, trusted; still needed by %s\n", ca.ID, strings.Join(ca.NeededBy, ", "))
+			a.Print("%s  old, trusted; still needed by %s\n", ca.ID, strings.Join(ca.NeededBy, ", "))
 		case ca.Users.IsZero():
-			fmt.Fprintf(a.Out, "%s  old, trusted; no longer needed: 'ca drop %s' removes it\n", ca.ID, ca.ID)
+			a.Print("%s  old, trusted; no longer needed: 'ca drop %s' removes it\n", ca.ID, ca.ID)
 		default:
-			fmt.Fprintf(a.Out, "%s  old, trusted; no host needs it, users may until %s; 'ca drop %s' removes it\n", ca.ID, app.Stamp(ca.Users), ca.ID)
+			a.Print("%s  old, trusted; no host needs it, users may until %s; 'ca drop %s' removes it\n", ca.ID, app.Stamp(ca.Users), ca.ID)
 		}
 	}
-	return nil
+	return a.Answer(list)
 }
 
 func caStatusCommand(a *app.Invocation) *cobra.Command {

@@ -182,10 +182,7 @@ func contextRemoveCommand(a *app.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := all.Remove(args[0]); err != nil {
-				return err
-			}
-			return a.Result(map[string]string{"removed": args[0]}, "context %s and its key are deleted", args[0])
+			return a.Report(all.Remove(args[0]), map[string]string{"removed": args[0]}, "context %s and its key are deleted", args[0])
 		},
 		ValidArgsFunction: completeContext(a),
 	}

@@ -87,10 +87,8 @@ func tokenDeleteCommand(a *app.Invocation) *cobra.Command {
 		Short: "revoke a join token, by its id; a host that joined with it stays",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &vzpb.DeleteTokenRequest{OpKey: o.Key(), Id: args[0]}
-			if _, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.DeleteToken, req); err != nil {
-				return err
-			}
-			return a.Result(map[string]string{"id": args[0], "op": o.Key()}, "join token %s is deleted", args[0])
+			_, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.DeleteToken, req)
+			return a.Report(err, map[string]string{"id": args[0], "op": o.Key()}, "join token %s is deleted", args[0])
 		},
 	})
 }

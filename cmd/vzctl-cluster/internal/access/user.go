@@ -24,7 +24,6 @@ import (
 type userDoc struct {
 	cluster.User
 	File string `json:"file,omitempty"` // his context
-	Op   string `json:"op,omitempty"`
 }
 
 func UserCommand(a *app.Invocation) *cobra.Command {
@@ -130,7 +129,7 @@ func handOver(ctx context.Context, a *app.Invocation, name, file string, o *app.
 			return err
 		}
 	}
-	d := userDoc{User: cluster.User{Name: name}, File: file, Op: o.Key()}
+	d := userDoc{User: cluster.User{Name: name}, File: file}
 	if docs, err := users(ctx, a); err == nil {
 		for _, u := range docs {
 			if u.Name == name {
@@ -138,7 +137,7 @@ func handOver(ctx context.Context, a *app.Invocation, name, file string, o *app.
 			}
 		}
 	}
-	return a.Result(d, "%s; the context is in %s: hand it over and delete it; they import it with 'vzctl-cluster context add FILE'", what, file)
+	return a.Result(o.Doc(d), "%s; the context is in %s: hand it over and delete it; they import it with 'vzctl-cluster context add FILE'", what, file)
 }
 
 func users(ctx context.Context, a *app.Invocation) ([]userDoc, error) {
@@ -184,11 +183,7 @@ func userRoleCommand(a *app.Invocation) *cobra.Command {
 				return err
 			}
 			d, err := client.SubmitRecord[userDoc](cmd.Context(), a.API(), vzpb.ClusterClient.SetUserRole, &vzpb.SetUserRoleRequest{OpKey: o.Key(), Name: args[0], Role: string(r)})
-			if err != nil {
-				return err
-			}
-			d.Op = o.Key()
-			return a.Result(d, "user %s is %s", d.Name, d.Role)
+			return a.Report(err, o.Doc(d), "user %s is %s", d.Name, d.Role)
 		},
 		ValidArgsFunction: completeUser(a),
 	})
@@ -200,10 +195,8 @@ func userRemoveCommand(a *app.Invocation) *cobra.Command {
 		Use:   "remove NAME",
 		Short: "revoke a user's access at once, also for open sessions",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if _, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.RemoveUser, &vzpb.RemoveUserRequest{OpKey: o.Key(), Name: args[0]}); err != nil {
-				return err
-			}
-			return a.Result(map[string]string{"removed": args[0], "op": o.Key()}, "user %s is removed", args[0])
+			_, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.RemoveUser, &vzpb.RemoveUserRequest{OpKey: o.Key(), Name: args[0]})
+			return a.Report(err, map[string]string{"removed": args[0], "op": o.Key()}, "user %s is removed", args[0])
 		},
 		ValidArgsFunction: completeUser(a),
 	})

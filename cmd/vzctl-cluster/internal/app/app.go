@@ -4,7 +4,6 @@ package app
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -41,6 +40,7 @@ type Invocation struct {
 	Stale       bool          // any master's own answer will do
 	Printed     bool          // the one JSON document is out
 	staleSaid   bool          // as of when a stale answer is was told
+	unwritten   error         // why stdout lacks some text
 	Conn        *cli.Client
 	Self        *Self
 }
@@ -52,29 +52,6 @@ func (e ExitError) Error() string { return fmt.Sprintf("exit code %d", int(e)) }
 
 // ExitCode is that of the command.
 func (e ExitError) ExitCode() int { return int(e) }
-
-// Document prints the one JSON document.
-func (a *Invocation) Document(v any) error {
-	a.Printed = true
-	b, err := json.MarshalIndent(v, "", "  ")
-	if err != nil {
-		return fmt.Errorf("encode answer: %w", err)
-	}
-	_, err = a.Out.Write(append(b, '\n'))
-	return err
-}
-
-// Result prints doc with -j, else the line for people.
-func (a *Invocation) Result(doc any, format string, args ...any) error {
-	if a.JSON {
-		return a.Document(doc)
-	}
-	if a.Quiet {
-		return nil
-	}
-	_, err := fmt.Fprintln(a.Out, cli.Line(fmt.Sprintf(format, args...)))
-	return err
-}
 
 // Connect reads the context, and returns the connection for package client. It is made at the first use.
 func (a *Invocation) Connect() (*cli.Client, error) {

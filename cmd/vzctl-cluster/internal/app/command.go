@@ -48,3 +48,10 @@ func Optional(name string) cobra.PositionalArgs {
 		return Operands(name)(cmd, args)
 	}
 }
+
+// Failed is an error whose JSON document has details.
+func Failed(code cli.Code, details any, format string, args ...any) error {
+	e := cli.Errorf(code, format, args...)
+	e.Details = details
+	return e
+}

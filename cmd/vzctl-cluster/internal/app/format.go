@@ -12,8 +12,11 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// LoadText writes what is really used.
-func LoadText(l cluster.Load) string {
+// LoadText writes what is really used; empty if that is not known.
+func LoadText(l *cluster.Load) string {
+	if l == nil {
+		return ""
+	}
 	parts := []string{cli.FormatThousandths(l.CPUMilli) + " CPU(s)", cli.HumanSize(l.MemoryBytes) + " of memory", "disk " + cli.HumanSize(l.DiskBps) + "/s",
 		"network " + cli.HumanSize(l.NetBps) + "/s"}
 	if l.Pressure > 0 {
@@ -58,7 +61,7 @@ func Stamp(t time.Time) string {
 // OrZero returns the value of an optional member, or the zero value.
 func OrZero[T any](p *T) T { return *cmp.Or(p, new(T)) }
 
-// When returns text if it applies. An empty text leaves a cell blank, and a row of [Invocation.Pairs] out.
+// When returns text if it applies. An empty text leaves a cell blank, and a row of [Rows] out.
 func When(applies bool, text string) string {
 	if applies {
 		return text
@@ -72,4 +75,22 @@ func Texts[T any](list []T, text func(T) string) (all []string) {
 		all = append(all, text(v))
 	}
 	return all
+}
+
+// Title names a container as [cli.Title] does.
+func Title(ctid, name string) string { return cli.Title(&cluster.Container{CTID: ctid, Name: name}) }
+
+// Count returns the number of elements that match.
+func Count[T any](list []T, match func(T) bool) (n int) {
+	for _, v := range list {
+		if match(v) {
+			n++
+		}
+	}
+	return n
+}
+
+// Entries writes a map in the order of its keys. format takes a key and its value.
+func Entries[V any](m map[string]V, format string) []string {
+	return Texts(slices.Sorted(maps.Keys(m)), func(k string) string { return fmt.Sprintf(format, k, m[k]) })
 }

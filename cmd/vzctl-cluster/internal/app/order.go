@@ -1,8 +1,10 @@
 package app
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -85,11 +87,11 @@ func (o *Order) Limit(ctx context.Context) (context.Context, context.CancelFunc)
 
 // Lost gives an error of a wait its meaning: the order was accepted, so whatever ended the wait, the outcome is not known.
 func (o *Order) Lost(ctx context.Context, err error, what string) error {
-	var e *cli.Error
+	e, refused := err.(*cli.Error) // not one that is wrapped together with the reason why the wait has ended
 	switch {
 	case err == nil:
 		return nil
-	case errors.As(err, &e):
+	case refused:
 		e.Op = o.Key()
 		return e
 	case ctx.Err() != nil:
@@ -120,4 +122,18 @@ func (o *Order) RegisterTask(f *pflag.FlagSet) {
 			f.AddFlag(flag)
 		}
 	})
+}
+
+// Doc returns a JSON document with the members of record, which must have some, and the operation's key as "op".
+func (o *Order) Doc(record any) json.Marshaler { return keyedDoc{record, o.Key()} }
+
+type keyedDoc struct {
+	record any
+	op     string
+}
+
+func (d keyedDoc) MarshalJSON() ([]byte, error) {
+	members, err := json.Marshal(d.record)
+	op, _ := json.Marshal(d.op) // a string does not fail
+	return fmt.Appendf(bytes.TrimSuffix(members, []byte("}")), `,"op":%s}`, op), err
 }

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bufio"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,13 +10,57 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cli"
 )
 
-// Pairs prints "name  value" lines; those without a value are left out.
-func (a *Invocation) Pairs(rows [][2]string) error {
-	shown := slices.DeleteFunc(slices.Clone(rows), func(r [2]string) bool { return r[1] == "" })
-	return cli.Render(a.Out, []cli.Column[[2]string]{
-		{Name: "name", Value: func(r [2]string) any { return r[0] }},
-		{Name: "value", Value: func(r [2]string) any { return r[1] }},
-	}, shown, false)
+// Print writes text for people to stdout, and nothing with -j. If that fails, so do [Invocation.Answer] and [Invocation.Confirmed].
+func (a *Invocation) Print(format string, args ...any) {
+	if !a.JSON && a.unwritten == nil {
+		_, a.unwritten = fmt.Fprintf(a.Out, format, args...)
+	}
+}
+
+// Say prints one line, without control characters.
+func (a *Invocation) Say(format string, args ...any) {
+	a.Print("%s\n", cli.Line(fmt.Sprintf(format, args...)))
+}
+
+// Answer ends a command that has printed its text. With -j it prints doc.
+func (a *Invocation) Answer(doc any) error {
+	if a.JSON {
+		return a.Document(doc)
+	}
+	return a.unwritten
+}
+
+// Document prints the one JSON document.
+func (a *Invocation) Document(v any) error {
+	a.Printed = true
+	b, err := json.MarshalIndent(v, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode answer: %w", err)
+	}
+	_, err = a.Out.Write(append(b, '\n'))
+	return err
+}
+
+// Result prints doc with -j, else the line for people.
+func (a *Invocation) Result(doc any, format string, args ...any) error {
+	if !a.Quiet {
+		a.Say(format, args...)
+	}
+	return a.Answer(doc)
+}
+
+// Report ends a command with its last call: it returns that one's error, or else prints the [Invocation.Result].
+func (a *Invocation) Report(err error, doc any, format string, args ...any) error {
+	if err != nil {
+		return err
+	}
+	return a.Result(doc, format, args...)
+}
+
+// Details prints doc with -j, else the rows.
+func (a *Invocation) Details(doc any, rows Rows) error {
+	a.Print("%s", rows)
+	return a.Answer(doc)
 }
 
 // Warn prints one line on stderr.
@@ -35,21 +80,13 @@ func (a *Invocation) Note(format string, args ...any) {
 	fmt.Fprintln(a.Err, cli.Line(fmt.Sprintf(format, args...)))
 }
 
-// Details prints doc with -j, else the rows.
-func (a *Invocation) Details(doc any, rows [][2]string) error {
-	if a.JSON {
-		return a.Document(doc)
-	}
-	return a.Pairs(rows)
-}
-
 // Asks tells whether there is somebody to ask: on a terminal, unless --yes.
 func (a *Invocation) Asks() bool { return !a.Yes && IsTerminal(a.In) && IsTerminal(a.Err) }
 
 // Confirmed fails if the operator is asked, and does not say yes.
 func (a *Invocation) Confirmed(format string, args ...any) error {
-	if !a.Asks() {
-		return nil
+	if !a.Asks() || a.unwritten != nil {
+		return a.unwritten
 	}
 	fmt.Fprint(a.Err, cli.Line(fmt.Sprintf(format, args...))+" [y/N] ")
 	answer, _ := bufio.NewReader(a.In).ReadString('\n') // an unreadable answer is not a yes

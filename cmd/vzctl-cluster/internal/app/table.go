@@ -3,10 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"io"
 	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -82,13 +79,6 @@ func listFields[T any](a *Invocation, l *ListFlags, cols []cli.Column[T]) error 
 		return a.Document(cli.Objects(help, cols))
 	}
 	return cli.Render(a.Out, help, cols, !l.noHeader)
-}
-
-func PrintCells(w io.Writer, cells ...string) {
-	for i, cell := range cells {
-		cells[i] = cmp.Or(cli.Line(cell), "-")
-	}
-	fmt.Fprintln(w, strings.Join(cells, "\t"))
 }
 
 // TextColumn shows a text.

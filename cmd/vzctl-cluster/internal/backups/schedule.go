@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -78,11 +77,9 @@ With --all or --pool it is a policy, which new containers follow too. A containe
 }
 
 func warnOfUnknownRepository(ctx context.Context, a *app.Invocation, c cluster.Container) {
-	nodes, _ := lookup.Nodes(ctx, a, c.Node) // the schedule is set, and 'verify' tells too
-	for _, n := range nodes {
-		if n.Info.Features.Format >= cluster.Format5 && !n.KnowsRepository(c.Backups.Repository) {
-			fmt.Fprintf(a.Err, "warning: its node %s has not reported the repository %s; backups fail unless it has restic and %[2]s.env\n", n.Name, c.Backups.Repository)
-		}
+	n, _ := a.API().Node(ctx, c.Node) // the schedule is set, and 'verify' tells too
+	if n.Info.Features.Format >= cluster.Format5 && !n.KnowsRepository(c.Backups.Repository) {
+		a.Warn("its node %s has not reported the repository %s; backups fail unless it has restic and %[2]s.env", n.Name, c.Backups.Repository)
 	}
 }
 
@@ -200,9 +197,9 @@ func setPolicy(ctx context.Context, a *app.Invocation, req *vzpb.BackupPolicyReq
 	if req.Remove {
 		return a.Result(doc, "the policy of %s is removed", whose)
 	}
-	if nodes, err := lookup.Nodes(ctx, a, ""); err == nil { // the policy is set, and 'verify' tells too
-		nodes = slices.DeleteFunc(nodes, func(n lookup.NodeDoc) bool { return req.Pool != "" && n.Labels[cluster.PoolLabel] != req.Pool })
-		if !slices.ContainsFunc(nodes, func(n lookup.NodeDoc) bool { return n.KnowsRepository(req.Repository) }) {
+	if nodes, err := client.Collect(a.API().Nodes(ctx)); err == nil { // the policy is set, and 'verify' tells too
+		nodes = slices.DeleteFunc(nodes, func(n client.NodeStatus) bool { return req.Pool != "" && n.Labels[cluster.PoolLabel] != req.Pool })
+		if !slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return n.KnowsRepository(req.Repository) }) {
 			a.Warn("no node for %s has reported the repository %s; check both names, and that the nodes have restic and %[2]s.env", whose, req.Repository)
 		}
 	}
@@ -239,11 +236,8 @@ func skipScheduleCommand(a *app.Invocation) *cobra.Command {
 			if err := requirePolicies(cmd.Context(), a, true); err != nil {
 				return err
 			}
-			d, err := follow.Submit(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, &vzpb.RepositoryRequest{OpKey: o.Key(), Name: args[0], Skip: true})
-			if err != nil {
-				return err
-			}
-			return follow.Done(a, &o, d, "skip", "has no scheduled backups")
+			return follow.Apply(cmd.Context(), a, vzpb.ClusterClient.SetBackupSchedule, &vzpb.RepositoryRequest{OpKey: o.Key(), Name: args[0], Skip: true},
+				"has no scheduled backups")
 		},
 	})
 }

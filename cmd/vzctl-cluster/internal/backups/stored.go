@@ -1,7 +1,6 @@
 package backups
 
 import (
-	"context"
 	"fmt"
 	"strings"
 
@@ -66,7 +65,7 @@ func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, c *spe
 	}
 	d, err := lookup.ContainerOf(begun)
 	if err == nil {
-		d, err = AwaitRestore(ctx, a, o, d)
+		d, err = follow.Restore(ctx, a, o, d)
 	}
 	if err != nil {
 		return err
@@ -82,31 +81,4 @@ func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, c *spe
 
 func Restored(a *app.Invocation, o *app.Order, d lookup.ContainerDoc, from cluster.BackupRef) error {
 	return follow.Done(a, o, d, "restore", fmt.Sprintf("was restored from the backup %.8s of %s and is %s on %s", from.ID, app.Stamp(from.Taken), d.State, d.Node))
-}
-
-// AwaitRestore follows a restore from a repository, and the start that comes with it.
-func AwaitRestore(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) (lookup.ContainerDoc, error) {
-	if d.Task.Source.ID == "" && d.LastRestore != nil {
-		d.Task = *d.LastRestore
-	}
-	title, on := cli.Title(&d.Container), d.Node
-	d, err := follow.Task(ctx, a, o, d)
-	if err != nil {
-		return d, err
-	}
-	if d.Task.Error != "" {
-		if d.State == cluster.ContainerDestroying { // so that the next try finds its name free
-			_ = follow.Gone(ctx, a, &app.Order{Wait: a.Window(client.DefaultChangeTimeout)}, &d.Container)
-		}
-		return d, &cli.Error{Code: cli.Conflict, Op: o.Key(), Message: fmt.Sprintf("container %s: its restore failed on %s: %s", title, on, d.Task.Error)}
-	}
-	if d.Task.Warning != "" {
-		a.Warn("container %s: %s", title, d.Task.Warning)
-	}
-	if d.Want == cluster.WantRunning {
-		if d, err = follow.Container(ctx, a, o, d.CTID, "the start of "+title, client.RunGoal{Want: cluster.WantRunning, Gen: d.RunGen}.Reached); err != nil {
-			return d, cli.Partly(err, "container "+title+" was restored", o.Key())
-		}
-	}
-	return d, nil
 }

@@ -101,7 +101,8 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 		if err := a.Result(doc, "container %s would be created on %s; nothing was changed", cli.Title(&d.Container), d.Node); err != nil || a.JSON {
 			return err
 		}
-		return candidates(a, why)
+		a.PrintGrid(candidates(why))
+		return a.Answer(doc)
 	}
 	ordered := d.Want == cluster.WantRunning // older masters leave the start to the client
 	if !o.Detach || start {

@@ -9,6 +9,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -41,8 +42,10 @@ func destroy(ctx context.Context, a *app.Invocation, o *app.Order, name string, 
 	}
 	req := &vzpb.ContainerOpRequest{OpKey: o.Key(), Name: name, Force: force, DryRun: o.DryRun}
 	d, err := follow.Submit(ctx, a, vzpb.ClusterClient.DestroyContainer, req)
-	if err != nil && didDestroy(ctx, a, o, err) {
-		return a.Result(map[string]any{"name": name, "op": o.Key()}, "container %s is gone", name)
+	if client.Is(err, cli.NotFound) {
+		if _, unknown := a.API().Outcome(ctx, o.Key()); unknown == nil { // an attempt whose answer was lost has done it
+			return a.Result(map[string]any{"name": name, "op": o.Key()}, "container %s is gone", name)
+		}
 	}
 	if err != nil {
 		return err
@@ -54,13 +57,4 @@ func destroy(ctx context.Context, a *app.Invocation, o *app.Order, name string, 
 		}
 	}
 	return follow.Done(a, o, d, "destroy", "is gone")
-}
-
-// didDestroy finds out about a NOT_FOUND: when the answer to the first attempt was lost, the container may be gone because of it.
-func didDestroy(ctx context.Context, a *app.Invocation, o *app.Order, err error) bool {
-	if cli.AsError(err).Code != cli.NotFound {
-		return false
-	}
-	_, unknown := follow.Operation(ctx, a, o.Key())
-	return unknown == nil
 }

@@ -1,13 +1,11 @@
 package containers
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
@@ -29,10 +27,7 @@ func LayoutCommand(a *app.Invocation) *cobra.Command {
 			} else {
 				l, err = client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.SetDefaultLayout, &vzpb.SetDefaultLayoutRequest{OpKey: o.Key(), Layout: layout})
 			}
-			if err != nil {
-				return err
-			}
-			return a.Result(map[string]string{"default": l.Layout}, "the default layout is %s", l.Layout)
+			return a.Report(err, map[string]string{"default": l.GetLayout()}, "the default layout is %s", l.GetLayout())
 		},
 	}
 	cmd.Flags().Var(&app.Param{Kind: "dir|image", Parse: func(v string) error {
@@ -42,19 +37,6 @@ func LayoutCommand(a *app.Invocation) *cobra.Command {
 		return cluster.Layout(v).Validate()
 	}}, "default", "the layout of new containers; initially dir, or image after vzcluster-setup init")
 	return o.Command(cmd)
-}
-
-// awaitDisk waits until the node has given a container the disk of its record d.
-func awaitDisk(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) (lookup.ContainerDoc, error) {
-	if d.DiskBefore == nil {
-		return d, nil
-	}
-	if d.DiskBefore.Layout != d.Spec.Layout && !a.JSON {
-		fmt.Fprintf(a.Err, "converting container %s to the layout %s\n", cli.Title(&d.Container), d.Spec.Layout.OrDir())
-	}
-	done, err := follow.Container(ctx, a, o, d.CTID, "the change of the disk of "+cli.Title(&d.Container), client.DiskChanged(d.Container))
-	done.Op = d.Op
-	return done, err
 }
 
 // noteQuota tells the creator of a container that its disk limits are not enforced.

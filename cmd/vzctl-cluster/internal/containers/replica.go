@@ -70,23 +70,18 @@ func ReplicaText(r cluster.ReplicaStatus) string {
 }
 
 // replicaRows are the lines of 'show' about standby copies and kept copies.
-func replicaRows(d lookup.ContainerDoc) (rows [][2]string) {
-	add := func(when bool, name, format string, args ...any) {
-		if when {
-			rows = append(rows, [2]string{name, fmt.Sprintf(format, args...)})
-		}
-	}
+func replicaRows(d lookup.ContainerDoc) (rows app.Rows) {
 	s, r := d.Spec, cmp.Or(d.ReplicaStatus, &cluster.ReplicaStatus{})
-	add(s.Replica != "" || d.Replica.Temporary, "replication", "%s, every %v", cmp.Or(s.Replica, "until its next move"), s.ReplicaEvery())
-	add(d.Replicated(), "replica", "%s", ReplicaText(*r))
-	add(r.Rounds > 0, "last round", "%d files, %s in %v, frozen for %v (round %d)", r.Last.Files, cli.HumanSize(r.Last.Bytes),
+	rows.AddIf(s.Replica != "" || d.Replica.Temporary, "replication", "%s, every %v", cmp.Or(s.Replica, "until its next move"), s.ReplicaEvery())
+	rows.AddIf(d.Replicated(), "replica", "%s", ReplicaText(*r))
+	rows.AddIf(r.Rounds > 0, "last round", "%d files, %s in %v, frozen for %v (round %d)", r.Last.Files, cli.HumanSize(r.Last.Bytes),
 		r.Last.Took.Round(time.Millisecond), r.Last.Pause.Round(100*time.Microsecond), r.Rounds)
-	add(d.Replica.Former != "", "old replica", "on %s, until the new one is complete", d.Replica.Former)
-	add(d.Replica.Retained != "", "retained copy", "on %s, until that node is restored", d.Replica.Retained)
-	add(d.Failover.Data != "", "failover", "from %s at %s, with %s", d.Failover.From, app.Stamp(d.Failover.At), d.Failover.Data)
+	rows.AddIf(d.Replica.Former != "", "old replica", "on %s, until the new one is complete", d.Replica.Former)
+	rows.AddIf(d.Replica.Retained != "", "retained copy", "on %s, until that node is restored", d.Replica.Retained)
+	rows.AddIf(d.Failover.Data != "", "failover", "from %s at %s, with %s", d.Failover.From, app.Stamp(d.Failover.At), d.Failover.Data)
 	for _, k := range r.Kept {
-		add(!k.Drop, "kept copy", "%s, since %s", k.Where(), app.Stamp(k.At))
-		add(k.Drop, "kept copy", "%s, to be removed", k.Where())
+		rows.AddIf(!k.Drop, "kept copy", "%s, since %s", k.Where(), app.Stamp(k.At))
+		rows.AddIf(k.Drop, "kept copy", "%s, to be removed", k.Where())
 	}
 	return rows
 }

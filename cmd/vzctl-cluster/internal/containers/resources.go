@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -8,7 +9,6 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 const notEnforced = "not enforced"
@@ -24,35 +24,17 @@ func showResources(ctx context.Context, a *app.Invocation, name string) error {
 			cli.Title(&d.Container), d.Node)
 	}
 	c := d.Usage.Counters
-	if a.JSON {
-		return a.Document(c)
+	g := app.NewGrid("RESOURCE", ">HELD", ">PEAK", ">LIMIT", ">FAILCNT", "NOTE")
+	for _, r := range c.Resources() {
+		limit := quantity(r.Name, r.Limit)
+		if r.Limit == 0 && (r.Name != "swap" || d.Spec.SwapBytes > 0 || d.Spec.Unlimited.Memory) {
+			limit = specflags.Unlimited
+		}
+		kills := app.When(r.Counter == &c.Memory, app.Nonzero(c.OOMKills, " OOM kill(s)"))
+		g.Add(r.Name, quantity(r.Name, r.Held), quantity(r.Name, r.Peak), limit, r.Failures, cmp.Or(app.When(r.Unenforced, notEnforced), kills))
 	}
-	type row = cluster.NamedCounter
-	column := func(title string, right bool, text func(row) string) cli.Column[row] {
-		return cli.Column[row]{Title: title, Right: right, Text: text}
-	}
-	err = cli.Render(a.Out, []cli.Column[row]{
-		column("RESOURCE", false, func(r row) string { return r.Name }),
-		column("HELD", true, func(r row) string { return quantity(r.Name, r.Held) }),
-		column("PEAK", true, func(r row) string { return quantity(r.Name, r.Peak) }),
-		column("LIMIT", true, func(r row) string {
-			if r.Limit == 0 && (r.Name != "swap" || d.Spec.SwapBytes > 0 || d.Spec.Unlimited.Memory) {
-				return specflags.Unlimited
-			}
-			return quantity(r.Name, r.Limit)
-		}),
-		column("FAILCNT", true, func(r row) string { return fmt.Sprint(r.Failures) }),
-		column("NOTE", false, func(r row) string {
-			if r.Unenforced {
-				return notEnforced
-			}
-			if r.Counter == &c.Memory && c.OOMKills > 0 {
-				return fmt.Sprintf("%d OOM kill(s)", c.OOMKills)
-			}
-			return ""
-		}),
-	}, c.Resources(), true)
-	return err
+	a.PrintGrid(g)
+	return a.Answer(c)
 }
 
 // quantity formats an amount of a resource.

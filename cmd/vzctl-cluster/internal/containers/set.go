@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -64,10 +65,8 @@ func Set(a *app.Invocation, cmd *cobra.Command, o *app.Order, s *specflags.Flags
 		return err
 	}
 	if onlyLogins {
-		if err := setLogins(ctx, a, d, s.Logins()); err != nil {
-			return err
-		}
-		return a.Result(d, "container %s was changed", cli.Title(&d.Container))
+		err := setLogins(ctx, a, d, s.Logins())
+		return a.Report(err, d, "container %s was changed", cli.Title(&d.Container))
 	}
 	edited, before := d.Spec, d.Spec.Net
 	for _, e := range edits {
@@ -106,12 +105,14 @@ func Set(a *app.Invocation, cmd *cobra.Command, o *app.Order, s *specflags.Flags
 	if err := setLogins(ctx, a, d, s.Logins()); err != nil {
 		return cli.Partly(err, "container "+cli.Title(&d.Container)+" was changed, but not its logins", o.Key())
 	}
-	asked := d.Container
-	if d, err = awaitDisk(ctx, a, o, d); err != nil {
-		return err
+	if d.DiskBefore != nil && d.DiskBefore.Layout != d.Spec.Layout && !a.JSON {
+		a.Note("converting container %s to the layout %s", cli.Title(&d.Container), d.Spec.Layout.OrDir())
 	}
-	if d, err = follow.Attachments(ctx, a, o, d, asked); err != nil {
-		return err
+	if d.DiskBefore != nil || d.AttachmentsBefore != nil {
+		if d, err = follow.Await(ctx, o, "the change of "+cli.Title(&d.Container), op.Wait); err != nil {
+			return err
+		}
+		d.Op = op.Key
 	}
 	if d.Spec.DiskInodes != next.DiskInodes {
 		return a.Result(d, "container %s was changed; its inodes grew with the image, to %d", cli.Title(&d.Container), d.Spec.DiskInodes)
@@ -147,4 +148,45 @@ func atNextStart(fields []string) []string {
 		}
 	}
 	return flags
+}
+
+// deferredByAgent lists the flags of those fields that the agent of a node, being of an older release, applies only at a start.
+func deferredByAgent(ctx context.Context, a *app.Invocation, node string, fields []string) (flags []string) {
+	for _, p := range cluster.Params() {
+		if slices.Contains(fields, p.Field) && p.By == cluster.ByNetwork {
+			flags = append(flags, "--"+p.Flag)
+		}
+	}
+	if flags == nil {
+		return nil
+	}
+	// An error does not matter: the change is made, and this is only a remark.
+	if n, err := a.API().Node(ctx, node); err == nil && len(n.Info.Net.Networks) == 0 {
+		return flags
+	}
+	return nil
+}
+
+// dhcpChange names the flag if an interface gets or loses DHCP: only some network managers start or end a client while they run.
+func dhcpChange(before, after cluster.Network) []string {
+	for _, f := range after.All() {
+		had := slices.ContainsFunc(before.All(), func(old cluster.Interface) bool { return old.Name == f.Name && old.DHCP() })
+		if had != f.DHCP() {
+			return []string{"DHCP on " + f.Name}
+		}
+	}
+	return nil
+}
+
+func acceptBinds(a *app.Invocation, cmd *cobra.Command, o *app.Order, name string) error {
+	if other := app.FirstChanged(cmd, "bind-accept", "op-key", "save"); other != "" {
+		return app.Hinted(cmd, "--bind-accept goes with no other change; give --"+other+" in a second command")
+	}
+	req := &vzpb.SetContainerRequest{OpKey: o.Key(), Name: name, SpecJson: []byte("{}"), AcceptBinds: true}
+	d, err := follow.Submit(cmd.Context(), a, vzpb.ClusterClient.SetContainer, req)
+	if err != nil {
+		return err
+	}
+	a.WarnAll(d.Warnings)
+	return follow.Done(a, o, d, "set", "takes the shared directories that "+d.Node+" has now, from its next start on")
 }

@@ -3,6 +3,7 @@ package containers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -52,45 +53,37 @@ func show(ctx context.Context, a *app.Invocation, name string) error {
 	if g := d.GuestNetwork(); g != nil && len(g.Missing) > 0 {
 		status += ", but part of its network is missing; 'verify' says what to do"
 	}
-	rows := [][2]string{
+	rows := app.Rows{
 		{"ctid", d.CTID}, {"name", d.Name}, {"node", d.Node}, {"status", status}, {"wanted", string(d.Want)},
 		{"reason", d.Reason}, {"warning", d.CurrentWarning()}, {"migration", d.Migration}, {"epoch", fmt.Sprint(d.Epoch)},
 	}
-	rows = append(append(rows, paramRows(d)...), [][2]string{
-		{"id range", idRange(d.IDBase)}, {"created", app.Stamp(d.Created)}, {"changed", app.Stamp(d.Changed)},
-	}...)
-	rows = append(rows, guestNetworkRows(d)...)
-	if d.Omitted != "" {
-		rows = append(rows, [2]string{"omitted", d.Omitted})
+	rows = append(rows, paramRows(d)...)
+	rows.AddIf(d.IDBase != 0, "id range", "%d-%d", d.IDBase, d.IDBase+65535) // its user ids on the host
+	rows.Add("created", app.Stamp(d.Created))
+	rows.Add("changed", app.Stamp(d.Changed))
+	if g := d.GuestNetwork(); g != nil {
+		for _, l := range g.Leases {
+			rows.Add("lease", l.Address+" on "+l.Interface)
+		}
+		rows.Add("missing", g.Missing...)
 	}
+	rows.AddIf(len(d.Spec.UserData) > 0, "user-data", "%s", cli.HumanSize(uint64(len(d.Spec.UserData))))
+	rows.Add("omitted", d.Omitted)
 	if found := d.Remembered(); len(found) > 0 {
-		rows = append(rows, [2]string{"blocker", found.Error()})
+		rows.Add("blocker", found.Error())
 	}
-	rows = append(rows, hostPathRows(ctx, a, d.Container)...)
-	rows = append(rows, attachmentRows(d.Container)...)
-	rows = append(rows, replicaRows(d)...)
-	rows = append(rows, taskRows(d.Container)...)
+	rows = slices.Concat(rows, attachmentRows(ctx, a, d.Container), replicaRows(d), taskRows(d.Container))
 	if u := d.Usage; u != nil {
 		if c := u.Counters; c != nil { // over all nodes
 			u.CPUNanos, u.NetRxBytes, u.NetTxBytes = c.CPUNanos, c.NetRxBytes, c.NetTxBytes
 		}
-		rows = append(rows, [][2]string{
+		rows = append(rows, app.Rows{
 			{"processes", fmt.Sprint(u.Pids)}, {"ram used", cli.HumanSize(u.MemoryBytes)}, {"disk used", cli.HumanSize(u.DiskBytes)},
 			{"cpu time", seconds(u.CPUNanos)}, {"received", cli.HumanSize(u.NetRxBytes)}, {"sent", cli.HumanSize(u.NetTxBytes)},
 		}...)
 	}
-	if l := d.Load; l != nil {
-		rows = append(rows, [2]string{"load", app.LoadText(*l)})
-	}
-	return a.Pairs(rows)
-}
-
-// idRange names the user ids on the host that are the container's.
-func idRange(base uint32) string {
-	if base == 0 {
-		return ""
-	}
-	return fmt.Sprintf("%d-%d", base, base+65535)
+	rows.Add("load", app.LoadText(d.Load))
+	return a.Details(d, rows)
 }
 
 // seconds writes nanoseconds as a duration for people.
@@ -116,43 +109,34 @@ func haText(c cluster.Container) string {
 }
 
 // taskRows are the lines of 'show' about tasks, snapshots and scheduled backups.
-func taskRows(c cluster.Container) (rows [][2]string) {
-	switch t := c.Task; {
-	case t.Open:
-		rows = append(rows, [2]string{"task", fmt.Sprintf("%s, since %s", t.Title(), app.Stamp(t.Began))})
-	case t.Error != "":
-		rows = append(rows, [2]string{"last task", fmt.Sprintf("%s failed at %s: %s", t.Title(), app.Stamp(t.Ended), t.Error)})
-	}
-	if c.IsSuspended() {
-		rows = append(rows, [2]string{"suspended", fmt.Sprintf("%s, %s", app.Stamp(c.Suspended.Created), cli.HumanSize(c.Suspended.Bytes))})
-	}
-	if n := len(c.Snapshots); n > 0 {
-		rows = append(rows, [2]string{"snapshots", fmt.Sprint(n)})
-	}
-	if b := c.Backups; b.Schedule != "" {
-		rows = append(rows, [2]string{"backups", fmt.Sprintf("%s to %s, next at %s", b.Schedule, b.Repository, app.Stamp(b.Next))})
-	} else if b.Skipped {
-		rows = append(rows, [2]string{"backups", "skipped"})
-	}
-	if b := c.LastBackup; b.ID != "" {
-		rows = append(rows, [2]string{"last backup", fmt.Sprintf("%s, %.8s in %s", app.Stamp(b.Taken), b.ID, b.Repository)})
-	}
+func taskRows(c cluster.Container) (rows app.Rows) {
+	t, b, last := c.Task, c.Backups, c.LastBackup
+	rows.AddIf(t.Open, "task", "%s, since %s", t.Title(), app.Stamp(t.Began))
+	rows.AddIf(!t.Open && t.Error != "", "last task", "%s failed at %s: %s", t.Title(), app.Stamp(t.Ended), t.Error)
+	rows.AddIf(c.IsSuspended(), "suspended", "%s, %s", app.Stamp(c.Suspended.Created), cli.HumanSize(c.Suspended.Bytes))
+	rows.AddIf(len(c.Snapshots) > 0, "snapshots", "%d", len(c.Snapshots))
+	rows.AddIf(b.Schedule != "", "backups", "%s to %s, next at %s", b.Schedule, b.Repository, app.Stamp(b.Next))
+	rows.AddIf(b.Schedule == "" && b.Skipped, "backups", "skipped")
+	rows.AddIf(last.ID != "", "last backup", "%s, %.8s in %s", app.Stamp(last.Taken), last.ID, last.Repository)
 	return rows
 }
 
-// attachmentRows are the lines of 'show' about volumes, bind mounts and devices.
-func attachmentRows(c cluster.Container) (rows [][2]string) {
-	for _, v := range c.Spec.Volumes {
-		rows = append(rows, [2]string{"volume", v.String()})
+// attachmentRows are the lines of 'show' about volumes, bind mounts and devices, and about what the node lacks for them.
+func attachmentRows(ctx context.Context, a *app.Invocation, c cluster.Container) (rows app.Rows) {
+	if len(c.HostPaths()) > 0 {
+		for _, p := range c.Directories {
+			rows.AddIf(slices.Contains(c.Spec.SharedDirectories(), p.Path), "shared directory", "%s, id %s", p.Path, p.ID)
+		}
+		n, err := a.API().Node(ctx, c.Node) // the record is worth showing without
+		if found := c.PathBlockers(n.Info.Paths...); err == nil && len(found) > 0 {
+			rows.Add("cannot start", found.Error())
+		}
 	}
-	for _, b := range c.Spec.Binds {
-		rows = append(rows, [2]string{"bind", b.String()})
-	}
-	if c.AttachmentsBefore != nil {
-		rows = append(rows, [2]string{"mounts", "being changed"})
-	}
+	rows.Add("volume", app.Texts(c.Spec.Volumes, cluster.Volume.String)...)
+	rows.Add("bind", app.Texts(c.Spec.Binds, cluster.Bind.String)...)
+	rows.AddIf(c.AttachmentsBefore != nil, "mounts", "being changed")
 	for _, pin := range c.Pins() {
-		rows = append(rows, [2]string{"pinned", pin.Reason})
+		rows.Add("pinned", pin.Reason)
 	}
 	return rows
 }

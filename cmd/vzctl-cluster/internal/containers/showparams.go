@@ -2,7 +2,9 @@ package containers
 
 import (
 	"cmp"
+	"strings"
 
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
@@ -13,14 +15,12 @@ import (
 var labels = map[string]string{cluster.FieldAddresses: "ip", cluster.FieldInodes: "inode change", cluster.FieldTags: "tags", cluster.FieldMaxDataLoss: "max data loss"}
 
 // paramRows are the lines of show for a container's parameters.
-func paramRows(d lookup.ContainerDoc) (rows [][2]string) {
-	s, c := &d.Spec, &cluster.Counters{}
-	if d.Usage != nil && d.Usage.Counters != nil {
-		c = d.Usage.Counters
-	}
+func paramRows(d lookup.ContainerDoc) (rows app.Rows) {
+	s, c := &d.Spec, app.OrZero(app.OrZero(d.Usage).Counters)
 	own := map[string]string{
-		cluster.FieldLayout: string(s.Layout.OrDir()), cluster.FieldSwap: cli.FormatSize(s.SwapBytes), cluster.FieldInterfaces: interfacesText(s.Net),
-		cluster.FieldHA: haText(d.Container), cluster.FieldPostCopy: allowed(s.PostCopy), cluster.FieldInodes: allowed(s.AllowInodeChange),
+		cluster.FieldLayout: string(s.Layout.OrDir()), cluster.FieldSwap: cli.FormatSize(s.SwapBytes),
+		cluster.FieldInterfaces: strings.Join(app.Texts(s.Net.Interfaces, cluster.Interface.String), " "),
+		cluster.FieldHA:         haText(d.Container), cluster.FieldPostCopy: app.When(s.PostCopy, "allowed"), cluster.FieldInodes: app.When(s.AllowInodeChange, "allowed"),
 		cluster.FieldReplica: "", cluster.FieldReplicaInterval: "", // see replicaRows
 		cluster.FieldUserData: "", // it may have secrets
 	}
@@ -46,15 +46,7 @@ func paramRows(d lookup.ContainerDoc) (rows [][2]string) {
 		if unenforced[p.Field] {
 			text += " (" + notEnforced + ")"
 		}
-		rows = append(rows, [2]string{cmp.Or(labels[p.Field], p.Flag), text})
+		rows.Add(cmp.Or(labels[p.Field], p.Flag), text)
 	}
 	return rows
-}
-
-// allowed is empty for what is denied, as it usually is.
-func allowed(yes bool) string {
-	if yes {
-		return "allowed"
-	}
-	return ""
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -17,45 +16,23 @@ func explain(ctx context.Context, a *app.Invocation, name string) error {
 	if err != nil {
 		return err
 	}
-	if a.JSON {
-		return a.Document(p)
-	}
-	if _, err := fmt.Fprintln(a.Out, cli.Line(fmt.Sprintf("container %s is on %s; if it were placed now: %s",
-		cli.Title(&cluster.Container{CTID: p.CTID, Name: p.Name}), p.Node, p.Text))); err != nil {
-		return err
-	}
-	return candidates(a, p)
+	a.Say("container %s is on %s; if it were placed now: %s", app.Title(p.CTID, p.Name), p.Node, p.Text)
+	a.PrintGrid(candidates(p))
+	return a.Answer(p)
 }
 
-// candidates prints the nodes that could take a container, and why the others can't.
-func candidates(a *app.Invocation, p cluster.Placement) error {
-	type row struct {
-		node, score, why string
-	}
-	var rows []row
+// candidates lists the nodes that could take a container, and why the others can't.
+func candidates(p cluster.Placement) *app.Grid {
+	g := app.NewGrid("NODE", ">SCORE", "WHY")
 	for _, n := range p.Scores {
-		why := ""
-		if n.Heat > 0 {
-			why = "it would be overloaded"
-		}
+		why := app.When(n.Heat > 0, "it would be overloaded")
 		if n.Uneven > 0 {
 			why = fmt.Sprintf("%d of its group to spread are there", n.Uneven)
 		}
-		rows = append(rows, row{n.Node, fmt.Sprintf("%+.4f", n.Score), why})
+		g.Add(n.Node, fmt.Sprintf("%+.4f", n.Score), why)
 	}
 	for _, r := range p.Refused {
-		noun := "nodes"
-		if r.Count == 1 {
-			noun = "node"
-		}
-		rows = append(rows, row{fmt.Sprintf("%d %s", r.Count, noun), "refused", r.Why})
+		g.Add(fmt.Sprintf("%d node%s", r.Count, app.When(r.Count != 1, "s")), "refused", r.Why)
 	}
-	if len(rows) == 0 {
-		return nil
-	}
-	return cli.Render(a.Out, []cli.Column[row]{
-		{Title: "NODE", Value: func(r row) any { return r.node }},
-		{Title: "SCORE", Right: true, Value: func(r row) any { return r.score }},
-		{Title: "WHY", Value: func(r row) any { return r.why }},
-	}, rows, true)
+	return g
 }

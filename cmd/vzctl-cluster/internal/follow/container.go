@@ -104,25 +104,29 @@ func Submit[Req client.Keyed](ctx context.Context, a *app.Invocation, m client.M
 	return d, err
 }
 
-// Task shows the progress of d's task, and returns the record at its end.
+// Task shows the progress of d's task, and returns the record at its end, with an error unless it has succeeded.
 func Task(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) (lookup.ContainerDoc, error) {
-	if !d.Task.Open {
-		return d, nil
-	}
-	wctx, cancel := o.Limit(ctx)
-	defer cancel()
 	m := a.NewMeter()
 	defer m.Close()
-	end, err := a.API().AwaitTask(wctx, d.Container, m.Show)
-	return lookup.ContainerDoc{ContainerStatus: client.ContainerStatus{Container: end}}, o.Lost(ctx, err, fmt.Sprintf("the %s of %s", d.Task.Title(), cli.Title(&d.Container)))
+	return Await(ctx, o, "the "+d.Task.Title()+" of "+cli.Title(&d.Container), func(ctx context.Context) (client.ContainerStatus, error) {
+		return a.API().FinishTask(ctx, d.ContainerStatus, m.Show)
+	})
 }
 
-// Attachments waits until the node has given the container d the volumes, bind mounts and devices of its record asked.
-func Attachments(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc, asked cluster.Container) (lookup.ContainerDoc, error) {
-	if asked.AttachmentsBefore == nil {
-		return d, nil
+// Restore follows a restore from a repository.
+func Restore(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) (lookup.ContainerDoc, error) {
+	if d.Task.Source.ID == "" && d.LastRestore != nil {
+		d.Task = *d.LastRestore
 	}
-	done, err := Container(ctx, a, o, d.CTID, "the change of the mounts and devices of "+cli.Title(&asked), client.AttachmentsChanged(asked))
-	done.Op = d.Op
-	return done, err
+	d, err := Task(ctx, a, o, d)
+	if d.Task.Error != "" && d.State == cluster.ContainerDestroying { // so that the next try finds its name free
+		_ = Gone(ctx, a, &app.Order{Wait: a.Window(client.DefaultChangeTimeout)}, &d.Container)
+	}
+	return Warned(a, d, d.Warnings...), err
+}
+
+// Apply makes a change that is complete once it is stored, and prints result after the container's name.
+func Apply[Req client.Keyed](ctx context.Context, a *app.Invocation, m client.Method[Req, *vzpb.ContainerResponse], req Req, result string) error {
+	d, err := Submit(ctx, a, m, req)
+	return a.Report(err, d, "container %s %s", cli.Title(&d.Container), result)
 }

@@ -103,8 +103,8 @@ func Each(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.RunBatch
 		b, it, unfinished := run.Item(ctx, i, how.Live || o.Detach)
 		its, planned := *o, run.Planned(b.KeyOf(it))
 		if it.State == cluster.JobDone && !it.Accepted && planned == nil {
-			if !a.JSON && !a.Quiet {
-				fmt.Fprintln(a.Out, cli.Line("container "+cli.Title(&cluster.Container{CTID: it.CTID, Name: it.Name})+" is on "+it.Node+" already"))
+			if !a.Quiet {
+				a.Say("container %s is on %s already", app.Title(it.CTID, it.Name), it.Node)
 			}
 			continue
 		}
@@ -161,10 +161,8 @@ func (t *Tally) Do(a *app.Invocation, it cluster.BatchItem, key string, f func(*
 // Result ends the command. A dry run and a rehearsal have changed nothing, and a detached command does not know the results.
 func (t *Tally) Result(a *app.Invocation, o *app.Order, rehearsal bool) error {
 	doc := map[string]any{cmp.Or(t.List, "containers"): append([]json.RawMessage{}, t.docs...), "failed": append([]NotDone{}, t.failed...), "op": o.Key()}
-	if len(t.failed) == 0 && a.JSON {
-		return a.Document(doc)
-	} else if len(t.failed) == 0 {
-		return nil
+	if len(t.failed) == 0 {
+		return a.Answer(doc)
 	}
 	code, verb := codeOfSeveral(t.succeeded, t.failed), "were"
 	switch {

@@ -39,15 +39,12 @@ func console(ctx context.Context, a *app.Invocation, name string, tail uint64, r
 	if err != nil {
 		return err
 	}
-	if a.JSON {
-		return a.Document(map[string]string{"container": name, "log": string(resp.GetData())})
-	}
-	data := resp.GetData()
+	text := string(resp.GetData())
 	if !raw && app.IsTerminal(a.Out) {
-		data = []byte(strings.Map(visible, string(data)))
+		text = strings.Map(visible, text)
 	}
-	_, err = a.Out.Write(data)
-	return err
+	a.Print("%s", text)
+	return a.Answer(map[string]string{"container": name, "log": string(resp.GetData())})
 }
 
 // visible keeps a container from driving the operator's terminal.

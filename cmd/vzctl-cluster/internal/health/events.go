@@ -61,10 +61,7 @@ func events(ctx context.Context, a *app.Invocation, object string, after uint64,
 			return err
 		}
 	}
-	if a.JSON {
-		return a.Document(all)
-	}
-	return nil
+	return a.Answer(all)
 }
 
 func printEvent(a *app.Invocation, e cluster.Event) error {

@@ -41,10 +41,7 @@ func notifySetCommand(a *app.Invocation) *cobra.Command {
 			}
 			req.OpKey, req.Name, req.Headers = o.Key(), args[0], strings.FieldsFunc(headers, func(r rune) bool { return r == '\n' })
 			resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.SetNotifyTarget, req)
-			if err != nil {
-				return err
-			}
-			return a.Result(json.RawMessage(resp.Json), "target %s is set; try it with 'notify test %[1]s'", req.Name)
+			return a.Report(err, json.RawMessage(resp.GetJson()), "target %s is set; try it with 'notify test %[1]s'", req.Name)
 		},
 	}
 	f := cmd.Flags()
@@ -107,10 +104,7 @@ func notifyTestCommand(a *app.Invocation) *cobra.Command {
 		Short: "have the leader send a test message now",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			resp, err := client.Query(cmd.Context(), a.API(), vzpb.ClusterClient.TestNotifyTarget, &vzpb.TestNotifyTargetRequest{Name: args[0]})
-			if err != nil {
-				return err
-			}
-			return a.Result(json.RawMessage(resp.Json), "target %s has accepted a test message", args[0])
+			return a.Report(err, json.RawMessage(resp.GetJson()), "target %s has accepted a test message", args[0])
 		},
 	}
 }
@@ -122,10 +116,7 @@ func notifyDeleteCommand(a *app.Invocation) *cobra.Command {
 		Short: "remove a target, with the notifications that wait for it",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.RemoveNotifyTarget, &vzpb.RemoveNotifyTargetRequest{OpKey: o.Key(), Name: args[0]})
-			if err != nil {
-				return err
-			}
-			return a.Result(json.RawMessage(resp.Json), "target %s is removed", args[0])
+			return a.Report(err, json.RawMessage(resp.GetJson()), "target %s is removed", args[0])
 		},
 	})
 }

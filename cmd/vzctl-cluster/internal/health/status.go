@@ -37,7 +37,7 @@ func status(ctx context.Context, a *app.Invocation) error {
 		return err
 	}
 	masters := app.Texts(s.Masters, func(m cluster.Master) string { return fmt.Sprintf("%s (%s)", m.ID, m.APIAddr) })
-	lines := [][2]string{
+	lines := app.Rows{
 		{"leader", leaderText(s)},
 		{"masters", strings.Join(masters, ", ")},
 		{"nodes", app.Counts(s.Nodes)},
@@ -47,9 +47,7 @@ func status(ctx context.Context, a *app.Invocation) error {
 		{"templates", fmt.Sprint(s.Templates)},
 		{"version", s.Version},
 	}
-	for _, alarm := range s.Alarms {
-		lines = append(lines, [2]string{"ALARM", alarm})
-	}
+	lines.Add("ALARM", s.Alarms...)
 	return a.Details(json.RawMessage(resp.GetJson()), lines)
 }
 

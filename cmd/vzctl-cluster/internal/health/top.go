@@ -1,12 +1,11 @@
 package health
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,12 +14,13 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // topDoc is one look at everything.
 type topDoc struct {
-	Nodes      []lookup.NodeDoc      `json:"nodes"`
+	Nodes      []client.NodeStatus   `json:"nodes"`
 	Containers []lookup.ContainerDoc `json:"containers"`
 }
 
@@ -48,26 +48,19 @@ func top(ctx context.Context, a *app.Invocation, every time.Duration, most int, 
 	for {
 		var d topDoc
 		var err error
-		if d.Nodes, err = lookup.Nodes(ctx, a, ""); err != nil {
+		if d.Nodes, err = client.Collect(a.API().Nodes(ctx)); err != nil {
 			return err
 		}
 		if d.Containers, err = lookup.Containers(ctx, a, "", ""); err != nil {
 			return err
 		}
 		d.sort()
-		if a.JSON {
-			return a.Document(d)
-		}
-		var screen bytes.Buffer
-		if err := d.print(&screen, most); err != nil {
-			return err
-		}
 		if once {
-			_, err = a.Out.Write(screen.Bytes())
-			return err
+			a.Print("%s", d.screen(most))
+			return a.Answer(d)
 		}
 		// Home, the lines with the rest of each cleared, then everything below cleared: nothing flickers.
-		text := bytes.ReplaceAll(screen.Bytes(), []byte("\n"), []byte("\x1b[K\n"))
+		text := strings.ReplaceAll(d.screen(most), "\n", "\x1b[K\n")
 		if _, err := fmt.Fprintf(a.Out, "\x1b[H%s\x1b[J", text); err != nil {
 			return err
 		}
@@ -78,7 +71,7 @@ func top(ctx context.Context, a *app.Invocation, every time.Duration, most int, 
 }
 
 // share is the load of a node as a part of what it has.
-func share(d lookup.NodeDoc) float64 {
+func share(d client.NodeStatus) float64 {
 	if d.Live == nil || d.Live.Load == nil || d.Info.Capacity.CPUMilli == 0 {
 		return 0
 	}
@@ -86,68 +79,39 @@ func share(d lookup.NodeDoc) float64 {
 }
 
 func (d *topDoc) sort() {
-	slices.SortStableFunc(d.Nodes, func(a, b lookup.NodeDoc) int { return cmp.Compare(share(b), share(a)) })
+	slices.SortStableFunc(d.Nodes, func(a, b client.NodeStatus) int { return cmp.Compare(share(b), share(a)) })
 	slices.SortStableFunc(d.Containers, func(a, b lookup.ContainerDoc) int {
 		x, y := app.OrZero(a.Load), app.OrZero(b.Load)
 		return cmp.Or(cmp.Compare(y.CPUMilli, x.CPUMilli), cmp.Compare(y.MemoryBytes, x.MemoryBytes))
 	})
 }
 
-func (d *topDoc) print(w io.Writer, most int) error {
-	load := func(n lookup.NodeDoc) *cluster.Load { return app.OrZero(n.Live).Load }
-	nodes := []cli.Column[lookup.NodeDoc]{
-		{Title: "NODE", Value: func(r lookup.NodeDoc) any { return r.Name }},
-		{Title: "STATUS", Value: func(r lookup.NodeDoc) any { return string(r.State) }},
-		loadColumn("CPU", load, func(r lookup.NodeDoc, _ cluster.Load) string { return fmt.Sprintf("%.0f%%", 100*share(r)) }),
-		loadColumn("WAITING", load, func(_ lookup.NodeDoc, l cluster.Load) string { return fmt.Sprintf("%.0f%%", 100*l.Pressure) }),
-		loadColumn("RAM", load, func(r lookup.NodeDoc, l cluster.Load) string {
-			return cli.HumanSize(l.MemoryBytes) + "/" + cli.HumanSize(r.Info.Capacity.MemoryBytes)
-		}),
-		loadColumn("DISK/S", load, func(_ lookup.NodeDoc, l cluster.Load) string { return cli.HumanSize(l.DiskBps) }),
-		loadColumn("NET/S", load, func(_ lookup.NodeDoc, l cluster.Load) string { return cli.HumanSize(l.NetBps) }),
-		{Title: "RUNNING", Right: true, Value: func(r lookup.NodeDoc) any {
-			if !r.Measured() {
-				return ""
-			}
-			return fmt.Sprint(r.Live.Running)
-		}},
-	}
-	if err := cli.Render(w, nodes, d.Nodes, true); err != nil {
-		return err
-	}
-	rows := slices.DeleteFunc(slices.Clone(d.Containers), func(c lookup.ContainerDoc) bool { return c.Status != cluster.ContainerRunning })
-	left := 0
-	if most > 0 && len(rows) > most {
-		rows, left = rows[:most], len(rows)-most
-	}
-	fmt.Fprintln(w)
-	its := func(c lookup.ContainerDoc) *cluster.Load { return c.Load }
-	containers := []cli.Column[lookup.ContainerDoc]{
-		{Title: "CTID", Right: true, Value: func(r lookup.ContainerDoc) any { return r.CTID }},
-		{Title: "NAME", Value: func(r lookup.ContainerDoc) any { return r.Name }},
-		{Title: "NODE", Value: func(r lookup.ContainerDoc) any { return r.Node }},
-		loadColumn("CPUS", its, func(_ lookup.ContainerDoc, l cluster.Load) string {
-			return fmt.Sprintf("%.2f", float64(l.CPUMilli)/1000)
-		}),
-		loadColumn("RAM", its, func(_ lookup.ContainerDoc, l cluster.Load) string { return cli.HumanSize(l.MemoryBytes) }),
-		loadColumn("DISK/S", its, func(_ lookup.ContainerDoc, l cluster.Load) string { return cli.HumanSize(l.DiskBps) }),
-		loadColumn("NET/S", its, func(_ lookup.ContainerDoc, l cluster.Load) string { return cli.HumanSize(l.NetBps) }),
-	}
-	if err := cli.Render(w, containers, rows, true); err != nil {
-		return err
-	}
-	if left > 0 {
-		fmt.Fprintf(w, "and %d more\n", left)
-	}
-	return nil
-}
-
-// loadColumn is empty while a row's load is not known.
-func loadColumn[T any](title string, load func(T) *cluster.Load, text func(T, cluster.Load) string) cli.Column[T] {
-	return cli.Column[T]{Title: title, Right: true, Text: func(r T) string {
-		if l := load(r); l != nil {
-			return text(r, *l)
+// screen leaves the figures of a row blank while its load is not known.
+func (d *topDoc) screen(most int) string {
+	percent := func(part float64) string { return fmt.Sprintf("%.0f%%", 100*part) }
+	size := cli.HumanSize
+	nodes := app.NewGrid("NODE", "STATUS", ">CPU", ">WAITING", ">RAM", ">DISK/S", ">NET/S", ">RUNNING")
+	for _, n := range d.Nodes {
+		running := app.When(lookup.Measured(n), fmt.Sprint(app.OrZero(n.Live).Running))
+		if l := app.OrZero(n.Live).Load; l != nil {
+			ram := size(l.MemoryBytes) + "/" + size(n.Info.Capacity.MemoryBytes)
+			nodes.Add(n.Name, n.State, percent(share(n)), percent(l.Pressure), ram, size(l.DiskBps), size(l.NetBps), running)
+		} else {
+			nodes.Add(n.Name, n.State, "", "", "", "", "", running)
 		}
-		return ""
-	}}
+	}
+	shown := slices.DeleteFunc(slices.Clone(d.Containers), func(c lookup.ContainerDoc) bool { return c.Status != cluster.ContainerRunning })
+	more := ""
+	if most > 0 && len(shown) > most {
+		shown, more = shown[:most], fmt.Sprintf("and %d more\n", len(shown)-most)
+	}
+	containers := app.NewGrid(">CTID", "NAME", "NODE", ">CPUS", ">RAM", ">DISK/S", ">NET/S")
+	for _, c := range shown {
+		if l := c.Load; l != nil {
+			containers.Add(c.CTID, c.Name, c.Node, fmt.Sprintf("%.2f", float64(l.CPUMilli)/1000), size(l.MemoryBytes), size(l.DiskBps), size(l.NetBps))
+		} else {
+			containers.Add(c.CTID, c.Name, c.Node, "", "", "", "")
+		}
+	}
+	return fmt.Sprintf("%s\n%s%s", nodes, containers, more)
 }

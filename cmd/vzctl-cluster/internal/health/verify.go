@@ -2,7 +2,6 @@ package health
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"time"
 
@@ -68,33 +67,15 @@ func lasting(first, later []cluster.Finding) []cluster.Finding {
 }
 
 func showFindings(a *app.Invocation, findings []cluster.Finding) error {
-	problems := 0
 	for _, f := range findings {
-		if f.Severity == cluster.Problem {
-			problems++
-		}
+		a.Print("%s %s: %s\n    %s\n    -> %s\n", f.Severity, f.Code, cli.Line(f.Object), cli.Line(f.Text), cli.Line(f.Do))
 	}
-	if a.JSON {
-		if err := a.Document(findings); err != nil {
-			return err
-		}
-	} else {
-		for _, f := range findings {
-			if _, err := fmt.Fprintf(a.Out, "%s %s: %s\n    %s\n    -> %s\n", f.Severity, f.Code, cli.Line(f.Object), cli.Line(f.Text), cli.Line(f.Do)); err != nil {
-				return err
-			}
-		}
-		if problems == 0 {
-			if _, err := fmt.Fprintln(a.Out, "no problems found"); err != nil {
-				return err
-			}
-		}
+	problems := app.Count(findings, func(f cluster.Finding) bool { return f.Severity == cluster.Problem })
+	if problems == 0 {
+		a.Say("no problems found")
 	}
-	switch problems {
-	case 0:
-		return nil
-	case 1:
-		return cli.Errorf(cli.Findings, "1 problem found")
+	if err := a.Answer(findings); err != nil || problems == 0 {
+		return err
 	}
-	return cli.Errorf(cli.Findings, "%d problems found", problems)
+	return cli.Errorf(cli.Findings, "%d problem%s found", problems, app.When(problems > 1, "s"))
 }

@@ -9,17 +9,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-const (
-	keyWait = time.Minute
-	keyPoll = 500 * time.Millisecond
-)
+const keyWait = time.Minute
 
 func GossipCommand(a *app.Invocation) *cobra.Command {
 	key := app.Parent("key", "the keys that the gossip is encrypted with", keyListCommand(a), keyRotateCommand(a),
@@ -27,10 +23,6 @@ func GossipCommand(a *app.Invocation) *cobra.Command {
 		keyStepCommand(a, "use KEY", "use", "encrypt with this key from now on; the one before still decrypts"),
 		keyStepCommand(a, "remove KEY", "remove", "remove a key that is not in use"))
 	return app.Parent("gossip", "the gossip among masters and nodes", key)
-}
-
-func gossipKeys(ctx context.Context, a *app.Invocation) (cluster.GossipKeys, error) {
-	return client.QueryRecord[cluster.GossipKeys](ctx, a.API(), vzpb.ClusterClient.GossipKeys, &vzpb.GossipKeysRequest{})
 }
 
 func changeKey(ctx context.Context, a *app.Invocation, op, action, id string) (cluster.GossipKeys, error) {
@@ -42,23 +34,20 @@ func keyListCommand(a *app.Invocation) *cobra.Command {
 		Use:   "list",
 		Short: "list the keys, and who has not confirmed the last change",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			k, err := gossipKeys(cmd.Context(), a)
-			if err != nil {
-				return err
-			}
-			return showKeys(a, k)
+			k, err := client.QueryRecord[cluster.GossipKeys](cmd.Context(), a.API(), vzpb.ClusterClient.GossipKeys, &vzpb.GossipKeysRequest{})
+			return showKeys(a, k, err)
 		},
 	}
 }
 
-func showKeys(a *app.Invocation, k cluster.GossipKeys) error {
-	var rows [][2]string
+// showKeys prints what every key command ends with.
+func showKeys(a *app.Invocation, k cluster.GossipKeys, err error) error {
+	if err != nil {
+		return err
+	}
+	var rows app.Rows
 	for _, key := range k.Keys {
-		text := "made " + app.Stamp(key.Created)
-		if key.InUse {
-			text += ", in use"
-		}
-		rows = append(rows, [2]string{key.ID, text})
+		rows.Add(key.ID, "made "+app.Stamp(key.Created)+app.When(key.InUse, ", in use"))
 	}
 	late := "everybody"
 	if l := k.Unconfirmed(); len(l) > 0 {
@@ -76,10 +65,7 @@ func keyStepCommand(a *app.Invocation, use, action, short string) *cobra.Command
 			"confirmed the one before, so it can be paused at any point for any length of time. 'gossip key rotate' does all of it",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			k, err := changeKey(cmd.Context(), a, o.Key(), action, strings.Join(args, ""))
-			if err != nil {
-				return err
-			}
-			return showKeys(a, k)
+			return showKeys(a, k, err)
 		},
 	})
 }
@@ -115,31 +101,21 @@ func rotateKey(ctx context.Context, a *app.Invocation, op string, patience time.
 	if err == nil && len(k.Keys) == 2 {
 		step("remove", k.Keys[1].ID)
 	}
-	if err != nil {
-		return err
-	}
-	return showKeys(a, k)
+	return showKeys(a, k, err)
 }
 
 // confirmedKeys waits until every member has confirmed the present keys.
 func confirmedKeys(ctx context.Context, a *app.Invocation, patience time.Duration) (cluster.GossipKeys, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for {
-		k, err := gossipKeys(ctx, a)
-		if err != nil {
-			return k, err
-		}
-		late := k.Unconfirmed()
-		if len(late) == 0 {
-			return k, nil
-		}
-		if wait.Sleep(ctx, keyPoll) != nil {
-			code, why := cli.Partial, "after "+patience.String()
-			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				code, why = cli.Interrupted, "interrupted"
-			}
-			return k, cli.Errorf(code, "%s: the keys are not confirmed by %s; gossip keeps working, and 'gossip key rotate' continues from here", why, strings.Join(late, ", "))
-		}
+	k, err := client.PollRecord(ctx, a.API(), vzpb.ClusterClient.GossipKeys, &vzpb.GossipKeysRequest{}, func(k cluster.GossipKeys) bool { return len(k.Unconfirmed()) == 0 })
+	late := k.Unconfirmed()
+	if len(late) == 0 || ctx.Err() == nil {
+		return k, err
 	}
+	code, why := cli.Partial, "after "+patience.String()
+	if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		code, why = cli.Interrupted, "interrupted"
+	}
+	return k, cli.Errorf(code, "%s: the keys are not confirmed by %s; gossip keeps working, and 'gossip key rotate' continues from here", why, strings.Join(late, ", "))
 }

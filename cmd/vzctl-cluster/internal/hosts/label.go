@@ -2,14 +2,10 @@ package hosts
 
 import (
 	"cmp"
-	"maps"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -39,52 +35,31 @@ longer hold stay where they are until they are moved; 'rebalance' shows what wou
 		}
 		req := &vzpb.LabelNodeRequest{OpKey: o.Key(), Name: args[0], Set: set, Remove: del}
 		resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.LabelNode, req)
-		if err != nil {
-			return err
-		}
-		d, err := lookup.NodeOf(resp)
-		if err != nil {
-			return err
-		}
-		d.Op = o.Key()
-		return a.Result(d, "node %s has %s", d.Name, cmp.Or(labelText(d.Labels), "no labels"))
+		d, unread := client.NodeOf(resp)
+		return a.Report(cmp.Or(err, unread), o.Doc(d), "node %s has %s", d.Name, cmp.Or(labelText(d.Labels), "no labels"))
 	}
 	return o.Command(cmd)
 }
 
 // labelText writes labels as they are given.
-func labelText(labels map[string]string) string {
-	var out []string
-	for _, k := range slices.Sorted(maps.Keys(labels)) {
-		out = append(out, k+"="+labels[k])
-	}
-	return strings.Join(out, ",")
-}
+func labelText(labels map[string]string) string { return app.Joined(app.Entries(labels, "%s=%s")) }
 
 // cordonCommand makes node cordon or node uncordon.
 func cordonCommand(a *app.Invocation, cordon bool) *cobra.Command {
 	var o app.Order
 	var reason string
 	cmd := &cobra.Command{Use: "uncordon NODE", Short: "let a node take new containers again"}
+	done := "takes new containers again"
 	if cordon {
+		done = "is cordoned: it takes no new containers"
 		cmd.Use, cmd.Short = "cordon NODE", "place no new containers on a node; existing ones stay"
 		cmd.Flags().StringVarP(&reason, "reason", "m", "", "the reason, shown to other users, `TEXT`")
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		req := &vzpb.CordonNodeRequest{OpKey: o.Key(), Name: args[0], Cordon: cordon, Reason: reason}
 		resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.CordonNode, req)
-		if err != nil {
-			return err
-		}
-		d, err := lookup.NodeOf(resp)
-		if err != nil {
-			return err
-		}
-		d.Op = o.Key()
-		if cordon {
-			return a.Result(d, "node %s is cordoned: it takes no new containers", d.Name)
-		}
-		return a.Result(d, "node %s takes new containers again", d.Name)
+		d, unread := client.NodeOf(resp)
+		return a.Report(cmp.Or(err, unread), o.Doc(d), "node %s %s", d.Name, done)
 	}
 	return o.Command(cmd)
 }

@@ -133,22 +133,12 @@ func awaitMaster(ctx context.Context, a *app.Invocation, id string, patience tim
 	}
 }
 
-func voters(docs []cluster.MasterInfo) (n int) {
-	for _, m := range docs {
-		if m.Voter {
-			n++
-		}
-	}
-	return n
+func voters(docs []cluster.MasterInfo) int {
+	return app.Count(docs, func(m cluster.MasterInfo) bool { return m.Voter })
 }
 
-func followers(docs []cluster.MasterInfo) (n int) {
-	for _, m := range docs {
-		if !m.Voter && !m.NotJoined {
-			n++
-		}
-	}
-	return n
+func followers(docs []cluster.MasterInfo) int {
+	return app.Count(docs, func(m cluster.MasterInfo) bool { return !m.Voter && !m.NotJoined })
 }
 
 func masterRemoveCommand(a *app.Invocation) *cobra.Command {
@@ -168,20 +158,11 @@ func masterRemoveCommand(a *app.Invocation) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &vzpb.RemoveMasterRequest{OpKey: o.Key(), Ids: args, Force: force}
 			docs, err := client.SubmitRecord[[]cluster.MasterInfo](cmd.Context(), a.API(), vzpb.ClusterClient.RemoveMaster, req)
-			if err != nil {
-				return err
-			}
-			return a.Result(docs, "%s removed; %d of %d masters vote", strings.Join(args, ", "), voters(docs), voters(docs)+followers(docs))
+			return a.Report(err, docs, "%s removed; %d of %d masters vote", strings.Join(args, ", "), voters(docs), voters(docs)+followers(docs))
 		},
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "even if an even number of voters remains")
 	return o.Command(cmd)
-}
-
-// stepDownDoc is the JSON document of a step-down.
-type stepDownDoc struct {
-	Was string `json:"was"`
-	Op  string `json:"op"`
 }
 
 func masterStepDownCommand(a *app.Invocation) *cobra.Command {
@@ -193,10 +174,7 @@ func masterStepDownCommand(a *app.Invocation) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			req := &vzpb.StepDownRequest{OpKey: o.Key(), To: to}
 			resp, err := client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.StepDown, req)
-			if err != nil {
-				return err
-			}
-			return a.Result(stepDownDoc{resp.GetWas(), o.Key()}, "master %s has handed over", resp.GetWas())
+			return a.Report(err, map[string]string{"was": resp.GetWas(), "op": o.Key()}, "master %s has handed over", resp.GetWas())
 		},
 	}
 	cmd.Flags().StringVar(&to, "to", "", "the next leader, `ID` (default: the most up-to-date master)")

@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/recovery"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 )
@@ -26,7 +27,7 @@ func NodeCommand(a *app.Invocation) *cobra.Command {
 }
 
 // gossipText is what gossip says of a node, with a mark if the lease says something else.
-func gossipText(d lookup.NodeDoc) string {
+func gossipText(d client.NodeStatus) string {
 	switch {
 	case d.Gossip == nil:
 		return ""
@@ -36,7 +37,7 @@ func gossipText(d lookup.NodeDoc) string {
 	return string(d.Gossip.State)
 }
 
-func leaseText(d lookup.NodeDoc) string {
+func leaseText(d client.NodeStatus) string {
 	switch {
 	case d.Live == nil:
 		return ""
@@ -49,17 +50,17 @@ func leaseText(d lookup.NodeDoc) string {
 func nodeListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the nodes"}
 	return app.Listing(a, cmd, nodeColumns(), "name,status,lease,gossip,cordoned,running,cpus,ram,disk,criu,kernel,address",
-		func(ctx context.Context, _ []string, l *app.ListFlags) ([]lookup.NodeDoc, error) {
-			docs, err := lookup.Nodes(ctx, a, "")
-			if slices.ContainsFunc(docs, func(d lookup.NodeDoc) bool { return d.Maintenance.State != "" }) {
+		func(ctx context.Context, _ []string, l *app.ListFlags) ([]client.NodeStatus, error) {
+			docs, err := client.Collect(a.API().Nodes(ctx))
+			if slices.ContainsFunc(docs, func(d client.NodeStatus) bool { return d.Maintenance.State != "" }) {
 				l.Standard += ",maintenance"
 			}
 			return docs, err
 		})
 }
 
-func nodeColumns() []cli.Column[lookup.NodeDoc] {
-	type d = lookup.NodeDoc
+func nodeColumns() []cli.Column[client.NodeStatus] {
+	type d = client.NodeStatus
 	size := func(name, title, help string, f func(d) uint64) cli.Column[d] {
 		return cli.Column[d]{Name: name, Title: title, Help: help, Right: true, Value: func(r d) any { return f(r) },
 			Text: func(r d) string { return cli.HumanSize(f(r)) }}
@@ -67,16 +68,8 @@ func nodeColumns() []cli.Column[lookup.NodeDoc] {
 	live := func(r d) cluster.NodeLive { return app.OrZero(r.Live) }
 	// figure shows nothing for a node that does not report.
 	figure := func(c cli.Column[d]) cli.Column[d] {
-		show := c.Text
-		c.Text = func(r d) string {
-			switch {
-			case !r.Measured():
-				return ""
-			case show == nil:
-				return fmt.Sprint(c.Value(r))
-			}
-			return show(r)
-		}
+		cell := c.Cell
+		c.Text = func(r d) string { return app.When(lookup.Measured(r), cell(r)) }
 		return c
 	}
 	return []cli.Column[d]{
@@ -118,12 +111,11 @@ func nodeShowCommand(a *app.Invocation) *cobra.Command {
 }
 
 func nodeShow(ctx context.Context, a *app.Invocation, name string) error {
-	docs, err := lookup.Nodes(ctx, a, name)
+	d, err := a.API().Node(ctx, name)
 	if err != nil {
 		return err
 	}
-	d := docs[0]
-	rows := [][2]string{
+	rows := app.Rows{
 		{"node", d.Name}, {"status", string(d.State)}, {"cordoned", cordonText(d)}, {"maintenance", string(d.Maintenance.State)}, {"labels", labelText(d.Labels)},
 		{"address", d.Info.Address}, {"cpus", cli.FormatThousandths(d.Info.Capacity.CPUMilli)},
 		{"ram", cli.HumanSize(d.Info.Capacity.MemoryBytes)}, {"disk", cli.HumanSize(d.Info.Capacity.DiskBytes)},
@@ -131,43 +123,36 @@ func nodeShow(ctx context.Context, a *app.Invocation, name string) error {
 		{"arch", d.Info.Features.Arch}, {"version", d.Info.Version}, {"boot id", d.BootID},
 		{"agent starts", fmt.Sprint(d.AgentStarts)}, {"changed", app.Stamp(d.Changed)},
 	}
-	if why := d.Info.Features.NotLive; why != "" {
-		rows = append(rows, [2]string{"live migration", "no: " + why})
-	}
+	rows.AddIf(d.Info.Features.NotLive != "", "live migration", "no: %s", d.Info.Features.NotLive)
 	rows = append(rows, hostNetRows(d.Info.Net)...)
 	for _, s := range d.Info.Storage {
-		rows = append(rows, [2]string{"shared storage", s.Name + ", id " + s.ID})
+		rows.Add("shared storage", s.Name+", id "+s.ID)
 	}
 	for _, p := range d.Info.Paths {
-		rows = append(rows, [2]string{"host path", strings.TrimSpace(p.Path + ": " + p.ID + " " + p.Options)})
+		rows.Add("host path", strings.TrimSpace(p.Path+": "+p.ID+" "+p.Options))
 	}
-	if d.Parked {
-		rows = append(rows, [2]string{"parked", "yes: its containers run on without a lease, and are started nowhere else"})
-	}
+	rows.AddIf(d.Parked, "parked", "yes: its containers run on without a lease, and are started nowhere else")
 	if g := d.Gossip; g != nil {
-		rows = append(rows, [2]string{"gossip", gossipLine(d)}, [2]string{"gossip address", g.Address})
+		rows.Add("gossip", gossipLine(d))
+		rows.Add("gossip address", g.Address)
 	}
 	if l := d.Live; l != nil {
-		rows = append(rows, [2]string{"last report", app.Stamp(l.LastReport)}, [2]string{"lease left", l.LeaseLeft.Round(100 * time.Millisecond).String()})
-	}
-	if l := d.Live; d.Measured() {
-		rows = append(rows, [2]string{"ram used", cli.HumanSize(l.Usage.MemoryBytes)}, [2]string{"disk used", cli.HumanSize(l.Usage.DiskBytes)},
-			[2]string{"running", fmt.Sprint(l.Running)},
-			[2]string{"host load", fmt.Sprintf("CPU %d %%, memory %d %%, disk %d %%", l.Host.Load.CPU, l.Host.Load.Memory, l.Host.Load.Disk)})
-		if l.Load != nil {
-			rows = append(rows, [2]string{"load", app.LoadText(*l.Load)})
+		rows.Add("last report", app.Stamp(l.LastReport))
+		rows.Add("lease left", l.LeaseLeft.Round(100*time.Millisecond).String())
+		if !l.Silent {
+			rows.Add("ram used", cli.HumanSize(l.Usage.MemoryBytes))
+			rows.Add("disk used", cli.HumanSize(l.Usage.DiskBytes))
+			rows.Add("running", fmt.Sprint(l.Running))
+			rows.Add("host load", fmt.Sprintf("CPU %d %%, memory %d %%, disk %d %%", l.Host.Load.CPU, l.Host.Load.Memory, l.Host.Load.Disk))
+			rows.Add("load", app.LoadText(l.Load))
 		}
-	}
-	if l := d.Live; l != nil {
-		for _, c := range l.Copies {
-			rows = append(rows, [2]string{"copy", copyText(c)})
-		}
+		rows.Add("copy", app.Texts(l.Copies, copyText)...)
 	}
 	return a.Details(d, rows)
 }
 
 // gossipLine says since when gossip has its opinion, and what the lease says against it.
-func gossipLine(d lookup.NodeDoc) string {
+func gossipLine(d client.NodeStatus) string {
 	text := string(d.Gossip.State)
 	if !d.Gossip.Since.IsZero() {
 		text += " since " + app.Stamp(d.Gossip.Since)
@@ -178,7 +163,7 @@ func gossipLine(d lookup.NodeDoc) string {
 	return text
 }
 
-func cordonText(d lookup.NodeDoc) string {
+func cordonText(d client.NodeStatus) string {
 	if d.Cordoned && d.CordonReason != "" {
 		return "yes: " + d.CordonReason
 	}
@@ -197,21 +182,15 @@ func copyText(c cluster.CopyInfo) string {
 }
 
 // hostNetRows are the lines of node show about the host's bridges and firewall.
-func hostNetRows(n cluster.NodeNet) (rows [][2]string) {
+func hostNetRows(n cluster.NodeNet) (rows app.Rows) {
 	h := n.Host
 	if h.DefaultBridge == "" {
 		return nil
 	}
 	created := slices.DeleteFunc(slices.Clone(n.Networks), func(name string) bool { return name == cluster.DefaultNetwork })
-	rows = [][2]string{{"default bridge", h.DefaultBridge}, {"bridges", strings.Join(h.Bridges, " ")}, {"networks", strings.Join(created, " ")}}
-	if h.Gateway.IsValid() {
-		rows = append(rows, [2]string{"fixed gateway", h.Gateway.String() + " is on its default bridge; the cluster cannot move it"})
-	}
-	for _, why := range h.Problems() {
-		rows = append(rows, [2]string{"network problem", why})
-	}
-	if h.Untested != "" {
-		rows = append(rows, [2]string{"firewall", "not tested in full: " + h.Untested})
-	}
+	rows = app.Rows{{"default bridge", h.DefaultBridge}, {"bridges", strings.Join(h.Bridges, " ")}, {"networks", strings.Join(created, " ")}}
+	rows.AddIf(h.Gateway.IsValid(), "fixed gateway", "%s is on its default bridge; the cluster cannot move it", h.Gateway)
+	rows.Add("network problem", h.Problems()...)
+	rows.AddIf(h.Untested != "", "firewall", "not tested in full: %s", h.Untested)
 	return rows
 }

@@ -164,11 +164,7 @@ func NewImporter(a *app.Invocation, o importer.Options) (m *importer.Importer, d
 		progress.Close()
 		a.Warn(format, args...)
 	}}
-	m.Note = func(n foreign.Note) {
-		if !a.JSON {
-			fmt.Fprintln(a.Out, cli.Line(fmt.Sprintf("no equivalent: %s=%q: %s", n.Parameter, n.Value, n.Reason)))
-		}
-	}
+	m.Note = func(n foreign.Note) { a.Say("no equivalent: %s=%q: %s", n.Parameter, n.Value, n.Reason) }
 	return m, progress.Close
 }
 

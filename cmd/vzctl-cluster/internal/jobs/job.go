@@ -43,11 +43,8 @@ func Command(a *app.Invocation) *cobra.Command {
 
 func jobShow(ctx context.Context, a *app.Invocation, key string) error {
 	if isJobID(key) {
-		job, err := follow.FindJob(ctx, a, key)
-		if err != nil {
-			return err
-		}
-		return a.Result(job, "%s", follow.JobLine(job))
+		job, err := a.API().Job(ctx, key)
+		return a.Report(err, job, "%s", follow.JobLine(job))
 	}
 	op, err := follow.Operation(ctx, a, key)
 	if err != nil {
@@ -57,30 +54,26 @@ func jobShow(ctx context.Context, a *app.Invocation, key string) error {
 	state := ""
 	switch subject := declared.Subject(op); {
 	case declared.Job(op) == vzpb.Operation_MIGRATION:
-		m, err := migration.ByID(ctx, a, op.Object)
-		if err != nil && cli.AsError(err).Code != cli.NotFound {
-			return err
-		}
-		if err == nil {
+		var m migration.Doc
+		if m, err = migration.ByID(ctx, a, op.Object); err == nil {
 			doc.Migration, state = &m, migration.Headline(m)
 		}
 	case declared.HasRecord(declared.Job(op)):
-		job, err := follow.FindJob(ctx, a, subject)
-		if err == nil {
+		var job cluster.Job
+		if job, err = a.API().Job(ctx, subject); err == nil {
 			doc.Job, state = &job, follow.JobLine(job)
-		} else if !client.Is(err, cli.NotFound) {
-			return err
 		}
 	case subject == "container/"+op.Object:
-		c, err := lookup.Container(ctx, a, op.Object)
-		if err != nil && cli.AsError(err).Code != cli.NotFound {
-			return err
-		}
-		if state = "the container is gone"; err == nil {
+		var c lookup.ContainerDoc
+		state = "the container is gone"
+		if c, err = lookup.Container(ctx, a, op.Object); err == nil {
 			doc.Container, state = &c, "container "+cli.Title(&c.Container)+" is "+string(c.State)+" on "+c.Node
 		}
 	}
-	return a.Details(doc, [][2]string{
+	if err != nil && !client.Is(err, cli.NotFound) {
+		return err
+	}
+	return a.Details(doc, app.Rows{
 		{"key", op.Key}, {"operation", path.Base(op.Method)}, {"accepted", app.Stamp(op.Created)}, {"object", op.Object}, {"now", state},
 	})
 }

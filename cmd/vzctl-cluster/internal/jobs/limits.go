@@ -23,11 +23,8 @@ func jobLimitsCommand(a *app.Invocation) *cobra.Command {
 				req.OpKey = o.Key()
 				l, err = client.Submit(cmd.Context(), a.API(), vzpb.ClusterClient.SetMigrationLimits, req)
 			}
-			if err != nil {
-				return err
-			}
-			return a.Result(cluster.MigrationLimits{Inbound: int(l.Inbound), Outbound: int(l.Outbound)},
-				"per node: %d migrations in, %d out, 1 switchover", l.Inbound, l.Outbound)
+			return a.Report(err, cluster.MigrationLimits{Inbound: int(l.GetInbound()), Outbound: int(l.GetOutbound())},
+				"per node: %d migrations in, %d out, 1 switchover", l.GetInbound(), l.GetOutbound())
 		},
 	}
 	cmd.Flags().Var(app.Parsed("N", &req.Inbound, app.UpTo[uint32](cluster.MaxMigrationLimit)), "in", "incoming migrations per node, 1 to 64; initially 2")

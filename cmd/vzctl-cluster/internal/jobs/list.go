@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -23,7 +23,7 @@ func jobListCommand(a *app.Invocation) *cobra.Command {
 	cmd.Flags().BoolVarP(&all, "all", "a", false, "finished ones, too")
 	return app.Listing(a, cmd, jobColumns(), "id,state,done,total,created,summary,reason",
 		func(ctx context.Context, _ []string, l *app.ListFlags) ([]cluster.Job, error) {
-			jobs, err := follow.Jobs(ctx, a, "", all)
+			jobs, err := client.Collect(a.API().Jobs(ctx, all))
 			slices.SortStableFunc(jobs, func(x, y cluster.Job) int { return x.Created.Compare(y.Created) })
 			l.Sort = cmp.Or(l.Sort, "created")
 			return jobs, err

@@ -95,10 +95,7 @@ func jobResult(ctx context.Context, a *app.Invocation, o *app.Order, ref string)
 		return migration.Migrated(a, d)
 	}
 	job, err := follow.Job(ctx, a, o, ref)
-	if err := cmp.Or(err, follow.Unfinished(o, job)); err != nil {
-		return err
-	}
-	return a.Result(job, "%s", follow.JobLine(job))
+	return a.Report(cmp.Or(err, follow.Unfinished(o, job)), job, "%s", follow.JobLine(job))
 }
 
 // jobAwaitTask waits for the task that an operation has opened.
@@ -111,7 +108,7 @@ func jobAwaitTask(ctx context.Context, a *app.Invocation, o *app.Order, op clust
 		return err
 	}
 	if from := d.Task.Source; from.ID != "" {
-		if d, err = backups.AwaitRestore(ctx, a, o, d); err != nil {
+		if d, err = follow.Restore(ctx, a, o, d); err != nil {
 			return err
 		}
 		return backups.Restored(a, o, d, from)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 )
 
 // completeTime is how long the shell's completion may look for a master: nobody waits longer for a Tab.
@@ -51,8 +52,10 @@ func CompleteContainers(a *app.Invocation) cobra.CompletionFunc {
 
 // CompleteNodes completes names of nodes.
 func CompleteNodes(a *app.Invocation) cobra.CompletionFunc {
-	list := func(ctx context.Context, _ []string) ([]NodeDoc, error) { return Nodes(ctx, a, "") }
-	return Suggest(a, list, func(d NodeDoc) []string { return []string{d.Name} })
+	list := func(ctx context.Context, _ []string) ([]client.NodeStatus, error) {
+		return client.Collect(a.API().Nodes(ctx))
+	}
+	return Suggest(a, list, func(d client.NodeStatus) []string { return []string{d.Name} })
 }
 
 // CompletePart completes a container, and then the name of something in it.

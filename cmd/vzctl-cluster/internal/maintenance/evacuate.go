@@ -112,9 +112,11 @@ func prepareEvacuation(a *app.Invocation, cmd *cobra.Command, o *app.Order, req 
 			return err
 		}
 	}
-	if err := printPrepared(a, d.Containers); err != nil {
-		return err
+	g := app.NewGrid(">CTID", "NAME", "NODE", "STANDBY", "NOTE")
+	for _, p := range d.Containers {
+		g.Add(p.CTID, p.Name, p.Node, p.Standby, p.Note)
 	}
+	a.PrintGrid(g)
 	if !o.DryRun && slices.ContainsFunc(d.Containers, func(p cluster.Prepared) bool { return p.Unprepared }) {
 		return &cli.Error{Code: cli.Partial, Op: d.Op, Details: d, Message: "some containers have no replica on their target, so their moves will send all files; their notes say why"}
 	}
@@ -144,17 +146,4 @@ func awaitReplicas(ctx context.Context, a *app.Invocation, o *app.Order, all []c
 		}
 	}
 	return nil
-}
-
-func printPrepared(a *app.Invocation, all []cluster.Prepared) error {
-	if a.JSON || len(all) == 0 {
-		return nil
-	}
-	return cli.Render(a.Out, []cli.Column[cluster.Prepared]{
-		{Title: "CTID", Right: true, Value: func(p cluster.Prepared) any { return p.CTID }},
-		{Title: "NAME", Value: func(p cluster.Prepared) any { return p.Name }},
-		{Title: "NODE", Value: func(p cluster.Prepared) any { return p.Node }},
-		{Title: "STANDBY", Value: func(p cluster.Prepared) any { return p.Standby }},
-		{Title: "NOTE", Value: func(p cluster.Prepared) any { return p.Note }},
-	}, all, true)
 }

@@ -168,11 +168,11 @@ func followMaintenance(ctx context.Context, a *app.Invocation, o *app.Order, d m
 	}
 	ctx, cancel := o.Limit(ctx)
 	defer cancel()
-	show := newMonitor(a)
-	defer show.close()
-	show.update(d.MaintenanceStatus)
+	bar := a.NewBar(d.Summary())
+	defer bar.Close()
+	monitor(bar, d.MaintenanceStatus)
 	var err error
-	if d.MaintenanceStatus, err = a.API().AwaitMaintenance(ctx, d.MaintenanceStatus, show.update); err != nil {
+	if d.MaintenanceStatus, err = a.API().AwaitMaintenance(ctx, d.MaintenanceStatus, func(s cluster.MaintenanceStatus) { monitor(bar, s) }); err != nil {
 		return d, detachedFrom(ctx, err, d.Op, fmt.Sprintf("the job continues; follow it with 'vzctl-cluster %s --monitor'", d.Summary()))
 	}
 	return d, nil

@@ -19,10 +19,10 @@ func TestMonitor(t *testing.T) {
 		}},
 		InFlight: []cluster.MoveProgress{{CTID: "102", From: "n1", To: "n3", Phase: cluster.PhaseCopy, DoneBytes: 3 << 20, TotalBytes: 8 << 20, RateBPS: 1 << 20}}}
 	show := func(w io.Writer) {
-		m := newMonitor(&app.Invocation{Err: w})
-		m.update(s)
-		m.update(s)
-		m.close()
+		bar := (&app.Invocation{Err: w}).NewBar("")
+		monitor(bar, s)
+		monitor(bar, s)
+		bar.Close()
 	}
 
 	var plain strings.Builder

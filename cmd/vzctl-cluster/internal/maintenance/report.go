@@ -14,16 +14,11 @@ import (
 
 // printMaintenance prints a plan, or the result of a job.
 func printMaintenance(a *app.Invocation, d maintenanceDoc) error {
-	if a.JSON {
-		return a.Document(d)
-	}
 	planned := d.State == cluster.JobPlanned
 	if a.Brief() && !planned && d.Kind != cluster.Rehearsal {
 		printExceptions(a, d.Maintenance)
-	} else if len(d.Moves) > 0 {
-		if err := cli.Render(a.Out, moveColumns(planned, d.Kind == cluster.Rehearsal, d.Moves), d.Moves, true); err != nil {
-			return err
-		}
+	} else {
+		a.PrintGrid(moveGrid(planned, d.Kind == cluster.Rehearsal, d.Moves))
 	}
 	footer := resultFooter(d)
 	if planned {
@@ -31,8 +26,8 @@ func printMaintenance(a *app.Invocation, d maintenanceDoc) error {
 	} else if d.Kind == cluster.Rehearsal {
 		footer = rehearsalFooter(d)
 	}
-	_, err := fmt.Fprintln(a.Out, strings.Join(append(gatewayLines(d.Maintenance), footer...), "\n"))
-	return err
+	a.Print("%s\n", strings.Join(append(gatewayLines(d.Maintenance), footer...), "\n"))
+	return a.Answer(d)
 }
 
 // printExceptions stands for the table of a finished job: the containers that have not simply moved, and the longest downtime.
@@ -47,40 +42,31 @@ func printExceptions(a *app.Invocation, job cluster.Maintenance) {
 			if mv.Committed {
 				what += ", now on " + mv.To
 			}
-			title := cli.Title(&cluster.Container{CTID: mv.CTID, Name: mv.Name})
-			fmt.Fprintln(a.Out, cli.Line(strings.TrimSuffix("container "+title+": "+what+": "+mv.Reason, ": ")))
+			a.Say("container %s: %s", app.Title(mv.CTID, mv.Name), strings.TrimSuffix(what+": "+mv.Reason, ": "))
 		}
 		if mv.Mode != cluster.ModeCold {
 			longest = max(longest, mv.Actual.Downtime)
 		}
 	}
 	if longest > 0 {
-		fmt.Fprintln(a.Out, "longest downtime", longest.Round(time.Millisecond))
+		a.Say("longest downtime %v", longest.Round(time.Millisecond))
 	}
 }
 
-func moveColumns(planned, rehearsal bool, moves []cluster.PlannedMove) []cli.Column[cluster.PlannedMove] {
-	type move = cluster.PlannedMove
-	prefix, cost := "", func(mv move) cluster.MoveCost { return mv.Actual }
-	if planned {
-		prefix, cost = "EST_", func(mv move) cluster.MoveCost { return mv.Estimate }
+func moveGrid(planned, rehearsal bool, moves []cluster.PlannedMove) *app.Grid {
+	estimated := app.When(planned, "EST_")
+	g := app.NewGrid(">STAGE", ">CTID", "NAME", "FROM", "TO", "MODE", ">"+estimated+"BYTES", ">"+estimated+"DOWNTIME", "RESULT", "NOTE")
+	g.HideIf(!planned || !slices.ContainsFunc(moves, func(mv cluster.PlannedMove) bool { return mv.Stage > 0 }), "STAGE")
+	g.HideIf(planned, "RESULT")
+	for _, mv := range moves {
+		cost, mode, to := mv.Actual, moveMode(mv), app.When(mv.Committed || rehearsal, mv.To)
+		if planned {
+			cost, mode, to = mv.Estimate, cmp.Or(mode, string(mv.State)), mv.To
+		}
+		stage, bytes := app.When(mv.To != "", fmt.Sprint(mv.Stage+1)), app.When(cost.Bytes > 0, cli.HumanSize(cost.Bytes))
+		g.Add(stage, mv.CTID, mv.Name, mv.From, to, mode, bytes, moveDowntime(mv, cost), mv.State, mv.Reason)
 	}
-	cols := []cli.Column[move]{
-		{Title: "CTID", Right: true, Value: func(mv move) any { return mv.CTID }},
-		{Title: "NAME", Value: func(mv move) any { return mv.Name }},
-		{Title: "FROM", Value: func(mv move) any { return mv.From }},
-		{Title: "TO", Value: func(mv move) any { return app.When(planned || mv.Committed || rehearsal, mv.To) }},
-		{Title: "MODE", Value: func(mv move) any { return cmp.Or(moveMode(mv), app.When(planned, string(mv.State))) }},
-		{Title: prefix + "BYTES", Right: true, Value: func(mv move) any { return app.When(cost(mv).Bytes > 0, cli.HumanSize(cost(mv).Bytes)) }},
-		{Title: prefix + "DOWNTIME", Right: true, Value: func(mv move) any { return moveDowntime(mv, cost(mv)) }},
-	}
-	if planned && slices.ContainsFunc(moves, func(mv move) bool { return mv.Stage > 0 }) {
-		cols = slices.Insert(cols, 0, cli.Column[move]{Title: "STAGE", Right: true, Value: func(mv move) any { return app.When(mv.To != "", fmt.Sprint(mv.Stage+1)) }})
-	}
-	if !planned {
-		cols = append(cols, cli.Column[move]{Title: "RESULT", Value: func(mv move) any { return string(mv.State) }})
-	}
-	return append(cols, cli.Column[move]{Title: "NOTE", Value: func(mv move) any { return mv.Reason }})
+	return g
 }
 
 func moveMode(mv cluster.PlannedMove) string {
@@ -120,12 +106,7 @@ func rehearsalFooter(d maintenanceDoc) []string {
 
 // relaxedFooter counts the containers of an evacuation that break a rule, or will.
 func relaxedFooter(d maintenanceDoc) []string {
-	n := 0
-	for _, mv := range d.Moves {
-		if len(mv.Relaxed) > 0 && (mv.Committed || mv.State.Open()) {
-			n++
-		}
-	}
+	n := app.Count(d.Moves, func(mv cluster.PlannedMove) bool { return len(mv.Relaxed) > 0 && (mv.Committed || mv.State.Open()) })
 	if n == 0 || d.Kind != cluster.Evacuation {
 		return nil
 	}

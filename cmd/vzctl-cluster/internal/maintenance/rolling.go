@@ -120,12 +120,10 @@ func beginRolling(ctx context.Context, a *app.Invocation, req *vzpb.StartRolling
 	if !dryRun {
 		return doc.Rolling, nil
 	}
-	if !a.JSON && len(moves) > 0 {
-		err = cli.Render(a.Out, moveColumns(true, false, moves), moves, true)
-	}
+	a.PrintGrid(moveGrid(true, false, moves))
 	if planned < len(doc.Nodes) {
 		return doc.Rolling, &cli.Error{Code: cli.Conflict, Retryable: true, Details: doc,
 			Message: fmt.Sprintf("only %d of %d nodes could be planned, so it is not known whether all can be emptied; try again, or name fewer", planned, len(doc.Nodes))}
 	}
-	return doc.Rolling, cmp.Or(err, a.Result(doc, "%d of %d nodes can be emptied, each planned from the cluster as it is now; nothing was changed", planned, len(doc.Nodes)))
+	return doc.Rolling, a.Result(doc, "%d of %d nodes can be emptied, each planned from the cluster as it is now; nothing was changed", planned, len(doc.Nodes))
 }

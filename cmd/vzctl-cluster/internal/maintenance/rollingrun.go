@@ -22,12 +22,12 @@ type rollingRunner struct {
 	a            *app.Invocation
 	job          cluster.Rolling
 	key, command string
-	lines        *monitor
+	lines        *app.Bar
 	followed     map[string]bool // evacuations, by ID
 }
 
 func runRolling(ctx context.Context, a *app.Invocation, job cluster.Rolling, key, command string) error {
-	r := &rollingRunner{a, job, key, command, &monitor{w: a.Err, shown: map[string]string{}}, map[string]bool{}}
+	r := &rollingRunner{a, job, key, command, a.NewLog(), map[string]bool{}}
 	for r.job.State.Open() {
 		if r.job.Runner != key {
 			return cli.Errorf(cli.UnknownOutcome, "job rolling/%s was resumed by another client, which runs the command from now on", job.ID)
@@ -81,13 +81,13 @@ func (r *rollingRunner) step(ctx context.Context) error {
 	}
 	r.job = job
 	for _, node := range job.At(cluster.RollingChecking) {
-		r.lines.say(node, "", node+": checking its health")
+		r.lines.Tell(node, "checking", node+": checking its health")
 	}
 	for _, node := range job.At(cluster.RollingDone) {
-		r.lines.say(node, "", node+": back in service")
+		r.lines.Tell(node, "done", node+": back in service")
 	}
 	if job.State.Open() && job.Reason != "" {
-		r.lines.say("", "", job.Reason)
+		r.lines.Tell("", job.Reason, job.Reason)
 	}
 	return nil
 }
@@ -101,7 +101,7 @@ func (r *rollingRunner) service(ctx context.Context, nodes []string) (err error)
 		if granted, err = r.tell(ctx, &vzpb.ControlRollingRequest{Action: "begin", Node: node}); !granted {
 			break
 		}
-		r.lines.say(node, "", node+": drained, running the command")
+		r.lines.Tell(node, "drained", node+": drained, running the command")
 		started++
 		go func() {
 			cmd := exec.Command("/bin/sh", "-c", r.command)

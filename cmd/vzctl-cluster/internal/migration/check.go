@@ -53,28 +53,24 @@ func check(ctx context.Context, a *app.Invocation, name, node, to string) error 
 	docs, blocked := []CheckDoc{}, 0
 	for _, c := range containers {
 		blockers, err := a.API().Check(ctx, c.CTID, to)
-		d := CheckDoc{c.CTID, c.Name, c.Node, blockers}
-		if err == nil && !a.JSON {
-			_, err = fmt.Fprint(a.Out, d.Text())
-		}
 		if err != nil {
 			return err
 		}
+		d := CheckDoc{c.CTID, c.Name, c.Node, blockers}
+		a.Print("%s", d.Text())
 		docs, blocked = append(docs, d), blocked+min(len(d.Blockers), 1)
 	}
-	if a.JSON {
-		err = a.Document(docs)
-	} else if len(docs) == 0 {
-		_, err = fmt.Fprintln(a.Out, cli.Line("no containers on "+node))
+	if len(docs) == 0 {
+		a.Say("no containers on %s", node)
 	}
-	if err == nil && blocked > 0 {
-		return cli.Errorf(cli.Findings, "%d of %d container(s) cannot be moved live", blocked, len(docs))
+	if err := a.Answer(docs); err != nil || blocked == 0 {
+		return err
 	}
-	return err
+	return cli.Errorf(cli.Findings, "%d of %d container(s) cannot be moved live", blocked, len(docs))
 }
 
 func (d CheckDoc) Text() string {
-	title := cli.Line("container " + cli.Title(&cluster.Container{CTID: d.CTID, Name: d.Name}))
+	title := cli.Line("container " + app.Title(d.CTID, d.Name))
 	if len(d.Blockers) == 0 {
 		return title + ": no blockers\n"
 	}

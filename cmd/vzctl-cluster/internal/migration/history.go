@@ -189,29 +189,19 @@ func printStats(a *app.Invocation, docs []Doc) error {
 		all = append(all, d.Migration)
 	}
 	d := sumUp(all)
-	if a.JSON {
-		return a.Document(d)
-	}
-	if err := a.Pairs([][2]string{
+	a.Print("%s", app.Rows{
 		{"moved", fmt.Sprint(d.Moved)}, {"of them restarted", fmt.Sprint(d.Lost)}, {"aborted", fmt.Sprint(d.Aborted)}, {"under way", fmt.Sprint(d.Open)},
 		{"rehearsals", app.Nonzero(uint64(d.Rehearsals), "")},
 		{"foreseen", fmt.Sprintf("%d of %d had at most 1.5 times the estimated downtime", d.Foreseen, d.Expected)},
-	}); err != nil || d.Moved == 0 {
-		return err
+	})
+	if d.Moved > 0 {
+		ms := func(n int64) string { return cli.Millis(time.Duration(n)) }
+		size := func(n int64) string { return cli.HumanSize(uint64(n)) }
+		g := app.NewGrid("OF EACH", ">MEDIAN", ">P90", ">WORST")
+		g.Add("frozen", ms(d.Frozen.Median), ms(d.Frozen.P90), ms(d.Frozen.Worst))
+		g.Add("total", ms(d.Total.Median), ms(d.Total.P90), ms(d.Total.Worst))
+		g.Add("bytes", size(d.Bytes.Median), size(d.Bytes.P90), size(d.Bytes.Worst))
+		a.PrintGrid(g)
 	}
-	type row struct {
-		what string
-		spread
-		show func(int64) string
-	}
-	ms := func(n int64) string { return cli.Millis(time.Duration(n)) }
-	column := func(title string, of func(row) int64) cli.Column[row] {
-		return cli.Column[row]{Title: title, Right: true, Value: func(r row) any { return r.show(of(r)) }}
-	}
-	return cli.Render(a.Out, []cli.Column[row]{
-		{Title: "OF EACH", Value: func(r row) any { return r.what }},
-		column("MEDIAN", func(r row) int64 { return r.Median }),
-		column("P90", func(r row) int64 { return r.P90 }),
-		column("WORST", func(r row) int64 { return r.Worst }),
-	}, []row{{"frozen", d.Frozen, ms}, {"total", d.Total, ms}, {"bytes", d.Bytes, func(n int64) string { return cli.HumanSize(uint64(n)) }}}, true)
+	return a.Answer(d)
 }

@@ -130,39 +130,27 @@ func migrate(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Mig
 
 // Migrated prints the result of one migration.
 func Migrated(a *app.Invocation, d Doc) error {
-	if a.JSON {
-		return a.Document(d)
-	}
-	if err := migratedLine(a, d); err != nil || d.Detached {
-		return err
-	}
-	if a.Brief() {
+	a.Say("%s", migratedLine(d))
+	switch {
+	case d.Detached:
+	case a.Brief():
 		return printCost(a, d)
-	}
-	if d.DryRun {
-		return printWays(a, d)
-	}
-	return printStages(a, d)
-}
-
-// printWays prints what each way of moving a container live is expected to cost.
-func printWays(a *app.Invocation, d Doc) error {
-	if !cluster.Live(d.Mode) || len(d.Predicted.Ways) == 0 {
-		return nil
-	}
-	if d.Predicted.Guess {
-		if _, err := fmt.Fprintln(a.Out, "Nothing was moved in this cluster yet, so this is a guess:"); err != nil {
-			return err
+	case !d.DryRun:
+		return printStages(a, d)
+	case cluster.Live(d.Mode) && len(d.Predicted.Ways) > 0:
+		if d.Predicted.Guess {
+			a.Say("Nothing was moved in this cluster yet, so this is a guess:")
 		}
+		g := app.NewGrid("WAY", ">FROZEN", ">TOTAL")
+		for _, c := range d.Predicted.Ways {
+			g.Add(c.Way, cli.Millis(c.Frozen), cli.Millis(c.Duration))
+		}
+		a.PrintGrid(g)
 	}
-	return cli.Render(a.Out, []cli.Column[cluster.WayCost]{
-		{Title: "WAY", Value: func(c cluster.WayCost) any { return c.Way }},
-		{Title: "FROZEN", Right: true, Value: func(c cluster.WayCost) any { return cli.Millis(c.Frozen) }},
-		{Title: "TOTAL", Right: true, Value: func(c cluster.WayCost) any { return cli.Millis(c.Duration) }},
-	}, d.Predicted.Ways, true)
+	return a.Answer(d)
 }
 
-func migratedLine(a *app.Invocation, d Doc) error {
+func migratedLine(d Doc) string {
 	text := fmt.Sprintf("container %s runs on %s", d.CTID, d.Target)
 	if d.Mode == cluster.ModeCold {
 		text = fmt.Sprintf("container %s is on %s, stopped", d.CTID, d.Target)
@@ -180,8 +168,7 @@ func migratedLine(a *app.Invocation, d Doc) error {
 	if d.Storage != nil && !d.DryRun && !d.Detached && !d.Rehearse {
 		text += ", on the storage " + cmp.Or(*d.Storage, cluster.StorageLocal)
 	}
-	_, err := fmt.Fprintln(a.Out, cli.Line(text))
-	return err
+	return text
 }
 
 // migrateAll moves containers one after the other. One that can't be moved, or has lost its memory by that, doesn't stop the others.

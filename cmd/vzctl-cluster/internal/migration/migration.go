@@ -52,12 +52,24 @@ func progressOf(p *vzpb.Progress) *progressDoc {
 func Follow(ctx context.Context, a *app.Invocation, o *app.Order, id string) (Doc, error) {
 	wctx, cancel := o.Limit(ctx)
 	defer cancel()
-	show := newProgress(a)
-	defer show.close()
+	bar := a.NewBar("waiting for the record")
+	defer bar.Close()
 	var last Doc
+	var frame app.Frame
 	_, err := a.API().AwaitMigration(wctx, id, func(m cluster.Migration, p *vzpb.Progress) {
 		last = Doc{Migration: m, Progress: progressOf(p)}
-		show.update(last)
+		before := frame.Done
+		if frame = app.Transfer(fmt.Sprintf("%s %s>%s %s", m.CTID, m.Source, m.Target, m.Outcome()), p); m.Phase == cluster.PhaseDone {
+			frame.Done = 1
+		} else if p == nil { // between the long parts
+			frame.Done = before
+		}
+		if bar.Draw(frame); !bar.Drawn() {
+			bar.Tell("phase", string(m.Phase), Headline(last))
+		}
+		if why := m.CleanupError(); why != "" {
+			bar.Tell("cleanup", why, fmt.Sprintf("migration %s: cleanup failed and is being retried (Ctrl-C detaches): %s", m.ID, why))
+		}
 	})
 	last.Op = o.Key()
 	if err := o.Lost(ctx, err, "migration "+id); err != nil {
@@ -70,13 +82,22 @@ func Follow(ctx context.Context, a *app.Invocation, o *app.Order, id string) (Do
 	return last, nil
 }
 
+// Headline names a migration and where it stands.
+func Headline(d Doc) string {
+	s := fmt.Sprintf("migration %s: %s from %s to %s: %s", d.ID, d.CTID, d.Source, d.Target, d.Outcome())
+	if d.Reason != "" {
+		s += " (" + d.Reason + ")"
+	}
+	return cli.Line(s)
+}
+
 // printCost says in one line what a migration has cost, or is expected to.
 func printCost(a *app.Invocation, d Doc) error {
 	s := d.Stats
 	text := fmt.Sprintf("%s copied in %v", cli.HumanSize(s.Moved()), d.Changed.Sub(d.Created).Round(100*time.Millisecond))
 	switch {
 	case d.DryRun && (!cluster.Live(d.Mode) || d.Predicted.Frozen == 0):
-		return nil
+		return a.Answer(d)
 	case d.DryRun:
 		if text = "expected downtime " + cli.Millis(d.Predicted.Frozen); d.Predicted.Guess {
 			text += "; a guess, since nothing was moved in this cluster yet"
@@ -103,20 +124,13 @@ func printStages(a *app.Invocation, d Doc) error {
 		rows = append(rows, stageRow{d.Target, s})
 	}
 	slices.SortStableFunc(rows, func(x, y stageRow) int { return x.Start.Compare(y.Start) })
-	if len(rows) > 0 {
-		begin := rows[0].Start
-		err := cli.Render(a.Out, []cli.Column[stageRow]{
-			{Title: "STAGE", Value: func(r stageRow) any { return r.Stage }},
-			{Title: "NODE", Value: func(r stageRow) any { return r.side }},
-			{Title: "AT", Right: true, Value: func(r stageRow) any { return cli.Millis(r.Start.Sub(begin)) }},
-			{Title: "TOOK", Right: true, Value: func(r stageRow) any { return cli.Millis(r.Duration) }},
-		}, rows, true)
-		if err != nil {
-			return err
-		}
+	g := app.NewGrid("STAGE", "NODE", ">AT", ">TOOK")
+	for _, r := range rows {
+		g.Add(r.Stage, r.side, cli.Millis(r.Start.Sub(rows[0].Start)), cli.Millis(r.Duration))
 	}
+	a.PrintGrid(g)
 	s := d.Stats
-	return a.Pairs([][2]string{
+	return a.Details(d, app.Rows{
 		{"frozen", frozenLine(s)},
 		{"total", cli.Millis(d.Changed.Sub(d.Created))},
 		{"files", fmt.Sprintf("%s in %d files, %d rounds, %s of it while frozen", cli.HumanSize(s.RootfsBytes), s.RootfsFiles, s.Rounds, cli.HumanSize(s.FinalBytes))},

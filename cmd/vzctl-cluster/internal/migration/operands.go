@@ -14,12 +14,12 @@ import (
 // splitTarget reads two operands: CTID NODE, vzmigrate's NODE CTID, or two containers. It refuses a name that is neither, since a
 // mistyped target must not send the other container to a node of the scheduler's choice.
 func splitTarget(ctx context.Context, a *app.Invocation, args []string) (containers []string, target string, err error) {
-	nodes, err := lookup.Nodes(ctx, a, "")
+	nodes, err := client.Collect(a.API().Nodes(ctx))
 	if err != nil {
 		return nil, "", err
 	}
 	for i, operand := range slices.Backward(args) {
-		isNode := slices.ContainsFunc(nodes, func(n lookup.NodeDoc) bool { return n.Name == operand })
+		isNode := slices.ContainsFunc(nodes, func(n client.NodeStatus) bool { return n.Name == operand })
 		for name := range strings.SplitSeq(operand, ",") {
 			c, err := lookup.Container(ctx, a, name)
 			switch unknown := client.Is(err, cli.NotFound) || client.Is(err, cli.Usage); {

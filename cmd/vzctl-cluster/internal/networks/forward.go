@@ -15,12 +15,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// forwardDoc is a forwarded port in JSON.
-type forwardDoc struct {
-	cluster.ForwardStatus
-	Op string `json:"op,omitempty"`
-}
-
 func networkForwardCommand(a *app.Invocation) *cobra.Command {
 	return app.Parent("forward", "publish containers' ports on a network's NAT address",
 		forwardAddCommand(a), forwardListCommand(a), forwardRemoveCommand(a))
@@ -64,14 +58,9 @@ through migrations and changes of its address, and goes away with it.`,
 				return err
 			}
 			port := client.Port{Network: args[0], Protocol: f.Protocol, Number: uint16(f.Port)}
-			added, warning, err := a.API().AddForward(o.Keyed(cmd.Context()), port, container, uint16(f.TargetPort))
-			if err != nil {
-				return err
-			}
-			d := forwardDoc{added, o.Key()}
+			d, warning, err := a.API().AddForward(o.Keyed(cmd.Context()), port, container, uint16(f.TargetPort))
 			warnUnconfirmed(a, args[0], warning)
-			return a.Result(d, "%s %s is forwarded to port %d of %s", d.Protocol, strings.Join(listen(added), " and "), d.TargetPort,
-				cli.Title(&cluster.Container{CTID: d.CTID, Name: d.Name}))
+			return a.Report(err, o.Doc(d), "%s %s is forwarded to port %d of %s", d.Protocol, strings.Join(listen(d), " and "), d.TargetPort, app.Title(d.CTID, d.Name))
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
@@ -91,11 +80,8 @@ func forwardRemoveCommand(a *app.Invocation) *cobra.Command {
 				return err
 			}
 			warning, err := a.API().RemoveForward(o.Keyed(cmd.Context()), client.Port{Network: args[0], Protocol: f.Protocol, Number: uint16(f.Port)})
-			if err != nil {
-				return err
-			}
 			warnUnconfirmed(a, args[0], warning)
-			return a.Result(map[string]any{"network": args[0], "protocol": f.Protocol, "port": f.Port, "op": o.Key()},
+			return a.Report(err, map[string]any{"network": args[0], "protocol": f.Protocol, "port": f.Port, "op": o.Key()},
 				"network %s no longer forwards port %s", args[0], f.Label())
 		},
 		ValidArgsFunction: cobra.NoFileCompletions,

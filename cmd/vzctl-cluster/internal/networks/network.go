@@ -18,12 +18,6 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// networkDoc is a network in JSON.
-type networkDoc struct {
-	cluster.NetworkStatus
-	Op string `json:"op,omitempty"`
-}
-
 func Command(a *app.Invocation) *cobra.Command {
 	return app.Parent("network", "bridged, routed and overlay networks for containers",
 		networkCreateCommand(a), networkListCommand(a), networkShowCommand(a), networkSetCommand(a), networkRemoveCommand(a),
@@ -68,8 +62,8 @@ func networkShowCommand(a *app.Invocation) *cobra.Command {
 	}
 }
 
-func networkRows(n cluster.NetworkStatus) [][2]string {
-	rows := [][2]string{{"name", n.Name}, {"driver", string(n.Driver)}}
+func networkRows(n cluster.NetworkStatus) app.Rows {
+	rows := app.Rows{{"name", n.Name}, {"driver", string(n.Driver)}}
 	for _, s := range n.Subnets {
 		text := s.Prefix.String()
 		if s.Gateway.IsValid() {
@@ -78,22 +72,22 @@ func networkRows(n cluster.NetworkStatus) [][2]string {
 		if first, last := s.Pool(); n.Name != cluster.DefaultNetwork {
 			text += fmt.Sprintf(", pool %s-%s", first, last)
 		}
-		rows = append(rows, [2]string{"subnet", text})
+		rows.Add("subnet", text)
 	}
-	rows = append(rows, [][2]string{
+	rows = append(rows, app.Rows{
 		{"bridge", n.Bridge}, {"vlan", app.Nonzero(uint64(n.VLAN), "")}, {"uplink", n.Uplink}, {"vni", app.Nonzero(uint64(n.VNI), "")}, {"mtu", app.Nonzero(uint64(n.MTU), "")},
 		{"gateway node", n.GatewayNode}, {"gateway problem", n.GatewayProblem}, {"witnesses", strings.Join(n.Role.Witnesses, " ")}, {"not replaced", n.Role.Pinned},
 		{"nat", app.YesNo(n.NAT)}, {"nat address", strings.Join(natAddresses(n.NetworkDef), " ")}, {"anti-spoofing", app.YesNo(!n.AllowSpoofing)}, {"nodes", strings.Join(n.Ready, " ")},
 	}...)
 	for _, node := range slices.Sorted(maps.Keys(n.Problems)) {
-		rows = append(rows, [2]string{"not on " + node, n.Problems[node]})
+		rows.Add("not on "+node, n.Problems[node])
 	}
 	for _, f := range n.Forwards {
-		rows = append(rows, [2]string{"forward", fmt.Sprintf("%s to %s:%d", f.Label(), f.CTID, f.TargetPort)})
+		rows.Add("forward", fmt.Sprintf("%s to %s:%d", f.Label(), f.CTID, f.TargetPort))
 	}
 	for _, l := range n.Leases {
-		who := cli.Title(&cluster.Container{CTID: l.CTID, Name: l.Name})
-		rows = append(rows, [2]string{"container", strings.Join(append([]string{who, l.Interface}, l.Addresses...), " ")})
+		who := app.Title(l.CTID, l.Name)
+		rows.Add("container", strings.Join(append([]string{who, l.Interface}, l.Addresses...), " "))
 	}
 	return rows
 }
@@ -103,13 +97,10 @@ func natAddresses(def cluster.NetworkDef) []string {
 }
 
 // networkChanged prints the result of create and set.
-func networkChanged(a *app.Invocation, o *app.Order, n cluster.NetworkStatus, what string) error {
-	d := networkDoc{n, o.Key()}
-	for _, node := range slices.Sorted(maps.Keys(d.Problems)) {
-		a.Warn("node %s does not have it: %s", node, d.Problems[node])
-	}
+func networkChanged(a *app.Invocation, o *app.Order, d cluster.NetworkStatus, what string) error {
+	a.WarnAll(app.Entries(d.Problems, "node %s does not have it: %s"))
 	warnUnconfirmed(a, d.Name, d.GatewayProblem)
-	return a.Result(d, "network %s was %s; %d of %d nodes have it", d.Name, what, len(d.Ready), len(d.Ready)+len(d.Problems))
+	return a.Result(o.Doc(d), "network %s was %s; %d of %d nodes have it", d.Name, what, len(d.Ready), len(d.Ready)+len(d.Problems))
 }
 
 func networkSetCommand(a *app.Invocation) *cobra.Command {
@@ -154,10 +145,8 @@ func networkRemoveCommand(a *app.Invocation) *cobra.Command {
 		Use:   "remove NETWORK",
 		Short: "remove a network that no container is in",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.API().RemoveNetwork(o.Keyed(cmd.Context()), args[0]); err != nil {
-				return err
-			}
-			return a.Result(map[string]any{"name": args[0], "op": o.Key()}, "network %s is gone", args[0])
+			err := a.API().RemoveNetwork(o.Keyed(cmd.Context()), args[0])
+			return a.Report(err, map[string]any{"name": args[0], "op": o.Key()}, "network %s is gone", args[0])
 		},
 	})
 }

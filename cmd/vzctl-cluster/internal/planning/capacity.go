@@ -85,9 +85,7 @@ func showWithout(ctx context.Context, a *app.Invocation, nodes []string) error {
 	for _, s := range d.Homeless[:min(3, len(d.Homeless))] {
 		parts = append(parts, fmt.Sprintf("%s: %s", s.Container, s.Why))
 	}
-	e := cli.Errorf(cli.Conflict, "without %s %d of %d containers find no room: %s", names, len(d.Homeless), len(d.Homeless)+d.Placed, strings.Join(parts, "; "))
-	e.Details = d
-	return e
+	return app.Failed(cli.Conflict, d, "without %s %d of %d containers find no room: %s", names, len(d.Homeless), len(d.Homeless)+d.Placed, strings.Join(parts, "; "))
 }
 
 func DumpCommand(a *app.Invocation) *cobra.Command {

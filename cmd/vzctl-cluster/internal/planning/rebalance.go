@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -92,18 +91,13 @@ func rebalance(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.R
 	if !req.DryRun && len(d.Steps) > 0 && !o.Detach {
 		return followPlan(ctx, a, o, d)
 	}
-	if a.JSON {
-		return a.Document(d)
+	printPlan(a, d.Plan)
+	if len(d.Steps) > 0 && req.DryRun {
+		a.Say("nothing was changed; 'rebalance -X' creates such a plan and runs it")
+	} else if len(d.Steps) > 0 {
+		a.Say("plan %s is being carried out; 'rebalance status' shows its progress, 'rebalance stop' stops it", d.ID)
 	}
-	if err := printPlan(a, d.Plan); err != nil || len(d.Steps) == 0 {
-		return err
-	}
-	text := "nothing was changed; 'rebalance -X' creates such a plan and runs it"
-	if !req.DryRun {
-		text = fmt.Sprintf("plan %s is being carried out; 'rebalance status' shows its progress, 'rebalance stop' stops it", d.ID)
-	}
-	_, err = fmt.Fprintln(a.Out, text)
-	return err
+	return a.Answer(d)
 }
 
 // followPlan shows what becomes of each step until the plan has ended.
@@ -113,20 +107,14 @@ func followPlan(ctx context.Context, a *app.Invocation, o *app.Order, d planDoc)
 	defer progress.Close()
 	if brief {
 		a.WarnAll(d.Warnings)
-	} else if !a.JSON {
-		if err := printPlan(a, d.Plan); err != nil {
-			return err
-		}
+	} else {
+		printPlan(a, d.Plan)
 	}
 	wctx, cancel := o.Limit(ctx)
 	defer cancel()
 	said := make([]cluster.StepState, len(d.Steps))
 	for {
-		done := 0
 		for i, s := range d.Steps {
-			if s.State == cluster.StepDone {
-				done++
-			}
 			if s.State == said[i] || s.State == cluster.StepWaiting || brief && s.Error == "" {
 				continue
 			}
@@ -139,7 +127,7 @@ func followPlan(ctx context.Context, a *app.Invocation, o *app.Order, d planDoc)
 			break
 		}
 		if brief {
-			progress.Show(&vzpb.Progress{What: fmt.Sprintf("plan %s: %d of %d moves done", d.ID, done, len(d.Steps))})
+			progress.Show(&vzpb.Progress{What: fmt.Sprintf("plan %s: %d of %d moves done", d.ID, app.Count(d.Steps, moved), len(d.Steps))})
 		}
 		if wait.Sleep(wctx, 500*time.Millisecond) != nil {
 			return &cli.Error{Code: cli.UnknownOutcome, Op: o.Key(), Retryable: true,
@@ -160,15 +148,8 @@ func followPlan(ctx context.Context, a *app.Invocation, o *app.Order, d planDoc)
 
 // planEnded prints how a plan has ended: an error if not all of it was done.
 func planEnded(a *app.Invocation, d planDoc) error {
-	done, lost := 0, 0
-	for _, s := range d.Steps {
-		if s.State == cluster.StepDone {
-			done++
-			if s.Error != "" {
-				lost++
-			}
-		}
-	}
+	done := app.Count(d.Steps, moved)
+	lost := app.Count(d.Steps, func(s cluster.PlanStep) bool { return moved(s) && s.Error != "" })
 	if done == len(d.Steps) && lost == 0 {
 		return a.Result(d, "plan %s is done: %d containers were moved", d.ID, done)
 	}
@@ -182,6 +163,8 @@ func planEnded(a *app.Invocation, d planDoc) error {
 	e.Op, e.Details = d.Op, d
 	return e
 }
+
+func moved(s cluster.PlanStep) bool { return s.State == cluster.StepDone }
 
 func stepText(s cluster.PlanStep) string {
 	text := string(s.State)
@@ -198,50 +181,33 @@ func stepText(s cluster.PlanStep) string {
 }
 
 // printPlan prints the steps as hbal does.
-func printPlan(a *app.Invocation, p cluster.Plan) error {
+func printPlan(a *app.Invocation, p cluster.Plan) {
+	if a.JSON { // the document has the warnings too
+		return
+	}
 	defer a.WarnAll(p.Warnings)
 	if len(p.Steps) == 0 {
 		if a.Brief() {
 			p.Objective, p.Reason = "", cmp.Or(p.Reason, "no move would improve the balance enough")
 		}
-		_, err := fmt.Fprintf(a.Out, "nothing to move: %s\n", strings.TrimSpace(p.Objective+"\n"+cli.Line(p.Reason)))
-		return err
+		a.Print("nothing to move: %s\n", strings.TrimSpace(p.Objective+"\n"+cli.Line(p.Reason)))
+		return
 	}
-	type row struct {
-		n int
-		cluster.PlanStep
-	}
-	rows := make([]row, len(p.Steps))
-	for i, s := range p.Steps {
-		rows[i] = row{i + 1, s}
-	}
+	g := app.NewGrid(">STEP", "CONTAINER", "MOVE", "OBJECTIVE AFTER", ">FROZEN", ">BYTES", "STATE", "WHY")
+	g.HideIf(a.Brief(), "OBJECTIVE AFTER")
 	var bytes uint64
 	var frozen time.Duration
-	for _, s := range p.Steps {
-		bytes, frozen = bytes+s.Predicted.Bytes, frozen+s.Predicted.Frozen
+	for i, s := range p.Steps {
+		cost := s.Predicted
+		bytes, frozen = bytes+cost.Bytes, frozen+cost.Frozen
+		g.Add(fmt.Sprintf("%d.", i+1), app.Title(s.CTID, s.Name), s.From+" => "+s.To, s.Objective, cli.Millis(cost.Frozen), cli.HumanSize(cost.Bytes), s.State, s.Why)
 	}
-	cols := []cli.Column[row]{
-		{Title: "STEP", Right: true, Value: func(r row) any { return fmt.Sprintf("%d.", r.n) }},
-		{Title: "CONTAINER", Value: func(r row) any { return cli.Title(&cluster.Container{CTID: r.CTID, Name: r.Name}) }},
-		{Title: "MOVE", Value: func(r row) any { return r.From + " => " + r.To }},
-		{Title: "OBJECTIVE AFTER", Value: func(r row) any { return r.Objective }},
-		{Title: "FROZEN", Right: true, Value: func(r row) any { return cli.Millis(r.Predicted.Frozen) }},
-		{Title: "BYTES", Right: true, Value: func(r row) any { return cli.HumanSize(r.Predicted.Bytes) }},
-		{Title: "STATE", Value: func(r row) any { return string(r.State) }},
-		{Title: "WHY", Value: func(r row) any { return r.Why }},
-	}
-	total := fmt.Sprintf("%d moves, %s, containers frozen for %s in all", len(rows), cli.HumanSize(bytes), cli.Millis(frozen))
-	if a.Brief() {
-		cols = slices.DeleteFunc(cols, func(c cli.Column[row]) bool { return c.Title == "OBJECTIVE AFTER" })
-	} else {
-		fmt.Fprintf(a.Out, "objective now: %s\n", p.Objective)
+	total := fmt.Sprintf("%d moves, %s, containers frozen for %s in all", len(p.Steps), cli.HumanSize(bytes), cli.Millis(frozen))
+	if !a.Brief() {
+		a.Print("objective now: %s\n", p.Objective)
 		total += "; objective after them: " + p.Final
 	}
-	if err := cli.Render(a.Out, cols, rows, true); err != nil {
-		return err
-	}
-	_, err := fmt.Fprintln(a.Out, total)
-	return err
+	a.Print("%s%s\n", g, total)
 }
 
 // planCommand makes rebalance approve or rebalance stop.
@@ -255,14 +221,9 @@ func planCommand(a *app.Invocation, action string) *cobra.Command {
 		done = "was stopped; what was moved stays"
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		req := &vzpb.ControlPlanRequest{OpKey: o.Key(), Action: action}
-		req.Id = cmp.Or(args...)
+		req := &vzpb.ControlPlanRequest{OpKey: o.Key(), Action: action, Id: cmp.Or(args...)}
 		d, err := client.SubmitRecord[planDoc](cmd.Context(), a.API(), vzpb.ClusterClient.ControlPlan, req)
-		if err != nil {
-			return err
-		}
-		d.Op = o.Key()
-		return a.Result(d, "plan %s %s", d.ID, done)
+		return a.Report(err, o.Doc(d), "plan %s %s", d.ID, done)
 	}
 	return o.Command(cmd)
 }

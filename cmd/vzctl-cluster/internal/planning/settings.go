@@ -34,72 +34,50 @@ func rebalanceStatusCommand(a *app.Invocation, history bool) *cobra.Command {
 		switch {
 		case err != nil:
 			return err
-		case a.JSON && history:
-			return a.Document(st.Plans)
-		case a.JSON:
-			return a.Document(st)
 		case history:
 			return printHistory(a, st.Plans)
 		}
-		if err := printSettings(a, st); err != nil {
-			return err
-		}
+		a.Print("%s", settingRows(st))
 		for _, p := range st.Plans {
-			fmt.Fprintf(a.Out, "\nplan %s, %s since %s: %s\n", p.ID, p.State, app.Stamp(p.Changed), p.Cause)
-			if err := printPlan(a, p); err != nil {
-				return err
-			}
+			a.Print("\nplan %s, %s since %s: %s\n", p.ID, p.State, app.Stamp(p.Changed), p.Cause)
+			printPlan(a, p)
 			if p.State == cluster.PlanAdvised {
-				fmt.Fprintf(a.Out, "'rebalance approve %s' carries it out, 'rebalance stop %s' drops it\n", p.ID, p.ID)
+				a.Print("'rebalance approve %s' carries it out, 'rebalance stop %s' drops it\n", p.ID, p.ID)
 			}
 		}
-		return nil
+		return a.Answer(st)
 	}
 	return cmd
 }
 
-func printSettings(a *app.Invocation, st cluster.RebalanceStatus) error {
+func settingRows(st cluster.RebalanceStatus) app.Rows {
 	s := st.Settings
-	rows := [][2]string{
+	rows := app.Rows{
 		{"mode", string(s.Mode)}, {"threshold", fmt.Sprintf("%d%%", s.Threshold)}, {"cooldown", s.Cooldown.String()},
 		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)},
 		{"downtime", cmp.Or(app.When(s.Downtime > 0, s.Downtime.String()), "the masters' --migration-downtime")}, {"assessment", st.Verdict}, {"until", app.Stamp(st.Until)},
 	}
 	for _, w := range st.Waiting {
-		text := cli.Title(&cluster.Container{CTID: w.CTID, Name: w.Name}) + " " + w.Why
+		text := app.Title(w.CTID, w.Name) + " " + w.Why
 		if !w.Until.IsZero() {
 			text += "; until " + app.Stamp(w.Until)
 		}
-		rows = append(rows, [2]string{"waiting", text})
+		rows.Add("waiting", text)
 	}
-	return a.Details(st, append(rows, [2]string{"looked", app.Stamp(st.Looked)}))
-}
-
-// planRow is one step of one plan in the history.
-type planRow struct {
-	plan cluster.Plan
-	step cluster.PlanStep
+	rows.Add("looked", app.Stamp(st.Looked))
+	return rows
 }
 
 func printHistory(a *app.Invocation, plans []cluster.Plan) error {
-	var rows []planRow
+	ms := func(d time.Duration) string { return app.When(d != 0, cli.Millis(d)) }
+	g := app.NewGrid(">PLAN", "CREATED", "PLAN_STATUS", ">CTID", "MOVE", "STATUS", ">EXPECTED", ">FROZEN", "REASON")
 	for _, p := range plans {
 		for _, s := range p.Steps {
-			rows = append(rows, planRow{p, s})
+			g.Add(p.ID, app.Stamp(p.Created), p.State, s.CTID, s.From+" => "+s.To, s.State, ms(s.Predicted.Frozen), ms(s.Frozen), cmp.Or(s.Error, p.Reason, p.Cause))
 		}
 	}
-	ms := func(d time.Duration) string { return app.When(d != 0, cli.Millis(d)) }
-	return cli.Render(a.Out, []cli.Column[planRow]{
-		{Title: "PLAN", Right: true, Value: func(r planRow) any { return r.plan.ID }},
-		{Title: "CREATED", Value: func(r planRow) any { return app.Stamp(r.plan.Created) }},
-		{Title: "PLAN_STATUS", Value: func(r planRow) any { return string(r.plan.State) }},
-		{Title: "CTID", Right: true, Value: func(r planRow) any { return r.step.CTID }},
-		{Title: "MOVE", Value: func(r planRow) any { return r.step.From + " => " + r.step.To }},
-		{Title: "STATUS", Value: func(r planRow) any { return string(r.step.State) }},
-		{Title: "EXPECTED", Right: true, Value: func(r planRow) any { return ms(r.step.Predicted.Frozen) }},
-		{Title: "FROZEN", Right: true, Value: func(r planRow) any { return ms(r.step.Frozen) }},
-		{Title: "REASON", Value: func(r planRow) any { return cmp.Or(r.step.Error, r.plan.Reason, r.plan.Cause) }},
-	}, rows, true)
+	a.Print("%s", g)
+	return a.Answer(plans)
 }
 
 func rebalanceSetCommand(a *app.Invocation) *cobra.Command {
@@ -136,7 +114,7 @@ Turning mode=auto off stops automatic plans; migrations that are under way end a
 		if err != nil {
 			return err
 		}
-		return printSettings(a, st)
+		return a.Details(st, settingRows(st))
 	}
 	return o.Command(cmd)
 }

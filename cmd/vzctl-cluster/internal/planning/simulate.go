@@ -203,18 +203,16 @@ func (s *simulation) plan(ctx context.Context, only []string) error {
 		m.Drain(s.evacuate...)
 		p = scheduler.Balance(m, o)
 	}
-	if s.a.JSON {
-		d := simulatedDoc{Initial: p.Before.Score(), Final: p.After.Score(), Moves: make([]capacity.SimulatedMove, len(p.Moves)), Stuck: p.Stuck}
-		for i, mv := range p.Moves {
-			d.Moves[i] = capacity.Simulated(mv)
-		}
-		return s.a.Document(d)
+	d := simulatedDoc{Initial: p.Before.Score(), Final: p.After.Score(), Moves: make([]capacity.SimulatedMove, len(p.Moves)), Stuck: p.Stuck}
+	for i, mv := range p.Moves {
+		d.Moves[i] = capacity.Simulated(mv)
 	}
-	return printSimulated(s.a, p)
+	printSimulated(s.a, p)
+	return s.a.Answer(d)
 }
 
 // printSimulated writes a plan as 'rebalance' does, and what can't leave its node.
-func printSimulated(a *app.Invocation, p *scheduler.Plan) error {
+func printSimulated(a *app.Invocation, p *scheduler.Plan) {
 	c := cluster.Plan{Objective: p.Before.String(), Final: p.After.String()}
 	for _, mv := range p.Moves {
 		c.Steps = append(c.Steps, cluster.PlanStep{CTID: mv.Container, Name: mv.Name, From: mv.From, To: mv.To, Objective: mv.After.String(), Why: mv.Why,
@@ -224,7 +222,7 @@ func printSimulated(a *app.Invocation, p *scheduler.Plan) error {
 		c.Warnings = append(c.Warnings, fmt.Sprintf("%s stays on %s: %s", t.Container, t.Node, t.Why))
 	}
 	a.Verbose = true // the scores are what a simulation is for
-	return printPlan(a, c)
+	printPlan(a, c)
 }
 
 // place places containers one after the other.
@@ -246,29 +244,19 @@ func (s *simulation) place() error {
 		r.Policy = scheduler.Pack
 	}
 	var d placeDoc
+	perNode := map[string]int{}
 	for _, p := range m.PlaceBatch(slices.Repeat([]scheduler.Request{r}, int(s.count))) {
 		if p.Err != nil {
 			d.Refused = p.Err.Error()
-			break
+			return app.Failed(cli.Conflict, d, "%d of %d placed: %s", len(d.Placed), s.count, d.Refused)
 		}
 		d.Placed = append(d.Placed, p.Node)
-	}
-	if d.Refused != "" {
-		e := cli.Errorf(cli.Conflict, "%d of %d placed: %s", len(d.Placed), s.count, d.Refused)
-		e.Details = d
-		return e
-	}
-	if s.a.JSON {
-		return s.a.Document(d)
+		perNode[p.Node]++
 	}
 	if s.count == 1 {
-		_, err = fmt.Fprintf(s.a.Out, "%s: %v\n", d.Placed[0], m.Explain(r))
-		return err
+		s.a.Print("%s: %v\n", d.Placed[0], m.Explain(r))
+	} else {
+		s.a.Say("%s", app.Counts(perNode))
 	}
-	per := map[string]int{}
-	for _, n := range d.Placed {
-		per[n]++
-	}
-	_, err = fmt.Fprintln(s.a.Out, app.Counts(per))
-	return err
+	return s.a.Answer(d)
 }

@@ -2,9 +2,7 @@ package recovery
 
 import (
 	"context"
-	"fmt"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -31,11 +29,7 @@ func listCopies(ctx context.Context, a *app.Invocation, name string) error {
 		return err
 	}
 	a.WarnAll(all.Warnings)
-	if a.JSON {
-		return a.Result(all, "")
-	}
-	w := tabwriter.NewWriter(a.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "COPY\tAGE\tVOLUMES\tLACKS\tUSABLE\tNOTES")
+	g := app.NewGrid("COPY", "AGE", "VOLUMES", "LACKS", "USABLE", "NOTES")
 	for _, cp := range all.Copies {
 		usable, notes := "yes", cp.Notes
 		if cp.Problem != "" {
@@ -44,9 +38,10 @@ func listCopies(ctx context.Context, a *app.Invocation, name string) error {
 		if cp.Node != "" && cp.Place != "" {
 			notes = append(notes, "in "+cp.Place)
 		}
-		app.PrintCells(w, cp.ID, copyAge(cp.Age), strings.Join(cp.Volumes, ","), strings.Join(cp.Missing, ","), usable, strings.Join(notes, "; "))
+		g.Add(cp.ID, copyAge(cp.Age), strings.Join(cp.Volumes, ","), strings.Join(cp.Missing, ","), usable, strings.Join(notes, "; "))
 	}
-	return w.Flush()
+	a.Print("%s", g)
+	return a.Answer(all)
 }
 
 func copyAge(age time.Duration) string {

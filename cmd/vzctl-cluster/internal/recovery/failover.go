@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/backups"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
@@ -84,7 +83,7 @@ func failover(ctx context.Context, a *app.Invocation, o *app.Order, name, from s
 
 func awaitTakeover(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) (lookup.ContainerDoc, error) {
 	if d.Recovering() {
-		return backups.AwaitRestore(ctx, a, &app.Order{Op: o.Key()}, d)
+		return follow.Restore(ctx, a, &app.Order{Op: o.Key()}, d)
 	}
 	return follow.Container(ctx, a, o, d.CTID, "the failover of "+cli.Title(&d.Container), client.TakenOver(d.RunGen))
 }
@@ -101,11 +100,8 @@ func DropKeptCommand(a *app.Invocation) *cobra.Command {
 			if err := a.Confirmed("Remove the kept copies of container %s on %s?", args[0], cmp.Or(node, "all nodes")); err != nil {
 				return err
 			}
-			d, err := follow.Submit(cmd.Context(), a, vzpb.ClusterClient.DropKept, &vzpb.DropKeptRequest{OpKey: o.Key(), Name: args[0], Node: node})
-			if err != nil {
-				return err
-			}
-			return follow.Done(a, &o, d, "", "no longer needs its kept copies on "+cmp.Or(node, "all nodes")+"; 'show' lists each until its node has removed it")
+			return follow.Apply(cmd.Context(), a, vzpb.ClusterClient.DropKept, &vzpb.DropKeptRequest{OpKey: o.Key(), Name: args[0], Node: node},
+				"no longer needs its kept copies on "+cmp.Or(node, "all nodes")+"; 'show' lists each until its node has removed it")
 		},
 	}
 	cmd.Flags().StringVar(&node, "node", "", "only those on this `NODE`")

@@ -10,18 +10,11 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/containers"
-	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
-
-// haDoc is an answer about high availability.
-type haDoc struct {
-	cluster.HAStatus
-	Op string `json:"op,omitempty"`
-}
 
 func HACommand(a *app.Invocation) *cobra.Command {
 	return app.Parent("ha", "start containers elsewhere when their node dies",
@@ -33,34 +26,30 @@ func haStatusCommand(a *app.Invocation) *cobra.Command {
 		Use:   "status",
 		Short: "what would happen if a node died now: each container with --ha, in the order of their starts",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			st, err := haStatus(cmd.Context(), a)
+			st, err := client.QueryRecord[cluster.HAStatus](cmd.Context(), a.API(), vzpb.ClusterClient.GetHA, &vzpb.GetHARequest{})
 			if err != nil {
 				return err
 			}
-			return haPrint(a, haDoc{HAStatus: st})
+			return haPrint(a, st)
 		},
 	}
 }
 
-func haStatus(ctx context.Context, a *app.Invocation) (cluster.HAStatus, error) {
-	return client.QueryRecord[cluster.HAStatus](ctx, a.API(), vzpb.ClusterClient.GetHA, &vzpb.GetHARequest{})
-}
-
 // haSettled waits until every node that is online has followed: who works on the masters next must be able to rely on it.
-func haSettled(ctx context.Context, a *app.Invocation, st cluster.HAStatus) (cluster.HAStatus, error) {
-	for deadline := time.Now().Add(a.Window(client.DefaultChangeTimeout)); len(st.Waiting) > 0; {
-		if time.Now().After(deadline) || wait.Sleep(ctx, 200*time.Millisecond) != nil {
-			return st, cli.Errorf(cli.Partial, "it is recorded, but not yet applied by %s; 'ha status' tells when it is", strings.Join(st.Waiting, ", "))
-		}
-		var err error
-		if st, err = haStatus(ctx, a); err != nil {
-			return st, err
-		}
+func haSettled(ctx context.Context, a *app.Invocation, waiting []string) (cluster.HAStatus, error) {
+	ctx, cancel := context.WithTimeout(ctx, a.Window(client.DefaultChangeTimeout))
+	defer cancel()
+	st, err := client.PollRecord(ctx, a.API(), vzpb.ClusterClient.GetHA, &vzpb.GetHARequest{}, func(st cluster.HAStatus) bool {
+		waiting = st.Waiting
+		return len(waiting) == 0
+	})
+	if err != nil && ctx.Err() != nil {
+		err = cli.Errorf(cli.Partial, "it is recorded, but not yet applied by %s; 'ha status' tells when it is", strings.Join(waiting, ", "))
 	}
-	return st, nil
+	return st, err
 }
 
-func haPrint(a *app.Invocation, d haDoc) error {
+func haPrint(a *app.Invocation, d cluster.HAStatus) error {
 	state := "armed"
 	if d.Disarmed {
 		state = "disarmed since " + app.Stamp(d.Changed)
@@ -68,13 +57,11 @@ func haPrint(a *app.Invocation, d haDoc) error {
 			state += ": " + d.Reason
 		}
 	}
-	rows := [][2]string{{"fail-over", state}, {"voters", fmt.Sprint(d.Voters)}, {"starts after", d.Takeover.Round(100*time.Millisecond).String() + " of silence"}}
-	rows = append(rows, [2]string{"not yet applied by", strings.Join(d.Waiting, " ")})
-	for _, p := range d.Problems {
-		rows = append(rows, [2]string{"problem", p})
-	}
+	rows := app.Rows{{"fail-over", state}, {"voters", fmt.Sprint(d.Voters)}, {"starts after", d.Takeover.Round(100*time.Millisecond).String() + " of silence"}}
+	rows.Add("not yet applied by", strings.Join(d.Waiting, " "))
+	rows.Add("problem", d.Problems...)
 	for _, c := range d.Containers {
-		name := cli.Title(&cluster.Container{CTID: c.CTID, Name: c.Name})
+		name := app.Title(c.CTID, c.Name)
 		files := "storage " + c.Storage
 		if c.Replica != nil {
 			files = "replica " + containers.ReplicaText(*c.Replica)
@@ -85,7 +72,7 @@ func haPrint(a *app.Invocation, d haDoc) error {
 		} else {
 			text += "could go to " + strings.Join(c.Others, " ")
 		}
-		rows = append(rows, [2]string{"container", text})
+		rows.Add("container", text)
 	}
 	return a.Details(d, rows)
 }
@@ -102,18 +89,14 @@ func haSetCommand(a *app.Invocation, disarm bool) *cobra.Command {
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		req := &vzpb.SetHARequest{OpKey: o.Key(), Disarm: disarm, Reason: reason}
-		d, err := client.SubmitRecord[haDoc](cmd.Context(), a.API(), vzpb.ClusterClient.SetHA, req)
-		if err != nil {
-			return err
-		}
-		d.Op = o.Key()
-		if d.HAStatus, err = haSettled(cmd.Context(), a, d.HAStatus); err != nil {
-			return err
+		d, err := client.SubmitRecord[cluster.HAStatus](cmd.Context(), a.API(), vzpb.ClusterClient.SetHA, req)
+		if err == nil && len(d.Waiting) > 0 {
+			d, err = haSettled(cmd.Context(), a, d.Waiting)
 		}
 		if disarm {
-			return a.Result(d, "fail-over is disarmed: nothing is started elsewhere until 'ha arm'")
+			return a.Report(err, o.Doc(d), "fail-over is disarmed: nothing is started elsewhere until 'ha arm'")
 		}
-		return a.Result(d, "fail-over is armed; containers with --ha: %d", len(d.Containers))
+		return a.Report(err, o.Doc(d), "fail-over is armed; containers with --ha: %d", len(d.Containers))
 	}
 	return o.Command(cmd)
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -64,9 +63,7 @@ func recoverNode(ctx context.Context, a *app.Invocation, o *app.Order, node stri
 	if len(plan.Steps) == 0 {
 		return a.Result(plan, "node %s has no containers to recover; 'job list' shows restores that are under way", node)
 	}
-	if err := printRecovery(a, plan); err != nil {
-		return err
-	}
+	printRecovery(a, plan)
 	if r.DryRun || recoverable(plan) == 0 {
 		return recovered(a, plan, "can be recovered; nothing was changed", cli.Conflict)
 	}
@@ -97,7 +94,7 @@ func runRecovery(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.R
 		}
 		s := *it.Recovery
 		if err := batch.Err(b, it); err == nil {
-			a.Note("container %s is recovered on %s", cli.Title(&cluster.Container{CTID: it.CTID, Name: it.Name}), it.Node)
+			a.Note("container %s is recovered on %s", app.Title(it.CTID, it.Name), it.Node)
 			if s.To = it.Node; it.Warning != "" {
 				a.Warn("container %s: %s", it.CTID, it.Warning)
 			}
@@ -118,13 +115,8 @@ func recovered(a *app.Invocation, plan cluster.RecoveryPlan, outcome string, cod
 	return a.Result(plan, "%s", text)
 }
 
-func recoverable(plan cluster.RecoveryPlan) (n int) {
-	for _, s := range plan.Steps {
-		if s.Problem == "" {
-			n++
-		}
-	}
-	return n
+func recoverable(plan cluster.RecoveryPlan) int {
+	return app.Count(plan.Steps, func(s cluster.RecoveryStep) bool { return s.Problem == "" })
 }
 
 // confirmRecovery does not take --yes for the word that the host is off.
@@ -148,15 +140,13 @@ func dataSource(s cluster.RecoveryStep) string {
 	return s.Source
 }
 
-func printRecovery(a *app.Invocation, plan cluster.RecoveryPlan) error {
-	out := a.Out
-	if a.JSON {
-		out = a.Err
-	}
-	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "CTID\tNAME\tFROM\tDATA_AGE\tTO\tNOTES")
+func printRecovery(a *app.Invocation, plan cluster.RecoveryPlan) {
+	g := app.NewGrid("CTID", "NAME", "FROM", "DATA_AGE", "TO", "NOTES")
 	for _, s := range plan.Steps {
-		app.PrintCells(w, s.CTID, s.Name, dataSource(s), app.When(s.Problem == "", copyAge(s.Age)), s.To, cmp.Or(s.Problem, strings.Join(s.Warnings, "; ")))
+		g.Add(s.CTID, s.Name, dataSource(s), app.When(s.Problem == "", copyAge(s.Age)), s.To, cmp.Or(s.Problem, strings.Join(s.Warnings, "; ")))
 	}
-	return w.Flush()
+	a.PrintGrid(g)
+	if a.JSON { // the operator may be asked about it
+		fmt.Fprint(a.Err, g)
+	}
 }

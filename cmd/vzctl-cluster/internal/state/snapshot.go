@@ -99,10 +99,10 @@ func snapshotInspectCommand(a *app.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			rows := [][2]string{{"file", doc.File}, {"cluster", doc.ClusterID}, {"taken", app.Stamp(doc.Taken)}, {"by master", doc.Master},
+			rows := app.Rows{{"file", doc.File}, {"cluster", doc.ClusterID}, {"taken", app.Stamp(doc.Taken)}, {"by master", doc.Master},
 				{"revision", fmt.Sprint(doc.Rev)}, {"term", fmt.Sprint(doc.Term)}, {"format", fmt.Sprint(doc.Format)}, {"checksum", "right"}}
 			for _, kind := range slices.Sorted(maps.Keys(doc.Records)) {
-				rows = append(rows, [2]string{kind, fmt.Sprint(doc.Records[kind])})
+				rows.Add(kind, fmt.Sprint(doc.Records[kind]))
 			}
 			return a.Details(doc, rows)
 		},

@@ -107,11 +107,7 @@ func deleteSnapshotCommand(a *app.Invocation) *cobra.Command {
 				return err
 			}
 			req := &vzpb.ContainerSnapshotRequest{OpKey: o.Key(), Name: args[0], Snapshot: args[1]}
-			d, err := follow.Submit(cmd.Context(), a, vzpb.ClusterClient.DeleteContainerSnapshot, req)
-			if err != nil {
-				return err
-			}
-			return follow.Done(a, &o, d, "delete", "has no snapshot "+args[1]+" any more")
+			return follow.Apply(cmd.Context(), a, vzpb.ClusterClient.DeleteContainerSnapshot, req, "has no snapshot "+args[1]+" any more")
 		},
 		ValidArgsFunction: lookup.CompletePart(a, snapshotNames),
 	})

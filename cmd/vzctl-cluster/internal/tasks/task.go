@@ -31,20 +31,14 @@ func Run[Req client.Keyed](ctx context.Context, a *app.Invocation, o *app.Order,
 }
 
 func Finish(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) error {
+	opened := d.Task
 	d, err := follow.Task(ctx, a, o, d)
-	if err != nil {
+	if a.WarnAll(d.Warnings); err != nil {
 		return err
 	}
-	t, title := d.Task, cli.Title(&d.Container)
-	if t.Error != "" {
-		return &cli.Error{Code: cli.Conflict, Op: o.Key(), Diagnostic: t.Diagnostic,
-			Message: fmt.Sprintf("container %s: its %s failed on %s: %s", title, t.Kind, d.Node, t.Error)}
-	}
-	if t.Warning != "" {
-		a.Warn("%s", t.Warning)
-	}
+	t := d.Task
 	var result string
-	switch t.Kind {
+	switch opened.Kind {
 	case cluster.TaskSuspend:
 		result = fmt.Sprintf("is suspended on %s (%s)", d.Node, cli.HumanSize(t.Bytes))
 	case cluster.TaskSnapshot:
@@ -56,16 +50,10 @@ func Finish(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.Conta
 	case cluster.TaskMoveVolume:
 		result = "has the volume " + t.Volume.Name
 		if d, err = finishMove(ctx, a, o, d); err != nil {
-			return cli.Partly(err, fmt.Sprintf("container %s %s", title, result), o.Key())
+			return cli.Partly(err, fmt.Sprintf("container %s %s", cli.Title(&d.Container), result), o.Key())
 		}
 	case cluster.TaskRestoreSnapshot:
-		result = "was restored to the snapshot " + t.Snapshot
-		if d.Want == cluster.WantRunning {
-			if d, err = follow.Container(ctx, a, o, d.CTID, "the start of "+title, client.RunGoal{Want: cluster.WantRunning, Gen: d.RunGen}.Reached); err != nil {
-				return cli.Partly(err, fmt.Sprintf("container %s %s", title, result), o.Key())
-			}
-			result += " and runs on " + d.Node
-		}
+		result = "was restored to the snapshot " + opened.Snapshot + app.When(d.Want == cluster.WantRunning, " and runs on "+d.Node)
 	}
 	return follow.Done(a, o, d, string(t.Kind), result)
 }
@@ -88,14 +76,16 @@ func CancelCommand(a *app.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			end, err := follow.Task(cmd.Context(), a, &o, d)
-			switch {
+			m := a.NewMeter()
+			end, err := a.API().AwaitTask(cmd.Context(), d.Container, m.Show)
+			m.Close()
+			switch err = o.Lost(cmd.Context(), err, "the "+d.Task.Title()+" of "+cli.Title(&d.Container)); {
 			case err != nil && (d.Task.Kind != cluster.TaskImport || !slices.Contains([]cli.Code{cli.NotFound, cli.Conflict}, cli.AsError(err).Code)):
 				return err
 			case err == nil && end.Task.Error == "":
 				return cli.Errorf(cli.Conflict, "container %s: its %s was done before it could be cancelled", cli.Title(&d.Container), d.Task.Title())
 			case err == nil:
-				d = end
+				d.Container = end
 			}
 			return follow.Done(a, &o, d, "cancel", "has no "+d.Task.Title()+" under way any more")
 		},

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -130,7 +131,7 @@ func finishMove(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.C
 	if err == nil && giver.Task.Kind == cluster.TaskDeleteVolume {
 		giver, err = follow.Task(ctx, a, o, giver)
 	}
-	if err != nil {
+	if err != nil && giver.Task.Error == "" {
 		return d, err
 	}
 	if _, kept := giver.Spec.Volume(d.Task.FromName); kept {
@@ -144,8 +145,8 @@ func finishMove(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.C
 		a.Warn("the volume has no replica until that of %s has it", d.CTID)
 	}
 	asked := d.Container // its node may have answered already
-	asked.Spec, asked.AttachmentsBefore = d.Spec.WithVolume(*d.Task.Volume), &cluster.Attachments{}
-	return follow.Attachments(ctx, a, o, d, asked)
+	asked.Spec = d.Spec.WithVolume(*d.Task.Volume)
+	return follow.Container(ctx, a, o, d.CTID, "the change of the mounts of "+cli.Title(&asked), client.AttachmentsChanged(asked))
 }
 
 func deleteVolumeCommand(a *app.Invocation) *cobra.Command {

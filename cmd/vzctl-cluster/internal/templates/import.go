@@ -10,7 +10,6 @@ import (
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -37,17 +36,14 @@ The root may be in a folder or an archive inside. - reads standard input. It may
 
 func templateImport(ctx context.Context, a *app.Invocation, o *app.Order, name, source string) error {
 	d, err := storeTemplate(ctx, a, o, name, source)
-	if err != nil {
-		return err
-	}
-	return a.Result(d, "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+	return a.Report(err, o.Doc(d), "template %s was imported: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
 }
 
 // storeTemplate makes a template of the root in a file or directory.
-func storeTemplate(ctx context.Context, a *app.Invocation, o *app.Order, name, source string) (templateDoc, error) {
+func storeTemplate(ctx context.Context, a *app.Invocation, o *app.Order, name, source string) (cluster.Template, error) {
 	root, err := OpenRoot(ctx, a, source, maxTemplate)
 	if err != nil {
-		return templateDoc{}, err
+		return cluster.Template{}, err
 	}
 	defer root.Close()
 	d, err := uploadRoot(ctx, a, o, name, root)
@@ -68,7 +64,7 @@ func OpenRoot(ctx context.Context, a *app.Invocation, source string, limit int64
 }
 
 // uploadRoot stores a root as a template.
-func uploadRoot(ctx context.Context, a *app.Invocation, o *app.Order, name string, root *rootfs.Root) (d templateDoc, err error) {
+func uploadRoot(ctx context.Context, a *app.Invocation, o *app.Order, name string, root *rootfs.Root) (d cluster.Template, err error) {
 	file, err := root.Template()
 	if err != nil {
 		return d, cli.Errorf(cli.Usage, "convert the root: %v", err)
@@ -82,21 +78,19 @@ func uploadRoot(ctx context.Context, a *app.Invocation, o *app.Order, name strin
 	if err != nil {
 		return d, err
 	}
-	bar := newTransferBar(a, st.Size())
-	defer bar.close()
-	d.Op = o.Key()
-	d.Template, err = a.Leader().ImportTemplate(client.WithKey(ctx, d.Op), name, shownFile{f, bar}, st.Size())
-	return d, err
+	bar := a.NewBar("")
+	defer bar.Close()
+	return a.Leader().ImportTemplate(o.Keyed(ctx), name, shownFile{f, bar.Transferring(st.Size())}, st.Size())
 }
 
 // shownFile shows how far a file has been read.
 type shownFile struct {
 	file *os.File
-	bar  *transferBar
+	show func(have, moved int64)
 }
 
 func (s shownFile) ReadAt(p []byte, at int64) (int, error) {
 	n, err := s.file.ReadAt(p, at)
-	s.bar.update(at+int64(n), int64(n))
+	s.show(at+int64(n), int64(n))
 	return n, err
 }

@@ -44,7 +44,7 @@ func imageSource(a *app.Invocation, text string, f serverFlags) (imageserver.Sou
 
 // pulledDoc is a template, and where it has come from.
 type pulledDoc struct {
-	templateDoc
+	cluster.Template
 	Source       string `json:"source"`
 	Version      string `json:"version,omitempty"`
 	SourceDigest string `json:"source_digest"`
@@ -109,7 +109,7 @@ func templatePull(ctx context.Context, a *app.Invocation, o *app.Order, name str
 	d := pulledDoc{Source: source.String(), Version: image.Version, SourceDigest: image.Digest.String(), Changed: !exists}
 	root, err := download(ctx, a, source, image, dir)
 	if err == nil {
-		d.templateDoc, err = storeTemplate(ctx, a, o, name, root)
+		d.Template, err = storeTemplate(ctx, a, o, name, root)
 	}
 	if kept := image.Have(dir); err != nil && kept > 0 {
 		dir.Close()
@@ -121,9 +121,9 @@ func templatePull(ctx context.Context, a *app.Invocation, o *app.Order, name str
 	case err != nil:
 		return err
 	case exists:
-		return a.Result(d, "template %s is up to date", d.Name)
+		return a.Result(o.Doc(d), "template %s is up to date", d.Name)
 	}
-	return a.Result(d, "template %s was pulled: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
+	return a.Result(o.Doc(d), "template %s was pulled: %s, digest %s", d.Name, cli.HumanSize(d.Size), d.Digest)
 }
 
 // download fetches the image and shows its progress.
@@ -133,10 +133,11 @@ func download(ctx context.Context, a *app.Invocation, source imageserver.Source,
 		resumed = ", resuming at " + cli.HumanSize(uint64(n))
 	}
 	tell(a, "downloading %s (%.80s): %s%s", source, cmp.Or(image.Version, image.Digest.String()), size, resumed)
-	bar, told := newTransferBar(a, image.Size()), a.Now()
-	defer bar.close()
+	bar := a.NewBar("")
+	defer bar.Close()
+	show, told := bar.Transferring(image.Size()), a.Now()
 	root, err := image.Download(ctx, dir, func(have, arrived int64) {
-		if bar.update(have, arrived); bar == nil && a.Now().Sub(told) >= progressEvery {
+		if show(have, arrived); !bar.Drawn() && a.Now().Sub(told) >= progressEvery {
 			told = a.Now()
 			tell(a, "downloaded %s of %s", cli.HumanSize(uint64(have)), size)
 		}

@@ -11,12 +11,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// templateDoc is a template in JSON.
-type templateDoc struct {
-	cluster.Template
-	Op string `json:"op,omitempty"`
-}
-
 func Command(a *app.Invocation) *cobra.Command {
 	return app.Parent("template", "templates that containers are created from",
 		templateListCommand(a), templateSearchCommand(a), templatePullCommand(a), templateImportCommand(a), templateBuildCommand(a), templateRemoveCommand(a))
@@ -35,10 +29,8 @@ func templateRemoveCommand(a *app.Invocation) *cobra.Command {
 		Use:   "remove NAME",
 		Short: "remove a template; containers that were created from it are not affected",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := a.API().RemoveTemplate(o.Keyed(cmd.Context()), args[0]); err != nil {
-				return err
-			}
-			return a.Result(map[string]string{"name": args[0], "op": o.Key()}, "template %s was removed", args[0])
+			err := a.API().RemoveTemplate(o.Keyed(cmd.Context()), args[0])
+			return a.Report(err, map[string]string{"name": args[0], "op": o.Key()}, "template %s was removed", args[0])
 		},
 	})
 }

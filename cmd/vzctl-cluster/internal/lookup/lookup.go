@@ -55,3 +55,6 @@ func (d ContainerDoc) Replicated() bool {
 func VolumeNames(d ContainerDoc) []string {
 	return app.Texts(d.Spec.Volumes, func(v cluster.Volume) string { return v.Name })
 }
+
+// Measured tells whether a node's figures are known.
+func Measured(n client.NodeStatus) bool { return n.Live != nil && !n.Live.Silent }
