@@ -118,7 +118,7 @@ func TestNodeList(t *testing.T) {
 	if got := splitLines(r.out); !reflect.DeepEqual(got, want) {
 		t.Errorf("\n%s", strings.Join(got, "\n"))
 	}
-	var docs []lookup.NodeDoc
+	var docs []client.NodeStatus
 	nodesFake(t).run(t, "node", "list", "-j").ok(t).into(t, &docs)
 	if len(docs) != 2 || docs[0].Live == nil || docs[1].Live != nil || docs[0].Live.Copies[0].Pid != 42 {
 		t.Errorf("%+v", docs)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/internal/declared"
+	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -26,7 +27,7 @@ func (r *Runner) give(ctx context.Context, it *cluster.BatchItem) (wait func() e
 	c, key := r.Client, r.batch.KeyOf(*it)
 	now, err := c.Container(ctx, cmp.Or(it.CTID, it.Name))
 	if err == nil && !now.Created.Equal(it.Created) {
-		err = failure(client.NotFound, "container %s was created after this command was given, and is left alone", now.CTID)
+		err = cli.Errorf(client.NotFound, "container %s was created after this command was given, and is left alone", now.CTID)
 	}
 	if it.Node = now.Node; err == nil {
 		err = actions[r.batch.Action].give(r, ctx, it)
@@ -88,7 +89,7 @@ func submit[Req interface {
 }, Resp interface{ GetJson() []byte }](ctx context.Context, r *Runner, it *cluster.BatchItem, m client.Method[Req, Resp], own Req) ([]byte, error) {
 	options := own.ProtoReflect().New().Interface()
 	if err := r.options(options); err != nil {
-		return nil, failure(client.Internal, "the batch's options cannot be read: %v", err)
+		return nil, cli.Errorf(client.Internal, "the batch's options cannot be read: %v", err)
 	}
 	proto.Merge(own, options)
 	resp, err := client.Submit(ctx, r.Client, m, own)
@@ -122,7 +123,7 @@ func move(m client.Method[*vzpb.MigrateRequest, *vzpb.MigrationResponse]) func(*
 			return err
 		}
 		if req.Storage != "" && made.Storage == nil {
-			return failure(client.Partial, "container %s: the masters ignore --storage, so its migration keeps the storage; upgrade them", made.CTID)
+			return cli.Errorf(client.Partial, "container %s: the masters ignore --storage, so its migration keeps the storage; upgrade them", made.CTID)
 		}
 		if it.Node, it.Migration = made.Target, made.ID; req.DryRun && !made.Rehearse {
 			r.moved[it.CTID] = made.Target

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
+	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -95,7 +96,7 @@ func Plan(ctx context.Context, c *client.Client, r *vzpb.RunBatchRequest) (b clu
 		all = append(all, one)
 	}
 	if err != nil || len(all) == 0 {
-		return b, cmp.Or(err, failure(client.NotFound, "no container matches; 'list -a -o ctid,name,node,tags' shows what there is"))
+		return b, cmp.Or[error](err, cli.Errorf(client.NotFound, "no container matches; 'list -a -o ctid,name,node,tags' shows what there is"))
 	}
 	if !asNamed {
 		slices.SortFunc(all, func(x, y client.ContainerStatus) int {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 
+	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -23,11 +24,11 @@ func Recovery(ctx context.Context, c *client.Client, r *vzpb.RecoverNodeRequest,
 		case s.Problem != "":
 			end(&it, &client.Error{Code: client.Conflict, Message: s.Problem, Diagnostic: s.Diagnostic}, len(plan.Steps))
 		case len(r.Expect) > 0 && (!named || agreed != s.Copy):
-			end(&it, failure(client.Conflict, "the plan has changed: it would come from %s now; repeat the recovery", s.Copy), len(plan.Steps))
+			end(&it, cli.Errorf(client.Conflict, "the plan has changed: it would come from %s now; repeat the recovery", s.Copy), len(plan.Steps))
 		case r.DryRun:
 			it.State = cluster.JobDone
 		case !r.HostIsOff && !plan.Reports:
-			return b, failure(client.Conflict, "nothing was changed: containers may still run on %s; make sure that the host is off, then give --host-is-off", r.Node)
+			return b, cli.Errorf(client.Conflict, "nothing was changed: containers may still run on %s; make sure that the host is off, then give --host-is-off", r.Node)
 		}
 		b.Items = append(b.Items, it)
 	}
@@ -45,7 +46,7 @@ func (r *Runner) recover(ctx context.Context, it *cluster.BatchItem) error {
 	switch {
 	case err != nil:
 	case n.BootID != r.batch.LostBoot:
-		err = failure(client.Conflict, "host %s has booted since this recovery began; look at it, and repeat the recovery if need be", n.Name)
+		err = cli.Errorf(client.Conflict, "host %s has booted since this recovery began; look at it, and repeat the recovery if need be", n.Name)
 	case s.Source == cluster.FromBackup && req.HostIsOff:
 		_, err = client.Submit(ctx, c.Untimed(), vzpb.ClusterClient.RestoreFromRepository,
 			&vzpb.RestoreStoredRequest{OpKey: req.OpKey, Name: it.CTID, Repository: s.Backup.Repository, Id: s.Backup.ID, Replace: true, LostNode: req.LostNode})

@@ -136,7 +136,3 @@ func Err(b cluster.Batch, it cluster.BatchItem) error {
 	}
 	return &client.Error{Code: cli.Code(it.Code), Message: it.Error, Op: b.KeyOf(it), Diagnostic: it.Diagnostic}
 }
-
-func failure(code cli.Code, format string, args ...any) error {
-	return cli.Errorf(code, format, args...)
-}

@@ -99,16 +99,8 @@ func compare(a, b any) int {
 		if b, ok := b.(float64); ok {
 			return cmp.Compare(a, b)
 		}
-	case bool:
-		if b, ok := b.(bool); ok && a != b {
-			if a {
-				return 1
-			}
-			return -1
-		}
-		return 0
 	}
-	return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b))
+	return cmp.Compare(fmt.Sprint(a), fmt.Sprint(b)) // also false before true
 }
 
 // Render writes rows as an aligned table. Cells of the last column are not padded.

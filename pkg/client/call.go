@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
@@ -118,21 +119,29 @@ func Decode(b []byte, v any) error {
 	return nil
 }
 
-// paged yields the elements of all pages. An error is the last thing that it yields.
-func paged[R, T any](fetch func(*vzpb.Page) (list []R, next string, err error), convert func(R) (T, error)) iter.Seq2[T, error] {
+// Paged is a request for a list.
+type Paged interface {
+	proto.Message
+	GetPage() *vzpb.Page
+}
+
+// QueryPages yields the elements of all pages of a list. An error is the last thing that it yields. first must have a Page; list takes the
+// elements out of an answer, and convert reads each.
+func QueryPages[T, R any, Req Paged, Resp interface{ GetNextPageToken() string }](ctx context.Context, c *Client,
+	m Method[Req, Resp], first Req, list func(Resp) []R, convert func(R) (T, error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for token := ""; ; {
-			list, next, err := fetch(&vzpb.Page{Token: token})
+		for req := proto.CloneOf(first); ; {
+			page, err := Query(ctx, c, m, req)
 			if err != nil {
 				yield(*new(T), err)
 				return
 			}
-			for _, r := range list {
+			for _, r := range list(page) {
 				if v, err := convert(r); !yield(v, err) || err != nil {
 					return
 				}
 			}
-			if token = next; next == "" {
+			if req.GetPage().Token = page.GetNextPageToken(); req.GetPage().Token == "" {
 				return
 			}
 		}
@@ -149,14 +158,4 @@ func Collect[T any](list iter.Seq2[T, error]) ([]T, error) {
 		all = append(all, v)
 	}
 	return all, nil
-}
-
-// QueryAll reads every page of a list. req must have a Page; list takes the elements out of an answer, and convert reads each.
-func QueryAll[T, R any, Req interface{ GetPage() *vzpb.Page }, Resp interface{ GetNextPageToken() string }](ctx context.Context, c *Client,
-	m Method[Req, Resp], req Req, list func(Resp) []R, convert func(R) (T, error)) ([]T, error) {
-	return Collect(paged(func(p *vzpb.Page) ([]R, string, error) {
-		req.GetPage().Token = p.Token
-		r, err := Query(ctx, c, m, req)
-		return list(r), r.GetNextPageToken(), err
-	}, convert))
 }

@@ -61,10 +61,8 @@ type Filter struct {
 
 // Containers lists containers. Each page is read from the then current state.
 func (c *Client) Containers(ctx context.Context, f Filter) iter.Seq2[ContainerStatus, error] {
-	all := paged(func(p *vzpb.Page) ([]*vzpb.ContainerResponse, string, error) {
-		r, err := Query(ctx, c, vzpb.ClusterClient.ListContainers, &vzpb.ListContainersRequest{Node: f.Node, Tags: f.Tags, Search: f.Search, Page: p})
-		return r.GetContainers(), r.GetNextPageToken(), err
-	}, ContainerOf)
+	all := QueryPages(ctx, c, vzpb.ClusterClient.ListContainers, &vzpb.ListContainersRequest{Node: f.Node, Tags: f.Tags, Search: f.Search, Page: &vzpb.Page{}},
+		(*vzpb.ListContainersResponse).GetContainers, ContainerOf)
 	return func(yield func(ContainerStatus, error) bool) {
 		for s, err := range all {
 			if (err != nil || s.Spec.HasTags(f.Tags)) && !yield(s, err) { // masters before store format 5 ignore the tags

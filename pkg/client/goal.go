@@ -1,6 +1,8 @@
 package client
 
 import (
+	"cmp"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
 	"github.com/vzcluster/vzcluster/pkg/internal/plaintext"
@@ -55,10 +57,7 @@ func verb(w cluster.RunState) string {
 }
 
 func reason(c *cluster.Container) string {
-	if c.Reason == "" {
-		return "the node gave no reason; see 'console " + c.CTID + "'"
-	}
-	return c.Reason
+	return cmp.Or(c.Reason, "the node gave no reason; see 'console "+c.CTID+"'")
 }
 
 // DiskChanged is the rule for "has the node changed the disk as asked?".

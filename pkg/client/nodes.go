@@ -29,10 +29,8 @@ func NodeOf(r *vzpb.NodeResponse) (NodeStatus, error) {
 
 // Nodes lists the nodes.
 func (c *Client) Nodes(ctx context.Context) iter.Seq2[NodeStatus, error] {
-	return paged(func(p *vzpb.Page) ([]*vzpb.NodeResponse, string, error) {
-		r, err := Query(ctx, c, vzpb.ClusterClient.ListNodes, &vzpb.ListNodesRequest{Page: p})
-		return r.GetNodes(), r.GetNextPageToken(), err
-	}, NodeOf)
+	return QueryPages(ctx, c, vzpb.ClusterClient.ListNodes, &vzpb.ListNodesRequest{Page: &vzpb.Page{}},
+		(*vzpb.ListNodesResponse).GetNodes, NodeOf)
 }
 
 // Cordon stops new placements on a node. What runs there stays.
@@ -110,10 +108,8 @@ func MaintenanceError(job cluster.Maintenance) error {
 
 // Jobs lists long-running work; with all, also what has ended.
 func (c *Client) Jobs(ctx context.Context, all bool) iter.Seq2[cluster.Job, error] {
-	return paged(func(p *vzpb.Page) ([]*vzpb.JobResponse, string, error) {
-		r, err := Query(ctx, c, vzpb.ClusterClient.ListJobs, &vzpb.ListJobsRequest{All: all, Page: p})
-		return r.GetJobs(), r.GetNextPageToken(), err
-	}, recordOf[cluster.Job])
+	return QueryPages(ctx, c, vzpb.ClusterClient.ListJobs, &vzpb.ListJobsRequest{All: all, Page: &vzpb.Page{}},
+		(*vzpb.ListJobsResponse).GetJobs, recordOf[cluster.Job])
 }
 
 // Job returns one job, named by its ID or by the key of the operation that began it.

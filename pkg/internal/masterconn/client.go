@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
 	"github.com/vzcluster/vzcluster/pkg/internal/release"
@@ -228,15 +229,10 @@ func (t *tries) pause() error {
 		d = min(firstPause<<min(t.round/t.n-1, 10), longestPause)
 		d = d/2 + rand.N(d/2+1) // many clients must not come at the same moment
 	}
-	if t.ctx.Err() != nil || time.Until(t.end) <= d {
+	if t.ctx.Err() != nil || time.Until(t.end) <= d || wait.Sleep(t.ctx, d) != nil {
 		return t.over()
 	}
-	select {
-	case <-t.ctx.Done():
-		return t.over()
-	case <-time.After(d):
-		return nil
-	}
+	return nil
 }
 
 // over says how it stands when the time is over or the operator has had enough.
@@ -342,19 +338,10 @@ func distrust(err error) string {
 }
 
 // Connect returns a connection to any master, trying until window is over: for a call that must not be sent twice.
-func (c *Client) Connect(ctx context.Context, window time.Duration) (vzpb.ClusterClient, error) {
-	t := tries{ctx: ctx, end: time.Now().Add(window)}
-	for {
-		var addr string
-		addr, t.n = c.master()
-		conn, err := c.ready(ctx, addr, min(connectTime, time.Until(t.end)))
-		if err == nil {
-			return vzpb.NewClusterClient(conn), nil
-		}
-		c.missed(&t, addr, err)
-		c.skip(addr)
-		if final := t.pause(); final != nil {
-			return nil, final
-		}
-	}
+func (c *Client) Connect(ctx context.Context, window time.Duration) (found vzpb.ClusterClient, err error) {
+	err = c.Read(ctx, window, func(_ context.Context, stub vzpb.ClusterClient, _ ...grpc.CallOption) error {
+		found = stub
+		return nil
+	})
+	return found, err
 }

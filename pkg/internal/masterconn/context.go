@@ -290,20 +290,7 @@ func WriteContext(path string, ctx Context) error {
 
 // writePrivate replaces a file at once or not at all, with mode 0600 in a directory with 0700.
 func writePrivate(path string, b []byte) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	f, err := os.CreateTemp(dir, ".new-*") // 0600
-	if err != nil {
-		return fmt.Errorf("write %s: %w", path, err)
-	}
-	defer os.Remove(f.Name()) // gone after the rename
-	_, err = f.Write(b)
-	if err = errors.Join(err, f.Sync(), f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
+	if err := identity.WriteSecret(path, string(b)); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil

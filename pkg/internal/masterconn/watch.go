@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -49,12 +50,10 @@ func Watch[T any](ctx context.Context, c *Client, window time.Duration, open Ope
 			return fmt.Errorf("%w: %v", ErrWatchLost, err)
 		}
 		c.skip(addr)
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-time.After(pause):
-			pause = min(2*pause, longestPause)
+		if err := wait.Sleep(ctx, pause); err != nil {
+			return err
 		}
+		pause = min(2*pause, longestPause)
 	}
 }
 

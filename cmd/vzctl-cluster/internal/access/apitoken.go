@@ -66,15 +66,8 @@ func apiTokenListCommand(a *app.Invocation) *cobra.Command {
 	req := &vzpb.ListAPITokensRequest{}
 	cmd := &cobra.Command{Use: "list", Short: "list your API tokens, login links and browser sessions"}
 	cmd.Flags().BoolVarP(&req.All, "all", "a", false, "those of every user; needs the role admin")
-	return app.Listing(a, cmd, apiTokenColumns(), "id,user,kind,role,expires,name",
-		func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.APITokenInfo, error) {
-			return client.QueryRecord[[]cluster.APITokenInfo](ctx, a.API(), vzpb.ClusterClient.ListAPITokens, req)
-		})
-}
-
-func apiTokenColumns() []cli.Column[cluster.APITokenInfo] {
 	type d = cluster.APITokenInfo
-	return []cli.Column[d]{
+	columns := []cli.Column[d]{
 		{Name: "id", Title: "TOKEN", Help: "its id", Value: func(r d) any { return r.ID }},
 		{Name: "user", Title: "USER", Help: "the user that it acts as", Value: func(r d) any { return r.User }},
 		{Name: "kind", Title: "KIND", Help: "api, login or session", Value: func(r d) any { return string(r.Kind) }},
@@ -83,6 +76,7 @@ func apiTokenColumns() []cli.Column[cluster.APITokenInfo] {
 		{Name: "expires", Title: "EXPIRES", Help: "when it expires", Value: func(r d) any { return app.Stamp(r.Expires) }},
 		{Name: "name", Title: "NAME", Help: "what it is for", Value: func(r d) any { return r.Name }},
 	}
+	return app.Listing(a, cmd, columns, "id,user,kind,role,expires,name", app.Records[d](a, vzpb.ClusterClient.ListAPITokens, req))
 }
 
 func apiTokenRevokeCommand(a *app.Invocation) *cobra.Command {

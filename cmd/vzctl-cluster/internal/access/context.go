@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -42,36 +43,32 @@ func contextDocs(a *app.Invocation) ([]contextDoc, error) {
 	if err != nil {
 		return nil, err
 	}
-	current, err := all.Current()
-	if err != nil && !errors.Is(err, cli.ErrNoContext) {
+	if _, err := all.Current(); err != nil && !errors.Is(err, cli.ErrNoContext) {
 		return nil, err
 	}
 	docs := make([]contextDoc, len(list))
 	for i, c := range list {
-		docs[i] = docOf(c, all.Path(c.Name))
-		docs[i].Current = c.Name == current
+		docs[i] = docOf(a, c, all.Path(c.Name))
 	}
 	return docs, nil
 }
 
-func docOf(c cli.Context, path string) contextDoc {
+func docOf(a *app.Invocation, c cli.Context, path string) contextDoc {
 	d := contextDoc{Name: c.Name, User: c.User, ClusterID: c.ClusterID, Masters: c.Masters, Path: path}
 	if id, err := c.Identity(); err == nil {
 		d.Expires = id.Expires()
+	}
+	if all, err := a.Contexts(); err == nil {
+		current, _ := all.Current()
+		d.Current = current == c.Name && path == all.Path(c.Name)
 	}
 	return d
 }
 
 func contextListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list your contexts"}
-	return app.Listing(a, cmd, contextColumns(), "current,name,user,expires,masters", func(_ context.Context, _ []string, _ *app.ListFlags) ([]contextDoc, error) {
-		return contextDocs(a)
-	})
-}
-
-func contextColumns() []cli.Column[contextDoc] {
 	type d = contextDoc
-	return []cli.Column[d]{
+	columns := []cli.Column[d]{
 		{Name: "name", Title: "NAME", Help: "name", Value: func(r d) any { return r.Name }},
 		{Name: "current", Title: "CURRENT", Help: "whether it is in use", Value: func(r d) any { return r.Current },
 			Text: func(r d) string { return app.When(r.Current, "*") }},
@@ -81,6 +78,9 @@ func contextColumns() []cli.Column[contextDoc] {
 		{Name: "cluster", Title: "CLUSTER", Help: "id of the cluster", Value: func(r d) any { return r.ClusterID }},
 		{Name: "path", Title: "PATH", Help: "its file", Value: func(r d) any { return r.Path }},
 	}
+	return app.Listing(a, cmd, columns, "current,name,user,expires,masters", func(_ context.Context, _ []string, _ *app.ListFlags) ([]contextDoc, error) {
+		return contextDocs(a)
+	})
 }
 
 func contextShowCommand(a *app.Invocation) *cobra.Command {
@@ -95,11 +95,7 @@ func contextShowCommand(a *app.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d := docOf(c, path)
-			if all, err := a.Contexts(); err == nil {
-				current, _ := all.Current()
-				d.Current = current == c.Name && path == all.Path(c.Name)
-			}
+			d := docOf(a, c, path)
 			return a.Result(d, "context %s: user %s, masters %s, certificate until %s, in %s", d.Name, d.User, strings.Join(d.Masters, ","), app.Stamp(d.Expires), path)
 		},
 		ValidArgsFunction: completeContext(a),
@@ -119,12 +115,7 @@ func contextUseCommand(a *app.Invocation) *cobra.Command {
 				return err
 			}
 			c, err := all.Get(args[0])
-			if err != nil {
-				return err
-			}
-			d := docOf(c, all.Path(c.Name))
-			d.Current = true
-			return a.Result(d, "context %s is in use: user %s", c.Name, c.User)
+			return a.Report(err, docOf(a, c, all.Path(c.Name)), "context %s is in use: user %s", c.Name, c.User)
 		},
 		ValidArgsFunction: completeContext(a),
 	}
@@ -144,9 +135,7 @@ func contextAddCommand(a *app.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if name != "" {
-				c.Name = name
-			}
+			c.Name = cmp.Or(name, c.Name)
 			all, err := a.Contexts()
 			if err != nil {
 				return err
@@ -158,9 +147,8 @@ func contextAddCommand(a *app.Invocation) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d := docOf(c, path)
-			current, _ := all.Current()
-			if d.Current = current == c.Name; d.Current {
+			d := docOf(a, c, path)
+			if d.Current {
 				return a.Result(d, "context %s was added and is in use: user %s", c.Name, c.User)
 			}
 			return a.Result(d, "context %s was added; 'context use %s' switches to it", c.Name, c.Name)

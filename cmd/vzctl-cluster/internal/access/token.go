@@ -1,7 +1,6 @@
 package access
 
 import (
-	"context"
 	"fmt"
 	"time"
 
@@ -63,14 +62,8 @@ func TokenCommand(a *app.Invocation) *cobra.Command {
 
 func tokenListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the join tokens; 'node token' and 'master token' create them"}
-	return app.Listing(a, cmd, tokenColumns(), "id,kind,name,expires,used_by", func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.Token, error) {
-		return client.QueryRecord[[]cluster.Token](ctx, a.API(), vzpb.ClusterClient.ListTokens, &vzpb.ListTokensRequest{})
-	})
-}
-
-func tokenColumns() []cli.Column[cluster.Token] {
 	type d = cluster.Token
-	return []cli.Column[d]{
+	columns := []cli.Column[d]{
 		{Name: "id", Title: "TOKEN", Help: "its id, the part before the secret", Value: func(r d) any { return r.ID }},
 		{Name: "kind", Title: "FOR", Help: "master or node", Value: func(r d) any { return r.Kind }},
 		{Name: "name", Title: "NAME", Help: "the only name that it is valid for", Value: func(r d) any { return r.Name }},
@@ -78,6 +71,7 @@ func tokenColumns() []cli.Column[cluster.Token] {
 		{Name: "expires", Title: "EXPIRES", Help: "when it expires", Value: func(r d) any { return app.Stamp(r.Expires) }},
 		{Name: "used_by", Title: "USED BY", Help: "the host that joined with it", Value: func(r d) any { return r.UsedBy }},
 	}
+	return app.Listing(a, cmd, columns, "id,kind,name,expires,used_by", app.Records[d](a, vzpb.ClusterClient.ListTokens, &vzpb.ListTokensRequest{}))
 }
 
 func tokenDeleteCommand(a *app.Invocation) *cobra.Command {

@@ -31,12 +31,6 @@ func UserCommand(a *app.Invocation) *cobra.Command {
 		userAddCommand(a), userListCommand(a), userRoleCommand(a), userRenewCommand(a), userRemoveCommand(a))
 }
 
-// roleParam makes the flag or operand check of a role.
-func roleOf(s string) (cluster.Role, error) {
-	r, err := cluster.ParseRole(s)
-	return r, specflags.Usage(err)
-}
-
 func userAddCommand(a *app.Invocation) *cobra.Command {
 	var o app.Order
 	var role, file string
@@ -47,12 +41,9 @@ func userAddCommand(a *app.Invocation) *cobra.Command {
 			"and delete it. They import it with 'context add FILE'. A viewer has read-only access; an operator may also run, change and move containers; an admin\n" +
 			"may do everything.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := cluster.ValidateUserName(args[0]); err != nil {
+			r, err := cluster.ParseRole(role)
+			if err := cmp.Or(cluster.ValidateUserName(args[0]), err); err != nil {
 				return specflags.Usage(err)
-			}
-			r, err := roleOf(role)
-			if err != nil {
-				return err
 			}
 			return handOver(cmd.Context(), a, args[0], file, &o, "user "+args[0]+" is "+string(r), func(ctx context.Context, csr []byte) (*vzpb.UserResponse, error) {
 				return client.Submit(ctx, a.API(), vzpb.ClusterClient.AddUser, &vzpb.AddUserRequest{OpKey: o.Key(), Name: args[0], Role: string(r), Csr: csr})
@@ -146,14 +137,8 @@ func users(ctx context.Context, a *app.Invocation) ([]userDoc, error) {
 
 func userListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the users"}
-	return app.Listing(a, cmd, userColumns(), "name,role,expires,created,by", func(ctx context.Context, _ []string, _ *app.ListFlags) ([]userDoc, error) {
-		return users(ctx, a)
-	})
-}
-
-func userColumns() []cli.Column[userDoc] {
 	type d = userDoc
-	return []cli.Column[d]{
+	columns := []cli.Column[d]{
 		{Name: "name", Title: "USER", Help: "name", Value: func(r d) any { return r.Name }},
 		{Name: "role", Title: "ROLE", Help: "viewer, operator or admin", Value: func(r d) any { return string(r.Role) }},
 		{Name: "expires", Title: "EXPIRES", Help: "when the newest certificate expires; using the cluster renews it", Value: func(r d) any {
@@ -169,6 +154,7 @@ func userColumns() []cli.Column[userDoc] {
 		{Name: "by", Title: "BY", Help: "who added the user", Value: func(r d) any { return r.CreatedBy }},
 		{Name: "changed", Title: "CHANGED", Help: "when the record changed last", Value: func(r d) any { return app.Stamp(r.Changed) }},
 	}
+	return app.Listing(a, cmd, columns, "name,role,expires,created,by", app.Records[d](a, vzpb.ClusterClient.ListUsers, &vzpb.ListUsersRequest{}))
 }
 
 func userRoleCommand(a *app.Invocation) *cobra.Command {
@@ -178,9 +164,9 @@ func userRoleCommand(a *app.Invocation) *cobra.Command {
 		Short: "change a user's role, with immediate effect",
 		Args:  app.Operands("NAME", "ROLE"),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			r, err := roleOf(args[1])
+			r, err := cluster.ParseRole(args[1])
 			if err != nil {
-				return err
+				return specflags.Usage(err)
 			}
 			d, err := client.SubmitRecord[userDoc](cmd.Context(), a.API(), vzpb.ClusterClient.SetUserRole, &vzpb.SetUserRoleRequest{OpKey: o.Key(), Name: args[0], Role: string(r)})
 			return a.Report(err, o.Doc(d), "user %s is %s", d.Name, d.Role)

@@ -76,12 +76,7 @@ func (a *Invocation) Connect() (*cli.Client, error) {
 }
 
 // Window is how long to try: what --timeout says, or the default.
-func (a *Invocation) Window(def time.Duration) time.Duration {
-	if a.Timeout > 0 {
-		return a.Timeout
-	}
-	return def
-}
+func (a *Invocation) Window(def time.Duration) time.Duration { return cmp.Or(a.Timeout, def) }
 
 // IsTerminal tells whether f is a terminal.
 func IsTerminal(f any) bool {
@@ -119,4 +114,12 @@ func (a *Invocation) tellAge(s client.Staleness) {
 		a.staleSaid = true
 		a.Note("stale: %s (master %s, revision %s)", age, cmp.Or(s.Master, "?"), cmp.Or(s.Revision, "?"))
 	}
+}
+
+// Open opens a file, or stdin for -.
+func (a *Invocation) Open(name string) (io.ReadCloser, error) {
+	if name == "-" {
+		return io.NopCloser(a.In), nil
+	}
+	return os.Open(name)
 }

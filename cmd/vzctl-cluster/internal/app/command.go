@@ -55,3 +55,13 @@ func Failed(code cli.Code, details any, format string, args ...any) error {
 	e.Details = details
 	return e
 }
+
+// AtLeast makes a check for n or more operands.
+func AtLeast(n int, missing string) cobra.PositionalArgs {
+	return func(cmd *cobra.Command, args []string) error {
+		if len(args) < n {
+			return Hinted(cmd, missing)
+		}
+		return nil
+	}
+}

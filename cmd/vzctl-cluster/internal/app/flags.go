@@ -36,6 +36,11 @@ func Parsed[T any](typ string, to *T, parse func(string) (T, error)) *Param {
 	return &Param{Kind: typ, Parse: func(v string) (err error) { *to, err = parse(v); return err }}
 }
 
+// Checked is a flag that stores its text, which check may refuse.
+func Checked(typ string, to *string, check func(string) error) *Param {
+	return Parsed(typ, to, func(v string) (string, error) { return v, check(v) })
+}
+
 // DurationFlag takes a duration above 0, as such or in nanoseconds.
 func DurationFlag[T ~int64](to *T) *Param {
 	return Parsed("DURATION", to, func(v string) (T, error) { d, err := specflags.ParseDuration(v); return T(d), err })
@@ -67,13 +72,11 @@ func FirstChanged(cmd *cobra.Command, except ...string) (name string) {
 }
 
 // OnlyWith refuses the command's own flags that would have no effect beside the named one.
-func OnlyWith(cmd *cobra.Command, flag string, allowed ...string) (err error) {
-	cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-		if f.Changed && f.Name != flag && f.Name != "op-key" && !slices.Contains(allowed, f.Name) {
-			err = Hinted(cmd, fmt.Sprintf("--%s cannot be combined with --%s", f.Name, flag))
-		}
-	})
-	return err
+func OnlyWith(cmd *cobra.Command, flag string, allowed ...string) error {
+	if other := FirstChanged(cmd, append(allowed, flag, "op-key")...); other != "" {
+		return Hinted(cmd, fmt.Sprintf("--%s cannot be combined with --%s", other, flag))
+	}
+	return nil
 }
 
 // UpTo reads a number from 1 to most.

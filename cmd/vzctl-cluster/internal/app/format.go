@@ -41,13 +41,9 @@ func Joined(s []string) string { return strings.Join(s, ",") }
 
 // Counts writes "2 running, 1 stopped".
 func Counts(m map[string]int) string {
-	var parts []string
-	for _, k := range slices.Sorted(maps.Keys(m)) {
-		if m[k] != 0 {
-			parts = append(parts, fmt.Sprintf("%d %s", m[k], k))
-		}
-	}
-	return cmp.Or(strings.Join(parts, ", "), "none")
+	m = maps.Clone(m)
+	maps.DeleteFunc(m, func(_ string, n int) bool { return n == 0 })
+	return cmp.Or(strings.Join(Entries(m, "%[2]d %[1]s"), ", "), "none")
 }
 
 // Stamp writes a time for people, in their own zone; empty if there is none.

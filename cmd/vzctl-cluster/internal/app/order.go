@@ -30,7 +30,7 @@ type Order struct {
 
 // Register adds the flags that all changes have.
 func (o *Order) Register(f *pflag.FlagSet) {
-	f.Var(&Param{Kind: "KEY", Parse: o.setOp}, "op-key",
+	f.Var(Checked("KEY", &o.Op, cluster.ValidateOpKey), "op-key",
 		"repeat the operation with this key instead of starting a new one: completed work is not repeated")
 }
 
@@ -42,6 +42,17 @@ func (o *Order) Command(cmd *cobra.Command) *cobra.Command {
 
 // RegisterWait adds the flags of changes whose result is waited for.
 func (o *Order) RegisterWait(f *pflag.FlagSet, def time.Duration) {
+	o.registerResult(f, def)
+	f.BoolVar(&o.DryRun, "dry-run", false, "check everything, change nothing")
+}
+
+// Task returns cmd with the flags of a command that opens a task. It has no dry run: only the node can tell whether a task will succeed.
+func (o *Order) Task(cmd *cobra.Command) *cobra.Command {
+	o.registerResult(cmd.Flags(), 0)
+	return cmd
+}
+
+func (o *Order) registerResult(f *pflag.FlagSet, def time.Duration) {
 	o.Register(f)
 	o.Wait = def
 	f.BoolVar(&o.Detach, "detach", false, "don't wait for the result")
@@ -50,15 +61,6 @@ func (o *Order) RegisterWait(f *pflag.FlagSet, def time.Duration) {
 		text = "how long to wait for the result (default: no limit); the operation continues afterwards"
 	}
 	f.Var(DurationFlag(&o.Wait), "wait", text)
-	f.BoolVar(&o.DryRun, "dry-run", false, "check everything, change nothing")
-}
-
-func (o *Order) setOp(s string) error {
-	if err := cluster.ValidateOpKey(s); err != nil {
-		return err
-	}
-	o.Op = s
-	return nil
 }
 
 // Key returns the operation's key, made at the first use.
@@ -112,17 +114,6 @@ func Reattach(op, why string) error {
 
 // Keyed gives the operation's key to a call of the client.
 func (o *Order) Keyed(ctx context.Context) context.Context { return client.WithKey(ctx, o.Key()) }
-
-// RegisterTask adds the flags of a command that opens a task. It has no dry run: only the node can tell whether a task will succeed.
-func (o *Order) RegisterTask(f *pflag.FlagSet) {
-	all := pflag.NewFlagSet("", pflag.ContinueOnError)
-	o.RegisterWait(all, 0)
-	all.VisitAll(func(flag *pflag.Flag) {
-		if flag.Name != "dry-run" {
-			f.AddFlag(flag)
-		}
-	})
-}
 
 // Doc returns a JSON document with the members of record, which must have some, and the operation's key as "op".
 func (o *Order) Doc(record any) json.Marshaler { return keyedDoc{record, o.Key()} }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
 )
 
 // ListFlags are vzlist's flags, which every list has.
@@ -49,10 +50,8 @@ func Table[T any](a *Invocation, l *ListFlags, cols []cli.Column[T], get func() 
 	switch {
 	case a.JSON && (l.fields != "" || l.only):
 		return a.Document(cli.Objects(chosen, rows))
-	case a.JSON && rows == nil:
-		return a.Document([]T{})
 	case a.JSON:
-		return a.Document(rows)
+		return a.Document(append([]T{}, rows...)) // never null
 	}
 	return cli.Render(a.Out, chosen, rows, !l.noHeader && !l.only)
 }
@@ -86,8 +85,39 @@ func TextColumn[T any](name, title, help string, f func(T) string) cli.Column[T]
 	return cli.Column[T]{Name: name, Title: title, Help: help, Value: func(r T) any { return f(r) }}
 }
 
-// Listing makes cmd print the rows that get returns, with the flags of every list. get may change what l says.
-func Listing[T any](a *Invocation, cmd *cobra.Command, cols []cli.Column[T], standard string, get func(ctx context.Context, args []string, l *ListFlags) ([]T, error)) *cobra.Command {
+// NumberColumn shows a number, as show writes it unless that is nil.
+func NumberColumn[T any](name, title, help string, f func(T) uint64, show func(uint64) string) cli.Column[T] {
+	c := cli.Column[T]{Name: name, Title: title, Help: help, Right: true, Value: func(r T) any { return f(r) }}
+	if show != nil {
+		c.Text = func(r T) string { return show(f(r)) }
+	}
+	return c
+}
+
+// FlagColumn shows yes or no.
+func FlagColumn[T any](name, title, help string, f func(T) bool) cli.Column[T] {
+	return cli.Column[T]{Name: name, Title: title, Help: help, Value: func(r T) any { return f(r) }, Text: func(r T) string { return YesNo(f(r)) }}
+}
+
+// Known leaves a column's cell blank in the rows that lack its figure.
+func Known[T any](known func(T) bool, c cli.Column[T]) cli.Column[T] {
+	cell := c.Cell
+	c.Text = func(r T) string { return When(known(r), cell(r)) }
+	return c
+}
+
+// Source returns the rows of a list. It may change what l says.
+type Source[T any] func(ctx context.Context, args []string, l *ListFlags) ([]T, error)
+
+// Records is the Source whose rows are the answer to one call.
+func Records[T, Req any, Resp interface{ GetJson() []byte }](a *Invocation, m client.Method[Req, Resp], req Req) Source[T] {
+	return func(ctx context.Context, _ []string, _ *ListFlags) ([]T, error) {
+		return client.QueryRecord[[]T](ctx, a.API(), m, req)
+	}
+}
+
+// Listing makes cmd print the rows that get returns, with the flags of every list.
+func Listing[T any](a *Invocation, cmd *cobra.Command, cols []cli.Column[T], standard string, get Source[T]) *cobra.Command {
 	l := &ListFlags{Standard: standard}
 	l.Register(cmd.Flags())
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {

@@ -74,11 +74,10 @@ Several containers are backed up one after the other. --output is then a directo
 	cmd.Flags().StringVarP(&output, "output", "o", "", "the `FILE` to write; - is stdout")
 	which.Register(cmd)
 	registerRepository(cmd.Flags(), repo)
-	o.RegisterTask(cmd.Flags())
 	if !a.BacksUpList {
 		cmd.AddCommand(backupListCommand(a))
 	}
-	return cmd
+	return o.Task(cmd)
 }
 
 func backupAll(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.RunBatchRequest) error {

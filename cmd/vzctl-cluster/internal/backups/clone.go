@@ -59,7 +59,7 @@ func clone(ctx context.Context, a *app.Invocation, c *specflags.Copy, name strin
 	if err != nil {
 		return err
 	}
-	spec := original.Spec
+	spec := original.Spec // merged here, since released masters take only a whole spec
 	if slices.Contains(c.Fields, cluster.FieldNetwork) {
 		spec.Net.Name = c.Spec.Net.Name
 	}
@@ -101,9 +101,7 @@ func clone(ctx context.Context, a *app.Invocation, c *specflags.Copy, name strin
 	}
 	for _, d := range made {
 		addresses := cmp.Or(strings.Join(d.Spec.Net.AllAddresses(), " "), "no address")
-		if err := a.Result(d, "container %s is a clone of %s, %s on %s with %s", cli.Title(&d.Container), original.CTID, d.State, d.Node, addresses); err != nil {
-			return err
-		}
+		err = a.Result(d, "container %s is a clone of %s, %s on %s with %s", cli.Title(&d.Container), original.CTID, d.State, d.Node, addresses)
 	}
-	return nil
+	return err // a failed write stays failed
 }

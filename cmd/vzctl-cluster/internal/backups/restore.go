@@ -63,22 +63,17 @@ func setUpCopy(ctx context.Context, a *app.Invocation, c *specflags.Copy, d look
 }
 
 func restoreBackup(ctx context.Context, a *app.Invocation, c *specflags.Copy, file, as string) error {
-	in, size := a.In, uint64(0)
-	if file != "-" {
-		f, err := os.Open(file)
-		if err != nil {
-			return cli.Errorf(cli.Usage, "%v", err)
-		}
-		defer f.Close()
-		if fi, err := f.Stat(); err == nil && fi.Mode().IsRegular() {
-			size = uint64(fi.Size())
-		}
-		in = f
+	in, err := a.Open(file)
+	if err != nil {
+		return cli.Errorf(cli.Usage, "%v", err)
+	}
+	defer in.Close()
+	var size uint64
+	if fi, err := os.Stat(file); file != "-" && err == nil && fi.Mode().IsRegular() {
+		size = uint64(fi.Size())
 	}
 	m, done := imports.NewImporter(a, importer.Options{Copy: *c, As: as})
 	r, err := m.Restore(ctx, file, in, size)
-	if done(); err != nil {
-		return err
-	}
-	return a.Result(imports.ImportedDoc(r), "%s", r.Summary)
+	done()
+	return a.Report(err, imports.ImportedDoc(r), "%s", r.Summary)
 }

@@ -1,6 +1,7 @@
 package backups
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 
@@ -41,11 +42,8 @@ func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, c *spe
 	}
 	ctx, o := cmd.Context(), &s.order
 	resp, err := client.Query(ctx, a.API().Untimed(), vzpb.ClusterClient.GetBackup, &s.query)
-	if err != nil {
-		return err
-	}
 	b := cluster.StoredBackup{Spec: &cluster.Spec{}}
-	if err := client.Decode(resp.Json, &b); err != nil {
+	if err := cmp.Or(err, client.Decode(resp.GetJson(), &b)); err != nil {
 		return err
 	}
 	req := &vzpb.RestoreStoredRequest{OpKey: o.Key(), Repository: b.Repository, Name: s.query.Name, Id: b.ID, Replace: s.replace, As: as, On: c.On}

@@ -1,12 +1,10 @@
 package containers
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
-	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
@@ -28,7 +26,7 @@ type manyDoc struct {
 	Nodes      map[string]uint32     `json:"nodes,omitempty"` // replaces Containers in the dry run of a large batch
 }
 
-// createMany makes containers with one call, and waits for each of them.
+// createMany makes containers with one call, and says where they are.
 func createMany(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.Flags, name, on string, start bool, count int) error {
 	body, err := json.Marshal(s.Spec)
 	if err != nil {
@@ -38,64 +36,62 @@ func createMany(ctx context.Context, a *app.Invocation, o *app.Order, s *specfla
 	if err != nil {
 		return err
 	}
+	doc, run := manyDoc{Containers: []lookup.ContainerDoc{}, Op: o.Key(), DryRun: o.DryRun}, createAtOnce
 	if batch {
-		return createBatch(ctx, a, o, &vzpb.CreateBatchRequest{OpKey: o.Key(), Name: name, On: on, SpecJson: body, Count: uint32(count), Start: start, DryRun: o.DryRun})
+		run = createBatch
 	}
-	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, On: on, SpecJson: body, DryRun: o.DryRun, Count: uint32(count)}
-	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateContainers, req)
-	if err != nil {
+	req := &vzpb.CreateBatchRequest{OpKey: o.Key(), Name: name, On: on, SpecJson: body, Count: uint32(count), Start: start, DryRun: o.DryRun}
+	switch err := run(ctx, a, o, req, &doc); {
+	case err != nil:
 		return err
+	case o.DryRun:
+		return a.Result(doc, "%d containers would be created: %s; nothing was changed", count, doc.perNode())
+	case o.Detach && batch:
+		return a.Result(doc, "job %s creates %d containers; follow it with 'vzctl-cluster job wait %[1]s'", doc.Job, count)
 	}
-	doc := manyDoc{Containers: []lookup.ContainerDoc{}, Op: o.Key(), DryRun: o.DryRun}
-	for _, r := range resp.GetContainers() {
-		d, err := lookup.ContainerOf(r)
-		if err != nil {
-			return err
-		}
-		doc.Containers = append(doc.Containers, d)
-	}
-	if o.DryRun {
-		return a.Result(doc, "%d containers would be created: %s; nothing was changed", len(doc.Containers), perNode(doc.Containers))
-	}
-	what := "were created"
-	if !o.Detach || start {
-		for i := range doc.Containers {
-			d := &doc.Containers[i]
-			if *d, err = follow.Container(ctx, a, o, d.CTID, "the creation of "+cli.Title(&d.Container), client.Created); err != nil {
-				return cli.Partly(err, fmt.Sprintf("%d containers were placed, %d of them are created", len(doc.Containers), i), o.Key())
-			}
-			follow.WarnOmitted(a, *d)
-		}
-	}
-	if start {
-		what = "were created and started"
-		for i := range doc.Containers {
-			so := app.Order{Op: fmt.Sprintf("%s.Start.%d", o.Key(), i+1), Detach: o.Detach, Wait: o.Wait}
-			d, err := Start(ctx, a, &so, doc.Containers[i].CTID)
-			if err != nil {
-				return cli.Partly(err, fmt.Sprintf("%d containers were created, %d of them started", len(doc.Containers), i), so.Op)
-			}
-			doc.Containers[i] = d
-		}
-	}
-	return a.Result(doc, "%d containers %s: %s", len(doc.Containers), what, perNode(doc.Containers))
+	return a.Result(doc, "%d containers were created%s: %s", len(doc.Containers), app.When(start, " and started"), doc.perNode())
 }
 
 // perNode counts containers by node: "n1 4, n2 3".
-func perNode(docs []lookup.ContainerDoc) string {
+func (doc manyDoc) perNode() string {
 	n := map[string]uint32{}
-	for _, d := range docs {
+	if doc.DryRun {
+		maps.Copy(n, doc.Nodes)
+	}
+	for _, d := range doc.Containers {
 		n[d.Node]++
 	}
-	return nodeCounts(n)
+	return strings.Join(app.Entries(n, "%s %d"), ", ")
 }
 
-func nodeCounts(n map[string]uint32) string {
-	var parts []string
-	for _, node := range slices.Sorted(maps.Keys(n)) {
-		parts = append(parts, fmt.Sprintf("%s %d", node, n[node]))
+// createAtOnce makes the containers in one transaction, and waits for each of them.
+func createAtOnce(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.CreateBatchRequest, doc *manyDoc) error {
+	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateContainers,
+		&vzpb.CreateContainerRequest{OpKey: r.OpKey, Name: r.Name, On: r.On, SpecJson: r.SpecJson, DryRun: r.DryRun, Count: r.Count})
+	if err != nil {
+		return err
 	}
-	return strings.Join(parts, ", ")
+	for i, placed := range resp.Containers {
+		d, err := lookup.ContainerOf(placed)
+		if err == nil && !o.DryRun && (!o.Detach || r.Start) {
+			d, err = follow.Container(ctx, a, o, d.CTID, "the creation of "+cli.Title(&d.Container), client.Created)
+		}
+		if err != nil {
+			return cli.Partly(err, fmt.Sprintf("%d containers were placed, %d of them are created", r.Count, i), o.Key())
+		}
+		follow.WarnOmitted(a, d)
+		doc.Containers = append(doc.Containers, d)
+	}
+	if !r.Start || o.DryRun {
+		return nil
+	}
+	for i, d := range doc.Containers {
+		so := app.Order{Op: fmt.Sprintf("%s.Start.%d", o.Key(), i+1), Detach: o.Detach, Wait: o.Wait}
+		if doc.Containers[i], err = Start(ctx, a, &so, d.CTID); err != nil {
+			return cli.Partly(err, fmt.Sprintf("%d containers were created, %d of them started", r.Count, i), so.Op)
+		}
+	}
+	return nil
 }
 
 // maxAtomic is how many containers the masters create in one transaction.
@@ -117,31 +113,20 @@ func useBatch(ctx context.Context, a *app.Invocation, o *app.Order, start bool, 
 }
 
 // createBatch starts a job that the cluster finishes, and waits for it.
-func createBatch(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.CreateBatchRequest) error {
+func createBatch(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.CreateBatchRequest, doc *manyDoc) error {
 	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateBatch, req)
-	if err != nil {
+	if doc.Job, doc.Nodes = resp.GetJob(), resp.GetNodes(); err != nil || o.DryRun {
 		return err
 	}
-	doc := manyDoc{Containers: []lookup.ContainerDoc{}, Op: o.Key(), DryRun: o.DryRun, Job: resp.Job, Nodes: resp.Nodes}
-	if o.DryRun {
-		return a.Result(doc, "%d containers would be created: %s; nothing was changed", req.Count, nodeCounts(resp.Nodes))
-	}
 	if !o.Detach {
-		job, err := follow.Job(ctx, a, o, resp.Job)
-		if err := cmp.Or(err, follow.Unfinished(o, job)); err != nil {
+		if _, err := follow.JobDone(ctx, a, o, resp.Job); err != nil {
 			return err
 		}
 	}
 	if doc.Containers, err = members(ctx, a, cluster.Batch{Name: req.Name, Count: int(req.Count)}); err != nil {
 		return app.Reattach(o.Key(), fmt.Sprintf("job %s was accepted, but its containers could not be listed (%v)", resp.Job, err))
 	}
-	switch {
-	case o.Detach:
-		return a.Result(doc, "job %s creates %d containers; follow it with 'vzctl-cluster job wait %s'", resp.Job, req.Count, resp.Job)
-	case req.Start:
-		return a.Result(doc, "%d containers were created and started: %s", len(doc.Containers), perNode(doc.Containers))
-	}
-	return a.Result(doc, "%d containers were created: %s", len(doc.Containers), perNode(doc.Containers))
+	return nil
 }
 
 // members returns the containers of a batch that exist, in its order.

@@ -1,6 +1,7 @@
 package containers
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -30,12 +31,8 @@ func LayoutCommand(a *app.Invocation) *cobra.Command {
 			return a.Report(err, map[string]string{"default": l.GetLayout()}, "the default layout is %s", l.GetLayout())
 		},
 	}
-	cmd.Flags().Var(&app.Param{Kind: "dir|image", Parse: func(v string) error {
-		if layout = v; v == "" {
-			return specflags.NonEmpty(v)
-		}
-		return cluster.Layout(v).Validate()
-	}}, "default", "the layout of new containers; initially dir, or image after vzcluster-setup init")
+	check := func(v string) error { return cmp.Or(specflags.NonEmpty(v), cluster.Layout(v).Validate()) }
+	cmd.Flags().Var(app.Checked("dir|image", &layout, check), "default", "the layout of new containers; initially dir, or image after vzcluster-setup init")
 	return o.Command(cmd)
 }
 

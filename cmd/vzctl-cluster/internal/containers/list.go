@@ -3,7 +3,6 @@ package containers
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"path"
 	"slices"
 	"strings"
@@ -49,9 +48,6 @@ With -j the document is an array of records, or with -o of objects with just the
 				return nil, err
 			}
 			docs, err := listed(ctx, a, args, node)
-			if err != nil {
-				return nil, err
-			}
 			docs = slices.DeleteFunc(docs, func(d lookup.ContainerDoc) bool {
 				running := d.State == cluster.ContainerRunning
 				switch {
@@ -70,7 +66,7 @@ With -j the document is an array of records, or with -o of objects with just the
 			if slices.ContainsFunc(docs, func(d lookup.ContainerDoc) bool { return d.Status == cluster.ContainerFailed }) {
 				l.Standard += ",reason"
 			}
-			return docs, nil
+			return docs, err
 		})
 }
 
@@ -95,35 +91,19 @@ func listed(ctx context.Context, a *app.Invocation, names []string, node string)
 // containerColumns are vzlist's columns as far as they make sense here, and those of a cluster.
 func containerColumns() []cli.Column[lookup.ContainerDoc] {
 	type d = lookup.ContainerDoc
-	num := func(name, title, help string, f func(d) uint64, show func(uint64) string) cli.Column[d] {
-		c := cli.Column[d]{Name: name, Title: title, Help: help, Right: true, Value: func(r d) any { return f(r) }}
-		if show != nil {
-			c.Text = func(r d) string { return show(f(r)) }
-		}
-		return c
-	}
-	flag := func(name, title, help string, f func(d) bool) cli.Column[d] {
-		return cli.Column[d]{Name: name, Title: title, Help: help, Value: func(r d) any { return f(r) }, Text: func(r d) string { return app.YesNo(f(r)) }}
-	}
+	num, flag := app.NumberColumn[d], app.FlagColumn[d]
 	// used is a figure of the last report; there is none for a container that does not run.
 	used := func(name, title, help string, f func(*cluster.Usage) uint64, show func(uint64) string) cli.Column[d] {
-		c := num(name, title, help, func(r d) uint64 { return f(cmp.Or(r.Usage, &cluster.Usage{})) }, nil)
-		c.Text = func(r d) string {
-			if r.Usage == nil {
-				return ""
-			}
-			return show(f(r.Usage))
-		}
-		return c
+		c := num(name, title, help, func(r d) uint64 { return f(cmp.Or(r.Usage, &cluster.Usage{})) }, show)
+		return app.Known(func(r d) bool { return r.Usage != nil }, c)
 	}
-	plain := func(n uint64) string { return fmt.Sprint(n) }
 	return []cli.Column[d]{
 		num("ctid", "CTID", "number", func(r d) uint64 { n, _ := cli.ParseCount(r.CTID); return n }, nil),
 		app.TextColumn("name", "NAME", "name", func(r d) string { return r.Name }),
 		app.TextColumn("node", "NODE", "the node that owns it", func(r d) string { return r.Node }),
 		app.TextColumn("status", "STATUS", "creating, stopped, running or destroying; failed if it could not be created or started; frozen during a switchover; unknown if its node does not report", lookup.ContainerDoc.StatusText),
 		app.TextColumn("want", "WANT", "desired state: stopped or running", func(r d) string { return string(r.Want) }),
-		used("nproc", "NPROC", "processes and threads now", func(u *cluster.Usage) uint64 { return u.Pids }, plain),
+		used("nproc", "NPROC", "processes and threads now", func(u *cluster.Usage) uint64 { return u.Pids }, nil),
 		app.TextColumn("ip", "IP_ADDR", "addresses", func(r d) string { return app.Joined(r.Addresses()) }),
 		app.TextColumn("hostname", "HOSTNAME", "host name inside", func(r d) string { return r.Spec.Hostname }),
 		app.TextColumn("ostemplate", "OSTEMPLATE", "the template that it was created from", func(r d) string { return r.Spec.Template }),

@@ -45,10 +45,11 @@ func Job(ctx context.Context, a *app.Invocation, o *app.Order, ref string) (clus
 	return job, o.Lost(ctx, err, "job "+ref)
 }
 
-// Unfinished is the error of a job that ended without doing all of its work, or nil.
-func Unfinished(o *app.Order, job cluster.Job) error {
-	if job.State == cluster.JobDone {
-		return nil
+// JobDone is [Job], and fails if that has not done all of its work.
+func JobDone(ctx context.Context, a *app.Invocation, o *app.Order, ref string) (cluster.Job, error) {
+	job, err := Job(ctx, a, o, ref)
+	if err == nil && job.State != cluster.JobDone {
+		err = &cli.Error{Code: cli.Partial, Op: o.Key(), Message: JobLine(job), Details: job}
 	}
-	return &cli.Error{Code: cli.Partial, Op: o.Key(), Message: JobLine(job), Details: job}
+	return job, err
 }

@@ -44,7 +44,7 @@ func RegisterTags(f *pflag.FlagSet, tags *[]string) {
 
 func (s *Selection) Register(cmd *cobra.Command) {
 	RegisterTags(cmd.Flags(), &s.Tags)
-	cmd.Flags().Var(&app.Param{Kind: "NODE", Parse: func(v string) error { s.Node = v; return specflags.NonEmpty(v) }}, "node", "the containers on this node")
+	cmd.Flags().Var(app.Checked("NODE", &s.Node, specflags.NonEmpty), "node", "the containers on this node")
 }
 
 func (s *Selection) Given() bool { return s.Node != "" || len(s.Tags) > 0 }

@@ -3,6 +3,7 @@ package guest
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"os"
 	"strings"
@@ -99,19 +100,14 @@ func execute(a *app.Invocation, cmd *cobra.Command, name string, argv []string, 
 
 // execDoc prints the document of exec -j.
 func execDoc(a *app.Invocation, err error, out, errs *limited) error {
-	code := 0
-	if exit, ok := err.(app.ExitError); ok {
-		code = int(exit)
-	} else if err != nil {
+	code, exited := err.(app.ExitError)
+	if err != nil && !exited {
 		return err
 	}
-	doc := map[string]any{"exit_code": code}
+	doc := map[string]any{"exit_code": int(code)}
 	out.put(doc, "stdout")
 	errs.put(doc, "stderr")
-	if e := a.Document(doc); e != nil {
-		return e
-	}
-	return err
+	return cmp.Or(a.Document(doc), err)
 }
 
 // limited keeps the first execLimit bytes of an output.
@@ -122,13 +118,9 @@ type limited struct {
 
 // Write implements io.Writer; it never fails.
 func (l *limited) Write(p []byte) (int, error) {
-	room := execLimit - l.Len()
-	if len(p) > room {
-		l.cut = true
-		l.Buffer.Write(p[:room])
-		return len(p), nil
-	}
-	return l.Buffer.Write(p)
+	kept, _ := l.Buffer.Write(p[:min(len(p), execLimit-l.Len())])
+	l.cut = l.cut || kept < len(p)
+	return len(p), nil
 }
 
 // put adds the output to a document: as text, or in base64 if it isn't.
@@ -142,8 +134,6 @@ func (l *limited) put(doc map[string]any, name string) {
 		doc[name+"_truncated"] = true
 	}
 }
-
-var _ io.Writer = (*limited)(nil)
 
 func RunscriptCommand(a *app.Invocation) *cobra.Command {
 	return &cobra.Command{

@@ -2,10 +2,8 @@ package health
 
 import (
 	"cmp"
-	"context"
 	"encoding/json"
 	"errors"
-	"os"
 	"strings"
 	"unicode/utf8"
 
@@ -62,15 +60,11 @@ func readSecret(a *app.Invocation, flag, file string, to *string) error {
 	if file == "" {
 		return nil
 	}
-	in := a.In
-	if file != "-" {
-		f, err := os.Open(file)
-		if err != nil {
-			return cli.Errorf(cli.Usage, "--%s: %v; give a file, or - for stdin", flag, errors.Unwrap(err))
-		}
-		defer f.Close()
-		in = f
+	in, err := a.Open(file)
+	if err != nil {
+		return cli.Errorf(cli.Usage, "--%s: %v; give a file, or - for stdin", flag, errors.Unwrap(err))
 	}
+	defer in.Close()
 	text, err := cli.ReadText(in, 16<<10)
 	if *to = strings.TrimRight(text, "\n"); err != nil || *to == "" || !utf8.ValidString(text) {
 		return cli.Errorf(cli.Usage, "--%s: it is empty, or not a text of at most 16 KiB", flag)
@@ -93,9 +87,7 @@ func notifyListCommand(a *app.Invocation) *cobra.Command {
 		{Name: "error", Title: "ERROR", Help: "why the latest attempt failed", Value: func(t d) any { return t.LastError }},
 	}
 	cmd := &cobra.Command{Use: "list", Short: "list the targets, and how their last messages went"}
-	return app.Listing(a, cmd, columns, "name,to,topics,pending,success,error", func(ctx context.Context, _ []string, _ *app.ListFlags) ([]d, error) {
-		return client.QueryRecord[[]d](ctx, a.API(), vzpb.ClusterClient.ListNotifyTargets, &vzpb.ListNotifyTargetsRequest{})
-	})
+	return app.Listing(a, cmd, columns, "name,to,topics,pending,success,error", app.Records[d](a, vzpb.ClusterClient.ListNotifyTargets, &vzpb.ListNotifyTargetsRequest{}))
 }
 
 func notifyTestCommand(a *app.Invocation) *cobra.Command {

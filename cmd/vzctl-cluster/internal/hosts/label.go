@@ -21,12 +21,7 @@ func labelCommand(a *app.Invocation) *cobra.Command {
 The label pool says to which pool the node belongs: it then takes only containers that were created for that pool. Containers whose rules no
 longer hold stay where they are until they are moved; 'rebalance' shows what would move.`,
 		Example: "  vzctl-cluster node label n1 rack=r1 disk=ssd\n  vzctl-cluster node label n1 disk-",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 2 {
-				return app.Hinted(cmd, "NODE and at least one KEY=VALUE or KEY- are needed")
-			}
-			return nil
-		},
+		Args:    app.AtLeast(2, "NODE and at least one KEY=VALUE or KEY- are needed"),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		set, del, err := cluster.ParseLabels(args[1:])

@@ -12,7 +12,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/access"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
-	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -20,30 +19,16 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// masterPoll is how often the masters are asked while one is waited for.
-const masterPoll = 500 * time.Millisecond
-
 func MasterCommand(a *app.Invocation) *cobra.Command {
 	return app.Parent("master", "the masters of the cluster",
 		masterListCommand(a), masterAddCommand(a), masterRemoveCommand(a), masterStepDownCommand(a), access.NewTokenCommand(a, identity.Master))
 }
 
-func listMasters(ctx context.Context, a *app.Invocation) ([]cluster.MasterInfo, error) {
-	return client.QueryRecord[[]cluster.MasterInfo](ctx, a.API(), vzpb.ClusterClient.ListMasters, &vzpb.ListMastersRequest{})
-}
-
 func masterListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the masters with their roles and states"}
-	return app.Listing(a, cmd, masterColumns(), "id,role,status,lag,knows,api,raft,version",
-		func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.MasterInfo, error) {
-			return listMasters(ctx, a)
-		})
-}
-
-func masterColumns() []cli.Column[cluster.MasterInfo] {
 	type d = cluster.MasterInfo
 	state := func(r d) cluster.MasterState { return app.OrZero(r.State) }
-	return []cli.Column[d]{
+	columns := []cli.Column[d]{
 		app.TextColumn("id", "MASTER", "its id", func(r d) string { return r.ID }),
 		app.TextColumn("role", "ROLE", "leader, voter, follower (without a vote so far), or enrolled (it has a certificate, but has not joined)", masterRole),
 		app.TextColumn("status", "STATUS", "up, or silent: it does not answer", func(r d) string {
@@ -61,6 +46,7 @@ func masterColumns() []cli.Column[cluster.MasterInfo] {
 		app.TextColumn("version", "VERSION", "of its program", func(r d) string { return state(r).Version }),
 		app.TextColumn("error", "ERROR", "why it does not answer", func(r d) string { return r.Error }),
 	}
+	return app.Listing(a, cmd, columns, "id,role,status,lag,knows,api,raft,version", app.Records[d](a, vzpb.ClusterClient.ListMasters, &vzpb.ListMastersRequest{}))
 }
 
 func masterRole(r cluster.MasterInfo) string {
@@ -107,30 +93,30 @@ func masterAddCommand(a *app.Invocation) *cobra.Command {
 func awaitMaster(ctx context.Context, a *app.Invocation, id string, patience time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	for {
-		docs, err := listMasters(ctx, a)
-		if err != nil {
-			return err
+	var m cluster.MasterInfo
+	var result string
+	_, err := client.PollRecord(ctx, a.API(), vzpb.ClusterClient.ListMasters, &vzpb.ListMastersRequest{}, func(all []cluster.MasterInfo) bool {
+		i := slices.IndexFunc(all, func(m cluster.MasterInfo) bool { return m.ID == id && !m.NotJoined })
+		if i < 0 {
+			return true
 		}
-		i := slices.IndexFunc(docs, func(m cluster.MasterInfo) bool { return m.ID == id })
-		if i < 0 || docs[i].NotJoined {
-			return cli.Errorf(cli.Conflict, "master %s was removed in the meantime", id)
+		if m = all[i]; m.Voter && m.State != nil {
+			result = "votes"
+		} else if m.State != nil && m.Lag == 0 && m.Instance != "" && voters(all)%2 == 1 && followers(all) == 1 {
+			result = "has caught up and follows; it gets a vote together with the next one: an even number of voters gains nothing"
 		}
-		m := docs[i]
-		switch {
-		case m.Voter && m.State != nil:
-			return a.Result(m, "master %s votes", id)
-		case m.State != nil && m.Lag == 0 && m.Instance != "" && voters(docs)%2 == 1 && followers(docs) == 1:
-			return a.Result(m, "master %s has caught up and follows; it gets a vote together with the next one: an even number of voters gains nothing", id)
-		}
-		if wait.Sleep(ctx, masterPoll) != nil {
-			if !errors.Is(ctx.Err(), context.DeadlineExceeded) {
-				return cli.Errorf(cli.Interrupted, "interrupted; master %s was added and has not caught up yet; see 'master list'", id)
-			}
-			return cli.Errorf(cli.Partial, "master %s was added, but has not caught up after %v (%s); see 'master list'; 'master remove %s' removes it",
-				id, patience, cmp.Or(m.Error, "no reason was given"), id)
-		}
+		return result != ""
+	})
+	switch {
+	case err == nil && result == "":
+		return cli.Errorf(cli.Conflict, "master %s was removed in the meantime", id)
+	case err == nil || ctx.Err() == nil:
+		return a.Report(err, m, "master %s %s", id, result)
+	case errors.Is(ctx.Err(), context.Canceled):
+		return cli.Errorf(cli.Interrupted, "interrupted; master %s was added and has not caught up yet; see 'master list'", id)
 	}
+	return cli.Errorf(cli.Partial, "master %s was added, but has not caught up after %v (%s); see 'master list'; 'master remove %s' removes it",
+		id, patience, cmp.Or(m.Error, "no reason was given"), id)
 }
 
 func voters(docs []cluster.MasterInfo) int {
@@ -149,12 +135,7 @@ func masterRemoveCommand(a *app.Invocation) *cobra.Command {
 		Short: "remove masters; a leader among them hands over first",
 		Long: "remove masters. Of those that remain a quorum must answer, and their number must be odd\n" +
 			"unless --force is given. A leader hands over first. A master that was removed can only come back with an empty data directory.",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return app.Hinted(cmd, "ID missing")
-			}
-			return nil
-		},
+		Args: app.AtLeast(1, "ID missing"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			req := &vzpb.RemoveMasterRequest{OpKey: o.Key(), Ids: args, Force: force}
 			docs, err := client.SubmitRecord[[]cluster.MasterInfo](cmd.Context(), a.API(), vzpb.ClusterClient.RemoveMaster, req)

@@ -61,17 +61,9 @@ func nodeListCommand(a *app.Invocation) *cobra.Command {
 
 func nodeColumns() []cli.Column[client.NodeStatus] {
 	type d = client.NodeStatus
-	size := func(name, title, help string, f func(d) uint64) cli.Column[d] {
-		return cli.Column[d]{Name: name, Title: title, Help: help, Right: true, Value: func(r d) any { return f(r) },
-			Text: func(r d) string { return cli.HumanSize(f(r)) }}
-	}
 	live := func(r d) cluster.NodeLive { return app.OrZero(r.Live) }
 	// figure shows nothing for a node that does not report.
-	figure := func(c cli.Column[d]) cli.Column[d] {
-		cell := c.Cell
-		c.Text = func(r d) string { return app.When(lookup.Measured(r), cell(r)) }
-		return c
-	}
+	figure := func(c cli.Column[d]) cli.Column[d] { return app.Known(lookup.Measured, c) }
 	return []cli.Column[d]{
 		app.TextColumn("name", "NODE", "name", func(r d) string { return r.Name }),
 		app.TextColumn("status", "STATUS", "online, unknown or offline", func(r d) string { return string(r.State) }),
@@ -79,15 +71,14 @@ func nodeColumns() []cli.Column[client.NodeStatus] {
 			Value: func(r d) any { return live(r).LeaseLeft.Seconds() }, Text: leaseText},
 		app.TextColumn("gossip", "GOSSIP", "its gossip state: alive, suspect or absent; with ! if that disagrees with the lease, which takes precedence", gossipText),
 		app.TextColumn("maintenance", "MAINTENANCE", "draining, drained, incomplete or restoring", func(r d) string { return string(r.Maintenance.State) }),
-		{Name: "cordoned", Title: "CORDONED", Help: "takes no new containers", Value: func(r d) any { return r.Cordoned },
-			Text: func(r d) string { return app.YesNo(r.Cordoned) }},
+		app.FlagColumn("cordoned", "CORDONED", "takes no new containers", func(r d) bool { return r.Cordoned }),
 		figure(cli.Column[d]{Name: "running", Title: "RUNNING", Help: "containers that run there", Right: true, Value: func(r d) any { return int64(live(r).Running) }}),
 		{Name: "cpus", Title: "CPUS", Help: "CPUs", Right: true, Value: func(r d) any { return float64(r.Info.Capacity.CPUMilli) / 1000 },
 			Text: func(r d) string { return cli.FormatThousandths(r.Info.Capacity.CPUMilli) }},
-		size("ram", "RAM", "memory", func(r d) uint64 { return r.Info.Capacity.MemoryBytes }),
-		size("disk", "DISK", "disk space for containers", func(r d) uint64 { return r.Info.Capacity.DiskBytes }),
-		figure(size("ramused", "RAM_USED", "memory in use", func(r d) uint64 { return live(r).Usage.MemoryBytes })),
-		figure(size("diskused", "DISK_USED", "disk space in use", func(r d) uint64 { return live(r).Usage.DiskBytes })),
+		app.NumberColumn("ram", "RAM", "memory", func(r d) uint64 { return r.Info.Capacity.MemoryBytes }, cli.HumanSize),
+		app.NumberColumn("disk", "DISK", "disk space for containers", func(r d) uint64 { return r.Info.Capacity.DiskBytes }, cli.HumanSize),
+		figure(app.NumberColumn("ramused", "RAM_USED", "memory in use", func(r d) uint64 { return live(r).Usage.MemoryBytes }, cli.HumanSize)),
+		figure(app.NumberColumn("diskused", "DISK_USED", "disk space in use", func(r d) uint64 { return live(r).Usage.DiskBytes }, cli.HumanSize)),
 		figure(cli.Column[d]{Name: "cpuload", Title: "CPU%", Help: "CPU in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.CPU) }}),
 		figure(cli.Column[d]{Name: "ramload", Title: "RAM%", Help: "memory in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.Memory) }}),
 		figure(cli.Column[d]{Name: "diskload", Title: "DISK%", Help: "disk for containers in use on the host, per cent", Right: true, Value: func(r d) any { return uint64(live(r).Host.Load.Disk) }}),

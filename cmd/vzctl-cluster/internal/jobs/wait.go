@@ -1,7 +1,6 @@
 package jobs
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
@@ -94,8 +93,8 @@ func jobResult(ctx context.Context, a *app.Invocation, o *app.Order, ref string)
 		}
 		return migration.Migrated(a, d)
 	}
-	job, err := follow.Job(ctx, a, o, ref)
-	return a.Report(cmp.Or(err, follow.Unfinished(o, job)), job, "%s", follow.JobLine(job))
+	job, err := follow.JobDone(ctx, a, o, ref)
+	return a.Report(err, job, "%s", follow.JobLine(job))
 }
 
 // jobAwaitTask waits for the task that an operation has opened.

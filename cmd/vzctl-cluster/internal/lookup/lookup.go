@@ -38,8 +38,8 @@ func (d ContainerDoc) StatusText() string {
 
 // Containers asks for containers: one by name, or those of a node, or all.
 func Containers(ctx context.Context, a *app.Invocation, name, node string) ([]ContainerDoc, error) {
-	return client.QueryAll(ctx, a.API(), vzpb.ClusterClient.ListContainers, &vzpb.ListContainersRequest{Name: name, Node: node, Page: &vzpb.Page{}},
-		(*vzpb.ListContainersResponse).GetContainers, ContainerOf)
+	return client.Collect(client.QueryPages(ctx, a.API(), vzpb.ClusterClient.ListContainers, &vzpb.ListContainersRequest{Name: name, Node: node, Page: &vzpb.Page{}},
+		(*vzpb.ListContainersResponse).GetContainers, ContainerOf))
 }
 
 // Container asks for one container by CTID or name.

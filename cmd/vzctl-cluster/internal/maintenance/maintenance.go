@@ -151,8 +151,10 @@ func Await(ctx context.Context, a *app.Invocation, o *app.Order, d maintenanceDo
 	if err != nil {
 		return err
 	}
-	failure := maintenanceOutcome(d)
-	if failure == nil && o.DryRun && d.Incomplete != "" {
+	failure := client.MaintenanceError(d.Maintenance)
+	if e, failed := errors.AsType[*cli.Error](failure); failed {
+		e.Op, e.Details = d.Op, d
+	} else if o.DryRun && d.Incomplete != "" {
 		failure = &cli.Error{Code: cli.Conflict, Details: d, Message: d.Summary() + " would not be complete: " + d.Incomplete + "; nothing was changed"}
 	}
 	if failure != nil && a.JSON {
@@ -185,16 +187,6 @@ func detachedFrom(ctx context.Context, cause error, op, advice string) error {
 		why += " (" + cause.Error() + ")"
 	}
 	return &cli.Error{Code: cli.UnknownOutcome, Op: op, Retryable: true, Message: why + ": " + advice}
-}
-
-// maintenanceOutcome is nil for a job that has succeeded and for a plan that can be applied.
-func maintenanceOutcome(d maintenanceDoc) error {
-	e, failed := errors.AsType[*cli.Error](client.MaintenanceError(d.Maintenance))
-	if !failed {
-		return nil
-	}
-	e.Op, e.Details = d.Op, d
-	return e
 }
 
 // LatitudeFlags adds the options that say how far an evacuation may go.

@@ -56,8 +56,8 @@ func HistoryCommand(a *app.Invocation) *cobra.Command {
 
 // migrations asks for the migrations of a container, or of all; without all only for those under way.
 func migrations(ctx context.Context, a *app.Invocation, name string, all bool) ([]Doc, error) {
-	return client.QueryAll(ctx, a.API(), vzpb.ClusterClient.ListMigrations, &vzpb.ListMigrationsRequest{Name: name, All: all, Page: &vzpb.Page{}},
-		(*vzpb.ListMigrationsResponse).GetMigrations, migrationOf)
+	return client.Collect(client.QueryPages(ctx, a.API(), vzpb.ClusterClient.ListMigrations, &vzpb.ListMigrationsRequest{Name: name, All: all, Page: &vzpb.Page{}},
+		(*vzpb.ListMigrationsResponse).GetMigrations, migrationOf))
 }
 
 // elapsed is how long a migration took, or has been taking by now: an open one's record may not have changed for a while.
@@ -83,11 +83,9 @@ func migrationColumns() []cli.Column[Doc] {
 		app.TextColumn("mode", "MODE", "as requested: "+strings.Join(cluster.Modes, ", "), func(r d) string { return r.Mode }),
 		app.TextColumn("phase", "PHASE", "its current phase: done, failed, rehearsed or rehearsal-failed at the end", func(r d) string { return r.Outcome() }),
 		took("frozen", "FROZEN", "how long the container was frozen; ns in JSON", func(r d) time.Duration { return r.Stats.Frozen }),
-		{Name: "moved", Title: "MOVED", Help: "bytes of files and memory", Right: true,
-			Value: func(r d) any { return r.Stats.Moved() },
-			Text:  func(r d) string { return cli.HumanSize(r.Stats.Moved()) }},
+		app.NumberColumn("moved", "MOVED", "bytes of files and memory", func(r d) uint64 { return r.Stats.Moved() }, cli.HumanSize),
 		took("took", "TOOK", "from the request to its end, or to now; ns in JSON", func(r d) time.Duration { return elapsed(r.Migration, time.Now()) }),
-		{Name: "closed", Title: "CLOSED", Help: "both nodes have cleaned up", Value: func(r d) any { return r.Closed }, Text: func(r d) string { return app.YesNo(r.Closed) }},
+		app.FlagColumn("closed", "CLOSED", "both nodes have cleaned up", func(r d) bool { return r.Closed }),
 		{Name: "rounds", Title: "ROUNDS", Help: "rounds of file copying", Right: true, Value: func(r d) any { return int64(r.Stats.Rounds) }},
 		app.TextColumn("way", "WAY", "the mode that it used", func(r d) string { return r.Stats.Way }),
 		app.TextColumn("why", "WHY", "why the downtime was longer: pre-copy was not possible, or did not converge", func(r d) string { return r.Stats.Why }),
@@ -103,15 +101,10 @@ func migrationColumns() []cli.Column[Doc] {
 // ByID asks for one migration.
 func ByID(ctx context.Context, a *app.Invocation, id string) (Doc, error) {
 	docs, err := migrations(ctx, a, "", true)
-	if err != nil {
-		return Doc{}, err
+	if i := slices.IndexFunc(docs, func(d Doc) bool { return d.ID == id }); i >= 0 {
+		return docs[i], nil
 	}
-	for _, d := range docs {
-		if d.ID == id {
-			return d, nil
-		}
-	}
-	return Doc{}, cli.Errorf(cli.NotFound, "no migration %q", id)
+	return Doc{}, cmp.Or[error](err, cli.Errorf(cli.NotFound, "no migration %q", id))
 }
 
 // spread is how some measured values lie. Times are in ns.

@@ -87,7 +87,7 @@ A migration waits in phase pending, with the container running, until both nodes
 	f.Var(app.SizeFlag(&req.Bwlimit), "bwlimit", "at most this many bytes per second; 0: no limit")
 	f.Var(app.DurationFlag(&req.MaxDowntimeNs), "max-downtime",
 		"abort (exit code 4) if the estimated or the actual downtime exceeds this, such as 200ms (default: no limit, and the masters' --migration-downtime is the target)")
-	f.Var(&app.Param{Kind: "NAME|local", Parse: func(v string) error { req.Storage = v; return specflags.NonEmpty(v) }}, "storage",
+	f.Var(app.Checked("NAME|local", &req.Storage, specflags.NonEmpty), "storage",
 		"copy its root and all its volumes to this shared storage, or to the target's own disk")
 	f.BoolVar(&req.CloseSessions, "close-sessions", false, "warn open exec and enter sessions, and close them after 5 s")
 	req.Throttle = f.Bool("throttle", true, ThrottleHelp)
@@ -110,13 +110,9 @@ func migrate(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Mig
 	if rehearse {
 		begin = vzpb.ClusterClient.RehearseMigration
 	}
-	resp, err := client.Submit(ctx, a.API(), begin, req)
+	d, err := client.SubmitRecord[Doc](ctx, a.API(), begin, req)
 	if err != nil {
-		return Doc{}, RehearsalError(rehearse, err)
-	}
-	d, err := migrationOf(resp)
-	if err != nil {
-		return d, err
+		return d, RehearsalError(rehearse, err)
 	}
 	if req.Storage != "" && d.Storage == nil {
 		return d, cli.Errorf(cli.Partial, "container %s: the masters ignore --storage, so its migration keeps the storage; upgrade them", d.CTID)

@@ -96,7 +96,19 @@ func forwardListCommand(a *app.Invocation) *cobra.Command {
 		Short:             "list the forwarded ports",
 		ValidArgsFunction: cobra.NoFileCompletions,
 	}
-	return app.Listing(a, cmd, forwardColumns(), "network,protocol,listen,ctid,name,target",
+	type d = cluster.ForwardStatus
+	columns := []cli.Column[d]{
+		{Name: "network", Title: "NETWORK", Help: "the network", Value: func(r d) any { return r.Network }},
+		{Name: "protocol", Title: "PROTO", Help: "tcp or udp", Value: func(r d) any { return r.Protocol }},
+		{Name: "port", Title: "PORT", Help: "the published port", Right: true, Value: func(r d) any { return r.Port }},
+		{Name: "listen", Title: "LISTEN", Help: "the NAT addresses with that port", Value: func(r d) any { return app.Joined(listen(r)) }},
+		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(r d) any { return r.CTID }},
+		{Name: "name", Title: "NAME", Help: "its name", Value: func(r d) any { return r.Name }},
+		{Name: "target", Title: "TARGET", Help: "its addresses with its port; none while it has no address in the network", Value: func(r d) any {
+			return app.Joined(app.Texts(r.Routes, func(r cluster.ForwardRoute) string { return r.Target.String() }))
+		}},
+	}
+	return app.Listing(a, cmd, columns, "network,protocol,listen,ctid,name,target",
 		func(ctx context.Context, args []string, _ *app.ListFlags) ([]cluster.ForwardStatus, error) {
 			return a.API().Forwards(ctx, cmp.Or(args...))
 		})
@@ -111,19 +123,4 @@ func listen(d cluster.ForwardStatus) (all []string) {
 		return []string{":" + strconv.Itoa(d.Port)}
 	}
 	return all
-}
-
-func forwardColumns() []cli.Column[cluster.ForwardStatus] {
-	type d = cluster.ForwardStatus
-	return []cli.Column[d]{
-		{Name: "network", Title: "NETWORK", Help: "the network", Value: func(r d) any { return r.Network }},
-		{Name: "protocol", Title: "PROTO", Help: "tcp or udp", Value: func(r d) any { return r.Protocol }},
-		{Name: "port", Title: "PORT", Help: "the published port", Right: true, Value: func(r d) any { return r.Port }},
-		{Name: "listen", Title: "LISTEN", Help: "the NAT addresses with that port", Value: func(r d) any { return app.Joined(listen(r)) }},
-		{Name: "ctid", Title: "CTID", Help: "the container", Right: true, Value: func(r d) any { return r.CTID }},
-		{Name: "name", Title: "NAME", Help: "its name", Value: func(r d) any { return r.Name }},
-		{Name: "target", Title: "TARGET", Help: "its addresses with its port; none while it has no address in the network", Value: func(r d) any {
-			return app.Joined(app.Texts(r.Routes, func(r cluster.ForwardRoute) string { return r.Target.String() }))
-		}},
-	}
 }

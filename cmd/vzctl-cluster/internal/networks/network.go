@@ -26,15 +26,8 @@ func Command(a *app.Invocation) *cobra.Command {
 
 func networkListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the networks"}
-	return app.Listing(a, cmd, networkColumns(), "name,driver,subnets,nodes,containers",
-		func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.NetworkStatus, error) {
-			return a.API().Networks(ctx)
-		})
-}
-
-func networkColumns() []cli.Column[cluster.NetworkStatus] {
 	type d = cluster.NetworkStatus
-	return []cli.Column[d]{
+	columns := []cli.Column[d]{
 		{Name: "name", Title: "NETWORK", Help: "name", Value: func(r d) any { return r.Name }},
 		{Name: "driver", Title: "DRIVER", Help: "bridged, routed or vxlan", Value: func(r d) any { return string(r.Driver) }},
 		{Name: "subnets", Title: "SUBNETS", Help: "its subnets", Value: func(r d) any {
@@ -46,6 +39,10 @@ func networkColumns() []cli.Column[cluster.NetworkStatus] {
 		{Name: "gateway", Title: "GATEWAY", Help: "its gateway node", Value: func(r d) any { return r.GatewayNode }},
 		{Name: "nat_address", Title: "NAT_ADDRESS", Help: "the addresses that follow the gateway", Value: func(r d) any { return app.Joined(natAddresses(r.NetworkDef)) }},
 	}
+	return app.Listing(a, cmd, columns, "name,driver,subnets,nodes,containers",
+		func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.NetworkStatus, error) {
+			return a.API().Networks(ctx)
+		})
 }
 
 func networkShowCommand(a *app.Invocation) *cobra.Command {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -51,14 +52,7 @@ Automatic rebalancing is configured with 'rebalance set'.`,
 	f := cmd.Flags()
 	f.BoolVarP(&execute, "execute", "X", false, "carry the plan out")
 	f.BoolVar(&dry, "dry-run", false, "only print the plan, as without -X, but fail if -X would be refused")
-	f.VarP(&app.Param{Kind: "N", Parse: func(v string) error {
-		n, err := strconv.ParseUint(v, 10, 31)
-		if err != nil || n == 0 {
-			return errors.New("not a number of moves above 0")
-		}
-		req.MaxMoves = uint32(n)
-		return nil
-	}}, "max-moves", "l", "at most this many moves")
+	f.VarP(app.Parsed("N", &req.MaxMoves, app.UpTo[uint32](math.MaxInt32)), "max-moves", "l", "at most this many moves")
 	f.VarP(&app.Param{Kind: "GAIN", Parse: func(v string) (err error) {
 		if req.MinGain, err = strconv.ParseFloat(v, 64); err != nil || req.MinGain <= 0 || req.MinGain > 1 {
 			return errors.New("not a number above 0 and up to 1")

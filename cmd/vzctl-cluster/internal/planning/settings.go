@@ -94,12 +94,7 @@ downtime=DURATION: mode=auto moves no container that would pause for longer (def
 throttle=true|false: a move of any plan gives its container less CPU time if it would miss the downtime goal (default true).
 Turning mode=auto off stops automatic plans; migrations that are under way end as usual.`,
 		Example: "  vzctl-cluster rebalance set mode=auto threshold=70",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) == 0 {
-				return app.Hinted(cmd, "KEY=VALUE missing; there are mode, threshold, cooldown, budget, downtime and throttle")
-			}
-			return nil
-		},
+		Args:    app.AtLeast(1, "KEY=VALUE missing; there are mode, threshold, cooldown, budget, downtime and throttle"),
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		set, fields, err := parseRebalance(args)

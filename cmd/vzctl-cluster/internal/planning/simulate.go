@@ -167,10 +167,7 @@ func (s *simulation) model() (*scheduler.Model, error) {
 }
 
 func (s *simulation) open(name string) (io.ReadCloser, error) {
-	if name == "-" {
-		return io.NopCloser(s.a.In), nil
-	}
-	f, err := os.Open(name)
+	f, err := s.a.Open(name)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, cli.Errorf(cli.NotFound, "%v", err)
 	}

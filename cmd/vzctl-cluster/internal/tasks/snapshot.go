@@ -49,25 +49,21 @@ time in UTC. A container may have %d snapshots.`, cluster.MaxSnapshots),
 	}
 	cmd.Flags().BoolVar(&req.Memory, "memory", false, "save its processes too; it pauses while its memory is written")
 	cmd.Flags().StringVar(&req.Description, "description", "", "a line of `TEXT` for 'snapshot list'")
-	o.RegisterTask(cmd.Flags())
-	return cmd
-}
-
-func snapshotColumns() []cli.Column[cluster.Snapshot] {
-	type s = cluster.Snapshot
-	return []cli.Column[s]{
-		{Name: "name", Title: "SNAPSHOT", Help: "name", Value: func(r s) any { return r.Name }},
-		{Name: "created", Title: "CREATED", Help: "when it was started", Value: func(r s) any { return app.Stamp(r.Created) }},
-		{Name: "memory", Title: "MEMORY", Help: "whether it has the processes", Value: func(r s) any { return r.Memory }, Text: func(r s) string { return app.YesNo(r.Memory) }},
-		{Name: "size", Title: "SIZE", Help: "on the disk", Right: true, Value: func(r s) any { return r.Bytes }, Text: func(r s) string { return cli.HumanSize(r.Bytes) }},
-		{Name: "volumes", Title: "VOLUMES", Help: "the volumes that it includes besides the root", Value: func(r s) any { return strings.Join(r.Volumes, ",") }},
-		{Name: "description", Title: "DESCRIPTION", Help: "as given to create", Value: func(r s) any { return r.Description }},
-	}
+	return o.Task(cmd)
 }
 
 func listSnapshotsCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list CTID", Short: "list a container's snapshots, oldest first"}
-	return app.Listing(a, cmd, snapshotColumns(), "name,created,memory,size,description",
+	type s = cluster.Snapshot
+	columns := []cli.Column[s]{
+		{Name: "name", Title: "SNAPSHOT", Help: "name", Value: func(r s) any { return r.Name }},
+		{Name: "created", Title: "CREATED", Help: "when it was started", Value: func(r s) any { return app.Stamp(r.Created) }},
+		app.FlagColumn("memory", "MEMORY", "whether it has the processes", func(r s) bool { return r.Memory }),
+		app.NumberColumn("size", "SIZE", "on the disk", func(r s) uint64 { return r.Bytes }, cli.HumanSize),
+		{Name: "volumes", Title: "VOLUMES", Help: "the volumes that it includes besides the root", Value: func(r s) any { return strings.Join(r.Volumes, ",") }},
+		{Name: "description", Title: "DESCRIPTION", Help: "as given to create", Value: func(r s) any { return r.Description }},
+	}
+	return app.Listing(a, cmd, columns, "name,created,memory,size,description",
 		func(ctx context.Context, args []string, l *app.ListFlags) ([]cluster.Snapshot, error) {
 			d, err := lookup.Container(ctx, a, args[0])
 			l.Sort = cmp.Or(l.Sort, "created")
@@ -93,8 +89,7 @@ memory it continues where it was then; otherwise it boots if it was running. On 
 		ValidArgsFunction: lookup.CompletePart(a, snapshotNames),
 	}
 	cmd.Flags().BoolVar(&req.NoMemory, "no-memory", false, "restore only its files, although the snapshot has memory")
-	o.RegisterTask(cmd.Flags())
-	return cmd
+	return o.Task(cmd)
 }
 
 func deleteSnapshotCommand(a *app.Invocation) *cobra.Command {

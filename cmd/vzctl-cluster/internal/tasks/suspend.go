@@ -25,8 +25,7 @@ func SuspendCommand(a *app.Invocation) *cobra.Command {
 			return Run(cmd.Context(), a, &o, vzpb.ClusterClient.SuspendContainer, &vzpb.TaskRequest{OpKey: o.Key(), Name: args[0]})
 		},
 	}
-	o.RegisterTask(cmd.Flags())
-	return cmd
+	return o.Task(cmd)
 }
 
 func ResumeCommand(a *app.Invocation) *cobra.Command {

@@ -34,23 +34,20 @@ type volumeDoc struct {
 	cluster.Volume
 }
 
-func volumeColumns() []cli.Column[volumeDoc] {
+func listVolumesCommand(a *app.Invocation) *cobra.Command {
+	cmd := &cobra.Command{Use: "list [CTID]", Short: "list the volumes of one container, or of all"}
 	type v = volumeDoc
-	return []cli.Column[v]{
+	columns := []cli.Column[v]{
 		{Name: "ctid", Title: "CTID", Help: "its container", Right: true, Value: func(r v) any { n, _ := cli.ParseCount(r.CTID); return n }},
 		{Name: "name", Title: "VOLUME", Help: "name", Value: func(r v) any { return r.Name }},
 		{Name: "node", Title: "NODE", Help: "its container's node", Value: func(r v) any { return r.Node }},
 		{Name: "mp", Title: "MOUNT_POINT", Help: "in the container; empty: it is detached", Value: func(r v) any { return r.MountPoint }},
-		{Name: "size", Title: "SIZE", Help: "its quota", Right: true, Value: func(r v) any { return r.Bytes }, Text: func(r v) string { return cli.FormatSize(r.Bytes) }},
+		app.NumberColumn("size", "SIZE", "its quota", func(r v) uint64 { return r.Bytes }, cli.FormatSize),
 		{Name: "layout", Title: "LAYOUT", Help: "dir or image", Value: func(r v) any { return string(r.Layout.OrDir()) }},
 		{Name: "storage", Title: "STORAGE", Help: "a shared storage, or local", Value: func(r v) any { return cmp.Or(r.Storage, cluster.StorageLocal) }},
-		{Name: "backup", Title: "BACKUP", Help: "whether backups hold it", Value: func(r v) any { return !r.NoBackup }, Text: func(r v) string { return app.YesNo(!r.NoBackup) }},
+		app.FlagColumn("backup", "BACKUP", "whether backups hold it", func(r v) bool { return !r.NoBackup }),
 	}
-}
-
-func listVolumesCommand(a *app.Invocation) *cobra.Command {
-	cmd := &cobra.Command{Use: "list [CTID]", Short: "list the volumes of one container, or of all"}
-	return app.Listing(a, cmd, volumeColumns(), "ctid,name,node,mp,size,layout,storage,backup",
+	return app.Listing(a, cmd, columns, "ctid,name,node,mp,size,layout,storage,backup",
 		func(ctx context.Context, args []string, _ *app.ListFlags) ([]volumeDoc, error) {
 			containers, err := lookup.Containers(ctx, a, cmp.Or(args...), "")
 			var rows []volumeDoc
@@ -121,8 +118,7 @@ same owners in TO, and the original is deleted when the copy is recorded.`,
 	}
 	cmd.Flags().StringVar(&req.Mp, "mp", "", "its mount point `DIR` in TO; none: detached (default: as it is)")
 	cmd.Flags().StringVar(&req.Rename, "rename", "", "its `NAME` in TO (default: as it is)")
-	o.RegisterTask(cmd.Flags())
-	return cmd
+	return o.Task(cmd)
 }
 
 // finishMove waits until the original of the volume that d has received is deleted, and until d's node has mounted the copy.
@@ -162,6 +158,5 @@ func deleteVolumeCommand(a *app.Invocation) *cobra.Command {
 		},
 		ValidArgsFunction: lookup.CompletePart(a, lookup.VolumeNames),
 	}
-	o.RegisterTask(cmd.Flags())
-	return cmd
+	return o.Task(cmd)
 }

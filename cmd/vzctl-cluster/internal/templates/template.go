@@ -18,7 +18,15 @@ func Command(a *app.Invocation) *cobra.Command {
 
 func templateListCommand(a *app.Invocation) *cobra.Command {
 	cmd := &cobra.Command{Use: "list", Short: "list the templates"}
-	return app.Listing(a, cmd, templateColumns(), "name,size,digest,created", func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.Template, error) {
+	type d = cluster.Template
+	columns := []cli.Column[d]{
+		{Name: "name", Title: "TEMPLATE", Help: "name", Value: func(r d) any { return r.Name }},
+		app.NumberColumn("size", "SIZE", "size of the tar", func(r d) uint64 { return r.Size }, cli.HumanSize),
+		{Name: "digest", Title: "DIGEST", Help: "blake3 of the tar", Value: func(r d) any { return r.Digest }},
+		{Name: "created", Title: "CREATED", Help: "when it was imported", Value: func(r d) any { return app.Stamp(r.Created) }},
+		{Name: "importer", Title: "IMPORTER", Help: "admin, or operator: then no privileged container can be created from it; empty if not recorded", Value: func(r d) any { return string(r.Importer) }},
+	}
+	return app.Listing(a, cmd, columns, "name,size,digest,created", func(ctx context.Context, _ []string, _ *app.ListFlags) ([]cluster.Template, error) {
 		return a.API().Templates(ctx)
 	})
 }
@@ -33,15 +41,4 @@ func templateRemoveCommand(a *app.Invocation) *cobra.Command {
 			return a.Report(err, map[string]string{"name": args[0], "op": o.Key()}, "template %s was removed", args[0])
 		},
 	})
-}
-
-func templateColumns() []cli.Column[cluster.Template] {
-	type d = cluster.Template
-	return []cli.Column[d]{
-		{Name: "name", Title: "TEMPLATE", Help: "name", Value: func(r d) any { return r.Name }},
-		{Name: "size", Title: "SIZE", Help: "size of the tar", Right: true, Value: func(r d) any { return r.Size }, Text: func(r d) string { return cli.HumanSize(r.Size) }},
-		{Name: "digest", Title: "DIGEST", Help: "blake3 of the tar", Value: func(r d) any { return r.Digest }},
-		{Name: "created", Title: "CREATED", Help: "when it was imported", Value: func(r d) any { return app.Stamp(r.Created) }},
-		{Name: "importer", Title: "IMPORTER", Help: "admin, or operator: then no privileged container can be created from it; empty if not recorded", Value: func(r d) any { return string(r.Importer) }},
-	}
 }
