@@ -112,7 +112,7 @@ func Set(a *app.Invocation, cmd *cobra.Command, o *app.Order, s *specflags.Flags
 		if d, err = follow.Await(ctx, o, "the change of "+cli.Title(&d.Container), op.Wait); err != nil {
 			return err
 		}
-		d.Op = op.Key
+		d.Op, d.Warnings, d.WarningDiagnostics = op.Key, nil, nil
 	}
 	if d.Spec.DiskInodes != next.DiskInodes {
 		return a.Result(d, "container %s was changed; its inodes grew with the image, to %d", cli.Title(&d.Container), d.Spec.DiskInodes)

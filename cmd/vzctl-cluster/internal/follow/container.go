@@ -104,13 +104,18 @@ func Submit[Req client.Keyed](ctx context.Context, a *app.Invocation, m client.M
 	return d, err
 }
 
-// Task shows the progress of d's task, and returns the record at its end, with an error unless it has succeeded.
+// Task shows the progress and the warnings of d's task, and returns the record at its end, with an error unless it has succeeded.
 func Task(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) (lookup.ContainerDoc, error) {
 	m := a.NewMeter()
-	defer m.Close()
-	return Await(ctx, o, "the "+d.Task.Title()+" of "+cli.Title(&d.Container), func(ctx context.Context) (client.ContainerStatus, error) {
+	d, err := Await(ctx, o, "the "+d.Task.Title()+" of "+cli.Title(&d.Container), func(ctx context.Context) (client.ContainerStatus, error) {
 		return a.API().FinishTask(ctx, d.ContainerStatus, m.Show)
 	})
+	m.Close()
+	Warned(a, d, d.Warnings...)
+	if d.Warnings, d.WarningDiagnostics = nil, nil; d.NodeState == "" { // a task's watch does not tell it, so the status is not known
+		d.Status = ""
+	}
+	return d, err
 }
 
 // Restore follows a restore from a repository.
@@ -122,7 +127,7 @@ func Restore(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.Cont
 	if d.Task.Error != "" && d.State == cluster.ContainerDestroying { // so that the next try finds its name free
 		_ = Gone(ctx, a, &app.Order{Wait: a.Window(client.DefaultChangeTimeout)}, &d.Container)
 	}
-	return Warned(a, d, d.Warnings...), err
+	return d, err
 }
 
 // Apply makes a change that is complete once it is stored, and prints result after the container's name.

@@ -2,6 +2,7 @@ package follow
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
@@ -42,6 +43,9 @@ func Job(ctx context.Context, a *app.Invocation, o *app.Order, ref string) (clus
 		}
 		said = job.Reason
 	})
+	if errors.As(err, new(*cli.Error)) { // a refusal has no key: ref may be none
+		return job, err
+	}
 	return job, o.Lost(ctx, err, "job "+ref)
 }
 

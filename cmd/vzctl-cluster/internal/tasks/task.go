@@ -33,7 +33,7 @@ func Run[Req client.Keyed](ctx context.Context, a *app.Invocation, o *app.Order,
 func Finish(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.ContainerDoc) error {
 	opened := d.Task
 	d, err := follow.Task(ctx, a, o, d)
-	if a.WarnAll(d.Warnings); err != nil {
+	if err != nil {
 		return err
 	}
 	t := d.Task
@@ -85,7 +85,7 @@ func CancelCommand(a *app.Invocation) *cobra.Command {
 			case err == nil && end.Task.Error == "":
 				return cli.Errorf(cli.Conflict, "container %s: its %s was done before it could be cancelled", cli.Title(&d.Container), d.Task.Title())
 			case err == nil:
-				d.Container = end
+				d.ContainerStatus = client.ContainerStatus{Container: end}
 			}
 			return follow.Done(a, &o, d, "cancel", "has no "+d.Task.Title()+" under way any more")
 		},
