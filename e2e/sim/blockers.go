@@ -2,9 +2,12 @@ package sim
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/migrate"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // checking is the point at which an agent checks a container.
@@ -30,3 +33,27 @@ func (e *engine) devices(ctid string) cluster.Blockers {
 	}
 	return nil
 }
+
+// refusal is what only a host itself finds: a container with "not-n2" in its name can neither start on n2 nor arrive there.
+func (m *machine) refusal(c cluster.Container) error {
+	if strings.Contains(c.Name, "not-"+m.name) {
+		return errors.New("its bridge is gone")
+	}
+	return nil
+}
+
+// CheckStart implements [inventory.StartChecker].
+func (k keeper) CheckStart(_ context.Context, c cluster.Container, part vzpb.CheckStartRequest_Part) error {
+	if part == vzpb.CheckStartRequest_INIT {
+		return nil
+	}
+	return k.m.refusal(c)
+}
+
+// TryStart implements [migrate.StartProver].
+func (e tasker) TryStart(_ context.Context, a migrate.Attempt, _ bool) error {
+	return e.CheckNetworks(a)
+}
+
+// CheckNetworks implements [migrate.StartProver].
+func (e tasker) CheckNetworks(a migrate.Attempt) error { return e.m.refusal(a.Container) }

@@ -153,6 +153,10 @@ func (e *engine) Start(ctx context.Context, c cluster.Container) error {
 		if t := m.tasks[c.CTID]; t != nil && !t.runs() {
 			return errors.New("it is frozen")
 		}
+		if err := m.refusal(c); err != nil {
+			r.runGen = c.RunGen
+			return err
+		}
 		r.before, r.starting, r.stored = r.runGen, true, c
 		r.epoch, r.runGen, r.specGen, r.ha, r.fenced, r.torn = c.Epoch, c.RunGen, c.SpecGen, c.Spec.HA, false, false
 		return nil

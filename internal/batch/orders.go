@@ -86,7 +86,10 @@ func (r *Runner) options(into proto.Message) error {
 func submit[Req interface {
 	client.Keyed
 	proto.Message
-}, Resp interface{ GetJson() []byte }](ctx context.Context, r *Runner, it *cluster.BatchItem, m client.Method[Req, Resp], own Req) ([]byte, error) {
+}, Resp interface {
+	GetJson() []byte
+	GetWarnings() []string
+}](ctx context.Context, r *Runner, it *cluster.BatchItem, m client.Method[Req, Resp], own Req) ([]byte, error) {
 	options := own.ProtoReflect().New().Interface()
 	if err := r.options(options); err != nil {
 		return nil, cli.Errorf(client.Internal, "the batch's options cannot be read: %v", err)
@@ -94,6 +97,7 @@ func submit[Req interface {
 	proto.Merge(own, options)
 	resp, err := client.Submit(ctx, r.Client, m, own)
 	if err == nil && r.Planned != nil {
+		it.Warning = strings.Join(resp.GetWarnings(), "; ")
 		r.Planned(*it, resp.GetJson())
 	}
 	return resp.GetJson(), err

@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/meminfo"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -45,6 +46,9 @@ func (s *server) CheckStart(ctx context.Context, r *vzpb.CheckStartRequest) (*vz
 	var c cluster.Container
 	if err := json.Unmarshal(r.ContainerJson, &c); err != nil || cluster.ValidateCTID(c.CTID) != nil {
 		return nil, status.Error(codes.InvalidArgument, "not a container's record")
+	}
+	if free, err := meminfo.Free(); err == nil && free < r.MemoryBytes {
+		return nil, status.Errorf(codes.FailedPrecondition, "no room for its %d MiB of memory: %d MiB are free with swap", r.MemoryBytes>>20, free>>20)
 	}
 	if err := s.a.rt.starts.CheckStart(ctx, c, r.Part); err != nil {
 		return nil, status.Error(codes.FailedPrecondition, err.Error())

@@ -96,6 +96,9 @@ func (p power) single(ctx context.Context, a *app.Invocation, o *app.Order, req 
 	if err != nil {
 		return err
 	}
+	if o.DryRun {
+		d = follow.Warned(a, d, d.Warnings...)
+	}
 	return follow.Done(a, o, d, p.action, p.result(d.Node))
 }
 

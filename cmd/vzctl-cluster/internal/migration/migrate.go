@@ -110,7 +110,9 @@ func migrate(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Mig
 	if rehearse {
 		begin = vzpb.ClusterClient.RehearseMigration
 	}
-	d, err := client.SubmitRecord[Doc](ctx, a.API(), begin, req)
+	resp, err := client.Submit(ctx, a.API(), begin, req)
+	a.WarnAll(resp.GetWarnings())
+	d, err := client.Record[Doc](resp, err)
 	if err != nil {
 		return d, RehearsalError(rehearse, err)
 	}
@@ -176,7 +178,9 @@ func migrateAll(ctx context.Context, a *app.Invocation, o *app.Order, rehearse b
 		var d Doc
 		switch {
 		case o.DryRun:
-			err = client.Decode(planned, &d.Migration)
+			if err = client.Decode(planned, &d.Migration); it.Warning != "" {
+				a.Warn("container %s: %s", it.CTID, it.Warning)
+			}
 		case o.Detach:
 			first, enough := context.WithCancel(ctx)
 			defer enough()

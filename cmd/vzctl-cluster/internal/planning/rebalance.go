@@ -51,7 +51,7 @@ Automatic rebalancing is configured with 'rebalance set'.`,
 	}
 	f := cmd.Flags()
 	f.BoolVarP(&execute, "execute", "X", false, "carry the plan out")
-	f.BoolVar(&dry, "dry-run", false, "only print the plan, as without -X, but fail if -X would be refused")
+	f.BoolVar(&dry, "dry-run", false, "only print the plan, as without -X, but fail if -X or one of its moves would be refused")
 	f.VarP(app.Parsed("N", &req.MaxMoves, app.UpTo[uint32](math.MaxInt32)), "max-moves", "l", "at most this many moves")
 	f.VarP(&app.Param{Kind: "GAIN", Parse: func(v string) (err error) {
 		if req.MinGain, err = strconv.ParseFloat(v, 64); err != nil || req.MinGain <= 0 || req.MinGain > 1 {

@@ -46,6 +46,9 @@ func ResumeCommand(a *app.Invocation) *cobra.Command {
 			if d, err = containers.Start(cmd.Context(), a, &o, d.CTID); err != nil {
 				return err
 			}
+			if o.DryRun {
+				d = follow.Warned(a, d, d.Warnings...)
+			}
 			return follow.Done(a, &o, d, "resume", "runs on "+d.Node)
 		},
 	}

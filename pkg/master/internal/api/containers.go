@@ -55,12 +55,7 @@ func (s *Server) change(ctx context.Context, method string, r keyed, name string
 		return c.CTID, nil
 	})
 	if dryRun && errors.Is(err, record.ErrDryRun) {
-		if starts {
-			if err := s.refuseStart(ctx, planned, planned.Node, vzpb.CheckStartRequest_OWN); err != nil {
-				return nil, err
-			}
-		}
-		return containerResponse(planned, session.Snapshot{})
+		return s.plannedContainer(ctx, planned, starts, vzpb.CheckStartRequest_OWN)
 	}
 	if err != nil {
 		return nil, err

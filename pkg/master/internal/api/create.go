@@ -123,7 +123,7 @@ func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerReq
 	}
 	err = s.create(ctx, c)
 	if r.DryRun && errors.Is(err, record.ErrDryRun) {
-		out, err := containerResponse(c.Made[0], session.Snapshot{})
+		out, err := s.plannedContainer(ctx, c.Made[0], r.Start, vzpb.CheckStartRequest_TRIAL)
 		if err != nil {
 			return nil, err
 		}

@@ -197,7 +197,9 @@ func (s *Server) submit(ctx context.Context, method string, r plannable, saveOnl
 	if errors.Is(err, record.ErrDryRun) {
 		plan := maintenance.Status(s.store.View(), session.Snapshot{}, job, time.Now())
 		if plan.Reason == "" && plan.Incomplete == "" {
-			plan.Incomplete = rpcerr.Message(s.refuseRestarts(ctx, job))
+			tried := []cluster.Maintenance{plan.Maintenance}
+			plan.Incomplete = rpcerr.Message(s.refuseMoves(ctx, tried))
+			plan.Warnings = tried[0].Warnings
 		}
 		b, err := record.Encode(plan)
 		return &vzpb.MaintenanceResponse{Json: b}, err

@@ -80,13 +80,18 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		return m.ID, nil
 	})
 	if r.DryRun && errors.Is(err, record.ErrDryRun) {
-		if err := s.refuseBlocked(ctx, planned); err != nil {
+		p := preflight{Server: s, relieved: map[string]bool{}}
+		for ctid := range r.Assume {
+			c, _ := s.store.View().Containers().Get(ctid)
+			p.relieved[c.Node] = true
+		}
+		if err := p.refuseBlocked(ctx, planned); err != nil {
 			return nil, err
 		}
-		if err := s.refuseArrival(ctx, planned); err != nil {
+		if err := p.refuseArrival(ctx, planned); err != nil {
 			return nil, err
 		}
-		return migrationResponse(planned, session.Snapshot{})
+		return withJSON(&vzpb.MigrationResponse{Warnings: p.warnings}, planned)
 	}
 	if err != nil {
 		return nil, err

@@ -55,7 +55,7 @@ func (s *Server) rolling(ctx context.Context, r *vzpb.StartRollingRequest, dryRu
 		plans, refusal = t.Maintenance.PlanRolling(ctx, st, job.Options, r.Nodes)
 	}
 	if refusal == nil {
-		refusal = s.refuseRestarts(ctx, plans...)
+		refusal = s.refuseMoves(ctx, plans)
 	}
 	if err = refusal; !dryRun {
 		var id string

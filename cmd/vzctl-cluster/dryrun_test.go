@@ -1,0 +1,53 @@
+//go:build failpoints
+
+package main
+
+import (
+	"testing"
+
+	"github.com/vzcluster/vzcluster/e2e/sim"
+)
+
+// checkingNodes have agents that can check a start.
+var checkingNodes = sim.Topology{Masters: 1, Nodes: 3, Tasks: true}
+
+func TestWorldDryRunsAskTheTargets(t *testing.T) {
+	for _, c := range []struct {
+		dry, real string
+		exit      int
+	}{
+		{"evacuate n1", "", 8},
+		{"evacuate n1 --fallback restart", "", 8},
+		{"rolling --exec true --nodes n1", "", 4},
+		{"rebalance", " -X", 8},
+		{"create not-n2 --ostemplate t --on n2 --start", "", 8},
+	} {
+		t.Run(c.dry, func(t *testing.T) {
+			inWorld(t, checkingNodes, func(w *world) {
+				w.create("a-not-n2-not-n3 --on n1 --ram 3G", "b-not-n2-not-n3 --on n1 --ram 3G")
+				w.want(4, c.dry+" --dry-run", "its bridge is gone")
+				w.want(c.exit, c.dry+c.real, "its bridge is gone")
+				w.want(0, "stop --node n1")
+				w.byLine("destroy not-n2")
+			})
+		})
+	}
+}
+
+func TestWorldDryRunTakesTheNextTarget(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.create("not-n2 --on n1", "b --on n3 --ram 4G")
+		w.want(0, "evacuate n1 --dry-run", "its bridge is gone", "would go to n3")
+		w.want(0, "evacuate n1")
+		w.are("not-n2:running@n3")
+	})
+}
+
+func TestWorldDryRunsSayWhatTheyDoNotKnow(t *testing.T) {
+	inWorld(t, oneMaster, func(w *world) {
+		w.create("a --on n1 --ram 3G", "b --on n1 --ram 3G")
+		for _, line := range []string{"restart a", "restart a b", "migrate a", "migrate a,b", "evacuate n1", "rolling --nodes n1", "rebalance", "create c --ostemplate t --start"} {
+			w.want(0, line+" --dry-run", "is too old to check")
+		}
+	})
+}

@@ -1,0 +1,163 @@
+package api
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/internal/diag"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// preflight asks nodes for the checks that they would make of an order.
+type preflight struct {
+	*Server
+	relieved map[string]bool // nodes that other moves leave, so that their free memory says nothing
+
+	mu       sync.Mutex
+	warnings []string // what could not be found out
+}
+
+func (s *preflight) warn(format string, args ...any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if text := fmt.Sprintf(format, args...); !slices.Contains(s.warnings, text) {
+		s.warnings = append(s.warnings, text)
+	}
+}
+
+// refuseBlocked ends a dry run in the way that the source would end the migration.
+func (s *preflight) refuseBlocked(ctx context.Context, m cluster.Migration) error {
+	c, n, err := s.onNode(ctx, m.CTID)
+	live := cluster.Live(m.Mode)
+	if err != nil || !live && c.State != cluster.ContainerRunning {
+		return err
+	}
+	found, err := s.peers.Conns.Blockers(ctx, n, c)
+	switch {
+	case len(found.InAnyMode()) > 0:
+		return rpcerr.Refuse("container %s cannot be moved: %v", record.Label(c), found.InAnyMode())
+	case !live:
+	case m.CloseSessions && slices.ContainsFunc(found, func(b cluster.Blocker) bool { return b.Code == cluster.BlockerSession }):
+		// The other findings may be about the sessions' own processes.
+	case len(found) > 0:
+		return diag.Mark(cluster.CodeBlocked, cluster.ContainerRef(c.CTID), rpcerr.Refuse("container %s cannot be moved live: %v", record.Label(c), found))
+	case status.Code(err) == codes.Unimplemented:
+		s.warn("the agent of %s is too old to check for blockers", n.Name)
+	case err != nil:
+		return rpcerr.RefuseForNow("container %s cannot be checked: %s", record.Label(c), status.Convert(unreachable(n, err)).Message())
+	}
+	return nil
+}
+
+// refuseArrival ends a dry run in the way that the target would end the migration.
+func (s *preflight) refuseArrival(ctx context.Context, m cluster.Migration) error {
+	c, _ := s.store.View().Containers().Get(m.CTID)
+	if cluster.Live(m.Mode) {
+		return s.refuseStart(ctx, c, m.Target, vzpb.CheckStartRequest_NETWORKS)
+	}
+	if c.Want == cluster.WantRunning && m.Mode != cluster.ModeCold {
+		if err := s.refuseStart(ctx, c, c.Node, vzpb.CheckStartRequest_INIT); err != nil {
+			return err
+		}
+	}
+	if m.Target == c.Node { // a list that has it twice
+		return nil
+	}
+	if m.Storage != nil {
+		c.Spec = c.Spec.OnStorage(*m.Storage)
+	}
+	return s.refuseStart(ctx, c, m.Target, vzpb.CheckStartRequest_TRIAL)
+}
+
+// startCheckTime is how long a node may take for [preflight.refuseStart].
+const startCheckTime = 15 * time.Second
+
+// refuseStart has a node make its checks of a start for a dry run.
+func (s *preflight) refuseStart(ctx context.Context, c cluster.Container, node string, part vzpb.CheckStartRequest_Part) error {
+	n, _ := s.store.View().Nodes().Get(node)
+	raw, err := record.Encode(c)
+	if err != nil {
+		return err
+	}
+	const tooOld = "the agent of %s is too old to check whether a container would start there"
+	if n.Info.Features.Format < cluster.Format6 {
+		s.warn(tooOld, node)
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, startCheckTime)
+	defer cancel()
+	if part == vzpb.CheckStartRequest_OWN {
+		if have, answered := s.askForPaths(ctx, c.Spec, node)[node]; answered && len(c.PathBlockers(have...)) > 0 {
+			return rpcerr.Refuse("container %s would not start: %v", record.Label(c), c.PathBlockers(have...))
+		} else if !answered && len(c.Spec.SharedDirectories()) > 0 {
+			return rpcerr.RefuseForNow("container %s cannot be checked: node %s has not described its shared directories; try again", record.Label(c), node)
+		}
+	}
+	req := &vzpb.CheckStartRequest{ContainerJson: raw, Part: part}
+	if t := s.term.Load(); t != nil && part == vzpb.CheckStartRequest_NETWORKS && !s.relieved[node] {
+		req.MemoryBytes = cmp.Or(t.Queue.Usage(c), &cluster.Usage{}).AnonBytes
+	}
+	_, err = askNode(ctx, s.Server, n, func(agent vzpb.NodeClient) (*vzpb.CheckStartResponse, error) {
+		return agent.CheckStart(ctx, req)
+	})
+	switch why := record.ClipText(status.Convert(err).Message()); status.Code(err) {
+	case codes.OK:
+		return nil
+	case codes.Unimplemented:
+		s.warn(tooOld, node)
+		return nil
+	case codes.FailedPrecondition:
+		return rpcerr.Refuse("container %s would not start, as node %s has found: %s", record.Label(c), node, why)
+	default:
+		return rpcerr.RefuseForNow("container %s cannot be checked on node %s: %s", record.Label(c), node, why)
+	}
+}
+
+// refuseMoves finds a move of the plans that would fail on its target, and adds to their warnings. A job waits for a node that does not answer.
+func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) error {
+	t, err := s.leader()
+	limit := time.Minute
+	if end, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(end)/2)
+	}
+	asking, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	for i := 0; i < len(plans) && err == nil; i++ {
+		p := preflight{Server: s, relieved: map[string]bool{}}
+		for _, mv := range plans[i].Moves {
+			p.relieved[mv.From] = true
+		}
+		var detours []string
+		detours, err = t.Maintenance.TryMoves(ctx, plans[i], func(m cluster.Migration) error {
+			if err := p.refuseArrival(asking, m); !rpcerr.Retryable(err) {
+				return err
+			}
+			p.warn("not all moves from %s to %s were checked: a node has not answered in time", m.Source, m.Target)
+			return nil
+		})
+		slices.Sort(p.warnings)
+		plans[i].Warnings = slices.Concat(plans[i].Warnings, detours, p.warnings)
+	}
+	return err
+}
+
+// plannedContainer answers a dry run with the record that it would have stored, unless that has a start which would fail.
+func (s *Server) plannedContainer(ctx context.Context, c cluster.Container, starts bool, part vzpb.CheckStartRequest_Part) (*vzpb.ContainerResponse, error) {
+	p := preflight{Server: s}
+	if starts {
+		if err := p.refuseStart(ctx, c, c.Node, part); err != nil {
+			return nil, err
+		}
+	}
+	return withJSON(&vzpb.ContainerResponse{Status: string(c.Status("")), Warnings: p.warnings}, c)
+}
