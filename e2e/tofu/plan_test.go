@@ -34,7 +34,20 @@ resource "vzcluster_backup_schedule" "kept" {
 	p.edit("privileged = true", "privileged = false")
 	p.sh("tofu plan -detailed-exitcode; mv main.tf away")
 	p.planFails("", "it is protected")
-	p.sh("mv away main.tf")
+	p.sh("mv away main.tf; tofu taint vzcluster_container.kept")
+	p.planFails("", "is protected")
+	p.sh("tofu untaint vzcluster_container.kept")
+	p.write("more.tf", `resource "vzcluster_container" "more" {
+  name       = "more"
+  template   = "busybox"
+  network    = "kept"
+  addresses  = ["10.64.0.5"]
+  depends_on = [vzcluster_container.kept]
+}`)
+	p.planFails("", "is protected")
+	p.edit("10.64.0.5", "10.64.0.6")
+	p.sh("tofu plan; rm more.tf", "The apply may fail")
+	p.edit("10.64.0.6", "10.64.0.5")
 
 	p.edit("protect    = true", "protect    = false")
 	p.apply("1 changed")
@@ -60,7 +73,9 @@ func TestPlanOfChanges(t *testing.T) {
 	p.planFails("", `node "n9": unknown`)
 	p.edit(`initial_node = "n9"`, `constraints = ["rack=none"]`)
 	p.planFails("", "no node can take it")
-	p.edit(`constraints = ["rack=none"]`, `description = "first"`)
+	p.edit(`constraints = ["rack=none"]`, `memory = "4T"`)
+	p.planFails("", "No node is that large")
+	p.edit(`memory = "4T"`, `description = "first"`)
 	p.apply()
 
 	p.edit(`"first"`, `"second"`)
@@ -70,6 +85,8 @@ func TestPlanOfChanges(t *testing.T) {
 	p.sh("vz user add reader --role viewer; export VZ_CONFIG=$PWD/reader.context.json; tofu plan", "This identity cannot apply the plan")
 	p.edit("# more", `user_data = "#cloud-config\nusers:\n\t- a"`)
 	p.planFails("", "cannot read it as YAML")
+	p.planFails("-destroy", "tofu destroy -refresh=false")
+	p.sh("tofu plan -destroy -refresh=false", "1 to destroy")
 
 	t.Log("the same plan may free a name")
 	p.edit("user_data", "# user_data", `"old"`, `"new"`)

@@ -17,8 +17,8 @@ import (
 )
 
 // dryRun asks the masters. It returns their refusal if nothing else in the plan can remove its cause, and otherwise warns of it.
-func dryRun(ctx context.Context, c *kind.Call, ask func() error) error {
-	if s, err := c.Status(ctx); err != nil || s.Format < cluster.Format6 { // older masters do not say why they refuse
+func dryRun(ctx context.Context, c *kind.Call, s spec, ask func() error) error {
+	if st, err := c.Status(ctx); err != nil || st.Format < cluster.Format6 { // older masters do not say why they refuse
 		return err
 	}
 	err := ask()
@@ -42,12 +42,41 @@ func dryRun(ctx context.Context, c *kind.Call, ask func() error) error {
 		if d.Value == cluster.ValuePermanent {
 			return err
 		}
-	case cluster.CodeExists, cluster.CodeInUse, cluster.CodeRefusedForNow:
+		if exceedsAll(ctx, c, s.WithDefaults().Need()) {
+			return fmt.Errorf("%w. No node is that large", err)
+		}
+	case cluster.CodeExists, cluster.CodeInUse:
+		// No plan destroys a protected container. One that is tainted shows only here, as a creation.
+		if holder, ok := holderOf(ctx, c, d); ok && holder.Spec.Protect && !c.Changes.Writes("container", holder.CTID) {
+			return fmt.Errorf("%w. That container is protected. If it is tainted, run 'tofu untaint'; if this plan changes it, name it in depends_on", err)
+		}
+	case cluster.CodeRefusedForNow:
 	default:
 		return err
 	}
 	c.MayFail(err)
 	return nil
+}
+
+// exceedsAll tells whether no node would have the memory and disk if it were empty.
+func exceedsAll(ctx context.Context, c *kind.Call, need cluster.Resources) bool {
+	for n, err := range c.Nodes(ctx) {
+		if has := n.Info.Capacity; err != nil || has.MemoryBytes >= need.MemoryBytes && has.DiskBytes >= need.DiskBytes {
+			return false
+		}
+	}
+	return true
+}
+
+// holderOf finds the container that has the CTID, name or address of a refusal.
+func holderOf(ctx context.Context, c *kind.Call, d cluster.Diagnostic) (client.ContainerStatus, bool) {
+	for s, err := range c.Containers(ctx, client.Filter{}) {
+		has := func(f cluster.Interface) bool { return f.MAC == d.Value || slices.Contains(f.Addresses, d.Value) }
+		if err == nil && (d.Code == cluster.CodeExists && s.CTID == d.Object.Name || d.Value != "" && (s.Name == d.Value || slices.ContainsFunc(s.Spec.Net.All(), has))) {
+			return s, true
+		}
+	}
+	return client.ContainerStatus{}, false
 }
 
 // networksOf names the networks of all interfaces, as far as they are known.
@@ -70,7 +99,7 @@ func planCreate(ctx context.Context, c *kind.Call, config, planned object.Object
 	if err := cmp.Or(err, inOurWords(s.ValidateNew(spec{}))); err != nil || !askable(c, config, planned) {
 		return err
 	}
-	return dryRun(ctx, c, func() error {
+	return dryRun(ctx, c, s, func() error {
 		n, err := newContainer(ctx, c, planned)
 		if err != nil {
 			return err
@@ -103,11 +132,11 @@ func beside(old cluster.Container, n client.NewContainer) client.NewContainer {
 	return n
 }
 
-func planUpdate(ctx context.Context, c *kind.Call, live cluster.Container, config, prior, planned object.Object) error {
+func planUpdate(ctx context.Context, c *kind.Call, live cluster.Container, next spec, config, prior, planned object.Object) error {
 	if !askable(c, config, planned) {
 		return nil
 	}
-	return dryRun(ctx, c, func() error {
+	return dryRun(ctx, c, next, func() error {
 		ch, err := changeOf(ctx, c, live.Spec, prior, planned)
 		if err != nil || len(ch.Fields) == 0 && ch.Name == "" {
 			return err
@@ -139,5 +168,5 @@ func planDelete(ctx context.Context, c *kind.Call, prior object.Object) error {
 	if live.Spec.Protect && live.State != cluster.ContainerFailed {
 		return fmt.Errorf("container %s: it is protected; apply protect = false first, with no change that replaces it", cli.Title(&live.Container))
 	}
-	return dryRun(ctx, c, func() error { return c.PreviewDestroy(ctx, live.CTID, true) })
+	return dryRun(ctx, c, live.Spec, func() error { return c.PreviewDestroy(ctx, live.CTID, true) })
 }

@@ -51,7 +51,7 @@ func plan(ctx context.Context, c *kind.Call, config, prior, planned object.Objec
 		return err
 	}
 	warn(c, live.Container, next, fields, planned)
-	return planUpdate(ctx, c, live.Container, config, prior, planned)
+	return planUpdate(ctx, c, live.Container, next, config, prior, planned)
 }
 
 // warn says what of an update will not happen, or not at once.

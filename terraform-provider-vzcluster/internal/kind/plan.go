@@ -67,6 +67,8 @@ func (r *adapter) ModifyPlan(ctx context.Context, req resource.ModifyPlanRequest
 	}
 	if k.ID != nil && !object.Equal(prior, planned) {
 		c.Changes.written.Store(k.Name+"/"+k.ID(planned), true)
+	} else if !object.Equal(prior, planned) {
+		c.Changes.written.Store(k.Name+"/"+prior.Text("id"), true)
 	}
 	resp.Plan.Raw = object.Encode(req.Plan.Raw.Type(), planned)
 }
