@@ -283,7 +283,7 @@ suites:
     needs: [failpoints]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: maintenance
-    minutes: 3
+    minutes: 5
     load: computes
     packages: [./e2e/maintenance]
     needs: [lab, debian-12-systemd]
@@ -337,10 +337,10 @@ suites:
     packages: [./e2e/sim]
     guards: [pkg/master, pkg/node/*.go, pkg/migrate/*.go]
   - name: upgrade
-    minutes: 6
+    minutes: 6.5
     load: waits
     packages: [./e2e/masters]
-    tests: [TestUpgradeFromRelease]
+    tests: [TestUpgradeFromRelease, TestCommandsWithReleasedMasters]
     needs: [released-provider, tofu, debian-13-systemd]
     guards: [pkg/store, pkg/cluster, proto]
 
