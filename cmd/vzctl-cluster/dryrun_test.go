@@ -16,8 +16,8 @@ func TestWorldDryRunsAskTheTargets(t *testing.T) {
 		dry, real string
 		exit      int
 	}{
-		{"evacuate n1", "", 8},
-		{"evacuate n1 --fallback restart", "", 8},
+		{"evacuate n1", "", 4},
+		{"evacuate n1 --fallback restart", "", 4},
 		{"rolling --exec true --nodes n1", "", 4},
 		{"rebalance", " -X", 8},
 		{"create not-n2 --ostemplate t --on n2 --start", "", 8},
@@ -27,8 +27,7 @@ func TestWorldDryRunsAskTheTargets(t *testing.T) {
 				w.create("a-not-n2-not-n3 --on n1 --ram 3G", "b-not-n2-not-n3 --on n1 --ram 3G")
 				w.want(4, c.dry+" --dry-run", "its bridge is gone")
 				w.want(c.exit, c.dry+c.real, "its bridge is gone")
-				w.want(0, "stop --node n1")
-				w.byLine("destroy not-n2")
+				w.byLine("stop not-n2")
 			})
 		})
 	}

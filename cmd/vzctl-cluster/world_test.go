@@ -8,8 +8,10 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
+	"mime/multipart"
 	"net/http"
 	"os"
 	"slices"
@@ -137,9 +139,16 @@ func (w *world) rest(request, key string, body map[string]any) (status int, answ
 			path += fmt.Sprintf("%s=%v&", name, value)
 		}
 	}
+	media := "application/json"
+	if path == "/v1/imports" {
+		var b bytes.Buffer
+		form := multipart.NewWriter(&b)
+		w.must(errors.Join(form.WriteField("options", string(raw)), form.WriteField("file", w.root()), form.Close()))
+		raw, media = b.Bytes(), form.FormDataContentType()
+	}
 	req, err := http.NewRequest(verb, "https://m1"+sim.WebPort+path, bytes.NewReader(raw))
 	w.must(err)
-	req.Header.Set("Content-Type", "application/json")
+	req.Header.Set("Content-Type", media)
 	req.Header.Set("Idempotency-Key", key)
 	resp, err := w.web.Do(req)
 	w.must(err)

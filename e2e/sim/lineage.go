@@ -110,7 +110,7 @@ func (l *lineage) deletes(m *machine, ctid string, count uint64) {
 				left = append(left, v)
 			}
 		}
-		if !slices.ContainsFunc(left, func(v version) bool {
+		if !l.marked("destroyed", ctid) && !slices.ContainsFunc(left, func(v version) bool {
 			return v.ctid == ctid && (l.covers(v.count, count) || l.marked("dropped", ctid, count))
 		}) {
 			l.w.broken("%s has deleted the last copy of %s that has %#x", m.name, l.w.nameOf(ctid), count)

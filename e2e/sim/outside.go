@@ -57,3 +57,6 @@ func (w *World) ByHand(name string) {
 		_ = w.goingBack(w.ctidOf(name), func() error { return nil })
 	}
 }
+
+// MayDestroy accepts that a container's last copy is deleted, in a world with [Topology.Tasks].
+func (w *World) MayDestroy(ctid string) { w.lineage.mark("destroyed", ctid) }

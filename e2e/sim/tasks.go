@@ -26,9 +26,11 @@ type tasker struct {
 var _ node.TaskRunner = tasker{}
 
 // RunTask implements [node.TaskRunner]. The journal is written first, as the real one is.
-func (e tasker) RunTask(ctx context.Context, c cluster.Container, _ node.TaskEnv) (result cluster.TaskResult) {
+func (e tasker) RunTask(ctx context.Context, c cluster.Container, env node.TaskEnv) (result cluster.TaskResult) {
 	var err error
-	if c.Task.Kind == cluster.TaskImport {
+	if c.Task.Kind == cluster.TaskImport && c.Task.Source.ID == "" || c.Task.Kind == cluster.TaskBackup && c.Task.AllVolumes {
+		err = e.stream(ctx, c, env)
+	} else if c.Task.Kind == cluster.TaskImport {
 		err = e.do(ctx, "task", c.CTID, func(m *machine) error { return m.importBackup(c) })
 	} else if err = e.do(ctx, "apply", c.CTID, func(m *machine) error { return m.beginTask(c) }); err == nil {
 		err = e.do(ctx, "task", c.CTID, func(m *machine) error { return m.runTask(c) })
@@ -42,6 +44,20 @@ func (e tasker) RunTask(ctx context.Context, c cluster.Container, _ node.TaskEnv
 		result.Error = err.Error()
 	}
 	return result
+}
+
+// stream is an import, or either side of a clone. What the archive holds does not matter.
+func (e tasker) stream(ctx context.Context, c cluster.Container, env node.TaskEnv) error {
+	s, err := env.Stream(ctx)
+	if err != nil {
+		return err
+	}
+	if c.Task.Kind == cluster.TaskBackup {
+		_, err = s.Write([]byte{0})
+	} else if _, err = io.Copy(io.Discard, s); err == nil {
+		err = e.do(ctx, "task", c.CTID, func(m *machine) error { return m.put(c, 0) })
+	}
+	return err
 }
 
 // beginTask is called with mu held, as are the other methods of a machine in this file.

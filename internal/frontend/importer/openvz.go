@@ -65,6 +65,11 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 	}
 	r.Format, r.NoEquivalent = OpenVZ, m.noted(differences)
 	if m.DryRun {
+		if err := m.Client.RequireFormat(ctx, cluster.Format5, "a dry run"); err != nil {
+			m.Warn("it is not known whether the cluster would take it: %v", err)
+		} else if _, err := m.rehearse(ctx, h); err != nil {
+			return r, err
+		}
 		r.Summary = fmt.Sprintf("container %s would be imported; nothing was changed", cmp.Or(h.Ctid, h.Name))
 		err = json.Unmarshal(h.SpecJson, &r.Spec)
 		return r, err

@@ -42,7 +42,7 @@ The configuration is parsed, never executed. Each parameter without an equivalen
 	f.StringVar(&m.As, "as", "", "its `CTID|NAME` here (default: the number in the file's name)")
 	f.BoolVar(&m.Spec.Privileged, "privileged", false, "without a user namespace: root inside is root of the node")
 	f.BoolVar(&m.Stopped, "no-start", false, "leave it stopped")
-	f.BoolVar(&m.DryRun, "dry-run", false, "read the input and list what has no equivalent; change nothing")
+	f.BoolVar(&m.DryRun, "dry-run", false, "read the input, ask the cluster, and list what has no equivalent; change nothing")
 	m.Copy.RegisterCopy(cmd.Flags())
 	_ = f.MarkHidden("start") // fails only for a flag that does not exist
 	return cmd
