@@ -50,3 +50,11 @@ func TestWorldDryRunsSayWhatTheyDoNotKnow(t *testing.T) {
 		}
 	})
 }
+
+// These agents answer no survey of paths.
+func TestWorldDryRunNeedsTheSharedDirectories(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.create("a --on n1 --bind /srv/a,mp=/a,shared=yes")
+		w.want(4, "restart a --dry-run", "has not described its shared directories")
+	})
+}

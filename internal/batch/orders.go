@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/internal/declared"
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -97,7 +98,7 @@ func submit[Req interface {
 	proto.Merge(own, options)
 	resp, err := client.Submit(ctx, r.Client, m, own)
 	if err == nil && r.Planned != nil {
-		it.Warning = strings.Join(resp.GetWarnings(), "; ")
+		it.Warning, it.Diagnostic = diag.About(cluster.CodeUnchecked, cluster.ContainerRef(it.CTID), strings.Join(resp.GetWarnings(), "; ")).Parts()
 		r.Planned(*it, resp.GetJson())
 	}
 	return resp.GetJson(), err

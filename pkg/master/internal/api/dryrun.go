@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -146,7 +147,8 @@ func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) e
 			return nil
 		})
 		slices.Sort(p.warnings)
-		plans[i].Warnings = slices.Concat(plans[i].Warnings, detours, p.warnings)
+		plans[i].Warn(blockerTarget, cluster.Ref{}, detours...)
+		plans[i].Warn(cluster.CodeUnchecked, cluster.Ref{}, p.warnings...)
 	}
 	return err
 }
@@ -159,5 +161,6 @@ func (s *Server) plannedContainer(ctx context.Context, c cluster.Container, star
 			return nil, err
 		}
 	}
-	return withJSON(&vzpb.ContainerResponse{Status: string(c.Status("")), Warnings: p.warnings}, c)
+	out, err := containerResponse(c, session.Snapshot{})
+	return warn(out, cluster.CodeUnchecked, p.warnings...), err
 }

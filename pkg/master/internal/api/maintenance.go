@@ -199,7 +199,7 @@ func (s *Server) submit(ctx context.Context, method string, r plannable, saveOnl
 		if plan.Reason == "" && plan.Incomplete == "" {
 			tried := []cluster.Maintenance{plan.Maintenance}
 			plan.Incomplete = rpcerr.Message(s.refuseMoves(ctx, tried))
-			plan.Warnings = tried[0].Warnings
+			plan.Maintenance = tried[0]
 		}
 		b, err := record.Encode(plan)
 		return &vzpb.MaintenanceResponse{Json: b}, err

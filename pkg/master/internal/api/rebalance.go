@@ -46,12 +46,12 @@ func (s *Server) plan(ctx context.Context, method string, r *vzpb.RebalanceReque
 	plan := t.Rebalance.Propose(ctx, st, int(r.MaxMoves), r.MinGain)
 	plan.Cause, plan.State = "requested by an operator", state
 	if r.DryRun {
-		tried := []cluster.Maintenance{{Warnings: plan.Warnings}}
+		tried := []cluster.Maintenance{{}}
 		for _, step := range plan.Steps {
 			tried[0].Moves = append(tried[0].Moves, cluster.PlannedMove{CTID: step.CTID, From: step.From, To: step.To, Mode: cluster.ModeAuto, State: cluster.MovePending})
 		}
 		refusal := s.refuseMoves(ctx, tried)
-		plan.Warnings = tried[0].Warnings
+		plan.Warn(cluster.CodeUnchecked, cluster.Ref{}, tried[0].Warnings...)
 		if err := t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
 			_, err := t.Rebalance.Store(tx.Tx, plan, time.Now())
 			return cmp.Or(err, refusal)

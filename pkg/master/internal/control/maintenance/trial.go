@@ -24,7 +24,7 @@ func (ctl *Controller) TryMoves(ctx context.Context, plan cluster.Maintenance, t
 				g.Go(func() error {
 					err := try(cluster.Migration{CTID: mv.CTID, Source: mv.From, Target: mv.To, Mode: mv.Mode})
 					if mv.State = cluster.MoveDone; err != nil {
-						mv.State, mv.Reason = cluster.MoveRunning, rpcerr.Message(err)
+						mark(mv, cluster.MoveRunning, rpcerr.Reason(err))
 					}
 					return err
 				})
