@@ -4,6 +4,7 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/sim"
 )
@@ -27,7 +28,6 @@ func TestWorldDryRunsAskTheTargets(t *testing.T) {
 				w.create("a-not-n2-not-n3 --on n1 --ram 3G", "b-not-n2-not-n3 --on n1 --ram 3G")
 				w.want(4, c.dry+" --dry-run", "its bridge is gone")
 				w.want(c.exit, c.dry+c.real, "its bridge is gone")
-				w.byLine("stop not-n2")
 			})
 		})
 	}
@@ -51,10 +51,12 @@ func TestWorldDryRunsSayWhatTheyDoNotKnow(t *testing.T) {
 	})
 }
 
-// These agents answer no survey of paths.
 func TestWorldDryRunNeedsTheSharedDirectories(t *testing.T) {
 	inWorld(t, checkingNodes, func(w *world) {
-		w.create("a --on n1 --bind /srv/a,mp=/a,shared=yes")
+		w.create("a --on n1 --bind " + t.TempDir() + ":/a,shared")
+		w.want(0, "restart a --dry-run")
+		w.do("pause n1")
+		time.AfterFunc(4100*time.Millisecond, func() { _ = w.Do("resume n1") }) // too late only for the survey
 		w.want(4, "restart a --dry-run", "has not described its shared directories")
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"mime/multipart"
 	"net/http"
@@ -153,7 +154,15 @@ func (w *world) rest(request, key string, body map[string]any) (status int, answ
 	resp, err := w.web.Do(req)
 	w.must(err)
 	defer resp.Body.Close()
-	w.must(json.NewDecoder(resp.Body).Decode(&answer))
+	raw, err = io.ReadAll(resp.Body)
+	w.must(err)
+	if strings.HasPrefix(resp.Header.Get("Content-Type"), "text/event-stream") { // its last event has the result
+		if bytes.Contains(raw, []byte("event: error")) {
+			resp.StatusCode = http.StatusConflict
+		}
+		raw = raw[bytes.LastIndex(raw, []byte("data: "))+len("data: "):]
+	}
+	w.must(json.Unmarshal(raw, &answer))
 	return resp.StatusCode, answer
 }
 

@@ -34,9 +34,9 @@ func (e *engine) devices(ctid string) cluster.Blockers {
 	return nil
 }
 
-// refusal is what only a host itself finds: a container with "not-n2" in its name can neither start on n2 nor arrive there.
+// refusal is what only a host itself finds: a container with "not-n2" in its name can neither start on n2 nor arrive there, until all faults end.
 func (m *machine) refusal(c cluster.Container) error {
-	if strings.Contains(c.Name, "not-"+m.name) {
+	if strings.Contains(c.Name, "not-"+m.name) && !m.w.finishing.Load() {
 		return errors.New("its bridge is gone")
 	}
 	return nil

@@ -32,7 +32,10 @@ func (w *World) serveWeb(h *masterHost, p *process, cfg *master.Config) {
 func (w *World) Do(line string) error { return (&script{w}).run(line) }
 
 // Finish ends all faults, and checks the product's promises.
-func (w *World) Finish() error { return w.finish() }
+func (w *World) Finish() error {
+	w.finishing.Store(true)
+	return w.finish()
+}
 
 // Records are what the masters have agreed on.
 func (w *World) Records() *store.State { return w.records.View() }

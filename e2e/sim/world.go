@@ -57,6 +57,9 @@ type World struct {
 	truth    *truth
 	lineage  *lineage // nil without Topology.Tasks
 	vault    vault
+
+	finishing atomic.Bool
+
 	saved    map[string]store.KV // the masters' snapshot
 	events   *events
 	illusion time.Duration // for how long a deposed leader takes itself for one

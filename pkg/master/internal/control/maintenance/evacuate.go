@@ -3,6 +3,7 @@ package maintenance
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -48,6 +49,7 @@ func (ctl *Controller) PlanEvacuation(tx *placement.Txn, req cluster.Maintenance
 	}
 	p := ctl.newPlanner(tx, &job, now)
 	p.survey = s
+	maps.Copy(p.rank, s.rank)
 	moves, guests := p.plan(wishesOf(st, req), req.ID == ""), displaced(st)
 	for i := range moves {
 		moves[i].Displaced = guests[moves[i].CTID] && moves[i].RoomFor == ""

@@ -25,12 +25,17 @@ func (ctl *Controller) PlanRolling(ctx context.Context, st *store.State, o clust
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
+	rank := map[string]int{}
+	for _, node := range nodes {
+		rank[node] = 1
+	}
 	for _, node := range nodes {
 		job := cluster.Maintenance{Kind: cluster.Evacuation, State: cluster.JobPlanned, Nodes: []string{node}, Options: o}
 		job.Options.NoRetain = true
 		if ctx.Err() == nil {
-			job, err = ctl.preview(ctx, st, job)
+			job, err = ctl.preview(ctx, st, job, rank)
 		}
+		rank[node] = -1
 		switch {
 		case ctx.Err() != nil:
 			job = cluster.Maintenance{Kind: cluster.Evacuation, State: cluster.JobPlanned, Nodes: []string{node}}
@@ -50,11 +55,12 @@ func (ctl *Controller) PlanRolling(ctx context.Context, st *store.State, o clust
 	return plans, nil
 }
 
-func (ctl *Controller) preview(ctx context.Context, st *store.State, req cluster.Maintenance) (job cluster.Maintenance, err error) {
+func (ctl *Controller) preview(ctx context.Context, st *store.State, req cluster.Maintenance, rank map[string]int) (job cluster.Maintenance, err error) {
 	s, err := ctl.Survey(ctx, st, ContainersOn(st, req.Nodes))
 	if err != nil {
 		return req, err
 	}
+	s.rank = rank
 	plan := func(tx *placement.Txn, now time.Time) (cluster.Maintenance, error) {
 		return ctl.PlanEvacuation(tx, req, s, now)
 	}

@@ -23,6 +23,8 @@ type Survey struct {
 	Unchecked   map[string]string           // by CTID: why its blockers are not known
 	Masters     []cluster.MasterInfo
 	Connections map[string]*cluster.GatewaySurvey // by network; nil: its gateway has not told
+
+	rank map[string]int // [targetRanks] of a rolling job that is not stored yet
 }
 
 // checksAtOnce bounds the load that a survey puts on the agents.
