@@ -64,7 +64,7 @@ func (s *schemas) describeTypes(reg huma.Registry) {
 			if len(f.Index) > 1 {
 				declaring = t.FieldByIndex(f.Index[:len(f.Index)-1]).Type
 			}
-			s.describe(reg, property, sectionOf(declaring)+"."+member, elementType(f.Type))
+			s.describe(reg, property, s.reference.property(sectionOf(declaring), member), elementType(f.Type))
 		}
 	}
 }

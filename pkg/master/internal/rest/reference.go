@@ -15,6 +15,7 @@ import (
 //		swap_bytes [bytes]: The description of a property.
 //
 // A section is named after the Go type that declares the properties, with its package unless that is cluster, or is proto.MESSAGE.
+// A property that its section lacks is looked for in the section that the heading names with "like", and then in common.txt.
 // routes.txt has sections for parameters, tags and operations. The brackets may hold:
 //
 //	UNIT       a key of [units]; durations and epochs need none
@@ -23,13 +24,14 @@ import (
 //	!          a request may not have "", which otherwise stands for the default
 //	ignored    a request may have any text
 //	e.g. A B   examples, up to the closing bracket
+//	like NAME  alone, in a heading
 //
 //go:embed reference/*.txt
 var referenceFiles embed.FS
 
 // entry is one line of the reference.
 type entry struct {
-	text, unit, set                  string
+	text, unit, set, like            string
 	examples                         []any
 	emptyAnswer, noEmptyIn, ignoreIn bool
 	used                             bool
@@ -88,7 +90,7 @@ func (ref reference) read(text string) error {
 		key, marks, _ := strings.Cut(head, " [")
 		if line[0] == '\t' {
 			key = section + "." + key
-		} else if section = key; description == "" {
+		} else if section = key; description == "" && marks == "" {
 			continue
 		}
 		if ref[key] != nil {
@@ -103,6 +105,10 @@ func (ref reference) read(text string) error {
 }
 
 func (e *entry) mark(marks string) error {
+	if like, ok := strings.CutPrefix(marks, "like "); ok {
+		e.like = like
+		return nil
+	}
 	marks, examples, _ := strings.Cut(marks, "e.g. ")
 	for example := range strings.FieldsSeq(examples) {
 		e.examples = append(e.examples, example)
@@ -134,6 +140,19 @@ func (ref reference) find(key string) *entry {
 		e.used = true
 	}
 	return e
+}
+
+// property returns the key that describes a property of a section.
+func (ref reference) property(section, name string) string {
+	own := section + "." + name
+	switch heading := ref[section]; {
+	case ref[own] != nil:
+	case heading != nil && ref[heading.like+"."+name] != nil:
+		return ref.find(section).like + "." + name
+	case ref["common."+name] != nil:
+		return "common." + name
+	}
+	return own
 }
 
 // text is empty for a key without an entry.

@@ -150,7 +150,7 @@ func optional(f protoreflect.FieldDescriptor) bool {
 
 // property is the schema of f with its description.
 func (s *schemas) property(reg huma.Registry, f protoreflect.FieldDescriptor) *huma.Schema {
-	return s.describe(reg, s.field(reg, f), "proto."+string(f.Parent().Name())+"."+memberName(f), nil)
+	return s.describe(reg, s.field(reg, f), s.reference.property("proto."+string(f.Parent().Name()), memberName(f)), nil)
 }
 
 func (s *schemas) field(reg huma.Registry, f protoreflect.FieldDescriptor) *huma.Schema {
