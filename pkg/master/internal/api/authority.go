@@ -12,7 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/pki"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -20,48 +20,44 @@ import (
 
 // ListAuthorities implements the Cluster service.
 func (s *Server) ListAuthorities(ctx context.Context, _ *vzpb.ListAuthoritiesRequest) (*vzpb.ListAuthoritiesResponse, error) {
-	st, _, err := s.fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.authorities(ctx, st)
+	return read(ctx, s, s.authorities)
 }
 
 func (s *Server) authorities(ctx context.Context, st *store.State) (*vzpb.ListAuthoritiesResponse, error) {
 	list := []cluster.AuthorityInfo{}
-	signs := ""
 	for a := range st.Authorities().All() {
-		info, err := identity.InfoOf(a)
+		info, err := s.authorityInfo(ctx, st, a)
 		if err != nil {
-			return nil, status.Errorf(codes.Internal, "authority %s: %v", a.ID, err)
-		}
-		info.Users = neededByUsers(st, a)
-		if info.Signs {
-			signs = info.ID
+			return nil, err
 		}
 		list = append(list, info)
 	}
 	slices.SortFunc(list, func(a, b cluster.AuthorityInfo) int { return b.Created.Compare(a.Created) })
-	certificates := s.certificates(ctx, st)
-	for i := range list {
-		if list[i].Signs {
-			continue
-		}
-		for who, c := range certificates {
-			if c.Authority == list[i].ID || !slices.Contains(c.Trusts, signs) {
-				list[i].NeededBy = append(list[i].NeededBy, who)
-			}
-		}
-		slices.Sort(list[i].NeededBy)
-	}
 	return withJSON(&vzpb.ListAuthoritiesResponse{}, list)
+}
+
+// authorityInfo describes an authority, and who still needs a former one.
+func (s *Server) authorityInfo(ctx context.Context, st *store.State, a cluster.Authority) (cluster.AuthorityInfo, error) {
+	info, err := identity.InfoOf(a)
+	if err != nil {
+		return info, status.Errorf(codes.Internal, "authority %s: %v", a.ID, err)
+	}
+	if info.Signs {
+		return info, nil
+	}
+	now, err := pki.Identities(st)
+	for who, c := range s.certificates(ctx, st) {
+		if c.Authority == a.ID || !slices.Contains(c.Trusts, now.Authority) {
+			info.NeededBy = append(info.NeededBy, who)
+		}
+	}
+	slices.Sort(info.NeededBy)
+	info.Users = neededByUsers(st, a)
+	return info, rpcerr.ToStatus(err)
 }
 
 // neededByUsers is until when a user may still have a certificate that a former authority signed; zero: nobody has one.
 func neededByUsers(st *store.State, a cluster.Authority) (until time.Time) {
-	if a.Replaced.IsZero() {
-		return until
-	}
 	for u := range st.Users().All() {
 		var newest time.Time
 		for _, c := range u.Certificates {
@@ -141,44 +137,27 @@ func (s *Server) DropAuthority(ctx context.Context, r *vzpb.DropAuthorityRequest
 			return nil, rpcerr.NotFound("authority %q: unknown; %s shows them", cluster.Ref{Kind: "authority", Name: r.Id}, diag.Do("ca status"))
 		case a.Replaced.IsZero():
 			return nil, rpcerr.Refuse("authority %s is the one that signs; %s first", r.Id, diag.Do("ca rotate"))
-		}
-		if err := s.droppable(ctx, st, r); err != nil {
-			return nil, err
+		case !r.Force:
+			if err := s.droppable(ctx, st, a); err != nil {
+				return nil, err
+			}
 		}
 	}
-	st, _, _, err = s.mutate(ctx, "DropAuthority", r, func(tx *store.Tx, _ time.Time) (string, error) {
+	return write(ctx, s, "DropAuthority", r, s.authorities, func(tx *store.Tx, _ time.Time) (string, error) {
 		tx.Authorities().Delete(r.Id)
 		return r.Id, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return s.authorities(ctx, st)
 }
 
 // droppable refuses while somebody would be cut off.
-func (s *Server) droppable(ctx context.Context, st *store.State, r *vzpb.DropAuthorityRequest) error {
-	if r.Force {
-		return nil
-	}
-	resp, err := s.authorities(ctx, st)
-	if err != nil {
+func (s *Server) droppable(ctx context.Context, st *store.State, former cluster.Authority) error {
+	switch a, err := s.authorityInfo(ctx, st, former); {
+	case err != nil:
 		return err
-	}
-	var list []cluster.AuthorityInfo
-	if err := record.Decode(resp.Json, &list); err != nil {
-		return status.Error(codes.Internal, err.Error())
-	}
-	for _, a := range list {
-		if a.ID != r.Id {
-			continue
-		}
-		if len(a.NeededBy) > 0 {
-			return rpcerr.Refuse("authority %s is still needed by %v: they renew their certificates by themselves while they run; with --force they would need new join tokens", r.Id, a.NeededBy)
-		}
-		if time.Now().Before(a.Users) {
-			return rpcerr.Refuse("until %s users may have certificates of authority %s; they get new ones when they use the cluster, and --force cuts off those who have not", a.Users.Format(time.DateOnly), r.Id)
-		}
+	case len(a.NeededBy) > 0:
+		return rpcerr.Refuse("authority %s is still needed by %v: they renew their certificates by themselves while they run; with --force they would need new join tokens", a.ID, a.NeededBy)
+	case time.Now().Before(a.Users):
+		return rpcerr.Refuse("until %s users may have certificates of authority %s; they get new ones when they use the cluster, and --force cuts off those who have not", a.Users.Format(time.DateOnly), a.ID)
 	}
 	return nil
 }

@@ -2,8 +2,6 @@ package api
 
 import (
 	"context"
-	"errors"
-	"io"
 	"log/slog"
 	"time"
 
@@ -107,18 +105,10 @@ func (s *Server) readBackup(ctx context.Context, c cluster.Container, each func(
 		return err
 	}
 	in, err := agent.ReadBackup(ctx, &vzpb.NodeTask{Ctid: c.CTID, Task: c.Task.ID})
-	for err == nil {
-		var part *vzpb.TaskStatus
-		if part, err = in.Recv(); err == nil {
-			if err := each(part); err != nil {
-				return err
-			}
-		}
+	if err != nil {
+		return taskFailed(c, err)
 	}
-	if errors.Is(err, io.EOF) {
-		return nil
-	}
-	return taskFailed(c, err)
+	return drain(in.Recv, func(err error) error { return taskFailed(c, err) }, each)
 }
 
 // endTask waits until the record shows the end of a task whose stream has ended, so that the caller's next command finds the container

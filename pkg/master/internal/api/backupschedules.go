@@ -69,7 +69,7 @@ func (s *Server) SetBackupSchedule(ctx context.Context, r *vzpb.RepositoryReques
 
 // SetBackupPolicy implements the Cluster service.
 func (s *Server) SetBackupPolicy(ctx context.Context, r *vzpb.BackupPolicyRequest) (*vzpb.BackupPoliciesResponse, error) {
-	st, _, _, err := s.mutate(ctx, "SetBackupPolicy", r, func(tx *store.Tx, now time.Time) (string, error) {
+	return write(ctx, s, "SetBackupPolicy", r, backupPolicies, func(tx *store.Tx, now time.Time) (string, error) {
 		id := cluster.BackupPolicy{Pool: r.Pool}.ID()
 		if err := cmp.Or(cluster.ValidatePool(r.Pool), record.RequireFormat(tx.State(), cluster.Format5, "one schedule for many containers")); err != nil {
 			return "", err
@@ -87,21 +87,13 @@ func (s *Server) SetBackupPolicy(ctx context.Context, r *vzpb.BackupPolicyReques
 			Set: schedule.SetAt(tx.State(), former.Set, now)})
 		return id, err
 	})
-	if err != nil {
-		return nil, err
-	}
-	return backupPolicies(st)
 }
 
 // ListBackupPolicies implements the Cluster service.
 func (s *Server) ListBackupPolicies(ctx context.Context, _ *vzpb.ListBackupPoliciesRequest) (*vzpb.BackupPoliciesResponse, error) {
-	st, _, err := s.fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return backupPolicies(st)
+	return read(ctx, s, backupPolicies)
 }
 
-func backupPolicies(st *store.State) (*vzpb.BackupPoliciesResponse, error) {
+func backupPolicies(_ context.Context, st *store.State) (*vzpb.BackupPoliciesResponse, error) {
 	return withJSON(&vzpb.BackupPoliciesResponse{}, slices.AppendSeq([]cluster.BackupPolicy{}, st.BackupPolicies().Values()))
 }

@@ -44,15 +44,10 @@ func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRe
 			}
 		}
 	}
-	out := &vzpb.ListContainersResponse{}
-	for _, ct := range c.Made {
-		one, err := containerResponse(ct, session.Snapshot{})
-		if err != nil {
-			return nil, err
-		}
-		out.Containers = append(out.Containers, one)
-	}
-	return out, nil
+	made, err := answerEach(slices.Values(c.Made), func(ct cluster.Container) (*vzpb.ContainerResponse, error) {
+		return containerResponse(ct, session.Snapshot{})
+	})
+	return &vzpb.ListContainersResponse{Containers: made}, err
 }
 
 // CreateBatch implements the Cluster service.

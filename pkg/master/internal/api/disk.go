@@ -14,11 +14,7 @@ import (
 
 // GetDefaultLayout implements the Cluster service.
 func (s *Server) GetDefaultLayout(ctx context.Context, _ *vzpb.GetDefaultLayoutRequest) (*vzpb.DefaultLayout, error) {
-	st, _, err := s.fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return defaultLayout(st), nil
+	return read(ctx, s, defaultLayout)
 }
 
 // SetDefaultLayout implements the Cluster service.
@@ -27,22 +23,18 @@ func (s *Server) SetDefaultLayout(ctx context.Context, r *vzpb.SetDefaultLayoutR
 	if err := layout.Validate(); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	st, _, _, err := s.mutate(ctx, "SetDefaultLayout", r, func(tx *store.Tx, now time.Time) (string, error) {
+	return write(ctx, s, "SetDefaultLayout", r, defaultLayout, func(tx *store.Tx, now time.Time) (string, error) {
 		if err := record.RequireFormat(tx.State(), cluster.Format4, "a default layout"); err != nil {
 			return "", err
 		}
 		tx.Settings().Put(cluster.Setting{Name: cluster.SettingLayout, Layout: layout, Changed: now})
 		return cluster.SettingLayout, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return defaultLayout(st), nil
 }
 
-func defaultLayout(st *store.State) *vzpb.DefaultLayout {
+func defaultLayout(_ context.Context, st *store.State) (*vzpb.DefaultLayout, error) {
 	setting, _ := st.Settings().Get(cluster.SettingLayout)
-	return &vzpb.DefaultLayout{Layout: string(setting.Layout.OrDir())}
+	return &vzpb.DefaultLayout{Layout: string(setting.Layout.OrDir())}, nil
 }
 
 // changeDisk checks the disk parameters of spec against what c uses, and completes them. If c's node may fail to apply them, it notes

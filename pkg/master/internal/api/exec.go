@@ -3,8 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"errors"
-	"io"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
@@ -53,18 +51,7 @@ func (s *Server) Exec(stream grpc.BidiStreamingServer[vzpb.ExecRequest, vzpb.Exe
 	if err := out.Send(first); err == nil {
 		go pump(out, stream, &vzpb.ExecRequest{}, cancel, func(proto.Message) {})
 	}
-	for {
-		msg, err := out.Recv()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return unreachable(n, err)
-		}
-		if err := stream.Send(msg); err != nil {
-			return err
-		}
-	}
+	return drain(out.Recv, func(err error) error { return unreachable(n, err) }, stream.Send)
 }
 
 // ConsoleLog implements the Cluster service.

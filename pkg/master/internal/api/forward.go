@@ -3,9 +3,7 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -15,8 +13,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
-	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/reflect/protoregistry"
+	"google.golang.org/protobuf/types/known/emptypb"
 
 	"github.com/vzcluster/vzcluster/internal/declared"
 	"github.com/vzcluster/vzcluster/internal/diag"
@@ -31,6 +28,9 @@ import (
 
 // forwardConnect is how long a follower tries to reach the leader.
 const forwardConnect = 2 * time.Second
+
+// opaque is a message that is only passed on. All its fields are unknown ones, which are kept as they are.
+type opaque = emptypb.Empty
 
 // NotLeading is how a session ends on a master that does not lead.
 func (s *Server) NotLeading() error {
@@ -96,15 +96,12 @@ func (s *Server) forwardUnary(ctx context.Context, req any, info *grpc.UnaryServ
 			return nil, rpcerr.ToStatus(err)
 		}
 	}
-	_, out, err := messages(info.FullMethod)
-	if err != nil {
-		return nil, status.Error(codes.Internal, err.Error())
-	}
 	if err := connected(ctx, conn); err != nil {
 		return nil, rpcerr.NoLeader("the leader can't be reached")
 	}
 	ctx, stop := s.whileLed(ctx)
 	defer stop()
+	out := &opaque{}
 	var header, trailer metadata.MD
 	if err := conn.Invoke(s.peers.Outgoing(ctx), info.FullMethod, req, out, grpc.Header(&header), grpc.Trailer(&trailer)); err != nil {
 		if s.removed(err) {
@@ -214,9 +211,9 @@ func (s *Server) forwardStream(srv any, ss grpc.ServerStream, info *grpc.StreamS
 	if err != nil {
 		return err
 	}
-	in, out, err := messages(info.FullMethod)
-	if err != nil {
-		return status.Error(codes.Internal, err.Error())
+	var in proto.Message = &opaque{}
+	if info.FullMethod == vzpb.Cluster_ImportTemplate_FullMethodName {
+		in = &vzpb.ImportTemplateRequest{}
 	}
 	var key atomic.Pointer[string] // of an upload
 	go pump(cs, ss, in, cancel, func(msg proto.Message) {
@@ -226,7 +223,7 @@ func (s *Server) forwardStream(srv any, ss grpc.ServerStream, info *grpc.StreamS
 		}
 	})
 	for {
-		msg := out.ProtoReflect().New().Interface()
+		msg := &opaque{}
 		if err := cs.RecvMsg(msg); err != nil {
 			if errors.Is(err, io.EOF) {
 				return nil
@@ -267,29 +264,4 @@ func pump(cs grpc.ClientStream, ss grpc.ServerStream, kind proto.Message, cancel
 			return // the reason shows at RecvMsg
 		}
 	}
-}
-
-// messages returns empty messages of the types that a method takes and answers.
-func messages(fullMethod string) (in, out proto.Message, err error) {
-	name := protoreflect.FullName(strings.ReplaceAll(strings.TrimPrefix(fullMethod, "/"), "/", "."))
-	d, err := protoregistry.GlobalFiles.FindDescriptorByName(name)
-	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", fullMethod, err)
-	}
-	method, ok := d.(protoreflect.MethodDescriptor)
-	if !ok {
-		return nil, nil, fmt.Errorf("%s is not a method", fullMethod)
-	}
-	empty := func(d protoreflect.MessageDescriptor) (proto.Message, error) {
-		t, err := protoregistry.GlobalTypes.FindMessageByName(d.FullName())
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", fullMethod, err)
-		}
-		return t.New().Interface(), nil
-	}
-	if in, err = empty(method.Input()); err != nil {
-		return nil, nil, err
-	}
-	out, err = empty(method.Output())
-	return in, out, err
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"strings"
 	"sync"
@@ -45,18 +44,7 @@ func (s *Server) RestoreBackup(stream grpc.ClientStreamingServer[vzpb.RestoreBac
 		return err
 	}
 	made, err := s.importArchive(ctx, call, func(write func([]byte) error) error {
-		for {
-			part, err := stream.Recv()
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if err == nil {
-				err = write(part.GetData())
-			}
-			if err != nil {
-				return err
-			}
-		}
+		return drain(stream.Recv, rpcerr.ToStatus, func(part *vzpb.RestoreBackupRequest) error { return write(part.GetData()) })
 	})
 	if err != nil {
 		return err

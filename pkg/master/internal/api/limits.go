@@ -16,11 +16,7 @@ import (
 
 // GetMigrationLimits implements the Cluster service.
 func (s *Server) GetMigrationLimits(ctx context.Context, _ *vzpb.GetMigrationLimitsRequest) (*vzpb.MigrationLimits, error) {
-	st, _, err := s.fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return limitsResponse(st), nil
+	return read(ctx, s, limitsResponse)
 }
 
 // SetMigrationLimits implements the Cluster service. Migrations in progress are not affected.
@@ -28,7 +24,7 @@ func (s *Server) SetMigrationLimits(ctx context.Context, r *vzpb.SetMigrationLim
 	if n := max(r.Inbound, r.Outbound); n < 1 || n > cluster.MaxMigrationLimit {
 		return nil, rpcerr.Invalid("limit", fmt.Sprint(n), fmt.Sprintf("out of range: 1 to %d migrations per node", cluster.MaxMigrationLimit), "for example --out 2")
 	}
-	st, _, _, err := s.mutate(ctx, "SetMigrationLimits", r, func(tx *store.Tx, now time.Time) (string, error) {
+	return write(ctx, s, "SetMigrationLimits", r, limitsResponse, func(tx *store.Tx, now time.Time) (string, error) {
 		if err := record.RequireFormat(tx.State(), cluster.Format4, "migration limits"); err != nil {
 			return "", err
 		}
@@ -37,13 +33,9 @@ func (s *Server) SetMigrationLimits(ctx context.Context, r *vzpb.SetMigrationLim
 		tx.Settings().Put(cluster.Setting{Name: cluster.SettingMigration, Migration: l, Changed: now})
 		return cluster.SettingMigration, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return limitsResponse(st), nil
 }
 
-func limitsResponse(st *store.State) *vzpb.MigrationLimits {
+func limitsResponse(_ context.Context, st *store.State) (*vzpb.MigrationLimits, error) {
 	l := migration.Limits(st.Settings())
-	return &vzpb.MigrationLimits{Inbound: uint32(l.Inbound), Outbound: uint32(l.Outbound)}
+	return &vzpb.MigrationLimits{Inbound: uint32(l.Inbound), Outbound: uint32(l.Outbound)}, nil
 }

@@ -26,11 +26,7 @@ func (s *Server) MasterState(context.Context, *vzpb.MasterStateRequest) (*vzpb.M
 
 // ListMasters implements the Cluster service.
 func (s *Server) ListMasters(ctx context.Context, _ *vzpb.ListMastersRequest) (*vzpb.ListMastersResponse, error) {
-	st, _, err := s.fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return s.listMasters(ctx, st)
+	return read(ctx, s, s.listMasters)
 }
 
 func (s *Server) listMasters(ctx context.Context, st *store.State) (*vzpb.ListMastersResponse, error) {
@@ -51,7 +47,7 @@ func (s *Server) RemoveMaster(ctx context.Context, r *vzpb.RemoveMasterRequest) 
 			return nil, err
 		}
 	}
-	st, _, _, err = s.mutate(ctx, "RemoveMaster", r, func(tx *store.Tx, now time.Time) (string, error) {
+	return write(ctx, s, "RemoveMaster", r, s.listMasters, func(tx *store.Tx, now time.Time) (string, error) {
 		for _, id := range r.Ids {
 			rec, ok := tx.Masters().Get(id)
 			if ok && rec.Instance != "" {
@@ -66,10 +62,6 @@ func (s *Server) RemoveMaster(ctx context.Context, r *vzpb.RemoveMasterRequest) 
 		}
 		return strings.Join(r.Ids, ","), nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return s.listMasters(ctx, st)
 }
 
 // StepDown implements the Cluster service.

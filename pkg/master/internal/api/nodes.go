@@ -19,38 +19,24 @@ func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb
 	if err != nil {
 		return nil, err
 	}
-	out := &vzpb.ListNodesResponse{}
 	page := newPager(r.Page)
-	for n := range st.Nodes().Where(func(n *cluster.Node) bool { return (r.Name == "" || n.Name == r.Name) && page.take(n.Name) }) {
-		one, err := s.nodeResponse(n, s.present(st, seen))
-		if err != nil {
-			return nil, err
-		}
-		out.Nodes = append(out.Nodes, one)
-	}
-	out.NextPageToken = page.next
-	if r.Name != "" && len(out.Nodes) == 0 {
+	listed := st.Nodes().Where(func(n *cluster.Node) bool { return (r.Name == "" || n.Name == r.Name) && page.take(n.Name) })
+	nodes, err := answerEach(listed, s.present(st, seen).node)
+	if err == nil && r.Name != "" && len(nodes) == 0 {
 		return nil, rpcerr.UnknownNode(r.Name)
 	}
-	return out, nil
+	return &vzpb.ListNodesResponse{Nodes: nodes, NextPageToken: page.next}, err
 }
 
-func (s *Server) nodeResponse(n cluster.Node, p present) (*vzpb.NodeResponse, error) {
+func (p present) node(n cluster.Node) (*vzpb.NodeResponse, error) {
 	out, err := withJSON(&vzpb.NodeResponse{}, n)
-	if err != nil {
-		return nil, err
+	if l := p.live(n.Name, time.Now()); l != nil && err == nil {
+		out.LiveJson, err = record.Encode(l)
 	}
-	if l := p.live(n.Name, time.Now()); l != nil {
-		if out.LiveJson, err = record.Encode(l); err != nil {
-			return nil, err
-		}
+	if g, ok := p.s.peers.GossipOf(identity.Node, n.Name); ok && err == nil {
+		out.GossipJson, err = record.Encode(g)
 	}
-	if g, ok := s.peers.GossipOf(identity.Node, n.Name); ok {
-		if out.GossipJson, err = record.Encode(g); err != nil {
-			return nil, err
-		}
-	}
-	return out, nil
+	return out, err
 }
 
 // CordonNode implements the Cluster service.
@@ -92,5 +78,5 @@ func (s *Server) changeNode(ctx context.Context, method string, r keyed, change 
 	if t := s.term.Load(); t != nil {
 		seen = t.Registry.Of(n.Name)
 	}
-	return s.nodeResponse(n, s.present(st, seen))
+	return s.present(st, seen).node(n)
 }

@@ -40,7 +40,7 @@ func (s *Server) SetNotifyTarget(ctx context.Context, r *vzpb.SetNotifyTargetReq
 	if err != nil {
 		return nil, err
 	}
-	return notifyTargets(st)
+	return notifyTargets(ctx, st)
 }
 
 func unknownTarget(name string) error {
@@ -49,17 +49,13 @@ func unknownTarget(name string) error {
 
 // RemoveNotifyTarget implements the Cluster service.
 func (s *Server) RemoveNotifyTarget(ctx context.Context, r *vzpb.RemoveNotifyTargetRequest) (*vzpb.NotifyTargetsResponse, error) {
-	st, _, _, err := s.mutate(ctx, "RemoveNotifyTarget", r, func(tx *store.Tx, _ time.Time) (string, error) {
+	return write(ctx, s, "RemoveNotifyTarget", r, notifyTargets, func(tx *store.Tx, _ time.Time) (string, error) {
 		if _, ok := tx.NotifyTargets().Get(r.Name); !ok {
 			return "", unknownTarget(r.Name)
 		}
 		tx.NotifyTargets().Delete(r.Name)
 		return r.Name, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return notifyTargets(st)
 }
 
 // TestNotifyTarget implements the Cluster service.
@@ -75,19 +71,15 @@ func (s *Server) TestNotifyTarget(ctx context.Context, r *vzpb.TestNotifyTargetR
 	if err := (notify.Sender{Store: s.store, Seal: s.cfg.Seal}).Test(ctx, t); err != nil {
 		return nil, rpcerr.Refuse("target %s: the test from master %s failed: %v", t.Name, s.cfg.ID, err)
 	}
-	return notifyTargets(s.store.View())
+	return notifyTargets(ctx, s.store.View())
 }
 
 // ListNotifyTargets implements the Cluster service.
 func (s *Server) ListNotifyTargets(ctx context.Context, _ *vzpb.ListNotifyTargetsRequest) (*vzpb.NotifyTargetsResponse, error) {
-	st, _, err := s.fresh(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return notifyTargets(st)
+	return read(ctx, s, notifyTargets)
 }
 
-func notifyTargets(st *store.State) (*vzpb.NotifyTargetsResponse, error) {
+func notifyTargets(_ context.Context, st *store.State) (*vzpb.NotifyTargetsResponse, error) {
 	all := []cluster.NotifyTarget{}
 	for t := range st.NotifyTargets().All() {
 		t.Sealed, t.Pending = "", len(notify.Pending(st, t.Name))

@@ -2,6 +2,9 @@ package api
 
 import (
 	"context"
+	"iter"
+	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -34,6 +37,27 @@ func (s *Server) fresh(ctx context.Context) (*store.State, session.Snapshot, err
 	return st, seen, nil
 }
 
+// view makes an answer of the records. A method that reads something and those that change it share one.
+type view[R any] func(context.Context, *store.State) (*R, error)
+
+// read answers with a view of a fresh snapshot.
+func read[R any](ctx context.Context, s *Server, answer view[R]) (*R, error) {
+	st, _, err := s.fresh(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return answer(ctx, st)
+}
+
+// write is [Server.mutate], and answers with a view of its result.
+func write[R any](ctx context.Context, s *Server, method string, r keyed, answer view[R], fn func(*store.Tx, time.Time) (string, error)) (*R, error) {
+	st, _, _, err := s.mutate(ctx, method, r, fn)
+	if err != nil {
+		return nil, err
+	}
+	return answer(ctx, st)
+}
+
 // jsonAnswer is a message that holds a record in its field `json`.
 type jsonAnswer[M any] interface {
 	*M
@@ -49,13 +73,21 @@ func withJSON[M any, P jsonAnswer[M]](out P, v any) (P, error) {
 	return out, err
 }
 
-// eachWithJSON makes an answer of each record.
-func eachWithJSON[M any, P jsonAnswer[M], T any](records []T) (all []P, err error) {
-	all = make([]P, len(records))
-	for i := 0; i < len(all) && err == nil; i++ {
-		all[i], err = withJSON(P(new(M)), records[i])
+// answerEach makes an answer of each record.
+func answerEach[T, R any](records iter.Seq[T], answer func(T) (R, error)) (all []R, _ error) {
+	for rec := range records {
+		one, err := answer(rec)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, one)
 	}
-	return all, err
+	return all, nil
+}
+
+// eachWithJSON is [answerEach] for answers that hold nothing else.
+func eachWithJSON[M any, P jsonAnswer[M], T any](records []T) ([]P, error) {
+	return answerEach(slices.Values(records), func(rec T) (P, error) { return withJSON(P(new(M)), rec) })
 }
 
 // Status implements the Cluster service.

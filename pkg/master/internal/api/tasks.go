@@ -178,13 +178,6 @@ func (s *Server) WatchTask(r *vzpb.WatchTaskRequest, stream grpc.ServerStreaming
 }
 
 func taskResult(all ...cluster.Container) (*vzpb.TaskStatus, error) {
-	out := &vzpb.TaskStatus{}
-	for _, c := range all {
-		b, err := record.Encode(c)
-		if err != nil {
-			return nil, err
-		}
-		out.ContainersJson = append(out.ContainersJson, b)
-	}
-	return out, nil
+	encoded, err := answerEach(slices.Values(all), func(c cluster.Container) ([]byte, error) { return record.Encode(c) })
+	return &vzpb.TaskStatus{ContainersJson: encoded}, err
 }

@@ -5,7 +5,6 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
@@ -95,12 +94,9 @@ func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 	if err != nil {
 		return cluster.Node{}, err
 	}
-	var online []cluster.Node
-	for n := range st.Nodes().All() {
-		if n.State == cluster.NodeOnline && seen.Nodes[n.Name] != nil && n.Info.Address != "" {
-			online = append(online, n)
-		}
-	}
+	online := slices.Collect(st.Nodes().Where(func(n *cluster.Node) bool {
+		return n.State == cluster.NodeOnline && seen.Nodes[n.Name] != nil && n.Info.Address != ""
+	}))
 	if len(online) == 0 {
 		return cluster.Node{}, status.Error(codes.Unavailable, "no node is online that could keep the template; 'node list' shows the nodes")
 	}
@@ -130,22 +126,19 @@ func (s *Server) relayTemplate(ctx context.Context, n cluster.Node, h *vzpb.Impo
 		return "", answer()
 	}
 	sum, size := blake3.New(), uint64(0)
-	for {
-		part, err := in.Recv()
-		if errors.Is(err, io.EOF) {
-			break
-		}
-		if err != nil {
-			return "", rpcerr.ToStatus(err)
-		}
+	err = drain(in.Recv, rpcerr.ToStatus, func(part *vzpb.ImportTemplateRequest) error {
 		data := part.GetData()
 		if size += uint64(len(data)); size > h.Size {
-			return "", rpcerr.Invalid("template", h.Name, "more content than the size in its header", "import it again")
+			return rpcerr.Invalid("template", h.Name, "more content than the size in its header", "import it again")
 		}
 		_, _ = sum.Write(data)
 		if err := out.Send(part); err != nil {
-			return "", answer()
+			return answer()
 		}
+		return nil
+	})
+	if err != nil {
+		return "", err
 	}
 	if size != h.Size {
 		return "", rpcerr.Invalid("template", h.Name, fmt.Sprintf("%d bytes instead of the %d in its header", size, h.Size), "import it again")
@@ -189,10 +182,7 @@ func (s *Server) RemoveTemplate(ctx context.Context, r *vzpb.RemoveTemplateReque
 		tx.Templates().Delete(t.Name)
 		return t.Name, nil
 	})
-	if err != nil {
-		return nil, err
-	}
-	return &vzpb.RemoveTemplateResponse{}, nil
+	return &vzpb.RemoveTemplateResponse{}, err
 }
 
 // ListTemplates implements the Cluster service.

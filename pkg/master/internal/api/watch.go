@@ -3,6 +3,8 @@ package api
 import (
 	"bufio"
 	"context"
+	"errors"
+	"io"
 	"slices"
 	"time"
 
@@ -39,6 +41,21 @@ func within(stream grpc.ServerStream, msg any) error {
 		return status.Errorf(codes.ResourceExhausted, "the watch was cut off: nothing was read for %v; watch again, it begins with the present record", SlowReader)
 	case <-ctx.Done():
 		return rpcerr.ToStatus(ctx.Err())
+	}
+}
+
+// drain gives take each message of a stream, until its end or an error. broken words an error of the stream itself.
+func drain[M any](recv func() (M, error), broken func(error) error, take func(M) error) error {
+	for {
+		m, err := recv()
+		if errors.Is(err, io.EOF) {
+			return nil
+		} else if err != nil {
+			return broken(err)
+		}
+		if err := take(m); err != nil {
+			return err
+		}
 	}
 }
 
