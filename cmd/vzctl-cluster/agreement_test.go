@@ -238,6 +238,9 @@ func (w *world) play(seed uint64, via func(*world, either, string, bool) outcome
 		}
 		all := c.commands()
 		cmd := all[c.IntN(len(all))]
+		if cmd.is("rebalance") && slices.ContainsFunc(log, func(line string) bool { return strings.HasPrefix(line, cmd.line) }) {
+			continue // its search takes most of a second
+		}
 		if cmd.is("resume") {
 			w.byLine("suspend " + strings.Fields(cmd.line)[1])
 		}

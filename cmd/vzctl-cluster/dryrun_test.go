@@ -60,3 +60,18 @@ func TestWorldDryRunNeedsTheSharedDirectories(t *testing.T) {
 		w.want(4, "restart a --dry-run", "has not described its shared directories")
 	})
 }
+
+func TestWorldDryRunsOfPartialWork(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.create("a --on n1 --replica n2")
+		w.want(0, "node cordon n2")
+		w.want(4, "evacuate n1 --prepare --dry-run", "would get no replica")
+		w.want(8, "evacuate n1 --prepare")
+
+		w.want(0, "node cordon n3")
+		w.want(8, "evacuate n1 --fallback stop", "stays on n1")
+		w.want(0, "set a --name not-n1")
+		w.want(4, "restore n1 --dry-run", "its bridge is gone")
+		w.want(8, "restore n1", "its bridge is gone")
+	})
+}

@@ -31,8 +31,8 @@ func TestWorkOutlivesItsCommand(t *testing.T) {
 					}
 				}
 			}
-			s.run(t, 0, "create a --on n1 --replica n3"+tiny)
-			interrupt("n1", "create b --on n1 --replica n3"+tiny)
+			s.run(t, 0, "create a --on n1 --replica n3 --replica-interval 1s"+tiny)
+			interrupt("n1", "create b --on n1 --replica n3 --replica-interval 1s"+tiny)
 
 			s.run(t, 0, "exec a -- touch /dev/shm/before /kept")
 			interrupt("n1", "restart a")

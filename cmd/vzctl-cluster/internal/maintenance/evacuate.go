@@ -117,7 +117,10 @@ func prepareEvacuation(a *app.Invocation, cmd *cobra.Command, o *app.Order, req 
 		g.Add(p.CTID, p.Name, p.Node, p.Standby, p.Note)
 	}
 	a.PrintGrid(g)
-	if !o.DryRun && slices.ContainsFunc(d.Containers, func(p cluster.Prepared) bool { return p.Unprepared }) {
+	if slices.ContainsFunc(d.Containers, func(p cluster.Prepared) bool { return p.Unprepared }) {
+		if o.DryRun {
+			return &cli.Error{Code: cli.Conflict, Details: d, Message: "some containers would get no replica on their target; their notes say why; nothing was changed"}
+		}
 		return &cli.Error{Code: cli.Partial, Op: d.Op, Details: d, Message: "some containers have no replica on their target, so their moves will send all files; their notes say why"}
 	}
 	return a.Result(d, "%s", text)

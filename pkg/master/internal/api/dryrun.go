@@ -124,7 +124,7 @@ func (s *preflight) refuseStart(ctx context.Context, c cluster.Container, node s
 	}
 }
 
-// refuseMoves finds a move of the plans that would fail on its target, and adds to their warnings. A job waits for a node that does not answer.
+// refuseMoves finds a move or start of the plans that its node would refuse, and adds to their warnings. A job waits for a node that does not answer.
 func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) error {
 	t, err := s.leader()
 	limit := time.Minute
@@ -146,6 +146,15 @@ func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) e
 			p.warn("not all moves from %s to %s were checked: a node has not answered in time", m.Source, m.Target)
 			return nil
 		})
+		for _, start := range plans[i].Starts {
+			part := vzpb.CheckStartRequest_OWN
+			if slices.ContainsFunc(plans[i].Moves, func(mv cluster.PlannedMove) bool { return mv.CTID == start.CTID && mv.To != "" }) {
+				part = vzpb.CheckStartRequest_INIT // its target has checked the rest
+			}
+			if c, ok := s.store.View().Containers().Get(start.CTID); ok && err == nil {
+				err = p.refuseStart(asking, c, c.Node, part)
+			}
+		}
 		slices.Sort(p.warnings)
 		plans[i].Warn(blockerTarget, cluster.Ref{}, detours...)
 		plans[i].Warn(cluster.CodeUnchecked, cluster.Ref{}, p.warnings...)
