@@ -47,7 +47,8 @@ func TestTextsChangeWithTheirDiagnostics(t *testing.T) {
 		"recovery.go out.Warnings": true, "removenode.go out.Warnings": true, "storedbackups.go out.Warnings": true,
 	}
 	files, found := token.NewFileSet(), 0
-	for _, dir := range []string{"../../pkg/master", "../../pkg/client", "../../pkg/store", "../batch", "../takeover"} {
+	for _, dir := range []string{"../../pkg/master", "../../pkg/client", "../../pkg/store", "../../cmd/vzctl-cluster/internal/containers", "../../cmd/vzctl-cluster/internal/follow",
+		"../batch", "../takeover"} {
 		err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
@@ -34,6 +35,13 @@ func ContainerOf(r *vzpb.ContainerResponse) (ContainerStatus, error) {
 		Decode(r.GetReplicaStatusJson(), &s.ReplicaStatus), Decode(r.GetFailoverPlanJson(), &s.FailoverPlan), Decode(r.GetWarningDiagnosticsJson(), &s.WarningDiagnostics))
 	s.Status = s.Container.Status(s.NodeState)
 	return s, err
+}
+
+// Warn adds a warning, unless it is empty or s has it.
+func (s *ContainerStatus) Warn(text string, d cluster.Diagnostic) {
+	if text != "" && !slices.Contains(s.Warnings, text) {
+		d.AddTo(&s.Warnings, &s.WarningDiagnostics, text)
+	}
 }
 
 // GuestNetwork is what the node has found inside a running container; nil if there is nothing to tell.

@@ -34,8 +34,8 @@ func (c *Client) Stop(ctx context.Context, name string, o StopOptions) (*Contain
 func (c *Client) awaitRun(want cluster.RunState) containerWait {
 	return func(ctx context.Context, s ContainerStatus) (ContainerStatus, error) {
 		s, err := c.AwaitContainer(ctx, s.CTID, RunGoal{Want: want, Gen: s.RunGen}.Reached)
-		if text := s.CurrentWarning(); err == nil && text != "" {
-			s.Warning.Diagnostic.AddTo(&s.Warnings, &s.WarningDiagnostics, text)
+		if err == nil {
+			s.Warn(s.CurrentWarning(), s.Warning.Diagnostic)
 		}
 		return s, err
 	}

@@ -18,8 +18,8 @@ func (c Container) CurrentWarning() string {
 	return c.Warning.Text
 }
 
-// AddTo appends texts to a list of warnings, and d for each to the diagnostics, which have the same order. Those stay empty if the list
-// is from an earlier release.
+// AddTo appends texts to a list of warnings, and d for each to the diagnostics, which have the same order. Those end at the first
+// warning from an earlier release.
 func (d Diagnostic) AddTo(warnings *[]string, diagnostics *[]Diagnostic, texts ...string) {
 	if len(*diagnostics) == len(*warnings) && d.Code != "" {
 		*diagnostics = slices.Concat(*diagnostics, slices.Repeat([]Diagnostic{d}, len(texts)))

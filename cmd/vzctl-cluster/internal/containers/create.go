@@ -97,7 +97,7 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 		doc := struct {
 			lookup.ContainerDoc
 			Why cluster.Placement `json:"why"`
-		}{follow.Warned(a, d, resp.Warnings...), why}
+		}{follow.Warned(a, d), why}
 		if err := a.Result(doc, "container %s would be created on %s; nothing was changed", cli.Title(&d.Container), d.Node); err != nil || a.JSON {
 			return err
 		}

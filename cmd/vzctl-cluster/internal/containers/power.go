@@ -3,7 +3,6 @@ package containers
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -76,7 +75,8 @@ func (p power) command(a *app.Invocation, cmd *cobra.Command) *cobra.Command {
 			if d.Status == cluster.ContainerUnknown && !o.Detach && !o.DryRun {
 				return cli.Errorf(cli.Conflict, "container %s was %s, but its node %s does not report now", cli.Title(&d.Container), p.done, d.Node)
 			}
-			return follow.Done(a, o, follow.Warned(a, d, it.Warning), p.action, p.result(d.Node))
+			d.Warn(it.Warning, it.Diagnostic)
+			return follow.Done(a, o, follow.Warned(a, d), p.action, p.result(d.Node))
 		}
 		return follow.Each(ctx, a, &o, which.Request(&o, args, &vzpb.RunBatchRequest{Action: p.action, Stop: req}), follow.Several{Done: p.done, Show: show})
 	}
@@ -97,7 +97,7 @@ func (p power) single(ctx context.Context, a *app.Invocation, o *app.Order, req 
 		return err
 	}
 	if o.DryRun {
-		d = follow.Warned(a, d, d.Warnings...)
+		d = follow.Warned(a, d)
 	}
 	return follow.Done(a, o, d, p.action, p.result(d.Node))
 }
@@ -138,10 +138,14 @@ func restart(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Con
 	if err == nil {
 		starting, cancel := o.Limit(ctx)
 		defer cancel()
-		if d.ContainerStatus = op.Accepted; !o.Detach {
+		stopped := op.Accepted
+		stopped.Warn(stopped.CurrentWarning(), stopped.Warning.Diagnostic)
+		if d.ContainerStatus = stopped; !o.Detach {
 			d.ContainerStatus, err = op.Wait(starting)
+			d.Warnings, d.WarningDiagnostics = stopped.Warnings, stopped.WarningDiagnostics
+			d.Warn(d.CurrentWarning(), d.Warning.Diagnostic)
 		}
-		d = follow.Warned(a, d, slices.Concat(op.Accepted.Warnings, d.Warnings, []string{op.Accepted.CurrentWarning()})...)
+		follow.Warned(a, d)
 	}
 	if client.Is(err, cli.UnknownOutcome) {
 		err = app.Reattach(cli.AsError(err).Op, err.Error())

@@ -28,7 +28,7 @@ func awaitGuard(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.C
 	if d.HAPending = err != nil; d.HAPending {
 		text := "it fails over " + pendingGuard
 		a.Warn("%s", text)
-		d.Warnings = append(d.Warnings, text)
+		d.Warn(text, cluster.Diagnose(cluster.CodeUnconfirmed, cluster.ContainerRef(d.CTID)))
 	}
 	return d
 }

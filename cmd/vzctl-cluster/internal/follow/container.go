@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
@@ -78,17 +77,14 @@ func Run(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.Containe
 	if err != nil {
 		return d, err
 	}
-	return Warned(a, d, d.CurrentWarning()), nil
+	d.Warn(d.CurrentWarning(), d.Warning.Diagnostic)
+	return Warned(a, d), nil
 }
 
-// Warned prints each warning about a container once, and returns its document with them.
-func Warned(a *app.Invocation, d lookup.ContainerDoc, texts ...string) lookup.ContainerDoc {
-	d.Warnings = nil
-	for _, text := range texts {
-		if text != "" && !slices.Contains(d.Warnings, text) {
-			a.Warn("container %s: %s", cli.Title(&d.Container), text)
-			d.Warnings = append(d.Warnings, text)
-		}
+// Warned prints the warnings about a container, and returns its document.
+func Warned(a *app.Invocation, d lookup.ContainerDoc) lookup.ContainerDoc {
+	for _, text := range d.Warnings {
+		a.Warn("container %s: %s", cli.Title(&d.Container), text)
 	}
 	return d
 }
@@ -111,7 +107,7 @@ func Task(ctx context.Context, a *app.Invocation, o *app.Order, d lookup.Contain
 		return a.API().FinishTask(ctx, d.ContainerStatus, m.Show)
 	})
 	m.Close()
-	Warned(a, d, d.Warnings...)
+	Warned(a, d)
 	if d.Warnings, d.WarningDiagnostics = nil, nil; d.NodeState == "" { // a task's watch does not tell it, so the status is not known
 		d.Status = ""
 	}

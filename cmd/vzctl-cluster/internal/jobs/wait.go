@@ -81,7 +81,7 @@ func jobWait(ctx context.Context, a *app.Invocation, o *app.Order) error {
 	} else if d.State == cluster.ContainerRunning {
 		result = "runs on " + d.Node
 	}
-	return follow.Done(a, o, follow.Warned(a, d, d.Warnings...), what, result)
+	return follow.Done(a, o, follow.Warned(a, d), what, result)
 }
 
 // jobResult waits for a job and prints how it ended.

@@ -47,7 +47,7 @@ func ResumeCommand(a *app.Invocation) *cobra.Command {
 				return err
 			}
 			if o.DryRun {
-				d = follow.Warned(a, d, d.Warnings...)
+				d = follow.Warned(a, d)
 			}
 			return follow.Done(a, &o, d, "resume", "runs on "+d.Node)
 		},
