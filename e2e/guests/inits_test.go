@@ -5,6 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/client"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 var (
@@ -76,12 +79,13 @@ var initSystems = []published{
 func warns(t *testing.T, text string, args ...string) {
 	t.Helper()
 	r, err := c.CLI(t.Context(), append(args, "--json")...)
-	var doc struct{ Warnings []string }
+	var doc client.ContainerStatus
 	if err != nil || r.Code != 0 || json.Unmarshal([]byte(r.Stdout), &doc) != nil {
 		t.Fatalf("%v: %+v, %v", args, r, err)
 	}
 	found := slices.ContainsFunc(doc.Warnings, func(w string) bool { return strings.Contains(w, text) && strings.Contains(r.Stderr, w) })
-	if found != (text != "") {
+	if found != (text != "") || len(doc.WarningDiagnostics) != len(doc.Warnings) ||
+		strings.Contains(text, "killed") && doc.WarningDiagnostics[0].Code != cluster.CodeKilled {
 		t.Fatalf("%v: want the warning %q: %+v", args, text, r)
 	}
 }

@@ -56,6 +56,20 @@ resource "vzcluster_backup_schedule" "kept" {
 	p.edit("privileged = true", "privileged = false", `"busybox"`, `"missing"`)
 	p.planFails("", `template "missing": unknown`)
 
+	t.Log("a template of the same plan hides no refusal")
+	p.sh(`cp "$TEMPLATES/busybox.tar" next.tar`)
+	p.write("next.tf", `resource "vzcluster_template" "next" {
+  name   = "next"
+  source = "next.tar"
+}`)
+	p.edit(`"missing"`, "vzcluster_template.next.name")
+	p.planIsQuiet()
+	p.edit("# more", `memory = "4T"`)
+	p.planFails("", "No node is that large")
+	p.edit(`memory = "4T"`, "description = uuid()")
+	p.sh("tofu plan; rm next.tf", "The replacement was not checked")
+	p.edit("description = uuid()", "# more", "vzcluster_template.next.name", `"missing"`)
+
 	t.Log("a network is replaced together with its containers")
 	p.edit(`"missing"`, `"busybox"`, "10.64.0.0", "10.65.0.0", "10.64.0.5", "10.65.0.5", "# more", "lifecycle { replace_triggered_by = [vzcluster_network.kept] }")
 	p.apply("network kept has 1 container", "3 added, 0 changed, 3 destroyed")

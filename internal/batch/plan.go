@@ -110,7 +110,7 @@ func Plan(ctx context.Context, c *client.Client, r *vzpb.RunBatchRequest) (b clu
 		switch {
 		case asNamed:
 			it.Suffix = strconv.Itoa(i + 1)
-		case moves(r.Action) && one.Node == r.Migrate.GetTo():
+		case moves(r.Action) && one.Node == r.Migrate.GetTo() && one.Migration == "":
 			it.State, it.Node = cluster.JobDone, one.Node
 		case !r.AtOnce:
 			it.Stage = actions[r.Action].stage * int(one.Spec.BootOrder)

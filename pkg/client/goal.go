@@ -22,7 +22,7 @@ func (g RunGoal) Reached(c *cluster.Container) (bool, error) {
 		return false, nil
 	case c.State == cluster.ContainerDestroying:
 		return false, clienterr.Errorf(Conflict, "container %s is being destroyed", plaintext.Title(c))
-	case c.Failed != 0 && c.Failed == c.RunGen && c.Want == g.Want:
+	case c.Failed != 0 && c.Failed == c.RunGen && c.Want == g.Want, c.State == cluster.ContainerFailed:
 		return false, clienterr.Errorf(Conflict, "container %s was not %s: %s", plaintext.Title(c), verb(g.Want), reason(c)).Because(c.Diagnostic.OrLegacy(c.Reason))
 	case c.Want != g.Want && c.RunGen > g.Gen:
 		return false, clienterr.Errorf(Conflict, "container %s was changed by another request: its desired state is now %s", plaintext.Title(c), c.Want)
@@ -32,7 +32,7 @@ func (g RunGoal) Reached(c *cluster.Container) (bool, error) {
 	if g.Want == cluster.WantRunning {
 		return c.State == cluster.ContainerRunning, nil
 	}
-	return c.State == cluster.ContainerStopped, nil
+	return c.State == cluster.ContainerStopped && (c.StopPending == 0 || c.Missing), nil
 }
 
 // Created judges one record of a container that is being made. A container that could not be made leaves a record, so this failure is

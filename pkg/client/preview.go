@@ -9,10 +9,11 @@ import (
 )
 
 // PreviewCreate returns the error with which the masters would refuse [Client.Create] now. It changes nothing.
-func (c *Client) PreviewCreate(ctx context.Context, n NewContainer) error {
+// assumeTemplate is for a template that is yet to be imported.
+func (c *Client) PreviewCreate(ctx context.Context, n NewContainer, assumeTemplate bool) error {
 	req, err := n.request(ctx)
 	if err == nil {
-		req.DryRun = true
+		req.DryRun, req.AssumeTemplate = true, assumeTemplate
 		_, err = Query(ctx, c, vzpb.ClusterClient.CreateContainer, req)
 	}
 	return err

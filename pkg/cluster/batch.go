@@ -51,8 +51,9 @@ const (
 // BatchOrders is what a [Batch] with an action has. Since [Format6].
 type BatchOrders struct {
 	Action   string      `json:"action,omitempty"`
-	Key      string      `json:"key,omitempty"`     // of its operation
-	Request  string      `json:"request,omitempty"` // of each order but for its name and key, in protobuf's JSON
+	Key      string      `json:"key,omitempty"`      // of its operation
+	Request  string      `json:"request,omitempty"`  // of each order but for its name and key, in protobuf's JSON
+	Sequence uint64      `json:"sequence,omitempty"` // higher for a later command; the clocks of two leaders may differ
 	AtOnce   bool        `json:"at_once,omitempty"`
 	User     string      `json:"user,omitempty"` // on whose behalf the orders are given, with at most this role
 	Role     Role        `json:"role,omitempty"`

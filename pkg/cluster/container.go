@@ -162,6 +162,9 @@ type Container struct {
 	Untraced bool `json:"untraced,omitempty"`
 	// Unlisted are the tasks of which restored masters have not learnt. Their snapshots are not removed.
 	Unlisted TaskRange `json:"unlisted,omitzero"`
+	// StopPending is the RunGen of a stop that was ordered during a start, until the node has carried it out. State says "stopped" even
+	// before. Since [Format6].
+	StopPending uint64 `json:"stop_pending,omitempty"`
 	// Diagnostic is that of Reason. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
 }

@@ -1774,9 +1774,10 @@ type CreateContainerRequest struct {
 	FromArchive bool                   `protobuf:"varint,62,opt,name=from_archive,json=fromArchive,proto3" json:"from_archive,omitempty"` // CreateContainer with dry_run: ask about a RestoreBackup, which needs no template
 	Yielding    []string               `protobuf:"bytes,63,rep,name=yielding,proto3" json:"yielding,omitempty"`                           // with from_archive: as in RestoreBackupRequest
 	// CreateContainer: also store the StartContainer of its CTID with the key op_key + ".start". An older master ignores it: then `want` is stopped.
-	Start         bool `protobuf:"varint,64,opt,name=start,proto3" json:"start,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Start          bool `protobuf:"varint,64,opt,name=start,proto3" json:"start,omitempty"`
+	AssumeTemplate bool `protobuf:"varint,65,opt,name=assume_template,json=assumeTemplate,proto3" json:"assume_template,omitempty"` // with dry_run: take the template to exist
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateContainerRequest) Reset() {
@@ -1875,6 +1876,13 @@ func (x *CreateContainerRequest) GetYielding() []string {
 func (x *CreateContainerRequest) GetStart() bool {
 	if x != nil {
 		return x.Start
+	}
+	return false
+}
+
+func (x *CreateContainerRequest) GetAssumeTemplate() bool {
+	if x != nil {
+		return x.AssumeTemplate
 	}
 	return false
 }
@@ -5922,7 +5930,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
-	"\x04part\"\x8a\x02\n" +
+	"\x04part\"\xb3\x02\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5933,7 +5941,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\x05alias\x18= \x01(\tR\x05alias\x12!\n" +
 	"\ffrom_archive\x18> \x01(\bR\vfromArchive\x12\x1a\n" +
 	"\byielding\x18? \x03(\tR\byielding\x12\x14\n" +
-	"\x05start\x18@ \x01(\bR\x05start\"\x81\x03\n" +
+	"\x05start\x18@ \x01(\bR\x05start\x12'\n" +
+	"\x0fassume_template\x18A \x01(\bR\x0eassumeTemplate\"\x81\x03\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +

@@ -30,7 +30,7 @@ export const settled = (ordered: Stored) =>
   until(ordered, (c) => {
     if (c.want !== ordered.want || (c.failed === c.run_gen && c.run_gen > 0))
       throw new Error(`${title(c)} is not ${ordered.want}: ${c.reason || "another order came between"}`);
-    return c.state === ordered.want && !c.replica?.promote;
+    return c.state === ordered.want && !c.replica?.promote && !(c.stop_pending && !c.missing);
   });
 
 export const start = async (c: Stored) =>

@@ -19,6 +19,7 @@ import (
 // dryRun asks the masters. It returns their refusal if nothing else in the plan can remove its cause, and otherwise warns of it.
 func dryRun(ctx context.Context, c *kind.Call, s spec, ask func() error) error {
 	if st, err := c.Status(ctx); err != nil || st.Format < cluster.Format6 { // older masters do not say why they refuse
+		unchecked(c, "the masters are too old for that")
 		return err
 	}
 	err := ask()
@@ -32,6 +33,7 @@ func dryRun(ctx context.Context, c *kind.Call, s spec, ask func() error) error {
 		return fmt.Errorf("%w. Apply this with started = false, and then start it again", err)
 	case cluster.CodeUnknownObject:
 		if c.Changes.Writes(d.Object.Kind, d.Object.Name) {
+			unchecked(c, dependent)
 			return nil
 		}
 		// Another provider or a provisioner may make a template or network. A replacement must not stake the old container on that.
@@ -56,6 +58,15 @@ func dryRun(ctx context.Context, c *kind.Call, s spec, ask func() error) error {
 	}
 	c.MayFail(err)
 	return nil
+}
+
+const dependent = "it depends on other changes of this plan; apply those first, with -target"
+
+// unchecked warns if a container would be destroyed for one that the masters have not judged.
+func unchecked(c *kind.Call, why string) {
+	if c.Replaced != nil {
+		c.Warn("The replacement was not checked", "The apply destroys the container even if the cluster then refuses the new one. It cannot be asked now: "+why+".")
+	}
 }
 
 // exceedsAll tells whether no node would have the memory and disk if it were empty.
@@ -96,8 +107,12 @@ func askable(c *kind.Call, config, planned object.Object) bool {
 func planCreate(ctx context.Context, c *kind.Call, config, planned object.Object) error {
 	var s spec
 	_, err := apply(&s, nil, planned)
-	if err := cmp.Or(err, inOurWords(s.ValidateNew(spec{}))); err != nil || !askable(c, config, planned) {
+	if err := cmp.Or(err, inOurWords(s.ValidateNew(spec{}))); err != nil {
 		return err
+	}
+	if !askable(c, config, planned) {
+		unchecked(c, dependent)
+		return nil
 	}
 	return dryRun(ctx, c, s, func() error {
 		n, err := newContainer(ctx, c, planned)
@@ -110,7 +125,7 @@ func planCreate(ctx context.Context, c *kind.Call, config, planned object.Object
 				n = beside(old.Container, n)
 			}
 		}
-		return c.PreviewCreate(ctx, n)
+		return c.PreviewCreate(ctx, n, c.Changes.Writes("template", s.Template))
 	})
 }
 

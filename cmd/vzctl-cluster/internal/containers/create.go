@@ -82,7 +82,14 @@ func create(ctx context.Context, a *app.Invocation, o *app.Order, s *specflags.F
 	if err != nil {
 		return fmt.Errorf("encode parameters: %w", err)
 	}
-	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.DryRun, Start: start}
+	req := &vzpb.CreateContainerRequest{OpKey: o.Key(), Name: name, Alias: s.Name, On: on, SpecJson: body, DryRun: o.DryRun}
+	// Older masters would ignore it, but take the request for another than a released client's with the same key.
+	if start {
+		err := a.API().RequireFormat(ctx, cluster.Format6, "--start")
+		if req.Start = err == nil; err != nil && !client.Is(err, cli.Conflict) {
+			return err
+		}
+	}
 	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateContainer, req)
 	if err != nil {
 		return err

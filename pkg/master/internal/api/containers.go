@@ -176,7 +176,10 @@ func orderStop(tx *store.Tx, c *cluster.Container, force bool, timeout time.Dura
 	if err := known(tx, *c); err != nil && c.State == cluster.ContainerStopped { // the record would pass for the result
 		return err
 	}
-	record.OrderStop(c, force, timeout)
+	unseen := c.State != cluster.ContainerRunning && c.Failed != c.RunGen // its start may have begun
+	if record.OrderStop(c, force, timeout); unseen && tx.State().FormatInForce() >= cluster.Format6 {
+		c.StopPending = c.RunGen
+	}
 	return nil
 }
 

@@ -9,6 +9,8 @@ import (
 	"net"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -89,11 +91,17 @@ func (s *Server) createCall(ctx context.Context, r *vzpb.CreateContainerRequest)
 	if err := mayCreate(ctx, r.Name, w.Spec); err != nil {
 		return nil, err
 	}
-	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(r), DryRun: r.DryRun, Caller: callerOf(ctx)}
+	same := proto.CloneOf(r)
+	same.Start = false // it has a key of its own, with which released clients send it
+	w.AssumeTemplate = r.AssumeTemplate && r.DryRun
+	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(same), DryRun: r.DryRun, Caller: callerOf(ctx)}
 	if r.FromArchive {
 		w.Task.Kind, c.Yielding = cluster.TaskImport, r.Yielding
 	}
 	c.Requests = []provision.Request{w}
+	if err := cluster.ValidateOpKey(r.OpKey + ".start"); r.Start && err != nil {
+		return nil, rpcerr.ToStatus(err)
+	}
 	if r.Start && !r.DryRun {
 		c.Then = startAs(r.OpKey+".start", c.Caller)
 	}
@@ -104,7 +112,7 @@ func (s *Server) createCall(ctx context.Context, r *vzpb.CreateContainerRequest)
 // startAs orders the start of a new container as a call of StartContainer with that key would, so such a call is a replay.
 func startAs(key string, by record.Caller) func(*store.Tx, *cluster.Container) error {
 	return func(tx *store.Tx, c *cluster.Container) error {
-		if err := cmp.Or(cluster.ValidateOpKey(key), orderStart(tx, c)); err != nil {
+		if err := orderStart(tx, c); err != nil {
 			return err
 		}
 		_, _, err := record.Once(tx, "StartContainer", key, requestHash(&vzpb.ContainerOpRequest{Name: c.CTID}), by, c.Created, func() (string, error) {
@@ -132,6 +140,12 @@ func (s *Server) CreateContainer(ctx context.Context, r *vzpb.CreateContainerReq
 	}
 	if err != nil {
 		return nil, err
+	}
+	if _, started := c.State.Operations().Get(r.OpKey + ".start"); r.Start && !started {
+		made, _ := c.State.Operations().Get(r.OpKey)
+		if now, ok := c.State.Containers().Get(c.Object); ok && !now.Created.After(made.Created) { // else another has its CTID
+			return s.StartContainer(ctx, &vzpb.ContainerOpRequest{OpKey: r.OpKey + ".start", Name: c.Object})
+		}
 	}
 	return s.containerNow(c.State, c.Object)
 }

@@ -127,5 +127,5 @@ func (s *Server) WatchBatch(r *vzpb.WatchBatchRequest, stream grpc.ServerStreami
 // supersede is [bulk.Supersede] for the caller of ctx.
 func supersede(ctx context.Context, tx *store.Tx, action, ctid string, now time.Time) {
 	by, _ := auth.CallerOf(ctx)
-	bulk.Supersede(tx, action, ctid, by, now)
+	bulk.Supersede(tx, action, by, now, ctid)
 }

@@ -30,6 +30,8 @@ import (
 // maxPlanBytes leaves room in a record for the results.
 const maxPlanBytes = store.MaxTxnBytes * 2 / 5
 
+const sequenceCounter = "batch-sequence"
+
 // ErrTooLarge refuses a batch that does not fit into a record.
 var ErrTooLarge = status.Errorf(codes.OutOfRange, "one job takes at most %d containers, with a plan of %d KiB; select fewer", cluster.MaxBatchItems, maxPlanBytes>>10)
 
@@ -39,6 +41,19 @@ func Begin(tx *store.Tx, b cluster.Batch, by auth.Caller, now time.Time) (string
 		return "", ErrTooLarge
 	}
 	b.ID, b.User, b.Role, b.Created, b.Changed = strconv.FormatUint(tx.Next("batch"), 10), by.Name, by.Role, now, now
+	b.Sequence, b.Items = tx.Next(sequenceCounter), slices.Clone(b.Items)
+	var staying []string // they are where they shall be, so they get no order
+	for i, it := range b.Items {
+		if b.Action != cluster.BatchMigrate || it.State != cluster.JobDone {
+			continue
+		}
+		if c, _ := tx.State().Containers().Get(it.CTID); c.Node == it.Node && c.Migration == "" {
+			staying = append(staying, it.CTID)
+		} else { // since the plan
+			b.State, b.Items[i].State = cluster.JobRunning, cluster.JobQueued
+		}
+	}
+	Supersede(tx, b.Action, by, now, staying...)
 	tx.Batches().Put(b)
 	return b.ID, nil
 }
@@ -46,15 +61,17 @@ func Begin(tx *store.Tx, b cluster.Batch, by auth.Caller, now time.Time) (string
 // decides says what an action decides of a container, if a later one can decide otherwise.
 var decides = map[string]string{cluster.BatchStart: "state", cluster.BatchStop: "state", cluster.BatchRestart: "state", cluster.BatchMigrate: "node"}
 
-// Supersede drops the queued orders of earlier batches that would undo an accepted order for a container.
-func Supersede(tx *store.Tx, action, ctid string, by auth.Caller, now time.Time) {
+// Supersede drops the queued orders of earlier batches that would undo an accepted order for the containers.
+func Supersede(tx *store.Tx, action string, by auth.Caller, now time.Time, ctids ...string) {
 	if decides[action] == "" {
 		return
 	}
 	own, ofBatch := tx.State().Batches().Get(strings.TrimPrefix(jobcaller.Job(by.Serial), "batch/"))
-	queued := func(it cluster.BatchItem) bool { return it.State == cluster.JobQueued && it.CTID == ctid }
+	queued := func(it cluster.BatchItem) bool {
+		return it.State == cluster.JobQueued && slices.Contains(ctids, it.CTID)
+	}
 	for b := range tx.State().Batches().Where(func(b *cluster.Batch) bool {
-		return b.State.Open() && (!ofBatch || b.Created.Before(own.Created)) && decides[b.Action] == decides[action] && slices.ContainsFunc(b.Items, queued)
+		return b.State.Open() && (!ofBatch || b.Sequence < own.Sequence) && decides[b.Action] == decides[action] && slices.ContainsFunc(b.Items, queued)
 	}) {
 		if action == cluster.BatchStart && b.Action != cluster.BatchStop || action == cluster.BatchStop && b.Action == action {
 			continue // they agree
@@ -75,7 +92,7 @@ func Supersede(tx *store.Tx, action, ctid string, by auth.Caller, now time.Time)
 // not repeated: its plan is out of date.
 func Repeat(tx *store.Tx, id string, by auth.Caller, now time.Time) {
 	if b, _ := tx.Batches().Get(id); !b.State.Open() && b.Reason == "" && b.Action != cluster.BatchRecover && batch.Shift(&b, cluster.JobFailed, cluster.JobQueued) {
-		b.User, b.Role, b.Created, b.Changed = by.Name, by.Role, now, now // it is the latest command
+		b.User, b.Role, b.Sequence, b.Changed = by.Name, by.Role, tx.Next(sequenceCounter), now // it is the latest command
 		tx.Batches().Put(b)
 	}
 }

@@ -141,6 +141,9 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 		return
 	}
 	observeError(c, cp)
+	if cp.RunGen >= c.StopPending {
+		c.StopPending = 0
+	}
 	if cp.Epoch >= c.Replica.Since && (cp.State == cluster.CopyRunning || cp.State == cluster.CopyStopped) {
 		c.Replica.EndPromotion()
 	}

@@ -34,6 +34,8 @@ type Request struct {
 	CTID     string                 // for one that has a name; empty: a free one
 	Backups  cluster.BackupSchedule // of an import
 
+	AssumeTemplate bool // of a dry run
+
 	Ports         []cluster.Port // to forward to an import, unless PortsWithheld says why not
 	PortsWithheld string
 	Survey        placement.Survey

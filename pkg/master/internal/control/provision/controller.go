@@ -109,7 +109,7 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 		if err := prepareImport(tx, &c, r, now); err != nil {
 			return c, err
 		}
-	} else if !ok {
+	} else if !ok && !r.AssumeTemplate {
 		return c, diag.Mark(cluster.CodeUnknownObject, cluster.Ref{Kind: "template", Name: r.Spec.Template},
 			rpcerr.NotFound("template %q: unknown; 'template list' shows the templates, 'template import' adds one", r.Spec.Template))
 	}
