@@ -78,7 +78,7 @@ func TestCreateEnds(t *testing.T) {
 
 func TestCreateStart(t *testing.T) {
 	stopped := web(in(cluster.ContainerStopped))
-	f := newFake(t).().says("CreateContainer", containerResp(stopped), nil).says("StartContainer", containerResp(web(wants(cluster.WantRunning, 6), in(cluster.ContainerRunning))), nil)
+	f := newFake(t).withoutJobs().says("CreateContainer", containerResp(stopped), nil).says("StartContainer", containerResp(web(wants(cluster.WantRunning, 6), in(cluster.ContainerRunning))), nil)
 	f.script(stopped, rest{}, web(wants(cluster.WantRunning, 6)))
 	if d := f.run(t, "create", "web", "--ostemplate", "debian", "--start", "-j", "--op-key", "k").ok(t).doc(t); d["state"] != "running" {
 		t.Errorf("%v", d)
@@ -86,7 +86,7 @@ func TestCreateStart(t *testing.T) {
 	if req, _ := last[*vzpb.ContainerOpRequest](f); req.OpKey != "k.start" || req.Name != "101" {
 		t.Errorf("%v", req)
 	}
-	f = newFake(t).().says("CreateContainer", containerResp(stopped), nil).says("StartContainer", nil, status.Error(codes.FailedPrecondition, "cordoned"))
+	f = newFake(t).withoutJobs().says("CreateContainer", containerResp(stopped), nil).says("StartContainer", nil, status.Error(codes.FailedPrecondition, "cordoned"))
 	f.script(stopped)
 	f.run(t, "create", "web", "--ostemplate", "debian", "--start").fails(t, 8, "PARTIAL", "was created on n1 but not started", "cordoned")
 }

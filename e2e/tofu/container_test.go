@@ -1,11 +1,14 @@
 package tofu
 
 import (
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
 	"slices"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func TestVolumes(t *testing.T) {
@@ -72,12 +75,18 @@ func TestFailures(t *testing.T) {
 	p.sh("! tofu destroy -auto-approve", "it is protected")
 
 	t.Log("a full node is not waited for")
-	p.edit(`"64M"`, `"100T"`)
+	var n cluster.Node
+	if err := c.JSON(t.Context(), &n, "node", "show", p.container("x").Node); err != nil {
+		t.Fatal(err)
+	}
+	all := fmt.Sprintf(`"%dM"`, n.Info.Capacity.MemoryBytes>>20) // more would fail the plan
+	p.sh("vz create neighbour --ostemplate busybox --ram 64M --start --on " + n.Name)
+	p.edit(`"64M"`, all)
 	p.applyFails("Cannot update the container")
-	p.sh("tofu state show vzcluster_container.x", `memory = "64M"`)
+	p.sh("vz destroy neighbour --force; tofu state show vzcluster_container.x", `memory = "64M"`)
 
 	t.Log("another container with the CTID is left alone, also by a saved plan")
-	p.edit(`"100T"`, `"64M"`)
+	p.edit(all, `"64M"`)
 	p.sh("vz set x --protect no; tofu plan -destroy -out saved; vz destroy x --force; vz create " + p.container("x").CTID + " --name x --ostemplate busybox; tofu apply saved")
 	p.applyFails("Cannot create the container")
 	p.sh("tofu destroy -auto-approve; vz destroy x")
