@@ -122,7 +122,7 @@ await step("the audit log and the events name containers, and use words", async 
   await fill({ User: "admin", Object: "front" }, card("Search the whole log"));
   await press("Search");
   await gone(row(/disarm failover/));
-  await row(/user admin start the container front .*ok/).waitFor();
+  await row(/user admin create the container front .*start.*ok/).waitFor();
   await press("Verify");
   await sees("The logs of 3 masters are whole", notices);
   await look("audit");

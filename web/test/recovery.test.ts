@@ -29,21 +29,26 @@ import {
 
 const texts = new Set(["text", "do", "detail", "reason", "remedy", "error", "problem", "warning", "unfenced", "no_target"]);
 
+let garble: ((key: string, value: unknown) => unknown) | undefined;
+
+// It stays: Playwright can lose a route that is added just after one with a request in flight was removed.
+await page.route(/\/v1\/(?!events)/, async (route) => {
+  if (!garble) return route.fallback();
+  const response = await route.fetch();
+  await route.fulfill({ response, body: JSON.stringify(await response.json(), garble) });
+});
+
 /** Runs with every message of the masters replaced. */
 async function withNonsense(run: () => Promise<void>, edit = (_key: string, value: unknown) => value) {
-  const garble = (key: string, value: unknown) => {
+  garble = (key, value) => {
     if (key === "warnings" && Array.isArray(value)) return value.map(() => "lorem ipsum");
     return texts.has(key) && typeof value === "string" && value ? "lorem ipsum" : edit(key, value);
   };
-  await page.route(/\/v1\/(?!events)/, async (route) => {
-    const response = await route.fetch();
-    await route.fulfill({ response, body: JSON.stringify(await response.json(), garble) });
-  });
   try {
     await page.reload();
     await run();
   } finally {
-    await page.unrouteAll({ behavior: "wait" });
+    garble = undefined;
   }
 }
 
