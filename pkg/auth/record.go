@@ -49,7 +49,7 @@ func (g *Guard) begin(ctx context.Context, r *Rule, req any) (context.Context, *
 		}
 		return ctx, nil, nil
 	}
-	rec.Begin, rec.Params = mark.Seq, nil
+	rec.Begin = mark.Seq
 	return context.WithValue(ctx, markKey{}, mark.String()), &rec, nil
 }
 
@@ -62,6 +62,9 @@ func (g *Guard) end(r *Rule, begun *audit.Record, err error) {
 	rec.Event, rec.Result = audit.End, status.Code(err).String()
 	if g.Object != nil && rec.Object != "" {
 		rec.Object, rec.Epoch = g.Object(r.Method, rec.Object) // what was created has its number now
+	}
+	if rec.Begin != 0 && rec.Object == begun.Object { // else a search for the object does not find the record that has them
+		rec.Params = nil
 	}
 	g.append(rec, r.Changes == vzpb.Access_SECURITY)
 }

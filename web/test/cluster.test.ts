@@ -145,11 +145,10 @@ await step("markup in the masters' texts stays text", async () => {
   await page.route("**/v1/jobs?*", (route) => route.fulfill({ json: { jobs: [job], next_page_token: "" } }));
   await menu("Jobs");
   await staysText(row("failed"));
-  await page.unroute("**/v1/jobs?*");
   await page.route("**/v1/ha", (route) => route.fulfill({ status: 409, json: { detail: markup } }));
   await menu("High availability");
   await staysText(page.getByRole("alert"));
-  await page.unroute("**/v1/ha");
+  await page.unrouteAll();
 });
 
 /** The buttons that a role sees on each page, but for those that sort or turn pages. No request may be refused. */
