@@ -30,6 +30,8 @@ func TestWorldContainersStayWhereTheyAreAlready(t *testing.T) {
 		w.want(4, "migrate --tag leaving --to n1")
 		w.do("resume n1; wait 30s")
 		w.are("a:running@n3 b:running@n2 c:running@n2")
+		w.rest("POST /v1/batches/migrate", "K", map[string]any{"names": []string{"a", "b"}, "selected": true, "migrate": map[string]any{"to": "n3"}})
+		w.want(0, "job wait K", "2 of 2 done")
 	})
 }
 

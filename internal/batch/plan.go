@@ -87,7 +87,7 @@ func Plan(ctx context.Context, c *client.Client, r *vzpb.RunBatchRequest) (b clu
 	if len(r.Names) == 0 {
 		all, err = client.Collect(c.Containers(ctx, client.Filter{Node: r.Node, Tags: r.Tags}))
 	}
-	asNamed := moves(r.Action) && len(r.Names) > 0 // they move in that order, and an unknown one fails alone
+	asNamed := moves(r.Action) && len(r.Names) > 0 && !r.Selected // they move in that order, and an unknown one fails alone
 	for i := 0; i < len(r.Names) && err == nil; i++ {
 		var one client.ContainerStatus
 		if one, err = c.Container(ctx, r.Names[i]); asNamed && client.Is(err, client.NotFound) {

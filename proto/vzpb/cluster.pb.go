@@ -448,6 +448,7 @@ type RunBatchRequest struct {
 	Backup        *RepositoryRequest  `protobuf:"bytes,8,opt,name=backup,proto3" json:"backup,omitempty"`
 	AtOnce        bool                `protobuf:"varint,9,opt,name=at_once,json=atOnce,proto3" json:"at_once,omitempty"` // no order waits for the end of an earlier one
 	DryRun        bool                `protobuf:"varint,10,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	Selected      bool                `protobuf:"varint,11,opt,name=selected,proto3" json:"selected,omitempty"` // the names count as a selection: their order does not matter, and one that is on the target already is done
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -548,6 +549,13 @@ func (x *RunBatchRequest) GetAtOnce() bool {
 func (x *RunBatchRequest) GetDryRun() bool {
 	if x != nil {
 		return x.DryRun
+	}
+	return false
+}
+
+func (x *RunBatchRequest) GetSelected() bool {
+	if x != nil {
+		return x.Selected
 	}
 	return false
 }
@@ -5852,7 +5860,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\n" +
 	"NodesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xc2\x02\n" +
+	"\x05value\x18\x02 \x01(\rR\x05value:\x028\x01\"\xde\x02\n" +
 	"\x0fRunBatchRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x16\n" +
 	"\x06action\x18\x02 \x01(\tR\x06action\x12\x14\n" +
@@ -5864,7 +5872,8 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06backup\x18\b \x01(\v2\x18.vz.v1.RepositoryRequestR\x06backup\x12\x17\n" +
 	"\aat_once\x18\t \x01(\bR\x06atOnce\x12\x17\n" +
 	"\adry_run\x18\n" +
-	" \x01(\bR\x06dryRun\"#\n" +
+	" \x01(\bR\x06dryRun\x12\x1a\n" +
+	"\bselected\x18\v \x01(\bR\bselected\"#\n" +
 	"\x11WatchBatchRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\"#\n" +
 	"\rBatchResponse\x12\x12\n" +

@@ -165,6 +165,7 @@ await step("the list is filtered and sorted, and the selected containers are sto
   await bulk("Migrate", { "To node": "n3" });
   for (const name of ["app", "twin"]) await row(new RegExp(`${name} .* stopped n3`)).waitFor();
   await bulk("Start", {});
+  await bulk("Migrate", { "To node": "n3" }); // where they are
   await bulk("Restart", { Kill: true });
   const states = await Promise.all(["app", "twin"].map(async (name) => `${(await show(name)).state} ${(await show(name)).node}`));
   assert.deepEqual(states, ["running n3", "running n3"]);

@@ -58,7 +58,7 @@ export function Bulk({ all }: { all: Container[] }) {
     title: `${label} ${count(all.length, "container")}`,
     locked: all.length === 0 && "Select containers first.",
     run: async (v: Values) => {
-      const body = { ...options?.(v), names: all.map((c) => c.ctid) };
+      const body = { ...options?.(v), names: all.map((c) => c.ctid), selected: true };
       return <BatchReport begun={await ok(api.POST("/v1/batches/{action}", { params: { path: { action } }, body }))} />;
     },
   });
