@@ -20,6 +20,7 @@ const pageHead = `# Codes
 
 Errors, findings and stored reasons have a member ~diagnostic~ beside their text, and ~warnings~ have ~warning_diagnostics~ in the same order. Decide by
 those, since texts change. There are none in what was stored before store format 6, nor beside a member with a single meaning, such as the ~warnings~ that say why a list is incomplete.
+The warnings of imports and simulations, and the problems of copies, networks and high availability, are only text. A migration has a code only if that says more than its phase.
 
 ~~~json
 {"code": "protected", "object": {"kind": "container", "name": "101"},
