@@ -124,11 +124,7 @@ func (s *space) read(fork func(parent *space, fd int) error) (more bool, err err
 			err = fork(s, int(uint32(args[0])))
 		default:
 			err = s.tell(word{Op: opChanged, Memory: s.id, Event: event, Args: args}, -1)
-			s.change(event, args)
-			if event == uffd.EventRemove {
-				// It stays mapped, and is empty from now on: the kernel can do without us. If it can't, its faults come here, which is as good.
-				_ = uffd.FD(s.fd()).Unregister(args[0], args[1])
-			}
+			s.change(event, args) // what was emptied stays registered: to take a part of a mapping out would split it, and an mremap across it would fail
 		}
 		if err != nil {
 			return false, err // with the mark set

@@ -296,7 +296,7 @@ func (m *memory) carryOut(o Order) error {
 	return nil
 }
 
-// shuffle gives a tenth of the memory back to the kernel, and moves the last quarter to another address and back.
+// shuffle gives a tenth of the memory back to the kernel, moves the last quarter to another address and back, and tries to grow the first half.
 func (m *memory) shuffle() error {
 	n := len(m.times)
 	clear(m.times[n/10 : n/5])
@@ -313,6 +313,11 @@ func (m *memory) shuffle() error {
 	}
 	if errno != 0 {
 		return fmt.Errorf("move memory: %w", errno)
+	}
+	// There is no room to grow in place. The kernel says so only of what is still one mapping.
+	half := uintptr(n / 2 * pageSize)
+	if _, _, errno := unix.Syscall6(unix.SYS_MREMAP, uintptr(unsafe.Pointer(&m.mem[0])), half, half+pageSize, 0, 0, 0); errno != unix.ENOMEM {
+		return fmt.Errorf("grow memory: %w", errno)
 	}
 	return nil
 }
