@@ -3,12 +3,12 @@
 //
 //	New -> Look (the processes run; every round) ... -> Last (they are frozen) -> Close
 //
-// A process is stopped once, for less than a millisecond, and made to open a userfaultfd, which moves to this process. Through it its
-// anonymous mappings are write-protected asynchronously: the first write to a page costs a fault that the kernel resolves alone.
+// A process is stopped and made to open a userfaultfd, which moves to this process. Its anonymous mappings are registered meanwhile, and new ones
+// in a further stop. They are write-protected asynchronously: the first write to a page costs a fault that the kernel resolves alone.
 // PAGEMAP_SCAN (Linux 6.7) tells which pages were written and protects them again in one step. Older kernels only say which pages there are: nobody is
 // watched then, and all memory named in each round.
 //
-// What can't be followed that way is named as such ([Change.Sure] false), and its content has to be compared: processes that refuse, private
+// What can't be followed that way is named as such ([Change.Sure] false), and its content has to be compared: processes that refuse, small new mappings, private
 // mappings of files, and everything of a process that reads files with O_DIRECT, since a device writes into a page without a fault.
 // New processes and mappings, exec, fork, mremap: whatever the kernel does not show as protected counts as changed.
 //

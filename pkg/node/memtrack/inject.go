@@ -3,6 +3,7 @@ package memtrack
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"time"
 
@@ -14,23 +15,31 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
-// openIn makes a process open a userfaultfd and returns a duplicate. The process keeps none.
+// openIn makes a process that is held open a userfaultfd, and returns a duplicate. The process keeps none. Had it a running thread, that could fork,
+// and the child would keep one.
 func openIn(pid int) (int, error) {
+	pidfd, err := unix.PidfdOpen(pid, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(pidfd)
+	t, err := ptrace.Borrow(pid)
+	if err != nil {
+		return -1, err
+	}
 	fd := -1
-	err := inject(pid, func(t *ptrace.Tracee) error {
-		pidfd, err := unix.PidfdOpen(pid, 0)
-		if err != nil {
-			return err
-		}
-		defer unix.Close(pidfd)
-		remote, err := t.Call(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|uffd.UserModeOnly)
-		if err != nil {
-			return err
-		}
+	remote, err := t.Call(unix.SYS_USERFAULTFD, unix.O_CLOEXEC|unix.O_NONBLOCK|uffd.UserModeOnly)
+	if err == nil {
 		fd, err = unix.PidfdGetfd(pidfd, int(remote), 0)
 		_, cerr := t.Call(unix.SYS_CLOSE, remote)
-		return errors.Join(err, cerr)
-	})
+		err = errors.Join(err, cerr)
+	}
+	if rerr := t.Return(); rerr != nil {
+		err = errors.Join(err, fmt.Errorf("restore registers: %w", rerr))
+	}
+	if err == nil {
+		err = os.NewSyscallError("asynchronous write protection", uffd.FD(fd).Enable(uffd.AsyncWriteProtection))
+	}
 	if err != nil {
 		unix.Close(fd)
 		return -1, fmt.Errorf("userfaultfd in process %d: %w", pid, err)
@@ -38,9 +47,8 @@ func openIn(pid int) (int, error) {
 	return fd, nil
 }
 
-// inject stops a process and lends its main thread to run. All threads are stopped: another one could fork, and its child would keep
-// the descriptor that run opens.
-func inject(pid int, run func(*ptrace.Tracee) error) error {
+// hold stops all threads of a process while run runs.
+func hold(pid int, run func() error) error {
 	return thread.Do(func() error { // with the thread ends whatever hold it still has on the process
 		if blocked.Stopped(pid) {
 			return ptrace.ErrBusy
@@ -54,15 +62,7 @@ func inject(pid int, run func(*ptrace.Tracee) error) error {
 		if err != nil {
 			return err
 		}
-		t, err := ptrace.Borrow(pid)
-		if err != nil {
-			return err
-		}
-		err = run(t)
-		if rerr := t.Return(); rerr != nil {
-			err = errors.Join(err, fmt.Errorf("restore registers: %w", rerr))
-		}
-		return err
+		return run()
 	})
 }
 
@@ -78,7 +78,7 @@ func stopAll(pid int) (held []int, err error) {
 		fresh = slices.DeleteFunc(fresh, func(tid int) bool {
 			seen[tid] = true
 			e := ptrace.Seize(tid, unix.PTRACE_O_SUSPEND_SECCOMP) // the container's filter refuses what we need
-			if e != nil && tid == pid {
+			if e != nil && (tid == pid || hasMemory(tid)) {       // it may have another tracer
 				err = fmt.Errorf("seize: %w", e)
 			}
 			return e != nil // it has exited
@@ -98,4 +98,10 @@ func stopAll(pid int) (held []int, err error) {
 			return held, err
 		}
 	}
+}
+
+// hasMemory is false for a thread that has exited.
+func hasMemory(tid int) bool {
+	_, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", tid))
+	return err == nil
 }

@@ -6,7 +6,6 @@ import (
 	"net"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -14,7 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// opener is a process of its own that has others open a userfaultfd: it traces them, and the agent, which may be their parent and wait for
+// opener is a process of its own that runs [register]: it traces others, and the agent, which may be their parent and wait for
 // their end, must not hear of their stops. It also finishes what it has begun when the agent is killed.
 type opener struct {
 	conn *net.UnixConn
@@ -51,32 +50,54 @@ const openLimit = 10 * time.Second
 // errOpener: the opener can't be asked any more.
 var errOpener = errors.New("no answer from the process that opens userfaultfds")
 
-// open returns a userfaultfd of the process.
-func (o *opener) open(pid int) (int, error) {
-	if err := o.conn.SetDeadline(time.Now().Add(openLimit)); err != nil {
-		return -1, err
+// send writes a message, with a descriptor unless that is -1.
+func send(conn *net.UnixConn, text string, fd int) error {
+	var rights []byte
+	if fd >= 0 {
+		rights = unix.UnixRights(fd)
 	}
-	if _, err := o.conn.Write([]byte(strconv.Itoa(pid))); err != nil {
-		return -1, errors.Join(errOpener, err)
-	}
+	_, _, err := conn.WriteMsgUnix([]byte(text), rights, nil)
+	return err
+}
+
+// receive reads what send has written.
+func receive(conn *net.UnixConn) (text string, fd int, err error) {
 	msg, oob := make([]byte, 512), make([]byte, unix.CmsgSpace(4))
-	n, oobn, _, _, err := o.conn.ReadMsgUnix(msg, oob)
-	if err != nil || n == 0 {
-		return -1, errors.Join(errOpener, err)
-	}
-	if n != 1 || oobn == 0 {
-		return -1, errors.New(string(msg[:n]))
-	}
-	cs, err := unix.ParseSocketControlMessage(oob[:oobn])
-	if err != nil || len(cs) != 1 {
-		return -1, errors.Join(err, errors.New("no descriptor came"))
-	}
-	fds, err := unix.ParseUnixRights(&cs[0])
+	n, oobn, _, _, err := conn.ReadMsgUnix(msg, oob) // it sets close-on-exec
 	if err != nil {
-		return -1, err
+		return "", -1, err
 	}
-	unix.CloseOnExec(fds[0])
-	return fds[0], nil
+	if cs, _ := unix.ParseSocketControlMessage(oob[:oobn]); len(cs) == 1 {
+		if fds, _ := unix.ParseUnixRights(&cs[0]); len(fds) == 1 {
+			return string(msg[:n]), fds[0], nil
+		}
+	}
+	return string(msg[:n]), -1, nil
+}
+
+// The messages: a request, and the answer that is no error.
+const (
+	request = "%d %d %d"
+	done    = "ok"
+)
+
+// register is [register] in the opener. The result is a descriptor of its own.
+func (o *opener) register(m SharedMapping, fd int) (int, error) {
+	err := o.conn.SetDeadline(time.Now().Add(openLimit))
+	if err == nil {
+		err = send(o.conn, fmt.Sprintf(request, m.Pid, m.Start, m.End), fd)
+	}
+	var answer string
+	if err == nil {
+		answer, fd, err = receive(o.conn)
+	}
+	switch {
+	case err != nil:
+		return -1, errors.Join(errOpener, err)
+	case answer != done:
+		return fd, errors.New(answer)
+	}
+	return fd, nil
 }
 
 // close lets it end, which it does at once unless a process keeps it.
@@ -95,26 +116,23 @@ func ServeOpener() error {
 	if !ok {
 		return errors.New("open userfaultfds: descriptor 3 is no such socket")
 	}
-	buf := make([]byte, 32)
 	for {
-		n, err := conn.Read(buf)
-		if err != nil || n == 0 {
-			return nil
-		}
-		pid, err := strconv.Atoi(string(buf[:n]))
-		fd := -1
-		if err == nil {
-			fd, err = openIn(pid)
-		}
-		if err != nil {
-			text := strings.ToValidUTF8(err.Error(), "")
-			_, err = conn.Write([]byte(text[:min(len(text), 500)]))
-		} else {
-			_, _, err = conn.WriteMsgUnix([]byte{0}, unix.UnixRights(fd), nil)
-			unix.Close(fd)
-		}
+		text, fd, err := receive(conn)
 		if err != nil {
 			return nil // nobody is there any more
+		}
+		var m SharedMapping
+		if _, err := fmt.Sscanf(text, request, &m.Pid, &m.Start, &m.End); err != nil {
+			return fmt.Errorf("open userfaultfds: %q: %w", text, err)
+		}
+		fd, err = register(m, fd)
+		if text = done; err != nil {
+			text = strings.ToValidUTF8(err.Error(), "")
+		}
+		err = send(conn, text[:min(len(text), 500)], fd)
+		unix.Close(fd)
+		if err != nil {
+			return nil
 		}
 	}
 }

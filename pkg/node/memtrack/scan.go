@@ -49,6 +49,15 @@ type scanner struct {
 	vec     []pageRegion
 }
 
+// newScanner opens the page table of the program that a process runs now. Close its pagemap.
+func newScanner(pid int, vec []pageRegion) (*scanner, error) {
+	f, err := os.Open(fmt.Sprintf("/proc/%d/pagemap", pid))
+	if err != nil {
+		return nil, err
+	}
+	return &scanner{pagemap: f, vec: vec}, nil
+}
+
 func (s *scanner) scan(a scanArg, each func(r pageRegion)) error {
 	a.size, a.vec, a.vecLen = uint64(unsafe.Sizeof(a)), uint64(uintptr(unsafe.Pointer(&s.vec[0]))), uint64(len(s.vec))
 	for a.start < a.end {
@@ -118,22 +127,31 @@ var guardsAreTold = sync.OnceValue(func() bool {
 	return errors.Is(unix.Madvise(page, guardInstall), unix.EINVAL)
 })
 
-// protectable tells whether the mapping's pages are under our userfaultfd. One without pages is not.
-func (s *scanner) protectable(m mapping) (yes bool, err error) {
-	a := own(m.start, m.end)
-	a.mask |= isProtectable
-	a.maxPages = 1
-	a.size, a.vec, a.vecLen = uint64(unsafe.Sizeof(a)), uint64(uintptr(unsafe.Pointer(&s.vec[0]))), 1
+// count tells how many pages a selects, up to a limit. After an error it is none.
+func (s *scanner) count(a scanArg, limit uint64) (pages uint64) {
+	a.maxPages = limit
+	a.size, a.vec, a.vecLen = uint64(unsafe.Sizeof(a)), uint64(uintptr(unsafe.Pointer(&s.vec[0]))), min(limit, uint64(len(s.vec)))
 	n, _, errno := unix.Syscall(unix.SYS_IOCTL, s.pagemap.Fd(), pagemapScan, uintptr(unsafe.Pointer(&a)))
 	if errno != 0 {
-		return false, errno
+		return 0
 	}
-	return n > 0, nil
+	for _, r := range s.vec[:n] {
+		pages += (r.end - r.start) / pageSize
+	}
+	return pages
+}
+
+// protectable tells whether the mapping's pages are under our userfaultfd. One without pages is not.
+func (s *scanner) protectable(m mapping) bool {
+	a := own(m.start, m.end)
+	a.mask |= isProtectable
+	return s.count(a, 1) > 0
 }
 
 // mapping is a private mapping of a process, by addresses.
 type mapping struct {
 	start, end uint64
+	anonymous  bool // it is registered, code too: parts of one mapping join again only if all are
 	// watchable: anonymous, since the kernel marks pages of files for other reasons, too; and not code, into which CRIU writes for a moment.
 	watchable bool
 	next      bool // no other mapping is between this one and the one before it in the list
@@ -146,7 +164,7 @@ func mappings(pid int) (all []mapping, err error) {
 	for m := range maps {
 		dumped := !m.Shared() && !strings.HasPrefix(m.Path, "[v") && m.Path != "[uprobes]"
 		if dumped {
-			all = append(all, mapping{m.Start, m.End, m.Inode == "0" && m.Permissions[2] != 'x', next})
+			all = append(all, mapping{m.Start, m.End, m.Inode == "0", m.Inode == "0" && m.Permissions[2] != 'x', next})
 		}
 		next = dumped
 	}

@@ -6,6 +6,7 @@ import (
 	"os"
 	"unsafe"
 
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
@@ -17,15 +18,38 @@ type SharedMapping struct {
 
 var errUnwatched = errors.New("the process is not watched")
 
+// exists returns an error unless the process has just this mapping.
+func (m SharedMapping) exists() error {
+	maps, err := proc.Maps(m.Pid)
+	for found := range maps {
+		if found.Shared() && found.Start == m.Start && found.End == m.End {
+			return nil
+		}
+	}
+	return errors.Join(err, errors.New("the mapping has gone"))
+}
+
 // Protect write-protects all of a mapping, in a process that [Tracker.Look] has seen. That takes 2 MiB of page tables for each GiB.
 func (t *Tracker) Protect(m SharedMapping) error {
 	w := t.watched[m.Pid]
 	if w == nil || w.fd < 0 {
 		return errUnwatched
 	}
-	err := uffd.FD(w.fd).Register(m.Start, m.End, uffd.WriteProtected)
-	if err == nil {
-		err = uffd.FD(w.fd).Protect(m.Start, m.End)
+	if err := m.exists(); err != nil {
+		return err
+	}
+	if _, err := t.matching(fmt.Sprintf("/proc/%d/pagemap", m.Pid), scanArg{flags: scanCheckProtect, start: m.Start, end: m.Start + pageSize}); err != nil { // it is not registered
+		if !t.mayStop(w) {
+			return errUnwatched
+		}
+		if err := t.register(w, m); err != nil {
+			return err
+		}
+	}
+	err := uffd.FD(w.fd).Protect(m.Start, m.End)
+	if gone := m.exists(); gone != nil { // private memory may have grown into its place, and would pass for unwritten
+		w.drop()
+		return gone
 	}
 	if err == nil && readsDirectly(m.Pid) {
 		err = errUnwatched

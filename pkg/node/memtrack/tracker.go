@@ -14,7 +14,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
 // Change is pages, by number, that may have changed since the last look. Pages that have gone are not named.
@@ -53,13 +52,16 @@ type Tracker struct {
 type watched struct {
 	start  uint64 // when the process began: its id may be another's by now
 	fd     int    // its userfaultfd, -1: none
-	tries  int
-	direct bool // a device may write into it
+	stops  int    // how often it was stopped to register mappings
+	failed int    // and how often in vain
+	direct bool   // a device may write into it
 }
 
 const (
-	maxTries    = 3
-	scanRegions = 1 << 12
+	maxStops, maxFailed = 16, 3
+	// leastRegistered is how many pages of new mappings are worth a stop. Fewer are compared.
+	leastRegistered = 512
+	scanRegions     = 1 << 12
 )
 
 // New returns a tracker that watches nobody yet. command runs [ServeOpener]. Close it.
@@ -189,25 +191,26 @@ func (t *Tracker) process(pid int, running bool) (Process, error) {
 		}
 		return p, err
 	}
-	if running && w.fd < 0 && !w.direct && t.unable == nil && w.tries < maxTries {
-		t.open(pid, w)
+	if running && t.mayStop(w) && (w.fd < 0 || t.wantsRegistering(pid)) {
+		if err := t.register(w, SharedMapping{Pid: pid}); err != nil {
+			t.log.Debug("a process can't be watched: its memory is compared", "pid", pid, "err", err)
+		}
 	}
 	maps, err := mappings(pid)
 	if err != nil {
 		return p, err
 	}
-	pagemap, err := os.Open(fmt.Sprintf("/proc/%d/pagemap", pid))
+	s, err := newScanner(pid, t.vec)
 	if err != nil {
 		return p, err
 	}
-	defer pagemap.Close()
-	s := &scanner{pagemap: pagemap, vec: t.vec}
+	defer s.pagemap.Close()
 	if !running {
 		err := last(s, w, maps, &p) // before p is returned
 		return p, err
 	}
 	for _, m := range maps {
-		if err := t.mapping(s, w, m, &p); err != nil {
+		if err := written(s, w, m, &p); err != nil {
 			return p, err
 		}
 	}
@@ -224,68 +227,60 @@ func (t *Tracker) process(pid int, running bool) (Process, error) {
 	return p, nil
 }
 
-// open makes the process open its userfaultfd.
-func (t *Tracker) open(pid int, w *watched) {
-	var err error
+func (t *Tracker) mayStop(w *watched) bool {
+	return t.unable == nil && !w.direct && w.stops < maxStops && w.failed < maxFailed
+}
+
+// wantsRegistering tells whether a process has enough unwatched pages to stop it for, or no watched ones: then it runs another program.
+func (t *Tracker) wantsRegistering(pid int) bool {
+	s, err := newScanner(pid, t.vec)
+	if err != nil {
+		return false // it has ended
+	}
+	defer s.pagemap.Close()
+	maps, _ := mappings(pid)
+	some, pages := false, uint64(0)
+	for _, m := range maps {
+		if !m.watchable {
+			continue
+		}
+		a := own(m.start, m.end)
+		a.mask, a.inverted = a.mask|isProtectable, a.inverted|isProtectable
+		if pages += s.count(a, leastRegistered); pages >= leastRegistered {
+			return true
+		}
+		some = some || s.protectable(m)
+	}
+	return !some
+}
+
+// register has the opener run [register].
+func (t *Tracker) register(w *watched, m SharedMapping) (err error) {
 	if t.opener == nil {
 		if t.opener, err = startOpener(t.command); err != nil {
 			t.unable = err
 			t.log.Warn("memory can't be watched here: it is compared", "err", err)
-			return
+			return err
 		}
 	}
-	fd, err := t.opener.open(pid)
+	fd, err := t.opener.register(m, w.fd)
+	w.drop()
+	if w.fd, w.stops = fd, w.stops+1; err != nil {
+		w.failed++
+	}
 	if errors.Is(err, errOpener) {
 		t.unable = err
 	}
-	if err == nil {
-		if err = os.NewSyscallError("asynchronous write protection", uffd.FD(fd).Enable(uffd.AsyncWriteProtection)); err != nil {
-			unix.Close(fd)
-			t.unable = err
-		}
-	}
-	if err != nil {
-		w.tries++
-		t.log.Debug("a process can't be watched: its memory is compared", "pid", pid, "err", err)
-		return
-	}
-	w.fd = fd
+	return err
 }
 
-// mapping adds what has changed in one mapping of a process that runs.
-func (t *Tracker) mapping(s *scanner, w *watched, m mapping, p *Process) error {
-	a, sure := own(m.start, m.end), false
-	if m.watchable && w.fd >= 0 {
-		protected, err := s.protectable(m)
-		if err != nil {
-			return err
-		}
-		if protected { // since the last look
-			sure = true
-			a.mask |= isWritten
-		} else {
-			// Registering is harmless for the process, so a mapping that has no pages yet is registered again and again.
-			switch err := register(w.fd, m); {
-			case errors.Is(err, errAnew):
-				w.drop() // the next look begins anew with what the process has then
-				w.tries = 0
-			case err == nil:
-				sure = true
-			}
-		}
-		if sure {
-			a.flags = scanProtect | scanCheckProtect
-		}
+// written adds what has changed in one mapping of a process that runs. The kernel passes over what has taken a registered mapping's place: the next look names it.
+func written(s *scanner, w *watched, m mapping, p *Process) error {
+	a, sure := own(m.start, m.end), m.watchable && w.fd >= 0 && s.protectable(m)
+	if sure {
+		a.mask, a.flags = a.mask|isWritten, scanProtect
 	}
-	add := func(r pageRegion) { p.changed(r.start, r.end, sure) }
-	err := s.scan(a, add)
-	if errors.Is(err, unix.EPERM) && a.flags != 0 {
-		// The userfaultfd is of another address space than the process now has.
-		w.drop()
-		w.tries, sure = 0, false
-		err = s.scan(own(m.start, m.end), add)
-	}
-	return err
+	return s.scan(a, func(r pageRegion) { p.changed(r.start, r.end, sure) })
 }
 
 // changed adds pages by their addresses.

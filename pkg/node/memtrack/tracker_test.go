@@ -45,6 +45,12 @@ func behave(what string) error {
 	if what == "kinds" {
 		return kinds()
 	}
+	if what == "replacing" {
+		return replace()
+	}
+	if what == "allocating" {
+		return allocate(leastRegistered/8, leastRegistered*4)
+	}
 	if what == "direct" {
 		f, err := os.OpenFile("/proc/self/exe", os.O_RDONLY|unix.O_DIRECT, 0)
 		if err != nil {
@@ -402,7 +408,7 @@ func TestInterruptedCalls(t *testing.T) {
 	opened := 0
 	for begun := time.Now(); time.Since(begun) < time.Second; {
 		for _, pid := range family(cmd.Process.Pid) {
-			fd, err := openIn(pid)
+			fd, err := register(SharedMapping{Pid: pid}, -1)
 			if err == nil {
 				opened++
 				unix.Close(fd)
