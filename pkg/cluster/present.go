@@ -16,6 +16,11 @@ func (c Container) StartFailed() bool {
 	return c.State == ContainerStopped && c.Want == WantRunning && c.Failed != 0 && c.Failed == c.RunGen
 }
 
+// mayRun: it was seen running, or was ordered to stop during a start that may have succeeded.
+func (c Container) mayRun() bool {
+	return c.State == ContainerRunning || c.State == ContainerStopped && c.StopPending != 0 && !c.Missing
+}
+
 // Transition is "starting", "stopping" or "being created" while the container is on its way to the state that is wanted, and else empty.
 // A reboot from inside is a start.
 func (c Container) Transition() string {
@@ -25,7 +30,7 @@ func (c Container) Transition() string {
 	case c.Failed != 0 && c.Failed == c.RunGen: // nothing is under way
 	case c.State == ContainerStopped && c.Want == WantRunning:
 		return "starting"
-	case c.State == ContainerRunning && c.Want == WantStopped:
+	case c.mayRun() && c.Want == WantStopped:
 		return "stopping"
 	}
 	return ""
@@ -38,7 +43,7 @@ func (c Container) Status(node NodeState) ContainerState {
 	case c.StartFailed():
 		return ContainerFailed
 	case node == "" || node.Reporting():
-	case c.State == ContainerRunning, c.State == ContainerStopped && c.Want == WantRunning:
+	case c.mayRun(), c.State == ContainerStopped && c.Want == WantRunning:
 		return ContainerUnknown
 	}
 	return c.State
