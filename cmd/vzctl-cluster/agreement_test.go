@@ -77,6 +77,9 @@ func (c *chance) commands() []either {
 	started, many := c.creation(), c.creation()
 	started.line, started.body["start"] = started.line+" --start", true
 	many.line, many.request, many.body["count"] = many.line+" --count 2", "POST /v1/batches", 2
+	if c.made%3 > 0 {
+		many.line, many.body["start"] = many.line+" --start", true
+	}
 	fresh, gib := c.of(name, fmt.Sprint("new", c.made), fmt.Sprint("new", c.made)), 1+c.IntN(6)
 	sized, size := fmt.Sprintf(" --ram %dG", gib), body{"resources": body{"memory_bytes": gib << 30}}
 	imported := " $ROOT --as " + fresh + " --on " + to + sized
@@ -200,6 +203,8 @@ func (w *world) viaREST(c either, key string, dryRun bool) outcome {
 		return w.byLine("job wait " + key)
 	case answer["state"] == "failed" || c.is("rebalance") && answer["state"] == "stopped" || answer["state"] == "planned" && answer["reason"] != nil || answer["incomplete"] != nil:
 		return outcome{"CONFLICT", said}
+	case strings.Contains(fmt.Sprint(answer["failover_plan"]), "code:"+cluster.CodeStartRefused):
+		return outcome{"CONFLICT", said}
 	default:
 		return outcome{"", said}
 	}
@@ -225,7 +230,7 @@ func (w *world) play(seed uint64, via func(*world, either, string, bool) outcome
 	for step := range 24 {
 		if step == 16 {
 			for _, node := range []string{"n1", "n2"} {
-				w.byLine("create to-" + node + " --ostemplate t --cpus 0.1 --ram 64M --diskspace 1G --start --on n3 --replica " + node)
+				w.byLine("create " + c.of("to-", "to-", "not-") + node + " --ostemplate t --cpus 0.1 --ram 64M --diskspace 1G --start --on n3 --replica " + node)
 			}
 			w.do("wait 5s; power-off n3; wait 25s")
 		}

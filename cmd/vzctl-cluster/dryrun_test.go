@@ -75,3 +75,39 @@ func TestWorldDryRunsOfPartialWork(t *testing.T) {
 		w.want(8, "restore n1", "its bridge is gone")
 	})
 }
+
+func TestWorldDryRunsOfManyCreations(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		const many = "create not-n2 --ostemplate t --cpus 0.01 --ram 32M --diskspace 64M --on n2 --count "
+		w.want(0, many+"2 --dry-run")
+		w.want(4, many+"2 --start --dry-run", "its bridge is gone")
+		w.want(4, many+"101 --start --dry-run", "its bridge is gone")
+		w.want(8, many+"2 --start")
+	})
+	inWorld(t, oneMaster, func(w *world) {
+		for _, count := range []string{"2", "101"} {
+			w.want(0, "create c --ostemplate t --cpus 0.01 --ram 32M --diskspace 64M --start --dry-run --count "+count, "is too old to check")
+		}
+	})
+}
+
+func TestWorldDryRunsOfTakeovers(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.create("a-not-n2 --on n3 --replica n2", "b-not-n2 --on n3 --replica n2", "idle-not-n2 --on n3 --replica n2", "d --on n3 --replica n1")
+		w.want(0, "stop idle-not-n2")
+		for _, name := range []string{"a-not-n2", "b-not-n2", "idle-not-n2", "d"} {
+			w.ByHand(name)
+		}
+		w.do("wait 5s; power-off n3; wait 25s")
+		w.want(0, "failover idle-not-n2 --dry-run")
+		w.want(4, "failover a-not-n2 --dry-run", "its bridge is gone")
+		w.want(8, "failover a-not-n2 --host-is-off", "its bridge is gone") // its data is worth having all the same
+
+		w.want(4, "node recover n3 --dry-run", "its bridge is gone", "2 of 3")
+		if _, plan := w.rest("POST /v1/nodes/n3/recover", "K", map[string]any{"dry_run": true}); plan["state"] != "failed" {
+			t.Errorf("over REST: %v", plan)
+		}
+		w.want(8, "node recover n3 --host-is-off", "its bridge is gone", "2 of 3")
+		w.are("a-not-n2:stopped@n2 b-not-n2:stopped@n2 idle-not-n2:stopped@n2 d:running@n1")
+	})
+}

@@ -44,7 +44,7 @@ func TestTextsChangeWithTheirDiagnostics(t *testing.T) {
 	partners := map[string]string{"Reason": "Diagnostic", "Warnings": "WarningDiagnostics"}
 	without := map[string]bool{ // an operator's words, and members with a single meaning
 		"rolling.go o.Reason": true, "archives.go r.NoEquivalent[i].Reason": true, "archives.go out.Warnings": true,
-		"recovery.go out.Warnings": true, "removenode.go out.Warnings": true, "storedbackups.go out.Warnings": true,
+		"recovery.go out.Warnings": true, "removenode.go out.Warnings": true, "storedbackups.go out.Warnings": true, "batch.go out.Warnings": true,
 	}
 	files, found := token.NewFileSet(), 0
 	for _, dir := range []string{"../../pkg/master", "../../pkg/client", "../../pkg/store", "../../cmd/vzctl-cluster/internal/containers", "../../cmd/vzctl-cluster/internal/follow",

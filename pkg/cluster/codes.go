@@ -33,6 +33,7 @@ const (
 	CodeHasKeptCopy      = "has-kept-copy"
 	CodeNodeDrained      = "node-drained"
 	CodeInitFailed       = "init-failed"
+	CodeStartRefused     = "start-refused"
 	CodeChangeFailed     = "change-failed"
 	CodeBlocked          = "blocked"
 	CodeGatewayUnknown   = "gateway-unknown"

@@ -387,6 +387,7 @@ type CreateBatchResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Job           string                 `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
 	Nodes         map[string]uint32      `protobuf:"bytes,2,rep,name=nodes,proto3" json:"nodes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"` // of a dry run: containers per node
+	Warnings      []string               `protobuf:"bytes,3,rep,name=warnings,proto3" json:"warnings,omitempty"`                                                                      // of a dry run: what it could not check
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -431,6 +432,13 @@ func (x *CreateBatchResponse) GetJob() string {
 func (x *CreateBatchResponse) GetNodes() map[string]uint32 {
 	if x != nil {
 		return x.Nodes
+	}
+	return nil
+}
+
+func (x *CreateBatchResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
 	}
 	return nil
 }
@@ -1782,6 +1790,7 @@ type CreateContainerRequest struct {
 	FromArchive bool                   `protobuf:"varint,62,opt,name=from_archive,json=fromArchive,proto3" json:"from_archive,omitempty"` // CreateContainer with dry_run: ask about a RestoreBackup, which needs no template
 	Yielding    []string               `protobuf:"bytes,63,rep,name=yielding,proto3" json:"yielding,omitempty"`                           // with from_archive: as in RestoreBackupRequest
 	// CreateContainer: also store the StartContainer of its CTID with the key op_key + ".start". An older master ignores it: then `want` is stopped.
+	// CreateContainers takes it only with dry_run.
 	Start          bool `protobuf:"varint,64,opt,name=start,proto3" json:"start,omitempty"`
 	AssumeTemplate bool `protobuf:"varint,65,opt,name=assume_template,json=assumeTemplate,proto3" json:"assume_template,omitempty"` // with dry_run: take the template to exist
 	unknownFields  protoimpl.UnknownFields
@@ -5853,10 +5862,11 @@ const file_cluster_proto_rawDesc = "" +
 	"\tspec_json\x18\x04 \x01(\fR\bspecJson\x12\x14\n" +
 	"\x05count\x18\x05 \x01(\rR\x05count\x12\x14\n" +
 	"\x05start\x18\x06 \x01(\bR\x05start\x12\x17\n" +
-	"\adry_run\x18\a \x01(\bR\x06dryRun\"\x9e\x01\n" +
+	"\adry_run\x18\a \x01(\bR\x06dryRun\"\xba\x01\n" +
 	"\x13CreateBatchResponse\x12\x10\n" +
 	"\x03job\x18\x01 \x01(\tR\x03job\x12;\n" +
-	"\x05nodes\x18\x02 \x03(\v2%.vz.v1.CreateBatchResponse.NodesEntryR\x05nodes\x1a8\n" +
+	"\x05nodes\x18\x02 \x03(\v2%.vz.v1.CreateBatchResponse.NodesEntryR\x05nodes\x12\x1a\n" +
+	"\bwarnings\x18\x03 \x03(\tR\bwarnings\x1a8\n" +
 	"\n" +
 	"NodesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

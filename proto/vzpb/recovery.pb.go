@@ -308,6 +308,7 @@ type PlanRecoveryRequest struct {
 	Node          string                 `protobuf:"bytes,1,opt,name=node,proto3" json:"node,omitempty"`
 	AcceptOlder   bool                   `protobuf:"varint,2,opt,name=accept_older,json=acceptOlder,proto3" json:"accept_older,omitempty"` // take a backup although a newer backup or replica may exist, but cannot be used now
 	From          []string               `protobuf:"bytes,3,rep,name=from,proto3" json:"from,omitempty"`                                   // CONTAINER=COPY, with a copy as in FailoverRequest
+	TryStarts     bool                   `protobuf:"varint,4,opt,name=try_starts,json=tryStarts,proto3" json:"try_starts,omitempty"`       // for a dry run: a container that its new node would not start gets a problem. Store format 6
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -361,6 +362,13 @@ func (x *PlanRecoveryRequest) GetFrom() []string {
 		return x.From
 	}
 	return nil
+}
+
+func (x *PlanRecoveryRequest) GetTryStarts() bool {
+	if x != nil {
+		return x.TryStarts
+	}
+	return false
 }
 
 type PlanRecoveryResponse struct {
@@ -694,11 +702,13 @@ const file_recovery_proto_rawDesc = "" +
 	"\x02on\x18\b \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\t \x01(\fR\bspecJson\x12\x1b\n" +
 	"\tlost_node\x18\n" +
-	" \x01(\tR\blostNode\"`\n" +
+	" \x01(\tR\blostNode\"\x7f\n" +
 	"\x13PlanRecoveryRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\faccept_older\x18\x02 \x01(\bR\vacceptOlder\x12\x12\n" +
-	"\x04from\x18\x03 \x03(\tR\x04from\"*\n" +
+	"\x04from\x18\x03 \x03(\tR\x04from\x12\x1d\n" +
+	"\n" +
+	"try_starts\x18\x04 \x01(\bR\ttryStarts\"*\n" +
 	"\x14PlanRecoveryResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\"\xa9\x02\n" +
 	"\x12RecoverNodeRequest\x12\x15\n" +

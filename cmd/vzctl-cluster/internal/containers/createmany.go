@@ -67,7 +67,7 @@ func (doc manyDoc) perNode() string {
 // createAtOnce makes the containers in one transaction, and waits for each of them.
 func createAtOnce(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.CreateBatchRequest, doc *manyDoc) error {
 	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateContainers,
-		&vzpb.CreateContainerRequest{OpKey: r.OpKey, Name: r.Name, On: r.On, SpecJson: r.SpecJson, DryRun: r.DryRun, Count: r.Count})
+		&vzpb.CreateContainerRequest{OpKey: r.OpKey, Name: r.Name, On: r.On, SpecJson: r.SpecJson, DryRun: r.DryRun, Count: r.Count, Start: r.Start && r.DryRun})
 	if err != nil {
 		return err
 	}
@@ -80,6 +80,9 @@ func createAtOnce(ctx context.Context, a *app.Invocation, o *app.Order, r *vzpb.
 			return cli.Partly(err, fmt.Sprintf("%d containers were placed, %d of them are created", r.Count, i), o.Key())
 		}
 		follow.WarnOmitted(a, d)
+		if o.DryRun {
+			a.WarnAll(d.Warnings)
+		}
 		doc.Containers = append(doc.Containers, d)
 	}
 	if !r.Start || o.DryRun {
@@ -115,6 +118,7 @@ func useBatch(ctx context.Context, a *app.Invocation, o *app.Order, start bool, 
 // createBatch starts a job that the cluster finishes, and waits for it.
 func createBatch(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.CreateBatchRequest, doc *manyDoc) error {
 	resp, err := client.Submit(ctx, a.API(), vzpb.ClusterClient.CreateBatch, req)
+	a.WarnAll(resp.GetWarnings())
 	if doc.Job, doc.Nodes = resp.GetJob(), resp.GetNodes(); err != nil || o.DryRun {
 		return err
 	}

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -57,6 +58,9 @@ func failover(ctx context.Context, a *app.Invocation, o *app.Order, name, from s
 		if d.DryRun = true; o.DryRun {
 			if refused {
 				text += "; that needs --host-is-off, since " + p.Unfenced
+			}
+			if i := slices.IndexFunc(p.WarningDiagnostics, func(d cluster.Diagnostic) bool { return d.Code == cluster.CodeStartRefused }); i >= 0 {
+				return &cli.Error{Code: cli.Conflict, Message: text + "; it would not start there; nothing was changed", Details: d, Diagnostic: p.WarningDiagnostics[i]}
 			}
 			return a.Result(d, "%s; nothing was changed", text)
 		}

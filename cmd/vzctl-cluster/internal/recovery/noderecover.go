@@ -55,7 +55,8 @@ func recoverNode(ctx context.Context, a *app.Invocation, o *app.Order, node stri
 	if err != nil {
 		return err
 	}
-	plan, err := client.QueryRecord[cluster.RecoveryPlan](ctx, a.API().Untimed(), vzpb.ClusterClient.PlanRecovery, &vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.AcceptOlder, From: r.From})
+	plan, err := client.QueryRecord[cluster.RecoveryPlan](ctx, a.API().Untimed(), vzpb.ClusterClient.PlanRecovery,
+		&vzpb.PlanRecoveryRequest{Node: node, AcceptOlder: r.AcceptOlder, From: r.From, TryStarts: r.DryRun})
 	if err != nil {
 		return err
 	}

@@ -44,9 +44,18 @@ func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRe
 			}
 		}
 	}
+	var unchecked []string
+	if r.Start {
+		if unchecked, err = s.refuseStarts(ctx, c.Made); err != nil {
+			return nil, err
+		}
+	}
 	made, err := answerEach(slices.Values(c.Made), func(ct cluster.Container) (*vzpb.ContainerResponse, error) {
 		return containerResponse(ct, session.Snapshot{})
 	})
+	if len(made) > 0 {
+		warn(made[0], cluster.CodeUnchecked, unchecked...)
+	}
 	return &vzpb.ListContainersResponse{Containers: made}, err
 }
 
@@ -64,9 +73,9 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 		return nil, err
 	}
 	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
-	var nodes map[string]uint32
+	var members []cluster.Container
 	_, id, _, err := s.reserve(ctx, "CreateBatch", r, func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
-		if nodes, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
+		if members, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
 			return "", err
 		}
 		if r.DryRun {
@@ -75,7 +84,14 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 		return t.Provision.BeginBatch(tx, b, now)
 	})
 	if errors.Is(err, record.ErrDryRun) {
-		return &vzpb.CreateBatchResponse{Nodes: nodes}, nil
+		out := &vzpb.CreateBatchResponse{Nodes: map[string]uint32{}}
+		for _, c := range members {
+			out.Nodes[c.Node]++
+		}
+		if err = nil; r.Start {
+			out.Warnings, err = s.refuseStarts(ctx, members)
+		}
+		return out, err
 	}
 	if err != nil {
 		return nil, err
@@ -88,7 +104,7 @@ func (s *Server) batchRequest(ctx context.Context, r *vzpb.CreateContainerReques
 	if r.Count < 1 || r.Count > limit {
 		return req, rpcerr.Invalid("count", fmt.Sprint(r.Count), fmt.Sprintf("out of range: 1 to %d in one call", limit), "create more with another call")
 	}
-	if r.Start {
+	if r.Start && !r.DryRun {
 		return req, rpcerr.Invalid("start", "true", "this call starts nothing", "call CreateBatch")
 	}
 	if cluster.AllDigits(r.Name) {

@@ -26,16 +26,16 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 	}
 	var found cluster.Blockers
 	if c.Migration != "" {
-		found = cluster.Blockers{{Code: "unchecked", Reason: "it is being migrated", Remedy: "wait for migration " + c.Migration, Transient: true}}
+		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "it is being migrated", Remedy: "wait for migration " + c.Migration, Transient: true}}
 	} else if what := c.Transition(); what != "" {
-		found = cluster.Blockers{{Code: "unchecked", Reason: "it is " + what, Remedy: "try again", Transient: true}}
+		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "it is " + what, Remedy: "try again", Transient: true}}
 	} else if c.State == cluster.ContainerRunning {
 		found, err = s.peers.Conns.Blockers(ctx, n, c)
 	}
 	if status.Code(err) == codes.Unimplemented {
-		found = cluster.Blockers{{Code: "unchecked", Reason: "the agent of " + n.Name + " is too old to check it", Remedy: "upgrade the agent"}}
+		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "the agent of " + n.Name + " is too old to check it", Remedy: "upgrade the agent"}}
 	} else if err != nil {
-		found = cluster.Blockers{{Code: "unchecked", Reason: status.Convert(unreachable(n, err)).Message(), Remedy: "try again", Transient: true}}
+		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: status.Convert(unreachable(n, err)).Message(), Remedy: "try again", Transient: true}}
 	}
 	if c.Migration == "" {
 		refused, err := s.checkTarget(ctx, c, r.To)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -99,7 +100,7 @@ func (s *preflight) refuseStart(ctx context.Context, c cluster.Container, node s
 	defer cancel()
 	if part == vzpb.CheckStartRequest_OWN {
 		if have, answered := s.askForPaths(ctx, c.Spec, node)[node]; answered && len(c.PathBlockers(have...)) > 0 {
-			return rpcerr.Refuse("container %s would not start: %v", record.Label(c), c.PathBlockers(have...))
+			return startRefused(c, ": %v", c.PathBlockers(have...))
 		} else if !answered && len(c.Spec.SharedDirectories()) > 0 {
 			return rpcerr.RefuseForNow("container %s cannot be checked: node %s has not described its shared directories; try again", record.Label(c), node)
 		}
@@ -118,20 +119,64 @@ func (s *preflight) refuseStart(ctx context.Context, c cluster.Container, node s
 		s.warn(tooOld, node)
 		return nil
 	case codes.FailedPrecondition:
-		return rpcerr.Refuse("container %s would not start, as node %s has found: %s", record.Label(c), node, why)
+		return startRefused(c, ", as node %s has found: %s", node, why)
 	default:
 		return rpcerr.RefuseForNow("container %s cannot be checked on node %s: %s", record.Label(c), node, why)
 	}
 }
 
-// refuseMoves finds a move or start of the plans that its node would refuse, and adds to their warnings. A job waits for a node that does not answer.
-func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) error {
-	t, err := s.leader()
+func startRefused(c cluster.Container, format string, args ...any) error {
+	return diag.Mark(cluster.CodeStartRefused, cluster.ContainerRef(c.CTID), rpcerr.Refuse("container %s would not start%s", record.Label(c), fmt.Sprintf(format, args...)))
+}
+
+// forPlan limits how long the nodes of a plan are asked in all.
+func forPlan(ctx context.Context) (context.Context, context.CancelFunc) {
 	limit := time.Minute
 	if end, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(end)/2)
 	}
-	asking, cancel := context.WithTimeout(ctx, limit)
+	return context.WithTimeout(ctx, limit)
+}
+
+// refuseStarts tries the start of like new containers, one on each of their nodes. It returns what could not be checked.
+func (s *Server) refuseStarts(ctx context.Context, made []cluster.Container) (warnings []string, err error) {
+	asking, cancel := forPlan(ctx)
+	defer cancel()
+	p, tried := preflight{Server: s}, map[string]bool{}
+	for _, c := range made {
+		if !tried[c.Node] && err == nil {
+			tried[c.Node], err = true, p.refuseArrivalOf(asking, c)
+		}
+	}
+	return p.warnings, err
+}
+
+// refuseArrivalOf tries the start of a container of a plan on its node, which lacks its files.
+func (s *preflight) refuseArrivalOf(ctx context.Context, c cluster.Container) error {
+	err := s.refuseStart(ctx, c, c.Node, vzpb.CheckStartRequest_TRIAL)
+	if !rpcerr.Retryable(err) {
+		return err
+	}
+	s.warn("the start on %s was not checked: the node has not answered in time", c.Node)
+	return nil
+}
+
+// refuseTakeover tries the start with which a failover or a recovery would end, and adds to the warnings of its plan.
+func (s *Server) refuseTakeover(ctx context.Context, t recovery.Takeover, plan *cluster.FailoverPlan) error {
+	c := t.Planned()
+	if c.Want != cluster.WantRunning {
+		return nil
+	}
+	p := preflight{Server: s}
+	err := p.refuseArrivalOf(ctx, c)
+	plan.Warn(cluster.CodeUnchecked, p.warnings...)
+	return err
+}
+
+// refuseMoves finds a move or start of the plans that its node would refuse, and adds to their warnings. A job waits for a node that does not answer.
+func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) error {
+	t, err := s.leader()
+	asking, cancel := forPlan(ctx)
 	defer cancel()
 	for i := 0; i < len(plans) && err == nil; i++ {
 		p := preflight{Server: s, relieved: map[string]bool{}}

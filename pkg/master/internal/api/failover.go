@@ -63,6 +63,12 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 	switch {
 	case errors.Is(err, record.ErrDryRun):
 		after, ctid = st, plan.CTID
+		// A warning, since clients ask for the plan before they take the container over, which saves its data all the same.
+		asking, cancel := forPlan(ctx)
+		defer cancel()
+		if err := s.refuseTakeover(asking, plan, &plan.FailoverPlan); err != nil {
+			plan.Warn(cluster.CodeStartRefused, rpcerr.Message(err))
+		}
 	case err != nil:
 		return nil, err
 	case !replayed:

@@ -46,10 +46,12 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 			len(waiting), cluster.NodeRef(r.Node).Do("node remove --force"))
 		w.Diagnostic.AddTo(&plan.Warnings, &plan.WarningDiagnostics, w.Text)
 	}
+	takeovers := map[string]recovery.Takeover{}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
 		p := t.planner(backups, storages)
 		p.AcceptOlder = r.AcceptOlder
 		p.Allowed = func(c cluster.Container, t recovery.Takeover) error {
+			takeovers[c.CTID] = t
 			return cmp.Or(mayOrder(ctx, "Failover", c), mayUnpin(ctx, c, t))
 		}
 		plan.Steps = p.Plan(tx, r.Node, from)
@@ -57,6 +59,15 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	})
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
+	}
+	asking, cancel := forPlan(ctx)
+	defer cancel()
+	for i := range plan.Steps {
+		if step := &plan.Steps[i]; r.TryStarts && step.Problem == "" {
+			if err := s.refuseTakeover(asking, takeovers[step.CTID], &step.FailoverPlan); err != nil {
+				step.Problem, step.Diagnostic = rpcerr.Message(err), diag.Of(err)
+			}
+		}
 	}
 	return withJSON(&vzpb.PlanRecoveryResponse{}, plan)
 }

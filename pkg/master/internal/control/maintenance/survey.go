@@ -49,14 +49,12 @@ func (ctl *Controller) SurveyBestEffort(ctx context.Context, st *store.State, co
 		return s, err
 	}
 	for ctid, found := range s.Blockers {
-		if len(found) > 0 && found[0].Code == blockerUnchecked {
+		if len(found) > 0 && found[0].Code == cluster.CodeUnchecked {
 			s.Blockers[ctid], s.Unchecked[ctid] = nil, found[0].Reason
 		}
 	}
 	return s, nil
 }
-
-const blockerUnchecked = "unchecked"
 
 // ask adds the containers' blockers to s. One whose agent does not answer gets a blocker, and the error names the first.
 func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, containers []cluster.Container) error {
@@ -79,7 +77,7 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 			case codes.Aborted:
 				unchecked[i] = "its last change is still being applied"
 			default:
-				found[i] = cluster.Blockers{{Code: blockerUnchecked, Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
+				found[i] = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "node " + n.Name + " could not check it", Remedy: "try again"}}
 				return rpcerr.RefuseForNow("node %s could not check container %s (%s); try again", n.Name, record.Label(c), rpcerr.Message(err))
 			}
 			return nil

@@ -24,8 +24,8 @@ const (
 	retryPeriod = 5 * time.Second
 )
 
-// CheckBatch places every member of b on trial and returns how many each node would get. It writes nothing.
-func (ctl *Controller) CheckBatch(tx *placement.Txn, b cluster.Batch, voters int, now time.Time) (perNode map[string]uint32, err error) {
+// CheckBatch places every member of b on trial and returns them. It writes nothing.
+func (ctl *Controller) CheckBatch(tx *placement.Txn, b cluster.Batch, voters int, now time.Time) ([]cluster.Container, error) {
 	if err := record.RequireFormat(tx.State(), cluster.Format4, "batches"); err != nil {
 		return nil, err
 	}
@@ -36,11 +36,7 @@ func (ctl *Controller) CheckBatch(tx *placement.Txn, b cluster.Batch, voters int
 	if _, err := ctl.make(tx, trial, now); !errors.Is(err, record.ErrDryRun) {
 		return nil, err
 	}
-	perNode = map[string]uint32{}
-	for _, c := range trial.Made {
-		perNode[c.Node]++
-	}
-	return perNode, nil
+	return trial.Made, nil
 }
 
 // BeginBatch stores a batch that has passed CheckBatch, together with its first members.

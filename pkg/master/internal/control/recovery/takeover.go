@@ -31,6 +31,12 @@ type Takeover struct {
 	copies    []takeover.Copy
 }
 
+// Planned is the container as its new node would get it.
+func (t Takeover) Planned() cluster.Container {
+	t.next.Node = t.To
+	return t.next
+}
+
 // Failover plans that c goes on from the copy that from names. Without a name that is the newest of its present files on other nodes or on
 // shared storage. It writes nothing.
 func (p Planner) Failover(tx *placement.Txn, c cluster.Container, from string) (Takeover, error) {
