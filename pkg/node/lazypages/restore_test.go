@@ -250,7 +250,7 @@ func TestRestore(t *testing.T) {
 // A process that moves, gives back and forks its memory before it is there sees what it would have seen.
 func TestChangesWhileFilling(t *testing.T) {
 	m := freeze(t, 100)
-	m.Give(memtest.OrderShuffle) // the first thing that it does
+	m.Give(memtest.OrderGrow) // the first thing that it does
 	k, err := m.restore(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -261,6 +261,22 @@ func TestChangesWhileFilling(t *testing.T) {
 	}
 	<-k.Ended()
 	m.ask(memtest.OrderFork)
+	m.right()
+}
+
+// The kernel takes no page while a thread is giving memory back.
+func TestEndlessPurges(t *testing.T) {
+	m := freeze(t, 100, memtest.OrderPurge)
+	k, err := m.restore(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case <-k.Ended():
+	case <-time.After(time.Minute):
+		t.Fatal("its memory is not complete after a minute")
+	}
+	m.ask(memtest.OrderAll)
 	m.right()
 }
 

@@ -29,6 +29,9 @@ const (
 	spell, rest = time.Millisecond, 300 * time.Microsecond
 	// pause is how long a fill waits for a process that is changing its mappings, or for memory.
 	pause = 100 * time.Microsecond
+	// mostRemovals is how often a process gives memory back before such memory is unregistered. That splits its mapping, and an mremap across the split fails.
+	// But the kernel takes no page during the removal of registered memory, so threads that never cease would keep all others waiting.
+	mostRemovals = 64
 )
 
 // space is one address space on its way to being complete.
@@ -47,7 +50,8 @@ type space struct {
 
 	// use is held for reading while pages are copied, and for writing while events are read: the process goes on as soon as its event was read, and
 	// what was still being copied then would come to the wrong place.
-	use sync.RWMutex
+	use      sync.RWMutex
+	removals int // under use
 
 	mu     sync.Mutex
 	hot    spans
@@ -124,7 +128,14 @@ func (s *space) read(fork func(parent *space, fd int) error) (more bool, err err
 			err = fork(s, int(uint32(args[0])))
 		default:
 			err = s.tell(word{Op: opChanged, Memory: s.id, Event: event, Args: args}, -1)
-			s.change(event, args) // what was emptied stays registered: to take a part of a mapping out would split it, and an mremap across it would fail
+			s.change(event, args)
+			if event != uffd.EventRemove {
+				break
+			}
+			if s.removals++; s.removals > mostRemovals {
+				// It stays mapped, and is empty from now on: the kernel can do without us. If it can't, its faults come here, which is as good.
+				_ = uffd.FD(s.fd()).Unregister(args[0], args[1])
+			}
 		}
 		if err != nil {
 			return false, err // with the mark set

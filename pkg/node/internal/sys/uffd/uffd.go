@@ -58,6 +58,11 @@ func (fd FD) Register(start, end, faults uint64) error {
 	return ioctl(fd, 0xc020aa00, &[4]uint64{start, end - start, faults})
 }
 
+// Unregister lets the kernel treat memory as any other.
+func (fd FD) Unregister(start, end uint64) error {
+	return ioctl(fd, 0x8010aa01, &[2]uint64{start, end - start})
+}
+
 // Protect write-protects pages, also those that are not there yet.
 func (fd FD) Protect(start, end uint64) error {
 	return ioctl(fd, 0xc018aa06, &[3]uint64{start, end - start, 1})
