@@ -47,13 +47,14 @@ func openIn(pid int) (int, error) {
 	return fd, nil
 }
 
-// hold stops all threads of a process while run runs.
-func hold(pid int, run func() error) error {
-	return thread.Do(func() error { // with the thread ends whatever hold it still has on the process
+// hold stops all threads of a process while run runs. anew tells that this has started a timeout again.
+func hold(pid int, run func() error) (anew bool, err error) {
+	err = thread.Do(func() (err error) { // with the thread ends whatever hold it still has on the process
 		if blocked.Stopped(pid) {
 			return ptrace.ErrBusy
 		}
-		held, err := stopAll(pid)
+		var held []int
+		held, anew, err = stopAll(pid)
 		defer func() {
 			for _, tid := range held {
 				_ = unix.PtraceDetach(tid)
@@ -64,15 +65,16 @@ func hold(pid int, run func() error) error {
 		}
 		return run()
 	})
+	return anew, err
 }
 
 // stopAll stops the threads of a process and returns those that it holds, after an error too. Their system calls will restart.
-func stopAll(pid int) (held []int, err error) {
+func stopAll(pid int) (held []int, anew bool, err error) {
 	deadline, seen := time.Now().Add(ptrace.StopLimit), map[int]bool{}
 	for {
 		fresh := slices.DeleteFunc(blocked.Threads([]int{pid}), func(tid int) bool { return seen[tid] })
 		if len(fresh) == 0 {
-			return held, nil
+			return held, anew, nil
 		}
 		before, from := blocked.Observe(fresh), len(held)
 		fresh = slices.DeleteFunc(fresh, func(tid int) bool {
@@ -92,10 +94,10 @@ func stopAll(pid int) (held []int, err error) {
 		}
 		calls := before.Interrupted(held[from:], false)
 		for tid := range calls {
-			calls.Restart(tid)
+			anew = calls.Restart(tid) || anew
 		}
 		if err != nil {
-			return held, err
+			return held, anew, err
 		}
 	}
 }

@@ -75,29 +75,26 @@ func receive(conn *net.UnixConn) (text string, fd int, err error) {
 	return string(msg[:n]), -1, nil
 }
 
-// The messages: a request, and the answer that is no error.
-const (
-	request = "%d %d %d"
-	done    = "ok"
-)
+// request is a message to the opener. Its answer is "true" or "false", a space, and the text of an error if there is one.
+const request = "%d %d %d"
 
 // register is [register] in the opener. The result is a descriptor of its own.
-func (o *opener) register(m SharedMapping, fd int) (int, error) {
-	err := o.conn.SetDeadline(time.Now().Add(openLimit))
-	if err == nil {
+func (o *opener) register(m SharedMapping, fd int) (_ int, anew bool, err error) {
+	if err = o.conn.SetDeadline(time.Now().Add(openLimit)); err == nil {
 		err = send(o.conn, fmt.Sprintf(request, m.Pid, m.Start, m.End), fd)
 	}
 	var answer string
 	if err == nil {
 		answer, fd, err = receive(o.conn)
 	}
-	switch {
-	case err != nil:
-		return -1, errors.Join(errOpener, err)
-	case answer != done:
-		return fd, errors.New(answer)
+	if err != nil {
+		return -1, false, errors.Join(errOpener, err)
 	}
-	return fd, nil
+	answer, failure, _ := strings.Cut(answer, " ")
+	if failure != "" {
+		err = errors.New(failure)
+	}
+	return fd, answer == "true", err
 }
 
 // close lets it end, which it does at once unless a process keeps it.
@@ -125,9 +122,9 @@ func ServeOpener() error {
 		if _, err := fmt.Sscanf(text, request, &m.Pid, &m.Start, &m.End); err != nil {
 			return fmt.Errorf("open userfaultfds: %q: %w", text, err)
 		}
-		fd, err = register(m, fd)
-		if text = done; err != nil {
-			text = strings.ToValidUTF8(err.Error(), "")
+		fd, anew, err := register(m, fd)
+		if text = fmt.Sprint(anew, " "); err != nil {
+			text += strings.ToValidUTF8(err.Error(), "")
 		}
 		err = send(conn, text[:min(len(text), 500)], fd)
 		unix.Close(fd)

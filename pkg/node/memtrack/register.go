@@ -15,11 +15,11 @@ import (
 // The result takes its place, after an error too: it is fd, or fd is closed and it is a new one or -1.
 //
 // The kernel registers ranges, and splits a mapping that reaches beyond one. An mremap across such a split fails, so the process stands still from the
-// listing of its mappings until they are registered.
-func register(m SharedMapping, fd int) (int, error) {
+// listing of its mappings until they are registered. anew is as for [hold].
+func register(m SharedMapping, fd int) (_ int, anew bool, err error) {
 	var s *scanner
 	var fresh []mapping
-	err := hold(m.Pid, func() (err error) {
+	anew, err = hold(m.Pid, func() (err error) {
 		if stat, err := proc.ReadStat(m.Pid); err != nil || sharesVM(m.Pid, stat.Parent) {
 			return errors.Join(err, errors.New("its parent may change its mappings"))
 		}
@@ -58,10 +58,10 @@ func register(m SharedMapping, fd int) (int, error) {
 		}
 		if e := unmark(s, fd, f); e != nil {
 			unix.Close(fd)
-			return -1, errors.Join(err, fmt.Errorf("remove old write protection: %w", e))
+			return -1, anew, errors.Join(err, fmt.Errorf("remove old write protection: %w", e))
 		}
 	}
-	return fd, err
+	return fd, anew, err
 }
 
 // unmark removes the marks of protected pages from a mapping that was just registered. It takes a while, and the process runs.

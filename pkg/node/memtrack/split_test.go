@@ -4,7 +4,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -49,6 +51,29 @@ func allocate(pages ...int) error {
 	fmt.Println("ready")
 	time.Sleep(time.Hour)
 	return nil
+}
+
+// receiveLong returns when another thread waits on a socket with a timeout.
+func receiveLong() error {
+	fds, err := unix.Socketpair(unix.AF_LOCAL, unix.SOCK_STREAM, 0)
+	if err == nil {
+		err = unix.SetsockoptTimeval(fds[0], unix.SOL_SOCKET, unix.SO_RCVTIMEO, &unix.Timeval{Sec: 3600})
+	}
+	if err != nil {
+		return err
+	}
+	tid := make(chan int)
+	go func() {
+		runtime.LockOSThread()
+		for tid <- unix.Gettid(); ; {
+			_, _, _ = unix.Recvfrom(fds[0], make([]byte, 1), 0)
+		}
+	}()
+	for call := fmt.Sprintf("/proc/self/task/%d/syscall", <-tid); ; time.Sleep(time.Millisecond) {
+		if b, err := os.ReadFile(call); err != nil || strings.HasPrefix(string(b), fmt.Sprint(unix.SYS_RECVFROM, " ")) {
+			return err
+		}
+	}
 }
 
 func largest(t *testing.T, pid int) mapping {
@@ -137,5 +162,27 @@ func TestNewMappings(t *testing.T) {
 	}
 	if sure, stops := look(); sure >= large || stops != first+1 {
 		t.Errorf("an idle process has %d written pages, after %d more stops", sure, stops-first)
+	}
+}
+
+// Each stop starts the timeout of a socket again, which would then never end.
+func TestTimeoutStartsAgainOnce(t *testing.T) {
+	pid, step := start(t, "receiving")
+	tr := newTracker(t)
+	tr.Look([]int{pid})
+	if tr.unable != nil {
+		t.Skip(tr.unable)
+	}
+	first := tr.watched[pid].stops
+	step()
+	step()
+	var compared uint64
+	for _, c := range tr.Look([]int{pid})[0].Changes {
+		if !c.Sure {
+			compared += c.Pages
+		}
+	}
+	if stops := tr.watched[pid].stops; stops != first || compared < leastRegistered*4 {
+		t.Errorf("%d more stops, and %d pages to compare", stops-first, compared)
 	}
 }

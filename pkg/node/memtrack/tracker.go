@@ -54,6 +54,7 @@ type watched struct {
 	fd     int    // its userfaultfd, -1: none
 	stops  int    // how often it was stopped to register mappings
 	failed int    // and how often in vain
+	timed  bool   // a stop has started one of its timeouts again, which more stops could put off for good
 	direct bool   // a device may write into it
 }
 
@@ -191,7 +192,7 @@ func (t *Tracker) process(pid int, running bool) (Process, error) {
 		}
 		return p, err
 	}
-	if running && t.mayStop(w) && (w.fd < 0 || t.wantsRegistering(pid)) {
+	if running && t.mayStop(w) && (w.fd < 0 || !w.timed && t.wantsRegistering(pid)) {
 		if err := t.register(w, SharedMapping{Pid: pid}); err != nil {
 			t.log.Debug("a process can't be watched: its memory is compared", "pid", pid, "err", err)
 		}
@@ -263,9 +264,9 @@ func (t *Tracker) register(w *watched, m SharedMapping) (err error) {
 			return err
 		}
 	}
-	fd, err := t.opener.register(m, w.fd)
+	fd, anew, err := t.opener.register(m, w.fd)
 	w.drop()
-	if w.fd, w.stops = fd, w.stops+1; err != nil {
+	if w.fd, w.stops, w.timed = fd, w.stops+1, w.timed || anew; err != nil {
 		w.failed++
 	}
 	if errors.Is(err, errOpener) {

@@ -48,6 +48,12 @@ func behave(what string) error {
 	if what == "replacing" {
 		return replace()
 	}
+	if what == "receiving" {
+		if err := receiveLong(); err != nil {
+			return err
+		}
+		what = "allocating"
+	}
 	if what == "allocating" {
 		return allocate(leastRegistered/8, leastRegistered*4)
 	}
@@ -408,7 +414,7 @@ func TestInterruptedCalls(t *testing.T) {
 	opened := 0
 	for begun := time.Now(); time.Since(begun) < time.Second; {
 		for _, pid := range family(cmd.Process.Pid) {
-			fd, err := register(SharedMapping{Pid: pid}, -1)
+			fd, _, err := register(SharedMapping{Pid: pid}, -1)
 			if err == nil {
 				opened++
 				unix.Close(fd)

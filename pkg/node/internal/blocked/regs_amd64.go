@@ -3,17 +3,20 @@ package blocked
 import "golang.org/x/sys/unix"
 
 // Restart has a thread make its call again when it continues. The calling thread traces it, and it is in a ptrace stop.
-func (calls Calls) Restart(tid int) {
+// The result tells whether the call's whole timeout starts again.
+func (calls Calls) Restart(tid int) (anew bool) {
 	var r unix.PtraceRegs
 	c, ok := calls[tid]
 	if !ok || unix.PtraceGetRegs(tid, &r) != nil {
-		return
+		return false
 	}
 	if regs := (registers{r.Cs, &r.Orig_rax, &r.Rax, &r.Rip, &r.Rcx, &r.R11}); c.startsAgain(regs) {
 		r.Orig_rax, r.Rax = c.nr, 1<<64+restartNoHand
 		r.Rdi, r.Rsi, r.Rdx, r.R10, r.R8 = c.args[0], c.args[1], c.args[2], c.args[3], c.args[4]
+		anew = c.anew || ofSocket(c.nr)
 	} else if !c.cutShort(regs) || !c.finish(regs) {
-		return
+		return false
 	}
 	_ = unix.PtraceSetRegs(tid, &r) // fails if it was killed
+	return anew
 }

@@ -3,4 +3,4 @@
 package blocked
 
 // Restart has nothing to do: no call of this architecture is known.
-func (Calls) Restart(int) {}
+func (Calls) Restart(int) bool { return false }

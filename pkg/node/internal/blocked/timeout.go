@@ -66,10 +66,9 @@ func timeoutOf(nr uint64, args [6]uint64) (t timeout, ok bool) {
 			t.form = asIs
 		}
 		return t, args[3] != 0 && (op == futexWait || op == futexWaitBitset)
-	case unix.SYS_SEMOP, unix.SYS_READ, unix.SYS_READV, unix.SYS_WRITE, unix.SYS_WRITEV, unix.SYS_RECVFROM, unix.SYS_RECVMSG, unix.SYS_RECVMMSG,
-		unix.SYS_SENDTO, unix.SYS_SENDMSG, unix.SYS_SENDMMSG, unix.SYS_SENDFILE, unix.SYS_SPLICE, unix.SYS_ACCEPT, unix.SYS_ACCEPT4, unix.SYS_CONNECT:
+	case unix.SYS_SEMOP:
 	default:
-		return t, false
+		return t, ofSocket(nr)
 	}
 	switch {
 	case t.form == milliseconds && int32(args[t.arg]) < 0, args[t.arg] == 0:
@@ -78,6 +77,16 @@ func timeoutOf(nr uint64, args [6]uint64) (t timeout, ok bool) {
 		t.form = timespec
 	}
 	return t, true
+}
+
+// ofSocket tells whether a call needs help only on a socket that has a timeout.
+func ofSocket(nr uint64) bool {
+	switch nr {
+	case unix.SYS_READ, unix.SYS_READV, unix.SYS_WRITE, unix.SYS_WRITEV, unix.SYS_RECVFROM, unix.SYS_RECVMSG, unix.SYS_RECVMMSG,
+		unix.SYS_SENDTO, unix.SYS_SENDMSG, unix.SYS_SENDMMSG, unix.SYS_SENDFILE, unix.SYS_SPLICE, unix.SYS_ACCEPT, unix.SYS_ACCEPT4, unix.SYS_CONNECT:
+		return true
+	}
+	return false
 }
 
 // failsToRestart tells whether a thread is in select or ppoll, which the kernel does not restart under the personality STICKY_TIMEOUTS.
