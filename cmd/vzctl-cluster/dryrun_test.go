@@ -111,3 +111,41 @@ func TestWorldDryRunsOfTakeovers(t *testing.T) {
 		w.are("a-not-n2:stopped@n2 b-not-n2:stopped@n2 idle-not-n2:stopped@n2 d:running@n1")
 	})
 }
+
+func TestWorldSilentNodeHidesNoRefusal(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		const many = "create not-n2 --ostemplate t --cpus 0.01 --ram 32M --diskspace 64M --count 6 --start --dry-run"
+		w.want(4, many, "its bridge is gone")
+		w.do("pause n1")
+		w.want(4, many, "its bridge is gone")
+		w.do("resume n1; wait 30s")
+	})
+}
+
+func TestWorldStopDuringAStart(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.create("a --on n3")
+		w.want(0, "stop a")
+		w.do("power-off n3")
+		w.want(0, "start a --detach")
+		w.want(0, "stop a --detach")
+		if w.want(0, "stop a --force --detach"); !w.record("a").Force {
+			t.Error("--force was dropped")
+		}
+		w.do("wait 30s")
+		w.want(4, "stop a --dry-run", "is offline")
+		w.want(4, "stop a", "is offline")
+	})
+}
+
+func TestWorldDryRunOfARecoveryDuringARestart(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.create("not-n1-not-n2 --on n3")
+		w.want(0, "backup not-n1-not-n2 --repository vault")
+		w.do("power-off n3")
+		w.want(7, "restart not-n1-not-n2")
+		w.do("wait 30s")
+		w.want(4, "node recover n3 --dry-run", "its bridge is gone")
+		w.want(4, "failover not-n1-not-n2 --from backup --dry-run", "its bridge is gone")
+	})
+}

@@ -161,11 +161,12 @@ func orderStop(tx *store.Tx, c *cluster.Container, force bool, timeout time.Dura
 	if force {
 		c.Suspended = cluster.Snapshot{}
 	}
-	if c.Want == cluster.WantStopped && (c.State != cluster.ContainerRunning || (c.Failed != c.RunGen && (c.Force || !force))) {
+	stopping := c.Transition() == "stopping"
+	if stopping && (c.Force || !force) || !stopping && c.Want == cluster.WantStopped && c.State != cluster.ContainerRunning {
 		if maintenance.WouldStart(tx.State(), *c) {
 			record.OrderStop(c, force || c.Force, timeout) // the stop is the operator's now
 		}
-		if c.State == cluster.ContainerRunning {
+		if stopping {
 			return reachable(tx, *c) // the order is under way
 		}
 		return nil

@@ -13,7 +13,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/control/recovery"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
@@ -138,39 +137,51 @@ func forPlan(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, limit)
 }
 
-// refuseStarts tries the start of like new containers, one on each of their nodes. It returns what could not be checked.
-func (s *Server) refuseStarts(ctx context.Context, made []cluster.Container) (warnings []string, err error) {
-	asking, cancel := forPlan(ctx)
+// trial is what a node has said of a start.
+type trial struct {
+	refusal   error
+	unchecked []string
+}
+
+// tryStarts tries the starts of a plan's containers, whose nodes lack their files. The nodes work side by side.
+func (s *Server) tryStarts(ctx context.Context, planned []cluster.Container) []trial {
+	ctx, cancel := forPlan(ctx)
 	defer cancel()
-	p, tried := preflight{Server: s}, map[string]bool{}
-	for _, c := range made {
-		if !tried[c.Node] && err == nil {
-			tried[c.Node], err = true, p.refuseArrivalOf(asking, c)
+	trials, byNode := make([]trial, len(planned)), map[string][]int{}
+	for i, c := range planned {
+		if c.Want == cluster.WantRunning || c.Reboot {
+			byNode[c.Node] = append(byNode[c.Node], i)
 		}
 	}
-	return p.warnings, err
+	var all sync.WaitGroup
+	for node, own := range byNode {
+		all.Go(func() {
+			for _, i := range own {
+				p := preflight{Server: s}
+				err := p.refuseStart(ctx, planned[i], node, vzpb.CheckStartRequest_TRIAL)
+				if rpcerr.Retryable(err) {
+					p.warn("the start on %s was not checked: the node has not answered in time", node)
+					err = nil
+				}
+				trials[i] = trial{err, p.warnings}
+			}
+		})
+	}
+	all.Wait()
+	return trials
 }
 
-// refuseArrivalOf tries the start of a container of a plan on its node, which lacks its files.
-func (s *preflight) refuseArrivalOf(ctx context.Context, c cluster.Container) error {
-	err := s.refuseStart(ctx, c, c.Node, vzpb.CheckStartRequest_TRIAL)
-	if !rpcerr.Retryable(err) {
-		return err
+// refuseStarts tries the start of like new containers, one on each of their nodes. It returns what could not be checked.
+func (s *Server) refuseStarts(ctx context.Context, made []cluster.Container) (unchecked []string, err error) {
+	samples := slices.SortedStableFunc(slices.Values(made), func(a, b cluster.Container) int { return cmp.Compare(a.Node, b.Node) })
+	samples = slices.CompactFunc(samples, func(a, b cluster.Container) bool { return a.Node == b.Node })
+	for i := range samples {
+		samples[i].Want = cluster.WantRunning
 	}
-	s.warn("the start on %s was not checked: the node has not answered in time", c.Node)
-	return nil
-}
-
-// refuseTakeover tries the start with which a failover or a recovery would end, and adds to the warnings of its plan.
-func (s *Server) refuseTakeover(ctx context.Context, t recovery.Takeover, plan *cluster.FailoverPlan) error {
-	c := t.Planned()
-	if c.Want != cluster.WantRunning {
-		return nil
+	for _, t := range s.tryStarts(ctx, samples) {
+		unchecked, err = append(unchecked, t.unchecked...), cmp.Or(err, t.refusal)
 	}
-	p := preflight{Server: s}
-	err := p.refuseArrivalOf(ctx, c)
-	plan.Warn(cluster.CodeUnchecked, p.warnings...)
-	return err
+	return unchecked, err
 }
 
 // refuseMoves finds a move or start of the plans that its node would refuse, and adds to their warnings. A job waits for a node that does not answer.

@@ -63,11 +63,10 @@ func (s *Server) Failover(ctx context.Context, r *vzpb.FailoverRequest) (*vzpb.C
 	switch {
 	case errors.Is(err, record.ErrDryRun):
 		after, ctid = st, plan.CTID
-		// A warning, since clients ask for the plan before they take the container over, which saves its data all the same.
-		asking, cancel := forPlan(ctx)
-		defer cancel()
-		if err := s.refuseTakeover(asking, plan, &plan.FailoverPlan); err != nil {
-			plan.Warn(cluster.CodeStartRefused, rpcerr.Message(err))
+		tried := s.tryStarts(ctx, []cluster.Container{plan.Planned()})[0]
+		// A refusal is a warning, since clients ask for the plan before they take the container over, which saves its data all the same.
+		if plan.Warn(cluster.CodeUnchecked, tried.unchecked...); tried.refusal != nil {
+			plan.Warn(cluster.CodeStartRefused, rpcerr.Message(tried.refusal))
 		}
 	case err != nil:
 		return nil, err

@@ -46,12 +46,12 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 			len(waiting), cluster.NodeRef(r.Node).Do("node remove --force"))
 		w.Diagnostic.AddTo(&plan.Warnings, &plan.WarningDiagnostics, w.Text)
 	}
-	takeovers := map[string]recovery.Takeover{}
+	arriving := map[string]cluster.Container{}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) error {
 		p := t.planner(backups, storages)
 		p.AcceptOlder = r.AcceptOlder
 		p.Allowed = func(c cluster.Container, t recovery.Takeover) error {
-			takeovers[c.CTID] = t
+			arriving[c.CTID] = t.Planned()
 			return cmp.Or(mayOrder(ctx, "Failover", c), mayUnpin(ctx, c, t))
 		}
 		plan.Steps = p.Plan(tx, r.Node, from)
@@ -60,13 +60,16 @@ func (s *Server) PlanRecovery(ctx context.Context, r *vzpb.PlanRecoveryRequest) 
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	asking, cancel := forPlan(ctx)
-	defer cancel()
-	for i := range plan.Steps {
-		if step := &plan.Steps[i]; r.TryStarts && step.Problem == "" {
-			if err := s.refuseTakeover(asking, takeovers[step.CTID], &step.FailoverPlan); err != nil {
-				step.Problem, step.Diagnostic = rpcerr.Message(err), diag.Of(err)
-			}
+	planned := make([]cluster.Container, len(plan.Steps))
+	for i, step := range plan.Steps {
+		if r.TryStarts && step.Problem == "" {
+			planned[i] = arriving[step.CTID]
+		}
+	}
+	for i, tried := range s.tryStarts(ctx, planned) {
+		step := &plan.Steps[i]
+		if step.Warn(cluster.CodeUnchecked, tried.unchecked...); tried.refusal != nil {
+			step.Problem, step.Diagnostic = rpcerr.Message(tried.refusal), diag.Of(tried.refusal)
 		}
 	}
 	return withJSON(&vzpb.PlanRecoveryResponse{}, plan)
