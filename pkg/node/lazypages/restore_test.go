@@ -22,6 +22,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/criutest"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/memorder"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages/lazytest"
 	"github.com/vzcluster/vzcluster/pkg/node/memtest"
 )
@@ -250,7 +251,7 @@ func TestRestore(t *testing.T) {
 // A process that moves, gives back and forks its memory before it is there sees what it would have seen.
 func TestChangesWhileFilling(t *testing.T) {
 	m := freeze(t, 100)
-	m.Give(memtest.OrderGrow) // the first thing that it does
+	m.Give(memorder.Grow) // the first thing that it does
 	k, err := m.restore(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -266,7 +267,7 @@ func TestChangesWhileFilling(t *testing.T) {
 
 // The kernel takes no page while a thread is giving memory back.
 func TestEndlessPurges(t *testing.T) {
-	m := freeze(t, 100, memtest.OrderPurge)
+	m := freeze(t, 100, memorder.Purge)
 	k, err := m.restore(nil)
 	if err != nil {
 		t.Fatal(err)
@@ -276,6 +277,39 @@ func TestEndlessPurges(t *testing.T) {
 	case <-time.After(time.Minute):
 		t.Fatal("its memory is not complete after a minute")
 	}
+	m.ask(memtest.OrderAll)
+	m.right()
+}
+
+// Pages that are still missing move to where memory has just been given back.
+func TestMovesToEmptiedMemory(t *testing.T) {
+	m := freeze(t, 100)
+	m.Give(memorder.Compact)
+	k, err := m.restore(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.until("it has answered", func() bool { return m.Orders.Load() == 1 })
+	<-k.Ended()
+	m.ask(memtest.OrderAll)
+	m.right()
+}
+
+// If that memory was given back so often that it is being unregistered, the process may be killed. It must not go on with zeros.
+func TestMovesToUnregisteredMemory(t *testing.T) {
+	m := freeze(t, 400)
+	m.Give(memorder.Compact + mostRemovals*memorder.Again)
+	k, err := m.restore(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	<-k.Ended()
+	lost := Lost(m.config().Record)
+	if t.Log("lost:", lost); lost {
+		m.until("it was killed", func() bool { return len(procs(m.cgroup)) == 0 })
+		return
+	}
+	m.until("it has answered", func() bool { return m.Orders.Load() == 1 })
 	m.ask(memtest.OrderAll)
 	m.right()
 }

@@ -29,9 +29,6 @@ const (
 	spell, rest = time.Millisecond, 300 * time.Microsecond
 	// pause is how long a fill waits for a process that is changing its mappings, or for memory.
 	pause = 100 * time.Microsecond
-	// mostRemovals is how often a process gives memory back before such memory is unregistered. That splits its mapping, and an mremap across the split fails.
-	// But the kernel takes no page during the removal of registered memory, so threads that never cease would keep all others waiting.
-	mostRemovals = 64
 )
 
 // space is one address space on its way to being complete.
@@ -51,7 +48,7 @@ type space struct {
 	// use is held for reading while pages are copied, and for writing while events are read: the process goes on as soon as its event was read, and
 	// what was still being copied then would come to the wrong place.
 	use      sync.RWMutex
-	removals int // under use
+	removals removals
 
 	mu     sync.Mutex
 	hot    spans
@@ -88,6 +85,19 @@ func (s *space) change(event uint8, args [3]uint64) {
 	}
 }
 
+// follow shows an event that has just been read to [removals].
+func (s *space) follow(event uint8, args [3]uint64) error {
+	switch event {
+	case uffd.EventRemove:
+		s.removals.note(uffd.FD(s.fd()), args[0], args[1])
+	case uffd.EventRemap:
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		return s.removals.arrived(args[1], args[1]+args[2], s.hot, s.cold)
+	}
+	return nil
+}
+
 // listen reads what the kernel has to say: threads that miss pages, and changes of the mappings. fork takes over what was forked off. With
 // again, somebody still waits, and there is nothing more to be read.
 func (s *space) listen(fork func(parent *space, fd int) error) (again bool, err error) {
@@ -111,6 +121,7 @@ func (s *space) listen(fork func(parent *space, fd int) error) (again bool, err 
 // read reads some events.
 func (s *space) read(fork func(parent *space, fd int) error) (more bool, err error) {
 	buf := make([]byte, 16*uffd.MessageSize)
+	s.removals.settle(uffd.FD(s.fd()))
 	s.mark.n.Add(1)
 	n, err := unix.Read(s.fd(), buf)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
@@ -129,13 +140,7 @@ func (s *space) read(fork func(parent *space, fd int) error) (more bool, err err
 		default:
 			err = s.tell(word{Op: opChanged, Memory: s.id, Event: event, Args: args}, -1)
 			s.change(event, args)
-			if event != uffd.EventRemove {
-				break
-			}
-			if s.removals++; s.removals > mostRemovals {
-				// It stays mapped, and is empty from now on: the kernel can do without us. If it can't, its faults come here, which is as good.
-				_ = uffd.FD(s.fd()).Unregister(args[0], args[1])
-			}
+			err = errors.Join(err, s.follow(event, args))
 		}
 		if err != nil {
 			return false, err // with the mark set
@@ -359,6 +364,10 @@ func (s *space) put(at, end uint64, content []byte) (uint64, error) {
 		case errors.Is(err, unix.ENOENT) && n > pageSize:
 			continue // it is more than one mapping by now
 		case errors.Is(err, unix.ENOENT):
+			// The kernel says so also of a move that has begun during the call. That one lasts until its event is read.
+			if uffd.FD(s.fd()).Changing() {
+				return 0, unix.EAGAIN
+			}
 			return pageSize, nil // it is not mapped any more
 		}
 		return 0, s.lasting(err)

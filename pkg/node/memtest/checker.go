@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"os"
 	"runtime"
-	"slices"
 	"sync/atomic"
 	"time"
 	"unsafe"
@@ -72,8 +71,6 @@ const (
 	OrderShuffle                  // give back a part, move another one
 	OrderFork                     // have a child check every page as it was, and write over them meanwhile
 	OrderTwin                     // have a child that checks pages for ever and never writes
-	OrderGrow                     // shuffle, and see that the first half is still one mapping
-	OrderPurge                    // have threads that give other memory back for ever
 )
 
 // Open opens the report at path, and makes it if there is none.
@@ -295,12 +292,8 @@ func (m *memory) carryOut(o Order) error {
 		return m.fork()
 	case OrderTwin:
 		return m.twin()
-	case OrderGrow:
-		return errors.Join(m.shuffle(), m.grow())
-	case OrderPurge:
-		return purge()
 	}
-	return nil
+	return m.remap(o)
 }
 
 // shuffle gives a tenth of the memory back to the kernel, and moves the last quarter to another address and back.
@@ -322,29 +315,6 @@ func (m *memory) shuffle() error {
 		return fmt.Errorf("move memory: %w", errno)
 	}
 	return nil
-}
-
-// grow tries that with the first half. There is no room in place, and the kernel says so only of what is one mapping.
-func (m *memory) grow() error {
-	half := uintptr(len(m.times) / 2 * pageSize)
-	if _, _, errno := unix.Syscall6(unix.SYS_MREMAP, uintptr(unsafe.Pointer(&m.mem[0])), half, half+pageSize, 0, 0, 0); errno != unix.ENOMEM {
-		return fmt.Errorf("grow memory: %w", errno)
-	}
-	return nil
-}
-
-func purge() error {
-	const threads, each = 8, 16 * pageSize
-	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + threads)
-	mem, err := unix.Mmap(-1, 0, threads*each, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_POPULATE)
-	for part := range slices.Chunk(mem, each) {
-		go func() {
-			for { // as fast as a program in C
-				unix.RawSyscall(unix.SYS_MADVISE, uintptr(unsafe.Pointer(&part[0])), each, unix.MADV_DONTNEED)
-			}
-		}()
-	}
-	return err
 }
 
 // fork has a child check all memory as it is now. The child is a copy of one thread, so it must need nothing of the runtime.

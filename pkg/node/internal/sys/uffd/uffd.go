@@ -92,6 +92,12 @@ func (fd FD) Zero(to, length uint64) (uint64, error) {
 	return uint64(max(int64(a[3]), 0)), err
 }
 
+// Changing tells whether a change of the mappings waits for its event to be read, or has only just ended.
+func (fd FD) Changing() bool {
+	_, err := fd.Zero(0, 0) // the kernel says that before it looks at the range
+	return errors.Is(err, unix.EAGAIN)
+}
+
 // Wake has the threads that wait for these pages fault again.
 func (fd FD) Wake(start, end uint64) error {
 	return ioctl(fd, 0x8010aa02, &[2]uint64{start, end - start})

@@ -1,0 +1,73 @@
+package memtest
+
+import (
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/memorder"
+)
+
+// remap carries out the orders of package memorder.
+func (m *memory) remap(o Order) error {
+	switch o % memorder.Again {
+	case memorder.Grow:
+		return errors.Join(m.shuffle(), m.grow())
+	case memorder.Purge:
+		return purge()
+	case memorder.Compact:
+		return m.compact(int(o / memorder.Again))
+	}
+	return nil
+}
+
+// grow tries that with the first half. There is no room in place, and the kernel says so only of what is one mapping.
+func (m *memory) grow() error {
+	half := uintptr(len(m.times) / 2 * pageSize)
+	if _, err := unix.MremapPtr(unsafe.Pointer(&m.mem[0]), half, nil, half+pageSize, 0); !errors.Is(err, unix.ENOMEM) {
+		return fmt.Errorf("grow memory: %w", err)
+	}
+	return nil
+}
+
+// giveBack is as fast as a program in C.
+func giveBack(b []byte) {
+	unix.RawSyscall(unix.SYS_MADVISE, uintptr(unsafe.Pointer(&b[0])), uintptr(len(b)), unix.MADV_DONTNEED)
+}
+
+func purge() error {
+	const threads, each = 8, 16 * pageSize
+	runtime.GOMAXPROCS(runtime.GOMAXPROCS(0) + threads)
+	mem, err := unix.Mmap(-1, 0, threads*each, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANON|unix.MAP_POPULATE)
+	for part := range slices.Chunk(mem, each) {
+		go func() {
+			for {
+				giveBack(part)
+			}
+		}()
+	}
+	return err
+}
+
+// compact moves pieces of the second half through their counterparts in the first half, which it empties for that.
+func (m *memory) compact(again int) error {
+	const pages, size = 16, 16 * pageSize
+	half := len(m.times) / 2
+	for p := 0; p+pages <= half && p < 256*pages; p += pages {
+		clear(m.times[p : p+pages])
+		for range 1 + again {
+			giveBack(m.mem[p*pageSize:][:size])
+		}
+		home, away := unsafe.Pointer(&m.mem[(half+p)*pageSize]), unsafe.Pointer(&m.mem[p*pageSize])
+		for _, way := range [][2]unsafe.Pointer{{home, away}, {away, home}} {
+			if _, err := unix.MremapPtr(way[0], size, way[1], size, unix.MREMAP_MAYMOVE|unix.MREMAP_FIXED|unix.MREMAP_DONTUNMAP); err != nil {
+				return fmt.Errorf("move memory: %w", err)
+			}
+		}
+	}
+	return nil
+}
