@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"os/exec"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -75,13 +76,11 @@ func receive(conn *net.UnixConn) (text string, fd int, err error) {
 	return string(msg[:n]), -1, nil
 }
 
-// request is a message to the opener. Its answer is "true" or "false", a space, and the text of an error if there is one.
-const request = "%d %d %d"
-
 // register is [register] in the opener. The result is a descriptor of its own.
-func (o *opener) register(m SharedMapping, fd int) (_ int, anew bool, err error) {
+// The request is the pid. The answer is "true" or "false", a space, and the text of an error if there is one.
+func (o *opener) register(pid, fd int) (_ int, costly bool, err error) {
 	if err = o.conn.SetDeadline(time.Now().Add(openLimit)); err == nil {
-		err = send(o.conn, fmt.Sprintf(request, m.Pid, m.Start, m.End), fd)
+		err = send(o.conn, strconv.Itoa(pid), fd)
 	}
 	var answer string
 	if err == nil {
@@ -118,12 +117,12 @@ func ServeOpener() error {
 		if err != nil {
 			return nil // nobody is there any more
 		}
-		var m SharedMapping
-		if _, err := fmt.Sscanf(text, request, &m.Pid, &m.Start, &m.End); err != nil {
-			return fmt.Errorf("open userfaultfds: %q: %w", text, err)
+		pid, err := strconv.Atoi(text)
+		if err != nil {
+			return fmt.Errorf("open userfaultfds: %w", err)
 		}
-		fd, anew, err := register(m, fd)
-		if text = fmt.Sprint(anew, " "); err != nil {
+		fd, costly, err := register(pid, fd)
+		if text = fmt.Sprint(costly, " "); err != nil {
 			text += strings.ToValidUTF8(err.Error(), "")
 		}
 		err = send(conn, text[:min(len(text), 500)], fd)

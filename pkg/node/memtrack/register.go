@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -11,44 +12,49 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
-// register puts the anonymous mappings of a process under a userfaultfd, and m, unless its range is empty. fd is the process's userfaultfd so far, or -1.
+// manyMappings make a stop last some 15 ms.
+const manyMappings = 4096
+
+// register puts the anonymous mappings of a process under a userfaultfd, and those of System V segments. fd is the process's userfaultfd so far, or -1.
 // The result takes its place, after an error too: it is fd, or fd is closed and it is a new one or -1.
 //
 // The kernel registers ranges, and splits a mapping that reaches beyond one. An mremap across such a split fails, so the process stands still from the
-// listing of its mappings until they are registered. anew is as for [hold].
-func register(m SharedMapping, fd int) (_ int, anew bool, err error) {
+// listing of its mappings until they are registered. costly tells that this should not be done again: it takes long, or starts a timeout again.
+func register(pid, fd int) (_ int, costly bool, err error) {
 	var s *scanner
-	var fresh []mapping
-	anew, err = hold(m.Pid, func() (err error) {
-		if stat, err := proc.ReadStat(m.Pid); err != nil || sharesVM(m.Pid, stat.Parent) {
+	var all, fresh []mapping
+	costly, err = hold(pid, func() (err error) {
+		if stat, err := proc.ReadStat(pid); err != nil || sharesVM(pid, stat.Parent) {
 			return errors.Join(err, errors.New("its parent may change its mappings"))
 		}
-		if s, err = newScanner(m.Pid, make([]pageRegion, 64)); err != nil { // only now: an exec makes it useless
+		if s, err = newScanner(pid, make([]pageRegion, 64)); err != nil { // only now: an exec makes it useless
 			return err
 		}
-		all, err := mappings(m.Pid)
+		maps, err := proc.Maps(pid)
 		if err != nil {
 			return err
 		}
-		all = slices.DeleteFunc(all, func(m mapping) bool { return !m.anonymous })
+		var segments []mapping
+		for m := range maps {
+			if m.Shared() && strings.HasPrefix(m.Path, "/SYSV") {
+				segments = append(segments, mapping{start: m.Start, end: m.End})
+			} else if dumped(m) && m.Inode == "0" { // code too: the parts of a mapping join again only if all are registered
+				all = append(all, mapping{start: m.Start, end: m.End})
+			}
+		}
 		fresh = slices.DeleteFunc(slices.Clone(all), func(m mapping) bool { return fd >= 0 && s.protectable(m) })
 		if len(fresh) == len(all) { // not even the stack: fd is of an earlier program
 			unix.Close(fd)
-			if fd, err = openIn(m.Pid); err != nil {
+			if fd, err = openIn(pid); err != nil {
 				return err
 			}
 		}
-		for _, f := range fresh {
-			_ = uffd.FD(fd).Register(f.start, f.end, uffd.WriteProtected) // what the kernel refuses is compared
+		for _, m := range slices.Concat(fresh, segments) {
+			_ = uffd.FD(fd).Register(m.start, m.end, uffd.WriteProtected) // what the kernel refuses is compared
 		}
-		if m.Start == m.End {
-			return nil
-		}
-		if err := m.exists(); err != nil {
-			return err
-		}
-		return uffd.FD(fd).Register(m.Start, m.End, uffd.WriteProtected)
+		return nil
 	})
+	costly = costly || len(all) > manyMappings
 	if s != nil {
 		defer s.pagemap.Close()
 	}
@@ -58,10 +64,10 @@ func register(m SharedMapping, fd int) (_ int, anew bool, err error) {
 		}
 		if e := unmark(s, fd, f); e != nil {
 			unix.Close(fd)
-			return -1, anew, errors.Join(err, fmt.Errorf("remove old write protection: %w", e))
+			return -1, costly, errors.Join(err, fmt.Errorf("remove old write protection: %w", e))
 		}
 	}
-	return fd, anew, err
+	return fd, costly, err
 }
 
 // unmark removes the marks of protected pages from a mapping that was just registered. It takes a while, and the process runs.

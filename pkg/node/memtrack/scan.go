@@ -151,7 +151,6 @@ func (s *scanner) protectable(m mapping) bool {
 // mapping is a private mapping of a process, by addresses.
 type mapping struct {
 	start, end uint64
-	anonymous  bool // it is registered, code too: parts of one mapping join again only if all are
 	// watchable: anonymous, since the kernel marks pages of files for other reasons, too; and not code, into which CRIU writes for a moment.
 	watchable bool
 	next      bool // no other mapping is between this one and the one before it in the list
@@ -162,11 +161,14 @@ func mappings(pid int) (all []mapping, err error) {
 	maps, err := proc.Maps(pid)
 	next := false
 	for m := range maps {
-		dumped := !m.Shared() && !strings.HasPrefix(m.Path, "[v") && m.Path != "[uprobes]"
-		if dumped {
-			all = append(all, mapping{m.Start, m.End, m.Inode == "0", m.Inode == "0" && m.Permissions[2] != 'x', next})
+		if dumped(m) {
+			all = append(all, mapping{m.Start, m.End, m.Inode == "0" && m.Permissions[2] != 'x', next})
 		}
-		next = dumped
+		next = dumped(m)
 	}
 	return all, err
+}
+
+func dumped(m proc.Mapping) bool {
+	return !m.Shared() && !strings.HasPrefix(m.Path, "[v") && m.Path != "[uprobes]"
 }

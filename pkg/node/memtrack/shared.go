@@ -18,18 +18,18 @@ type SharedMapping struct {
 
 var errUnwatched = errors.New("the process is not watched")
 
-// exists returns an error unless the process has just this mapping.
+// exists returns an error unless the process has just this mapping, and may write to it.
 func (m SharedMapping) exists() error {
 	maps, err := proc.Maps(m.Pid)
 	for found := range maps {
-		if found.Shared() && found.Start == m.Start && found.End == m.End {
+		if found.Shared() && found.Permissions[1] == 'w' && found.Start == m.Start && found.End == m.End {
 			return nil
 		}
 	}
-	return errors.Join(err, errors.New("the mapping has gone"))
+	return errors.Join(err, errors.New("the mapping has gone, or is read-only"))
 }
 
-// Protect write-protects all of a mapping, in a process that [Tracker.Look] has seen. That takes 2 MiB of page tables for each GiB.
+// Protect write-protects all of a System V segment's mapping, in a process that [Tracker.Look] has seen. That takes 2 MiB of page tables for each GiB.
 func (t *Tracker) Protect(m SharedMapping) error {
 	w := t.watched[m.Pid]
 	if w == nil || w.fd < 0 {
@@ -42,7 +42,7 @@ func (t *Tracker) Protect(m SharedMapping) error {
 		if !t.mayStop(w) {
 			return errUnwatched
 		}
-		if err := t.register(w, m); err != nil {
+		if err := errors.Join(t.register(w, m.Pid), m.exists()); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package memtrack
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -11,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // replace is a process that puts one mapping in the place of another, and grows it. The kernel grows only what is one mapping.
@@ -33,7 +36,7 @@ func replace() error {
 	}
 }
 
-// allocate is a process that maps and fills so many pages for each byte that it reads.
+// allocate is a process that maps and fills so many pages, and attaches a segment, for each byte that it reads.
 func allocate(pages ...int) error {
 	for _, n := range pages {
 		fmt.Println("ready")
@@ -46,6 +49,14 @@ func allocate(pages ...int) error {
 		}
 		for i := 0; i < len(m); i += pageSize {
 			m[i] = 1
+		}
+		id, err := unix.SysvShmGet(unix.IPC_PRIVATE, pageSize, 0o600)
+		if err != nil {
+			return err
+		}
+		_, err = unix.SysvShmAttach(id, 0, 0)
+		if _, rerr := unix.SysvShmCtl(id, unix.IPC_RMID, nil); err != nil || rerr != nil {
+			return errors.Join(err, rerr)
 		}
 	}
 	fmt.Println("ready")
@@ -165,24 +176,45 @@ func TestNewMappings(t *testing.T) {
 	}
 }
 
-// Each stop starts the timeout of a socket again, which would then never end.
-func TestTimeoutStartsAgainOnce(t *testing.T) {
-	pid, step := start(t, "receiving")
-	tr := newTracker(t)
-	tr.Look([]int{pid})
-	if tr.unable != nil {
-		t.Skip(tr.unable)
+// scatter makes many mappings.
+func scatter() error {
+	m, err := anonymous(2 * manyMappings * pageSize)
+	for at := 0; at < len(m) && err == nil; at += 2 * pageSize {
+		err = unix.Mprotect(m[at:at+pageSize], unix.PROT_NONE)
 	}
-	first := tr.watched[pid].stops
-	step()
-	step()
-	var compared uint64
-	for _, c := range tr.Look([]int{pid})[0].Changes {
-		if !c.Sure {
-			compared += c.Pages
-		}
-	}
-	if stops := tr.watched[pid].stops; stops != first || compared < leastRegistered*4 {
-		t.Errorf("%d more stops, and %d pages to compare", stops-first, compared)
+	return err
+}
+
+// Each stop starts the timeout of a socket again, which would then never end, and lasts the longer the more mappings there are.
+func TestCostlyStopIsTheLast(t *testing.T) {
+	for _, what := range []string{"receiving", "scattered"} {
+		t.Run(what, func(t *testing.T) {
+			pid, step := start(t, what)
+			tr := newTracker(t)
+			tr.Look([]int{pid})
+			if tr.unable != nil {
+				t.Skip(tr.unable)
+			}
+			step()
+			step()
+			var compared uint64
+			for _, c := range tr.Look([]int{pid})[0].Changes {
+				if !c.Sure {
+					compared += c.Pages
+				}
+			}
+			segments := 0
+			maps, _ := proc.Maps(pid)
+			for m := range maps {
+				if m.Shared() && strings.HasPrefix(m.Path, "/SYSV") {
+					if segments++; tr.Protect(SharedMapping{pid, m.Start, m.End}) == nil {
+						t.Error("a new segment was protected")
+					}
+				}
+			}
+			if stops := tr.watched[pid].stops; stops != 1 || segments != 2 || compared < leastRegistered*4 {
+				t.Errorf("%d stops, %d segments, and %d pages to compare", stops, segments, compared)
+			}
+		})
 	}
 }

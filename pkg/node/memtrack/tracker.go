@@ -54,7 +54,7 @@ type watched struct {
 	fd     int    // its userfaultfd, -1: none
 	stops  int    // how often it was stopped to register mappings
 	failed int    // and how often in vain
-	timed  bool   // a stop has started one of its timeouts again, which more stops could put off for good
+	costly bool   // see register
 	direct bool   // a device may write into it
 }
 
@@ -192,8 +192,8 @@ func (t *Tracker) process(pid int, running bool) (Process, error) {
 		}
 		return p, err
 	}
-	if running && t.mayStop(w) && (w.fd < 0 || !w.timed && t.wantsRegistering(pid)) {
-		if err := t.register(w, SharedMapping{Pid: pid}); err != nil {
+	if running && t.mayStop(w) && (w.fd < 0 || t.wantsRegistering(pid)) {
+		if err := t.register(w, pid); err != nil {
 			t.log.Debug("a process can't be watched: its memory is compared", "pid", pid, "err", err)
 		}
 	}
@@ -229,7 +229,7 @@ func (t *Tracker) process(pid int, running bool) (Process, error) {
 }
 
 func (t *Tracker) mayStop(w *watched) bool {
-	return t.unable == nil && !w.direct && w.stops < maxStops && w.failed < maxFailed
+	return t.unable == nil && !w.direct && w.stops < maxStops && w.failed < maxFailed && (w.fd < 0 || !w.costly)
 }
 
 // wantsRegistering tells whether a process has enough unwatched pages to stop it for, or no watched ones: then it runs another program.
@@ -256,7 +256,7 @@ func (t *Tracker) wantsRegistering(pid int) bool {
 }
 
 // register has the opener run [register].
-func (t *Tracker) register(w *watched, m SharedMapping) (err error) {
+func (t *Tracker) register(w *watched, pid int) (err error) {
 	if t.opener == nil {
 		if t.opener, err = startOpener(t.command); err != nil {
 			t.unable = err
@@ -264,9 +264,9 @@ func (t *Tracker) register(w *watched, m SharedMapping) (err error) {
 			return err
 		}
 	}
-	fd, anew, err := t.opener.register(m, w.fd)
+	fd, costly, err := t.opener.register(pid, w.fd)
 	w.drop()
-	if w.fd, w.stops, w.timed = fd, w.stops+1, w.timed || anew; err != nil {
+	if w.fd, w.stops, w.costly = fd, w.stops+1, w.costly || costly; err != nil {
 		w.failed++
 	}
 	if errors.Is(err, errOpener) {

@@ -54,6 +54,12 @@ func behave(what string) error {
 		}
 		what = "allocating"
 	}
+	if what == "scattered" {
+		if err := scatter(); err != nil {
+			return err
+		}
+		what = "allocating"
+	}
 	if what == "allocating" {
 		return allocate(leastRegistered/8, leastRegistered*4)
 	}
@@ -414,7 +420,7 @@ func TestInterruptedCalls(t *testing.T) {
 	opened := 0
 	for begun := time.Now(); time.Since(begun) < time.Second; {
 		for _, pid := range family(cmd.Process.Pid) {
-			fd, _, err := register(SharedMapping{Pid: pid}, -1)
+			fd, _, err := register(pid, -1)
 			if err == nil {
 				opened++
 				unix.Close(fd)
