@@ -135,6 +135,8 @@ func TestWorldStopDuringAStart(t *testing.T) {
 		w.do("wait 30s")
 		w.want(4, "stop a --dry-run", "is offline")
 		w.want(4, "stop a", "is offline")
+		w.want(4, "destroy a", "it may be running")
+		w.want(0, "list", "unknown")
 	})
 }
 

@@ -49,12 +49,12 @@ With -j the document is an array of records, or with -o of objects with just the
 			}
 			docs, err := listed(ctx, a, args, node)
 			docs = slices.DeleteFunc(docs, func(d lookup.ContainerDoc) bool {
-				running := d.State == cluster.ContainerRunning
+				running := d.State == cluster.ContainerRunning || d.Transition() == "stopping"
 				switch {
 				case !filter.match(d) || !d.Spec.HasTags(tags):
 					return true
 				case stopped:
-					return d.State != cluster.ContainerStopped
+					return running || d.State != cluster.ContainerStopped
 				case all || len(args) > 0:
 					return false
 				}

@@ -202,7 +202,7 @@ func (s *Server) DestroyContainer(ctx context.Context, r *vzpb.ContainerOpReques
 		if err := cmp.Or(record.NothingKept(*c), record.NothingGiven(*c)); err != nil {
 			return err
 		}
-		if (c.State == cluster.ContainerRunning || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {
+		if (c.State == cluster.ContainerRunning || c.Transition() == "stopping" || c.Want == cluster.WantRunning && c.Failed != c.RunGen) && !r.Force {
 			if n, _ := tx.Nodes().Get(c.Node); c.Status(n.State) == cluster.ContainerUnknown {
 				return rpcerr.Refuse("container %s: it may be running, its node %s does not report; destroy it with --force", record.Label(*c), c.Node)
 			}
