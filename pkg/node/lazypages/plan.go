@@ -14,12 +14,15 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/checkpoint-restore/go-criu/v7/crit/images/vma"
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/criu/pagemap"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
 // plan is what belongs into each process, by its id in the container.
@@ -61,7 +64,7 @@ func makePlan(images string, store *pagestore.Store, late *pagestore.Late, to st
 			segments = append(segments, p)
 			continue
 		}
-		if p.areas, err = pagemap.Areas(filepath.Join(images, fmt.Sprintf("mm-%d.img", n))); err != nil {
+		if err = p.readAreas(filepath.Join(images, fmt.Sprintf("mm-%d.img", n))); err != nil {
 			return nil, nil, err
 		}
 		processes[n] = p
@@ -143,10 +146,24 @@ type planner struct {
 	begun *pagesImage // that is there already; nil: none
 	pages pagemap.Map
 	areas []pagemap.Area
-	now   spans // what CRIU restores although it could come later
+	wiped map[uint64]bool // the areas with MADV_WIPEONFORK, by their start
+	now   spans           // what CRIU restores although it could come later
 	lazy  spans
 
 	unwritten []pagemap.Entry // of a process: what its image of pages is to have
+}
+
+func (p *planner) readAreas(image string) (err error) {
+	if p.areas, err = pagemap.Areas(image); err != nil {
+		return err
+	}
+	p.wiped = map[uint64]bool{}
+	return criuimg.Edit(image, criuimg.Mappings, &vma.VmaEntry{}, func(a *vma.VmaEntry) bool {
+		if a.GetMadv()&(1<<unix.MADV_WIPEONFORK) != 0 {
+			p.wiped[a.GetStart()] = true
+		}
+		return false
+	})
 }
 
 func compareAreas(a, b pagemap.Area) int {
@@ -365,11 +382,12 @@ func (p *planner) addLazy(start, end uint64, hot bool) {
 		}
 	}
 	if start < end {
-		p.lazy = append(p.lazy, span{start, end, start, hot})
+		p.lazy = append(p.lazy, span{start, end, start, hot, p.wiped[p.areas[0].Start]})
 	}
 }
 
-// The plan's file: for each process its id, the number of spans, and of each span start and end; a start with the lowest bit is that of a hot one.
+// The plan's file: for each process its id, the number of spans, and of each span start and end; a start with the lowest bit is that of a hot one,
+// and with the next bit that of a wiped one.
 func appendSpans(b []byte, id uint64, s spans) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint64(le.AppendUint64(b, id), uint64(len(s)))
@@ -377,6 +395,9 @@ func appendSpans(b []byte, id uint64, s spans) []byte {
 		start := r.start
 		if r.hot {
 			start |= 1
+		}
+		if r.wiped {
+			start |= 2
 		}
 		b = le.AppendUint64(le.AppendUint64(b, start), r.end)
 	}
@@ -399,7 +420,7 @@ func readPlan(path string) (plan, error) {
 		s := make(spans, n)
 		for i := range s {
 			start := le.Uint64(b)
-			s[i] = span{start &^ 1, le.Uint64(b[8:]), start &^ 1, start&1 != 0}
+			s[i] = span{start &^ 3, le.Uint64(b[8:]), start &^ 3, start&1 != 0, start&2 != 0}
 			b = b[16:]
 		}
 		p[id] = s

@@ -48,7 +48,8 @@ func TestPlan(t *testing.T) {
 			}
 			mm = append(mm, byte(v))
 		}
-		mm = append(mm, 6<<3, 0x22) // private, anonymous
+		mm = append(mm, 3<<3, 0, 4<<3, 0, 5<<3, 0, 7<<3, 0, 8<<3, 0) // the other required fields
+		mm = append(mm, 6<<3, 0x22)                                  // private, anonymous
 		mm[at-2] = byte(len(mm) - at + 1)
 	}
 	mm[8] = byte(len(mm) - 12)
@@ -101,7 +102,7 @@ func TestPlan(t *testing.T) {
 			t.Fatal(err)
 		}
 		got, err := readPlan(file)
-		want := plan{7: {{page(10), page(12), page(10), false}, {page(12), page(14), page(12), false}, {page(30), page(31), page(30), false}}}
+		want := plan{7: {{page(10), page(12), page(10), false, false}, {page(12), page(14), page(12), false, false}, {page(30), page(31), page(30), false, false}}}
 		if err != nil || !reflect.DeepEqual(got, want) {
 			t.Errorf("planned %v, %v\nwant    %v", got, err, want)
 		}

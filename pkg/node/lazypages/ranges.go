@@ -9,6 +9,7 @@ type span struct {
 	start, end uint64 // addresses now
 	image      uint64 // address of start when the process was frozen
 	hot        bool   // somebody worked with it shortly before
+	wiped      bool   // a child gets zeros (MADV_WIPEONFORK)
 }
 
 // spans are sorted and don't overlap.
@@ -35,7 +36,7 @@ func (s spans) within(lo, hi uint64) (out spans) {
 
 func (r span) cut(lo, hi uint64) span {
 	lo, hi = max(lo, r.start), min(hi, r.end)
-	return span{lo, hi, r.image + lo - r.start, r.hot}
+	return span{lo, hi, r.image + lo - r.start, r.hot, r.wiped}
 }
 
 // remove takes start to end out of the spans.

@@ -20,7 +20,7 @@ var errUnregistered = errors.New("the process has moved memory with missing page
 // removals is what a space has to know of memory that was given back. Its lock is [space.use].
 type removals struct {
 	counts map[uint64]int // by block
-	loose  spans          // unregistered, maybe after a move whose event has not been read
+	loose  spans          // unregistered, since the last moment at which no event was in flight
 }
 
 // note follows the event of a removal.
@@ -35,22 +35,8 @@ func (r *removals) note(fd uffd.FD, start, end uint64) {
 	}
 }
 
-// settle is called between reads. If no mapping is changing now, each later move brings its registration along.
-func (r *removals) settle(fd uffd.FD) {
-	if len(r.loose) > 0 && !fd.Changing() {
-		r.loose = nil
-	}
-}
-
-// arrived follows the event of a move, and fails if that may have cost one of the missing pages.
-func (r *removals) arrived(start, end uint64, missing ...spans) error {
+// arrived follows the event of a move, and tells whether its new place may have been unregistered since.
+func (r *removals) arrived(start, end uint64) bool {
 	maps.DeleteFunc(r.counts, func(block uint64, _ int) bool { return start/removalBlock <= block && block*removalBlock < end })
-	for _, loose := range r.loose.within(start, end) {
-		for _, m := range missing {
-			if len(m.within(loose.start, loose.end)) > 0 {
-				return errUnregistered
-			}
-		}
-	}
-	return nil
+	return len(r.loose.within(start, end)) > 0
 }

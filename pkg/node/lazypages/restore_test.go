@@ -66,7 +66,7 @@ func freeze(t testing.TB, mib int, orders ...memtest.Order) *moved {
 		m.ask(o)
 	}
 	m.dump()
-	if m.store, err = lazytest.Take(m.images, filepath.Join(base, "store"), uint64(mib+mib/8+64)<<20); err != nil {
+	if m.store, err = lazytest.Take(m.images, filepath.Join(base, "store"), uint64(2*mib+mib/8+256)<<20); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = m.store.Remove() })
@@ -311,6 +311,22 @@ func TestMovesToUnregisteredMemory(t *testing.T) {
 	}
 	m.until("it has answered", func() bool { return m.Orders.Load() == 1 })
 	m.ask(memtest.OrderAll)
+	m.right()
+}
+
+func TestThreadsMoveMemory(t *testing.T) { whileFilling(t, memorder.Realloc) }
+
+func TestWipeOnFork(t *testing.T) { whileFilling(t, memorder.Wiped) }
+
+func whileFilling(t *testing.T, o memtest.Order) {
+	m := freeze(t, 16, memorder.Scatter)
+	m.Give(o)
+	k, err := m.restore(nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	m.until("it has answered", func() bool { return m.Orders.Load() == 2 })
+	<-k.Ended()
 	m.right()
 }
 

@@ -48,6 +48,7 @@ type space struct {
 	// use is held for reading while pages are copied, and for writing while events are read: the process goes on as soon as its event was read, and
 	// what was still being copied then would come to the wrong place.
 	use      sync.RWMutex
+	changes  changes
 	removals removals
 
 	mu     sync.Mutex
@@ -66,8 +67,8 @@ func (s *space) clone(id, fd int) *space {
 	c.uffd.Store(int32(fd))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.hot.add(s.hot...)
-	c.cold.add(s.cold...)
+	wiped := func(r span) bool { return r.wiped }
+	c.hot, c.cold = slices.DeleteFunc(slices.Clone(s.hot), wiped), slices.DeleteFunc(slices.Clone(s.cold), wiped)
 	return c
 }
 
@@ -83,71 +84,6 @@ func (s *space) change(event uint8, args [3]uint64) {
 			left.move(args[0], args[1], args[2])
 		}
 	}
-}
-
-// follow shows an event that has just been read to [removals].
-func (s *space) follow(event uint8, args [3]uint64) error {
-	switch event {
-	case uffd.EventRemove:
-		s.removals.note(uffd.FD(s.fd()), args[0], args[1])
-	case uffd.EventRemap:
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return s.removals.arrived(args[1], args[1]+args[2], s.hot, s.cold)
-	}
-	return nil
-}
-
-// listen reads what the kernel has to say: threads that miss pages, and changes of the mappings. fork takes over what was forked off. With
-// again, somebody still waits, and there is nothing more to be read.
-func (s *space) listen(fork func(parent *space, fd int) error) (again bool, err error) {
-	defer s.reclaim.enter()()
-	s.use.Lock()
-	defer s.use.Unlock()
-	if s.fd() < 0 {
-		return false, nil
-	}
-	for more := true; more; {
-		if more, err = s.read(fork); err == nil {
-			err = s.retry()
-		}
-		if err != nil {
-			return false, err
-		}
-	}
-	return len(s.missed) > 0, nil
-}
-
-// read reads some events.
-func (s *space) read(fork func(parent *space, fd int) error) (more bool, err error) {
-	buf := make([]byte, 16*uffd.MessageSize)
-	s.removals.settle(uffd.FD(s.fd()))
-	s.mark.n.Add(1)
-	n, err := unix.Read(s.fd(), buf)
-	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
-		s.mark.n.Add(^uint32(0))
-		return errors.Is(err, unix.EINTR), nil
-	}
-	if err != nil || n < uffd.MessageSize {
-		return false, fmt.Errorf("read userfaultfd: %d bytes, %w", n, err)
-	}
-	for b := buf[:n]; len(b) >= uffd.MessageSize; b = b[uffd.MessageSize:] {
-		switch event, args := uffd.Decode(b); event {
-		case uffd.EventFault:
-			s.missed = append(s.missed, args[1]&^(pageSize-1))
-		case uffd.EventFork:
-			err = fork(s, int(uint32(args[0])))
-		default:
-			err = s.tell(word{Op: opChanged, Memory: s.id, Event: event, Args: args}, -1)
-			s.change(event, args)
-			err = errors.Join(err, s.follow(event, args))
-		}
-		if err != nil {
-			return false, err // with the mark set
-		}
-	}
-	s.mark.n.Add(^uint32(0))
-	return true, nil
 }
 
 // retry gives pages to those who wait for them.
@@ -257,6 +193,9 @@ func (s *space) step() (more bool, err error) {
 	defer s.reclaim.enter()()
 	s.use.RLock()
 	defer s.use.RUnlock()
+	if s.unsettled() {
+		return true, unix.EAGAIN
+	}
 	r, left, ok := s.take()
 	if !ok {
 		return false, nil

@@ -199,6 +199,9 @@ type memory struct {
 	times  []uint32 // how often each page was written
 	child  bool     // this is a child's
 	report *Report
+
+	pieces []*memory // see memorder.Scatter
+	wiped  *memory
 }
 
 const name, seals = "memtest", unix.F_SEAL_GROW | unix.F_SEAL_SHRINK

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"unsafe"
 
+	"golang.org/x/sync/errgroup"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/memorder"
@@ -21,6 +22,12 @@ func (m *memory) remap(o Order) error {
 		return purge()
 	case memorder.Compact:
 		return m.compact(int(o / memorder.Again))
+	case memorder.Scatter:
+		return m.scatter()
+	case memorder.Realloc:
+		return m.realloc()
+	case memorder.Wiped:
+		return m.wiped.forkEmpty()
 	}
 	return nil
 }
@@ -70,4 +77,53 @@ func (m *memory) compact(again int) error {
 		}
 	}
 	return nil
+}
+
+func (m *memory) scatter() (err error) {
+	if m.wiped, err = mapMemory(m.report, 0, len(m.mem), -1, unix.MAP_PRIVATE|unix.MAP_ANON); err != nil {
+		return err
+	}
+	for range 1024 {
+		piece, err := mapMemory(m.report, 0, 32*pageSize, -1, unix.MAP_PRIVATE|unix.MAP_ANON)
+		if err != nil {
+			return err
+		}
+		for range len(m.pieces) % 3 { // neighbours differ
+			for p := range piece.times {
+				piece.write(p)
+			}
+		}
+		m.pieces = append(m.pieces, piece)
+	}
+	return unix.Madvise(m.wiped.mem, unix.MADV_WIPEONFORK)
+}
+
+func (m *memory) realloc() error {
+	var threads errgroup.Group
+	const n = 4
+	runtime.GOMAXPROCS(2 * n)
+	for first := range n {
+		threads.Go(func() error {
+			for i := first; i < 4*len(m.pieces); i += n {
+				p := m.pieces[i%len(m.pieces)]
+				size := uintptr(len(p.mem))
+				at, err := unix.MremapPtr(unsafe.Pointer(&p.mem[0]), size, nil, size+pageSize, unix.MREMAP_MAYMOVE)
+				if err != nil {
+					return fmt.Errorf("grow memory: %w", err)
+				}
+				p.mem = unsafe.Slice((*byte)(at), size+pageSize)
+			}
+			return nil
+		})
+	}
+	err := threads.Wait()
+	for _, p := range m.pieces {
+		p.checkAll()
+	}
+	return err
+}
+
+// forkEmpty has a child check that it has only zeros. It touches nothing before.
+func (m *memory) forkEmpty() error {
+	return (&memory{mem: m.mem, times: make([]uint32, len(m.times)), report: m.report}).fork()
 }

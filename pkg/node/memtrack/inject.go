@@ -70,6 +70,9 @@ func hold(pid int, run func() error) (anew bool, err error) {
 
 // stopAll stops the threads of a process and returns those that it holds, after an error too. Their system calls will restart.
 func stopAll(pid int) (held []int, anew bool, err error) {
+	seized := make(chan int, 64)
+	defer close(seized)
+	go reap(seized)
 	deadline, seen := time.Now().Add(ptrace.StopLimit), map[int]bool{}
 	for {
 		fresh := slices.DeleteFunc(blocked.Threads([]int{pid}), func(tid int) bool { return seen[tid] })
@@ -82,6 +85,9 @@ func stopAll(pid int) (held []int, anew bool, err error) {
 			e := ptrace.Seize(tid, unix.PTRACE_O_SUSPEND_SECCOMP) // the container's filter refuses what we need
 			if e != nil && (tid == pid || hasMemory(tid)) {       // it may have another tracer
 				err = fmt.Errorf("seize: %w", e)
+			}
+			if e == nil {
+				seized <- tid
 			}
 			return e != nil // it has exited
 		})
@@ -98,6 +104,26 @@ func stopAll(pid int) (held []int, anew bool, err error) {
 		}
 		if err != nil {
 			return held, anew, err
+		}
+	}
+}
+
+// reap waits for those of the seized threads that exit, until the channel is closed. An exec waits for that, and holds a lock that the next seizure needs.
+func reap(seized <-chan int) {
+	var all []int
+	for {
+		select {
+		case tid, more := <-seized:
+			if !more {
+				return
+			}
+			all = append(all, tid)
+		case <-time.After(5 * time.Millisecond):
+			for _, tid := range all {
+				if !hasMemory(tid) { // of another it would take the stop
+					_, _ = unix.Wait4(tid, nil, unix.WALL|unix.WNOHANG, nil)
+				}
+			}
 		}
 	}
 }

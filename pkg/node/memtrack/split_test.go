@@ -218,3 +218,34 @@ func TestCostlyStopIsTheLast(t *testing.T) {
 		})
 	}
 }
+
+// execute is a process with many threads that executes itself again and again.
+func execute() error {
+	for range 16 {
+		go func() {
+			runtime.LockOSThread()
+			time.Sleep(time.Hour)
+		}()
+	}
+	if len(os.Args) == 1 {
+		fmt.Println("ready")
+	}
+	time.Sleep(rand.N(5 * time.Millisecond))
+	return unix.Exec("/proc/self/exe", []string{"again", "again"}, os.Environ())
+}
+
+// An exec waits until the other threads are reaped, and meanwhile no further one can be seized.
+func TestStopDuringAnExec(t *testing.T) {
+	pid, _ := start(t, "executing")
+	for range 200 {
+		tr := newTracker(t)
+		if tr.unable != nil {
+			t.Skip(tr.unable)
+		}
+		if tr.Look([]int{pid}); tr.unable != nil {
+			_ = tr.opener.cmd.Process.Kill()
+			t.Fatal(tr.unable)
+		}
+		tr.Close()
+	}
+}

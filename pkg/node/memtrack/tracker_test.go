@@ -45,6 +45,9 @@ func behave(what string) error {
 	if what == "kinds" {
 		return kinds()
 	}
+	if what == "executing" {
+		return execute()
+	}
 	if what == "replacing" {
 		return replace()
 	}

@@ -16,7 +16,7 @@ import (
 // rest: a thread's image has thousands of numbers for its vector registers.
 type Field []protowire.Number
 
-// Parts of core-ID.img, and of files.img.
+// Parts of core-ID.img, of files.img, and of mm-ID.img.
 var (
 	Processor     = Field{2} // x86
 	Registers     = Field{2, 2}
@@ -24,6 +24,8 @@ var (
 	ThreadCgroups = Field{5, 16}
 
 	Inotify = Field{13}
+
+	Mappings = Field{14}
 )
 
 var errDamaged = errors.New("a damaged message")
