@@ -18,8 +18,8 @@ type change struct {
 	event uint8
 	args  [3]uint64
 
-	read int // in which call it came
-	// Of a move: the call that has let its thread return. 0 if none has, as with MREMAP_DONTUNMAP.
+	read int // its number. Events of one call need not be concurrent: the kernel lets each thread go on at once
+	// Of a move: the event that has let its thread return. 0 if none has, as with MREMAP_DONTUNMAP.
 	returned int
 }
 
@@ -30,8 +30,9 @@ type changes struct {
 	open  []*change // moves whose unmapping has not come
 }
 
-// add takes an event of the present read. It returns false for one that is to be applied at once. missing: it is a move from or to missing pages.
+// add takes the next event. It returns false for one that is to be applied at once. missing: it is a move from or to missing pages.
 func (c *changes) add(event uint8, args [3]uint64, missing bool) bool {
+	c.reads++
 	if event == uffd.EventUnmap && c.ends(args[0], args[1]) {
 		return true
 	}
@@ -60,7 +61,7 @@ func (c *changes) ends(start, end uint64) bool {
 	return found >= 0
 }
 
-// release returns the held events in order. Each move becomes two: out of the address space, and into its new place when all others of that read have left theirs.
+// release returns the held events in order. Each move becomes two: out of the address space, and into its new place when its thread returned.
 func (c *changes) release() []change {
 	var all, arrivals []change
 	outside := uint64(1) << 62

@@ -17,15 +17,14 @@ func TestOrderOfChanges(t *testing.T) {
 	}{
 		"the end of a move comes late": {[][]change{{move(x, y)}, {move(z, x)}, {unmap(z)}, {unmap(x)}}, [][2]uint64{{x, z}, {y, x}}},
 		"a move comes late":            {[][]change{{move(z, x)}, {move(x, y)}, {unmap(z)}, {unmap(x)}}, [][2]uint64{{x, z}, {y, x}}},
-		"an unmapping comes late":      {[][]change{{move(z, x)}, {unmap(z), unmap(x)}}, [][2]uint64{{x, z}}},
-		"one thread goes on":           {[][]change{{move(z, y)}, {unmap(z)}, {move(y, w)}, {unmap(y)}, {unmap(x)}}, [][2]uint64{{w, z}}},
+		"an unmapping comes late":      {[][]change{{move(z, x)}, {unmap(x), unmap(z)}}, [][2]uint64{{x, z}}},
+		"one thread goes on":           {[][]change{{move(z, y)}, {unmap(z), move(y, w)}, {unmap(y)}, {unmap(x)}}, [][2]uint64{{w, z}}},
 		"the old place stays mapped":   {[][]change{{move(z, y)}, {move(y, w)}}, [][2]uint64{{x, x}, {w, z}}},
 		"two leave the same place": {
 			[][]change{{move(x, y)}, {move(z, x)}, {unmap(z)}, {move(x, w)}, {unmap(x)}, {move(w, z)}, {unmap(w), unmap(x)}}, [][2]uint64{{y, x}, {z, z}}},
 	} {
 		s := &space{cold: spans{{start: x, end: x + 1, image: x}, {start: z, end: z + 1, image: z}}}
 		for _, read := range c.reads {
-			s.changes.reads++
 			for _, e := range read {
 				s.changes.add(e.event, e.args, true)
 			}

@@ -10,7 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/uffd"
 )
 
-// lateEvents is how long other threads get to tell of their changes, before one that has moved missing pages is let go.
+// lateEvents is how long a read waits while events are held, so that other threads can tell of their changes before one that has moved is let go.
 const lateEvents = 500 * time.Microsecond
 
 // listen reads what the kernel has to say: threads that miss pages, and changes of the mappings. fork takes over what was forked off. With
@@ -85,7 +85,6 @@ func (s *space) read(fork func(parent *space, fd int) error) (more bool, err err
 	if err != nil || n < uffd.MessageSize {
 		return false, fmt.Errorf("read userfaultfd: %d bytes, %w", n, err)
 	}
-	s.changes.reads++
 	for b := buf[:n]; len(b) >= uffd.MessageSize; b = b[uffd.MessageSize:] {
 		switch event, args := uffd.Decode(b); event {
 		case uffd.EventFault:
