@@ -122,6 +122,13 @@ func TestWorldSilentNodeHidesNoRefusal(t *testing.T) {
 	})
 }
 
+func TestWorldDryRunSaysWhyAStartIsUnchecked(t *testing.T) {
+	inWorld(t, checkingNodes, func(w *world) {
+		w.do("power-off n1")
+		w.want(0, "create c --ostemplate t --cpus 0.01 --ram 32M --diskspace 64M --on n1 --count 2 --start --dry-run", "cannot be checked on node n1: ")
+	})
+}
+
 func TestWorldStopDuringAStart(t *testing.T) {
 	inWorld(t, checkingNodes, func(w *world) {
 		w.create("a --on n3")

@@ -160,7 +160,7 @@ func (s *Server) tryStarts(ctx context.Context, planned []cluster.Container) []t
 				p := preflight{Server: s}
 				err := p.refuseStart(ctx, planned[i], node, vzpb.CheckStartRequest_TRIAL)
 				if rpcerr.Retryable(err) {
-					p.warn("the start on %s was not checked: the node has not answered in time", node)
+					p.warn("%s", rpcerr.Message(err))
 					err = nil
 				}
 				trials[i] = trial{err, p.warnings}
