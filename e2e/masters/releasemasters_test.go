@@ -36,6 +36,12 @@ func TestCommandsWithReleasedMasters(t *testing.T) {
 		}
 		return fmt.Errorf("it is %s", n.State)
 	})
+	run("failover a --dry-run")
+	run("create c --ostemplate busybox --cpus 0.05 --ram 64M --diskspace 64M --count 2 --start --dry-run")
+	var left []struct{ Node string }
+	if err := c.JSON(ctx, &left, "list"); err != nil || len(left) != 2 || left[0].Node != "n1" {
+		t.Fatalf("after the dry runs: %v, %v", left, err)
+	}
 	for _, flags := range []string{"--dry-run", "--host-is-off --yes"} {
 		if out := run("node recover n1 " + flags); !strings.Contains(out, "2 of 2") {
 			t.Fatal(out)
