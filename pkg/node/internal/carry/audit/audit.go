@@ -70,6 +70,7 @@ type difference struct {
 	subject, field string
 	was, is        string
 	source, target map[string]string // all fields of the subject
+	subjects       Facts             // all of the source
 }
 
 const (
@@ -123,7 +124,7 @@ func (all differences) Error() string {
 
 func compare(source, target Facts) (found differences) {
 	for _, subject := range union(source, target) {
-		d := difference{subject: subject, source: source[subject], target: target[subject]}
+		d := difference{subject: subject, source: source[subject], target: target[subject], subjects: source}
 		if d.source == nil || d.target == nil {
 			if d.field = presence; !allowed(d) {
 				found = append(found, d)

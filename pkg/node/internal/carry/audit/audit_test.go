@@ -44,6 +44,17 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+func TestOnlyAPeerThatHasExitedMayChange(t *testing.T) {
+	for state, want := range map[string]int{"Z": 0, "S": 1} {
+		with := func(peer string) Facts {
+			return Facts{"thread 1 descriptor 3": {"getsockopt/SO_PEERCRED/pid": peer}, "thread 2": {"stat/state": state}}
+		}
+		if found := compare(with("2"), with("1")); len(found) != want {
+			t.Errorf("a peer in state %s: %v", state, found)
+		}
+	}
+}
+
 func TestOnlyRoutingSocketsMayBecomeReadable(t *testing.T) {
 	for protocol, want := range map[int]string{unix.NETLINK_ROUTE: "", unix.NETLINK_GENERIC: `(socket of domain 16, type 3): poll was "0", is "1"`} {
 		fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, protocol)

@@ -138,7 +138,9 @@ func routingNews(d difference) bool {
 	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_NETLINK) && protocol == "" && d.was == "0" && d.is == strconv.Itoa(unix.POLLIN)
 }
 
-func peerGone(d difference) bool { return d.was == outside }
+func peerGone(d difference) bool {
+	return d.was == outside || zombie(difference{source: d.subjects["thread "+d.was]})
+}
 
 var autobound = regexp.MustCompile("^\x00[0-9a-f]{5}$")
 
