@@ -17,6 +17,12 @@ func Sleep(ctx context.Context, d time.Duration) error {
 	}
 }
 
+// ForInterrupt gives ctx a moment to end after a child process has failed. Ctrl-C reaches the whole process group, and the child's end can be
+// seen before the signal has cancelled ctx.
+func ForInterrupt(ctx context.Context) {
+	_ = Sleep(ctx, 500*time.Millisecond) // the caller asks ctx
+}
+
 // Ticks yields once in each period until ctx ends. Ticks that come while the loop's body runs count as one.
 func Ticks(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
 	return func(yield func(time.Time) bool) {

@@ -16,6 +16,7 @@ import (
 	"github.com/ulikunitz/xz/lzma"
 
 	"github.com/vzcluster/vzcluster/internal/tarfile"
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 // headSize is how much of a file identifies its format.
@@ -150,6 +151,7 @@ func (r *Root) convert(s signature, source string) (string, error) {
 		cancel()
 	}
 	if failed := cmd.Wait(); err == nil && failed != nil {
+		wait.ForInterrupt(ctx)
 		err = damaged(fmt.Errorf("%s: %w: %.300s", s.convert[0], failed, stderr.String()))
 	}
 	return file, err

@@ -15,6 +15,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 //go:embed host.sh
@@ -116,8 +118,13 @@ func (s *session) keepAlive() {
 }
 
 // interruptBy ends the session if the context ends before stop is called.
-func (s *session) interruptBy(ctx context.Context) (stop func() bool) {
-	return context.AfterFunc(ctx, func() { _ = s.cmd.Process.Kill() }) // it may have ended
+func (s *session) interruptBy(ctx context.Context) (stop func()) {
+	spare := context.AfterFunc(ctx, func() { _ = s.cmd.Process.Kill() }) // it may have ended
+	return func() {
+		if spare() && s.isClosed() && errors.Is(s.close(), ErrLost) {
+			wait.ForInterrupt(ctx)
+		}
+	}
 }
 
 // words makes a command that the shell reads as exactly these words.
