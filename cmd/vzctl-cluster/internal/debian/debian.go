@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 var suites = map[string]string{"debian-12": "bookworm", "debian-13": "trixie"}
@@ -65,6 +67,7 @@ func (r Recipe) Build(ctx context.Context, tar string, log io.Writer) error {
 	// It has mounts to undo.
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Minute
 	if err := cmd.Run(); err != nil {
+		wait.ForInterrupt(ctx)
 		return fmt.Errorf("mmdebstrap: %w; see its messages above, and check the package names and the mirror", err)
 	}
 	return nil

@@ -58,7 +58,7 @@ func templateBuild(ctx context.Context, a *app.Invocation, o *app.Order, name st
 	defer os.RemoveAll(dir)
 	tar := filepath.Join(dir, "root.tar")
 	if err := recipe.Build(ctx, tar, a.Err); err != nil {
-		return err
+		return interruption(ctx, err)
 	}
 	return templateImport(ctx, a, o, name, tar)
 }
