@@ -39,7 +39,7 @@ func TestCommandsWithReleasedMasters(t *testing.T) {
 	run("failover a --dry-run")
 	run("create c --ostemplate busybox --cpus 0.05 --ram 64M --diskspace 64M --count 2 --start --dry-run")
 	var left []struct{ Node string }
-	if err := c.JSON(ctx, &left, "list"); err != nil || len(left) != 2 || left[0].Node != "n1" {
+	if err := c.JSON(ctx, &left, "list", "-a"); err != nil || len(left) != 2 || left[0].Node != "n1" {
 		t.Fatalf("after the dry runs: %v, %v", left, err)
 	}
 	for _, flags := range []string{"--dry-run", "--host-is-off --yes"} {
