@@ -65,6 +65,14 @@ func (p *Path) Depth() int {
 	return int(p.depth)
 }
 
+// Base is the directory that [Path.Split] returns.
+func (p *Path) Base() *Path {
+	if p == nil {
+		return nil
+	}
+	return p.base
+}
+
 // Split returns p as text of at most 4000 bytes, and the directory that the text is relative to. That is the root, unless the path is longer.
 func (p *Path) Split() (base *Path, text string) {
 	if p == nil {

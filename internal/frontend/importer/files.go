@@ -35,7 +35,7 @@ func CTIDOfFiles(files ...string) string {
 
 // Describe finds the container in a root that was read from source. conf replaces its own configuration unless it is nil.
 func (m *Options) Describe(root *rootfs.Root, source string, conf []byte) (*Source, error) {
-	from, err := describeFiles(m, root, conf)
+	from, err := describeFiles(m, root, source, conf)
 	if err != nil {
 		return nil, cli.Errorf(cli.Usage, "%s: %v", source, err)
 	}
@@ -45,25 +45,29 @@ func (m *Options) Describe(root *rootfs.Root, source string, conf []byte) (*Sour
 	return from, nil
 }
 
-// ownConfig returns the configuration that came with a root.
-func ownConfig(root *rootfs.Root) (text []byte, err error) {
-	for _, read := range []func() ([]byte, error){
-		func() ([]byte, error) { return root.ReadBeside("backup.yaml", foreign.MaxConfig) },
-		func() ([]byte, error) { return root.ReadBeside("config", foreign.MaxConfig) },
-		func() ([]byte, error) { return root.ReadFile(vzdumpDir+"/pct.conf", foreign.MaxConfig) },
-	} {
-		if text, err = read(); !errors.Is(err, fs.ErrNotExist) {
-			return text, err
-		}
+// namedAsDump tells whether a root is an archive that the user calls a dump. Then vzdumpDir is not the guest's.
+func namedAsDump(root *rootfs.Root, source, prefix string) bool {
+	return root.Layout() == rootfs.Archive && strings.HasPrefix(filepath.Base(source), prefix)
+}
+
+// ownConfig returns the configuration that came with a root. It is never a file that the guest could have written.
+func ownConfig(root *rootfs.Root, source string) (text []byte, err error) {
+	if namedAsDump(root, source, "vzdump-lxc-") { // it was packed anew
+		text, err = root.ReadFile(rootfs.VzdumpConfig, foreign.MaxConfig)
+	} else {
+		text, err = root.Config(foreign.MaxConfig)
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return text, err
 	}
 	return nil, errors.New("it is a root without the configuration of a Proxmox, Incus or LXC container; give --conf. " +
 		"For OpenVZ use 'import-openvz', for a backup 'restore-backup', and for an image 'template import'")
 }
 
-func describeFiles(m *Options, root *rootfs.Root, conf []byte) (_ *Source, err error) {
+func describeFiles(m *Options, root *rootfs.Root, source string, conf []byte) (_ *Source, err error) {
 	own := conf == nil
 	if own {
-		if conf, err = ownConfig(root); err != nil {
+		if conf, err = ownConfig(root, source); err != nil {
 			return nil, err
 		}
 	}
@@ -81,7 +85,7 @@ func describeFiles(m *Options, root *rootfs.Root, conf []byte) (_ *Source, err e
 	if err := checkVolumes(m, root, c, own); err != nil {
 		return nil, err
 	}
-	return &Source{Container: c, Size: uint64(root.Size()), Files: filesOf(root, skip)}, nil
+	return &Source{Container: c, Size: uint64(root.Size()), Files: filesOf(root, root.Layout() == rootfs.Vzdump || namedAsDump(root, source, "vzdump-"), skip)}, nil
 }
 
 // checkVolumes refuses a source that lacks the files of a volume. An empty directory may be a volume that is not mounted.
@@ -112,15 +116,15 @@ func checkVolumes(m *Options, root *rootfs.Root, c *foreign.Container, own bool)
 	return nil
 }
 
-// filesOf yields the entries of a root, but for vzdump's own and what is in the directories skip.
-func filesOf(root *rootfs.Root, skip []string) Files {
+// filesOf yields the entries of a root, but for what is in the directories skip and, of a dump, vzdump's own.
+func filesOf(root *rootfs.Root, dump bool, skip []string) Files {
 	var skipped []func(*fstree.Path, bool) (*fstree.Path, bool)
 	for _, dir := range skip {
 		skipped = append(skipped, fstree.Below(dir[1:]))
 	}
 	return func(_ context.Context, add func(*fstree.Entry) error, _ func() error) error {
 		return root.Walk(func(e *fstree.Entry) error {
-			if e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
+			if dump && e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
 				return nil
 			}
 			for _, below := range skipped {

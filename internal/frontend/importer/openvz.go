@@ -31,7 +31,7 @@ func (m *Importer) ImportAny(ctx context.Context, root *rootfs.Root, source stri
 	for _, warning := range root.Warnings() {
 		m.Warn("%s", warning)
 	}
-	if !isOpenVZ(root, conf) {
+	if !isOpenVZ(root, source, conf) {
 		from, err := m.Describe(root, source, conf)
 		if err != nil {
 			return r, err
@@ -50,6 +50,7 @@ func (m *Importer) ImportAny(ctx context.Context, root *rootfs.Root, source stri
 
 // ImportOpenVZ makes a container of a root that was read from source. With a nil conf the root is a vzdump archive, which has one.
 func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source string, conf openvz.Config) (r Result, err error) {
+	dump := conf == nil || namedAsDump(root, source, "vzdump-")
 	if conf == nil {
 		if conf, err = vzdumpConfig(root); err != nil {
 			return r, cli.Errorf(cli.Usage, "%s: %v", source, err)
@@ -74,7 +75,7 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 		err = json.Unmarshal(h.SpecJson, &r.Spec)
 		return r, err
 	}
-	made, err := m.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), filesOf(root, nil))
+	made, err := m.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), filesOf(root, dump, nil))
 	if err != nil {
 		return r, err
 	}
@@ -88,8 +89,8 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 
 func vzdumpConfig(root *rootfs.Root) (openvz.Config, error) {
 	text, err := root.ReadFile(vzdumpDir+"/vps.conf", openvz.MaxConfig)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil, errors.New("it has no " + vzdumpDir + "/vps.conf, so it is no vzdump archive of OpenVZ; give --conf, or use 'import' or 'template import'")
+	if errors.Is(err, fs.ErrNotExist) || root.Layout() != rootfs.Archive { // anywhere else the guest may have written it
+		return nil, errors.New("it is no vzdump archive of OpenVZ, which has " + vzdumpDir + "/vps.conf; give --conf, or use 'import' or 'template import'")
 	}
 	if err != nil {
 		return nil, err
@@ -145,8 +146,11 @@ func (m *Options) header(ctx context.Context, source string, saved *specflags.Fl
 }
 
 // isOpenVZ tells whether conf, or else the root's own configuration, is one of OpenVZ.
-func isOpenVZ(root *rootfs.Root, conf []byte) bool {
+func isOpenVZ(root *rootfs.Root, source string, conf []byte) bool {
 	if conf == nil {
+		if !namedAsDump(root, source, "vzdump-") || namedAsDump(root, source, "vzdump-lxc-") {
+			return false
+		}
 		_, err := root.ReadFile(vzdumpDir+"/vps.conf", openvz.MaxConfig)
 		return !errors.Is(err, fs.ErrNotExist)
 	}

@@ -26,9 +26,8 @@ var ociFileRE = regexp.MustCompile(`^(index\.json|blobs/[a-z0-9]+/[a-f0-9]+)$`)
 
 // imageKind returns the file that identifies a container image; empty for anything else.
 func (s *survey) imageKind() string {
-	_, isRoot := s.owners[""]
 	switch {
-	case isRoot:
+	case s.root.found && s.root.rank <= 1: // the files at the top are the guest's, or beside its root
 	case s.top[ociLayout]:
 		return ociLayout
 	case s.top[dockerManifest]:

@@ -12,7 +12,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -43,7 +43,9 @@ type Root struct {
 	native  string // the file that walk reads, if it is in a format that nodes read
 	survey  *survey
 	guesses []string // see guessAccounts
-	prefix  string   // of the root's entries: empty, or a directory and a slash
+	isRoot  bool     // the next source is the root itself
+	layout  Layout
+	prefix  string // of the root's entries: empty, or a directory and a slash
 	ids     func(id uint32, group bool) uint32
 }
 
@@ -130,19 +132,30 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 	if inner, err = r.identify(source); err != nil || inner != "" {
 		return inner, err
 	}
-	if r.survey, err = r.scan(); err != nil {
+	st, err := os.Stat(source)
+	if err != nil {
+		return "", err
+	}
+	if r.survey, err = r.scan(r.isRoot || st.IsDir() && isCalled(source, rootDir)); err != nil {
 		return "", err
 	}
 	if kind := r.survey.imageKind(); kind != "" {
+		r.isRoot = true
 		return r.flatten(kind)
 	}
-	if r.prefix, err = r.survey.root(); err == nil {
+	described := r.survey.config() != ""
+	if err = r.survey.root.check(described, r.survey.program); err == nil {
+		switch r.prefix = r.survey.root.dir; {
+		case r.survey.vzdump:
+			r.layout = Vzdump
+		case described:
+			r.layout = Beside
+		case !r.isRoot && !st.IsDir():
+			r.layout = Archive
+		}
 		return "", r.guessAccounts()
 	}
-	if !errors.Is(err, errNoRoot) {
-		return "", err
-	}
-	if member := r.survey.member(); member != "" {
+	if member := r.survey.member(); member != "" && !r.survey.root.found {
 		err = r.visit(member, func(content io.Reader) (err error) {
 			in := bufio.NewReaderSize(content, headSize)
 			head, _ := in.Peek(headSize) // most files are longer, some are not
@@ -154,6 +167,13 @@ func (r *Root) unwrap(source string) (inner string, err error) {
 		})
 	}
 	return inner, err
+}
+
+// isCalled tells whether a directory has that name, as it is given or where that leads.
+func isCalled(dir, name string) bool {
+	dir, _ = filepath.Abs(dir)
+	real, _ := filepath.EvalSymlinks(dir)
+	return filepath.Base(dir) == name || filepath.Base(real) == name
 }
 
 // visit calls f with the content of the first regular file of that name.
@@ -176,17 +196,19 @@ func (r *Root) ReadFile(name string, limit int64) ([]byte, error) {
 	return r.read(r.prefix+name, limit)
 }
 
-// ReadBeside is [Root.ReadFile] for a file beside a root that is a directory called rootfs.
-func (r *Root) ReadBeside(name string, limit int64) ([]byte, error) {
-	above, dir := path.Split(strings.TrimSuffix(r.prefix, "/"))
-	if dir != "rootfs" {
-		return nil, fs.ErrNotExist
+// Layout says what the source has besides its root.
+func (r *Root) Layout() Layout { return r.layout }
+
+// Config returns the configuration of a [Vzdump] or [Beside]. For the other layouts the error is [fs.ErrNotExist].
+func (r *Root) Config(limit int64) ([]byte, error) {
+	if name := r.survey.config(); name != "" {
+		return r.read(name, limit)
 	}
-	return r.read(above+name, limit)
+	return nil, fs.ErrNotExist
 }
 
 // Owner is the user who owns the root's programs, as the source has it.
-func (r *Root) Owner() uint32 { return r.survey.owners[r.prefix] }
+func (r *Root) Owner() uint32 { return r.survey.root.owner }
 
 // MapIDs has [Root.Walk] translate IDs with f, and not guess how they were shifted.
 func (r *Root) MapIDs(f func(id uint32, group bool) uint32) { r.ids = f }
@@ -202,7 +224,7 @@ func (r *Root) read(name string, limit int64) (data []byte, err error) {
 }
 
 // HasInit tells whether the root has /sbin/init.
-func (r *Root) HasInit() bool { return r.survey.inits[r.prefix] }
+func (r *Root) HasInit() bool { return r.survey.root.init }
 
 // Size is the size of its files together without their holes, in bytes.
 func (r *Root) Size() int64 { return r.survey.bytes }
@@ -221,7 +243,7 @@ func (r *Root) Warnings() []string {
 // Walk visits the root's entries, with paths relative to it. Device nodes in /dev are left out, since the host provides them, and so are those
 // of [Root.Warnings]. IDs are shifted back if the root is that of a container with a user namespace.
 func (r *Root) Walk(visit func(*fstree.Entry) error) error {
-	relative, unshift := r.relative(), fstree.Shift{From: fstree.IDRange{Base: r.survey.shift(r.prefix)}, Map: r.ids}
+	relative, unshift := r.relative(), fstree.Shift{From: fstree.IDRange{Base: r.survey.shift()}, Map: r.ids}
 	devices := map[fstree.Path]fstree.Entry{} // that were left out
 	return r.walk(func(e *fstree.Entry) error {
 		var inside bool
@@ -258,7 +280,7 @@ func (r *Root) relative() func(*fstree.Path) (*fstree.Path, bool) {
 
 // Template returns a file that nodes can unpack. That is the source itself if possible, so that its digest stays the same.
 func (r *Root) Template() (string, error) {
-	if r.native != "" && r.prefix == "" && !r.survey.irregular && !r.names.foreign && r.survey.shift("") == 0 {
+	if r.native != "" && r.prefix == "" && !r.survey.irregular && !r.names.foreign && r.survey.shift() == 0 {
 		return r.native, nil
 	}
 	f, err := os.CreateTemp(r.temp, "")

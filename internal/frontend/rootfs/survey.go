@@ -1,10 +1,8 @@
 package rootfs
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"regexp"
 	"slices"
@@ -14,40 +12,36 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-const (
-	// maxEntries is what nodes unpack at most.
-	maxEntries = 4 << 20
-	// maxDepth is how many directories may lie above the root.
-	maxDepth = 8
-)
+// maxEntries is what nodes unpack at most.
+const maxEntries = 4 << 20
 
 var (
-	// markerRE matches the programs that mark a root. Its first group is the root's directory.
-	markerRE = regexp.MustCompile(`^((?:[^/]+/)*?)(?:usr/)?(sbin/init|bin/sh|bin/bash|bin/busybox|lib/systemd/systemd)$`)
 	// programRE matches where a root without init and shell has its program.
 	programRE = regexp.MustCompile(`^([^/]+|(bin|sbin|usr|opt|app|srv|ko-app)/.*)$`)
 	memberRE  = regexp.MustCompile(`(?i)\.(tar(\.[a-z0-9]+)?|t[gx]z|tbz2?|tzst|squashfs|sqfs|hdd?s?|qcow2|raw|img)$`)
 
 	errTooManyEntries = fmt.Errorf("it has more than %d entries", maxEntries)
-
-	errNoRoot = errors.New("no root file system in it: no directory has sbin/init or bin/sh; " +
-		"give a tar, directory, squashfs or container image of a whole distribution")
 )
 
 // survey is what one pass over all entries has found.
 type survey struct {
 	bytes     int64
-	owners    map[string]uint32 // for each directory that may be a root: the owner of its first marker
-	inits     map[string]bool   // those with sbin/init
-	program   bool              // the top has an ELF executable
-	irregular bool              // nodes would refuse an entry
-	refused   []*fstree.Path    // device nodes that no container may have
-	top       map[string]bool   // the files that identify a container image
-	members   []string          // archives and disk images inside
+	root      place
+	vzdump    bool
+	configs   map[string]bool // the files that are named as one beside a root is
+	program   bool            // the top has an ELF executable
+	irregular bool            // nodes would refuse an entry
+	refused   []*fstree.Path  // device nodes that no container may have
+	top       map[string]bool // the files that identify a container image
+	members   []string        // archives and disk images inside
 }
 
-func (r *Root) scan() (*survey, error) {
-	s := &survey{owners: map[string]uint32{}, inits: map[string]bool{}, top: map[string]bool{}}
+// scan reads all entries. isRoot says that the source is known to be a root and nothing else.
+func (r *Root) scan(isRoot bool) (*survey, error) {
+	s := &survey{configs: map[string]bool{}, top: map[string]bool{}}
+	if isRoot {
+		s.root = top
+	}
 	entries := 0
 	return s, r.walk(func(e *fstree.Entry) error {
 		if entries++; entries > maxEntries {
@@ -56,6 +50,11 @@ func (r *Root) scan() (*survey, error) {
 		if e.DataSize() > r.limit-s.bytes {
 			return r.tooLarge()
 		}
+		if entries == 1 && !isRoot && e.IsRegular() && shallow(e.Path) == VzdumpConfig {
+			s.root, s.vzdump = top, true
+		} else {
+			s.root.add(e)
+		}
 		s.bytes += e.DataSize()
 		s.add(e)
 		return r.ctx.Err()
@@ -63,8 +62,7 @@ func (r *Root) scan() (*survey, error) {
 }
 
 func (s *survey) add(e *fstree.Entry) {
-	name := shallow(e.Path)
-	switch m := markerRE.FindStringSubmatch(name); {
+	switch name := shallow(e.Path); {
 	case e.IsDevice():
 		if fstree.CheckDevice(e.Mode, e.Major, e.Minor) != nil && !fstree.HostDevice(e.Path) {
 			s.refused, s.irregular = append(s.refused, e.Path), true
@@ -72,14 +70,11 @@ func (s *survey) add(e *fstree.Entry) {
 	case e.IsDir():
 	case fstree.HostDevice(e.Link):
 		s.irregular = true
-	case m != nil && strings.Count(m[1], "/") <= maxDepth:
-		if _, known := s.owners[m[1]]; !known {
-			s.owners[m[1]] = e.UID
-		}
-		s.inits[m[1]] = s.inits[m[1]] || m[2] == "sbin/init"
 	case !e.IsRegular():
 	case name == ociLayout || name == dockerManifest:
 		s.top[name] = true
+	case slices.Contains(besideConfigs, e.Path.Name()) && (!s.root.found || 2*e.Path.Depth()-1 <= s.root.rank):
+		s.configs[name] = true
 	case memberRE.MatchString(name) && len(s.members) < 100:
 		s.members = append(s.members, name)
 	case !s.program && e.Mode&0o111 != 0 && programRE.MatchString(name):
@@ -89,20 +84,18 @@ func (s *survey) add(e *fstree.Entry) {
 	}
 }
 
-// root returns the topmost directory that is a root.
-func (s *survey) root() (string, error) {
-	depth := func(dir string) int { return strings.Count(dir, "/") }
-	found := slices.Sorted(maps.Keys(s.owners))
-	slices.SortStableFunc(found, func(a, b string) int { return depth(a) - depth(b) })
-	switch {
-	case len(found) > 1 && depth(found[0]) == depth(found[1]):
-		return "", fmt.Errorf("it has several roots, such as %s and %s; unpack it and give one of them", found[0], found[1])
-	case len(found) > 0:
-		return found[0], nil
-	case s.program:
-		return "", nil
+// config returns the name of the configuration that the layout has; empty if it has none.
+func (s *survey) config() string {
+	if s.vzdump {
+		return VzdumpConfig
 	}
-	return "", errNoRoot
+	above, dir := path.Split(strings.TrimSuffix(s.root.dir, "/"))
+	for _, name := range besideConfigs {
+		if dir == rootDir && s.configs[above+name] {
+			return above + name
+		}
+	}
+	return ""
 }
 
 // member returns the archive inside that should have the root: the only one, or the only one that is named so.
@@ -117,9 +110,9 @@ func (s *survey) member() string {
 }
 
 // shift is the host id of the root user, if the files come from a container with a user namespace.
-func (s *survey) shift(root string) uint32 {
-	if owner := s.owners[root]; owner >= cluster.IDRange {
-		return owner
+func (s *survey) shift() uint32 {
+	if s.root.owner >= cluster.IDRange {
+		return s.root.owner
 	}
 	return 0
 }
