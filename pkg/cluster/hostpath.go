@@ -22,6 +22,7 @@ type HostPath struct {
 const (
 	PathMissing   = "missing"
 	PathSilent    = "silent" // its file system hangs or fails
+	PathLink      = "link"   // it leads through a symbolic link that is not followed
 	PathDevice    = "device"
 	PathDirectory = "directory" // a need that any directory meets
 )
@@ -34,7 +35,7 @@ const DumpRevision = 2
 
 // IsDirectory tells whether the node has found one.
 func (p HostPath) IsDirectory() bool {
-	return p.ID != "" && p.ID != PathMissing && p.ID != PathSilent && p.ID != PathDevice
+	return p.ID != "" && p.ID != PathMissing && p.ID != PathSilent && p.ID != PathLink && p.ID != PathDevice
 }
 
 // FindPath returns the entry for a path, or one without an ID.
@@ -53,6 +54,8 @@ func (p HostPath) UnmetBy(have ...HostPath) string {
 		return p.Path + " does not answer"
 	case p.ID == PathDevice:
 		return "it has no device " + p.Path
+	case h.ID == PathLink:
+		return p.Path + " leads through a symbolic link, which a container may have made"
 	case !h.IsDirectory():
 		return "it has no directory " + p.Path
 	case p.ID != PathDirectory && !sameDirectory(p.ID, h.ID):
@@ -126,6 +129,8 @@ func (c Container) PathBlockers(have ...HostPath) (found Blockers) {
 		remedy := fmt.Sprintf("mount it on the node, or stop the container and do without it: 'set %s --bind-del'", c.CTID)
 		if need.ID == PathDevice {
 			remedy = fmt.Sprintf("load its kernel module on the node, or stop the container and do without it: 'set %s --device-del'", c.CTID)
+		} else if FindPath(have, need.Path).ID == PathLink {
+			remedy = "put the directory back, or stop the container and give --bind a path without links"
 		} else if FindPath(have, need.Path).IsDirectory() {
 			why += " as before"
 			remedy = fmt.Sprintf("mount it on the node; if it was replaced on purpose, 'set %s --bind-accept' takes the present one", c.CTID)

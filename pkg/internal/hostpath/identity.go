@@ -4,6 +4,7 @@ package hostpath
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -70,9 +71,10 @@ func mark(dir int) string {
 
 // inspect may wait for ever on a file server that is gone.
 func (in *Inspector) inspect(path string, survey bool) cluster.HostPath {
-	fd, err := unix.Open(path, unix.O_PATH|unix.O_DIRECTORY|unix.O_CLOEXEC, 0) // O_DIRECTORY triggers an automount
+	d, err := Open(path)
 	if err == nil {
-		defer unix.Close(fd)
+		defer d.Close()
+		fd := int(d.Fd())
 		found := Identify(fd, path)
 		if id, _ := in.used.Load(path); survey || id != found.ID {
 			if found.Bare = bare(fd); found.Bare {
@@ -83,11 +85,14 @@ func (in *Inspector) inspect(path string, survey bool) cluster.HostPath {
 		}
 		return found
 	}
-	if err != unix.ENOENT && err != unix.ENOTDIR {
+	linked := errors.As(err, new(LinkError))
+	if !linked && !errors.Is(err, unix.ENOENT) && !errors.Is(err, unix.ENOTDIR) {
 		return cluster.HostPath{Path: path, ID: cluster.PathSilent}
 	}
-	if fi, err := os.Stat(path); err == nil && fi.Mode()&os.ModeDevice != 0 {
-		return cluster.HostPath{Path: path, ID: cluster.PathDevice}
+	if fi, err := os.Stat(path); err == nil && fi.Mode()&os.ModeDevice != 0 && (!linked || strings.HasPrefix(path, "/dev/")) {
+		return cluster.HostPath{Path: path, ID: cluster.PathDevice} // udev names devices by links
+	} else if linked && (err == nil || !strings.HasPrefix(path, "/dev/")) {
+		return cluster.HostPath{Path: path, ID: cluster.PathLink}
 	}
 	return cluster.HostPath{Path: path, ID: cluster.PathMissing}
 }

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/hostpath"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
@@ -41,7 +42,10 @@ func Blockers(store *copies.Store, c cluster.Container) (found cluster.Blockers)
 		if !b.Shared {
 			continue
 		}
-		if err := unix.Access(b.Source, unix.W_OK); err != nil {
+		err := hostpath.Use(b.Source, func(dir string) error { return unix.Access(dir, unix.W_OK) })
+		if errors.As(err, new(hostpath.LinkError)) {
+			found = append(found, c.PathBlockers(cluster.HostPath{Path: b.Source, ID: cluster.PathLink})...)
+		} else if err != nil {
 			found = append(found, cluster.Blocker{Code: cluster.BlockerPinned, Remedy: "mount it writable on the node; the container's mount can stay ro",
 				Reason: fmt.Sprintf("its node cannot write the proof that a target has the same %s (%v)", b.Source, err)})
 		}
@@ -54,14 +58,15 @@ func (e *Engine) Offer(_ context.Context, a migrate.Attempt) (withdraw func(), e
 	c := a.Container
 	withdraw = func() {
 		for _, b := range c.Spec.Binds {
-			_ = os.Remove(proofFile(b.Source, c.CTID, a.ID)) // a small file that stays does no harm
+			// A small file that stays does no harm.
+			_ = hostpath.Use(b.Source, func(dir string) error { return os.Remove(proofFile(dir, c.CTID, a.ID)) })
 		}
 	}
 	if found := append(c.Pins(), Blockers(e.copies, c)...); len(found) > 0 {
 		return withdraw, found
 	}
 	for _, b := range c.Spec.Binds {
-		if err := leaveProof(proofFile(b.Source, c.CTID, a.ID)); err != nil {
+		if err := hostpath.Use(b.Source, func(dir string) error { return leaveProof(proofFile(dir, c.CTID, a.ID)) }); err != nil {
 			withdraw()
 			return withdraw, fmt.Errorf("to prove that the target has the same %s, this node has to write a file there: %w", b.Source, err)
 		}
@@ -84,7 +89,11 @@ func leaveProof(file string) error {
 
 func checkProofs(a migrate.Attempt) error {
 	for _, b := range a.Container.Spec.Binds {
-		f, err := os.OpenFile(proofFile(b.Source, a.Container.CTID, a.ID), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+		var f *os.File
+		err := hostpath.Use(b.Source, func(dir string) (err error) {
+			f, err = os.OpenFile(proofFile(dir, a.Container.CTID, a.ID), os.O_RDONLY|unix.O_NOFOLLOW|unix.O_NONBLOCK, 0)
+			return err
+		})
 		if err != nil {
 			return fmt.Errorf("%s is not the same directory here as on the source; mount it on both nodes, or choose another target", b.Source)
 		}

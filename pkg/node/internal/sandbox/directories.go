@@ -59,24 +59,31 @@ func (d directory) open(ctx context.Context, idBase uint32) (_ *os.File, err err
 		if from, err = d.volume.Mount(ctx); err != nil {
 			return nil, d.volume.Named(err)
 		}
-	} else if fi, err := os.Stat(from); err != nil || !fi.IsDir() {
-		return nil, fmt.Errorf("bind mount %s: this node has no directory %s; create it, or correct the path", d.Destination, from)
+	} else {
+		source, err := hostpath.Open(from)
+		if errors.As(err, new(hostpath.LinkError)) {
+			return nil, fmt.Errorf("bind mount %s of %s: %w", d.Destination, from, err)
+		} else if err != nil {
+			return nil, fmt.Errorf("bind mount %s: this node has no directory %s; create it, or correct the path", d.Destination, from)
+		}
+		defer source.Close()
+		from = source.Path()
 	}
 	if d.bind.ReadOnly {
 		attr.Attr_set |= unix.MOUNT_ATTR_RDONLY
 	}
 	fd, err := unix.OpenTree(unix.AT_FDCWD, from, unix.OPEN_TREE_CLONE|unix.OPEN_TREE_CLOEXEC)
 	if err != nil {
-		return nil, &os.PathError{Op: "open_tree", Path: from, Err: err}
+		return nil, &os.PathError{Op: "open_tree", Path: d.origin(), Err: err}
 	}
-	tree := os.NewFile(uintptr(fd), from)
+	tree := os.NewFile(uintptr(fd), d.origin())
 	if err = unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err == nil && d.bind.Source != "" && !d.bind.NoIDMap && idBase != 0 {
 		if err = guest.MapIDs(fd, idBase); err == unix.EINVAL {
 			err = errors.New("its file system has no id-mapped mounts; add idmap=no, and give its files to the container's ids")
 		}
 	}
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("mount %s: %w", from, err), tree.Close())
+		return nil, errors.Join(fmt.Errorf("mount %s: %w", d.origin(), err), tree.Close())
 	}
 	return tree, nil
 }

@@ -40,7 +40,7 @@ func (b *Box) SharedMountPoints() []string { return slices.Collect(maps.Keys(b.s
 // SyncShared writes out what another host is to read of the container's files.
 func (b *Box) SyncShared() (err error) {
 	for _, dir := range b.shared() {
-		err = errors.Join(err, sys.SyncFS(dir))
+		err = errors.Join(err, sys.SyncFS(dir+"/")) // not a FIFO that a guest has put in its place
 	}
 	return err
 }
