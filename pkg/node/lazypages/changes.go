@@ -12,6 +12,9 @@ import (
 // program does not know the new place, so whatever is said of that is about its former mapping.
 //
 // No page can be put while an event is in flight. So from a move of missing pages on, events are held until none is, and then put in order.
+//
+// With MREMAP_DONTUNMAP the thread returns at once, and may use the new place and then unmap the old one. The events are the same. So once the new
+// place is spoken of, an unmapping ends a move only if its thread was seen still in the call.
 
 // change is an event that changes which pages are missing where.
 type change struct {
@@ -21,6 +24,19 @@ type change struct {
 	read int // its number. Events of one call need not be concurrent: the kernel lets each thread go on at once
 	// Of a move: the event that has let its thread return. 0 if none has, as with MREMAP_DONTUNMAP.
 	returned int
+	// Of a move: a later event concerns its new place; its thread was seen to wait for the unmapping of the old one.
+	contested, waits bool
+}
+
+func (c *change) doubtful() bool { return c.contested && !c.waits }
+
+// concerns tells whether the event is about any of a range.
+func (c *change) concerns(start, end uint64) bool {
+	overlaps := func(from, to uint64) bool { return from < end && start < to }
+	if c.event != uffd.EventRemap {
+		return overlaps(c.args[0], c.args[1])
+	}
+	return overlaps(c.args[0], c.args[0]+c.args[2]) || overlaps(c.args[1], c.args[1]+c.args[2])
 }
 
 // changes is the events since the last moment at which none was in flight.
@@ -37,6 +53,9 @@ func (c *changes) add(event uint8, args [3]uint64, missing bool) bool {
 		return true
 	}
 	e := &change{event: event, args: args, read: c.reads}
+	for _, m := range c.open {
+		m.contested = m.contested || e.concerns(m.args[1], m.args[1]+m.args[2])
+	}
 	if event == uffd.EventRemap {
 		c.open = append(c.open, e)
 	}
@@ -47,11 +66,21 @@ func (c *changes) add(event uint8, args [3]uint64, missing bool) bool {
 	return event == uffd.EventRemap // it concerns nothing
 }
 
+// doubtful tells whether the next event cannot be understood without [changes.see].
+func (c *changes) doubtful() bool { return slices.ContainsFunc(c.open, (*change).doubtful) }
+
+// see takes the old places of the moves whose threads are in the call.
+func (c *changes) see(leaving []uint64) {
+	for _, m := range c.open {
+		m.waits = m.waits || slices.Contains(leaving, m.args[0])
+	}
+}
+
 // ends takes an unmapping as the end of a move. If several have left that place, each may be the one that returns.
 func (c *changes) ends(start, end uint64) bool {
 	found := -1
 	for i, m := range c.open {
-		if m.args[0] == start && m.args[0]+m.args[2] == end {
+		if m.args[0] == start && m.args[0]+m.args[2] == end && !m.doubtful() {
 			found, m.returned = i, cmp.Or(m.returned, c.reads)
 		}
 	}

@@ -73,9 +73,20 @@ func (s *space) apply(event uint8, args [3]uint64) error {
 	return s.tell(word{Op: opChanged, Memory: s.id, Event: event, Args: args}, -1)
 }
 
-// read reads some events.
+// read reads one event.
 func (s *space) read(fork func(parent *space, fd int) error) (more bool, err error) {
-	buf := make([]byte, 256*uffd.MessageSize)
+	if s.changes.doubtful() {
+		// The thread of an event that is ready sleeps until that is read, so it cannot be overlooked.
+		if ready, _ := unix.Poll([]unix.PollFd{{Fd: int32(s.fd()), Events: unix.POLLIN}}, 0); ready <= 0 {
+			return false, nil
+		}
+		places, err := leaving(s.cgroup)
+		if err != nil {
+			return false, err
+		}
+		s.changes.see(places)
+	}
+	buf := make([]byte, uffd.MessageSize)
 	s.mark.n.Add(1)
 	n, err := unix.Read(s.fd(), buf)
 	if errors.Is(err, unix.EAGAIN) || errors.Is(err, unix.EINTR) {
@@ -85,20 +96,18 @@ func (s *space) read(fork func(parent *space, fd int) error) (more bool, err err
 	if err != nil || n < uffd.MessageSize {
 		return false, fmt.Errorf("read userfaultfd: %d bytes, %w", n, err)
 	}
-	for b := buf[:n]; len(b) >= uffd.MessageSize; b = b[uffd.MessageSize:] {
-		switch event, args := uffd.Decode(b); event {
-		case uffd.EventFault:
-			s.missed = append(s.missed, args[1]&^(pageSize-1))
-		case uffd.EventFork:
-			if err = s.release(); err == nil {
-				err = fork(s, int(uint32(args[0])))
-			}
-		default:
-			err = s.follow(event, args)
+	switch event, args := uffd.Decode(buf); event {
+	case uffd.EventFault:
+		s.missed = append(s.missed, args[1]&^(pageSize-1))
+	case uffd.EventFork:
+		if err = s.release(); err == nil {
+			err = fork(s, int(uint32(args[0])))
 		}
-		if err != nil {
-			return false, err // with the mark set
-		}
+	default:
+		err = s.follow(event, args)
+	}
+	if err != nil {
+		return false, err // with the mark set
 	}
 	s.mark.n.Add(^uint32(0))
 	return true, nil

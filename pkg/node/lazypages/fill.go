@@ -26,6 +26,9 @@ const (
 	lockFd // of the container's record
 )
 
+// cgroupEnv gives a filler [KeeperConfig.Cgroup].
+const cgroupEnv = "VZ_LAZY_CGROUP"
+
 // filler fills what its keeper names. It may die at any time: the next one hears everything again.
 type filler struct {
 	line line
@@ -139,7 +142,7 @@ func (f *filler) take(w word, fd int) (err error) {
 		return nil
 	case opAdd:
 		s = &space{id: w.Memory, image: memory.Space{ID: uint64(w.Memory)}, store: f.store, late: f.late, tell: f.tell, mark: f.mark, turns: f.turns,
-			reclaim: f.reclaim, sweep: f.sweep}
+			cgroup: os.Getenv(cgroupEnv), reclaim: f.reclaim, sweep: f.sweep}
 		s.uffd.Store(int32(fd))
 		for _, r := range f.plan[uint64(w.Memory)] {
 			if r.hot {

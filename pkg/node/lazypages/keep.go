@@ -230,7 +230,7 @@ func (k *keeper) start() error {
 	}
 	defer theirs.Close()
 	cmd := exec.Command(k.cfg.Filler[0], k.cfg.Filler[1:]...)
-	cmd.Dir, cmd.Stderr = "/", os.Stderr
+	cmd.Dir, cmd.Stderr, cmd.Env = "/", os.Stderr, append(os.Environ(), cgroupEnv+"="+k.cfg.Cgroup)
 	if k.died == 0 {
 		cmd.Stdout = os.Stdout // see [Keeper.Ready]
 	}

@@ -282,9 +282,14 @@ func TestEndlessPurges(t *testing.T) {
 }
 
 // Pages that are still missing move to where memory has just been given back.
-func TestMovesToEmptiedMemory(t *testing.T) {
+func TestMovesToEmptiedMemory(t *testing.T) { restoreWith(t, memorder.Compact) }
+
+// The events are those of two threads, of which one takes the place that the other has left.
+func TestMovesThatLeaveTheirPlaceMapped(t *testing.T) { restoreWith(t, memorder.Detour) }
+
+func restoreWith(t *testing.T, order memtest.Order) {
 	m := freeze(t, 100)
-	m.Give(memorder.Compact)
+	m.Give(order)
 	k, err := m.restore(nil)
 	if err != nil {
 		t.Fatal(err)

@@ -33,14 +33,15 @@ const (
 
 // space is one address space on its way to being complete.
 type space struct {
-	id    int          // see word.Memory
-	uffd  atomic.Int32 // its userfaultfd; -1 when nothing is missing any more, or the process has ended
-	image memory.Space
-	store *pagestore.Store
-	late  *pagestore.Late
-	tell  func(word, int) error
-	mark  mark
-	turns chan struct{} // taken by who copies for nobody in particular
+	id     int          // see word.Memory
+	uffd   atomic.Int32 // its userfaultfd; -1 when nothing is missing any more, or the process has ended
+	image  memory.Space
+	store  *pagestore.Store
+	late   *pagestore.Late
+	tell   func(word, int) error
+	mark   mark
+	cgroup string        // the container's directory
+	turns  chan struct{} // taken by who copies for nobody in particular
 
 	reclaim *reclaimer // nil: the store stays whole
 	sweep   func() error
@@ -63,7 +64,7 @@ var errEnded = errors.New("the process has ended")
 
 // clone is the memory of a process that was forked off.
 func (s *space) clone(id, fd int) *space {
-	c := &space{id: id, image: s.image, store: s.store, late: s.late, tell: s.tell, mark: s.mark, turns: s.turns, reclaim: s.reclaim, sweep: s.sweep}
+	c := &space{id: id, image: s.image, store: s.store, late: s.late, tell: s.tell, mark: s.mark, cgroup: s.cgroup, turns: s.turns, reclaim: s.reclaim, sweep: s.sweep}
 	c.uffd.Store(int32(fd))
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -22,6 +22,8 @@ func (m *memory) remap(o Order) error {
 		return purge()
 	case memorder.Compact:
 		return m.compact(int(o / memorder.Again))
+	case memorder.Detour:
+		return m.detour()
 	case memorder.Scatter:
 		return m.scatter()
 	case memorder.Realloc:
@@ -74,6 +76,25 @@ func (m *memory) compact(again int) error {
 			if _, err := unix.MremapPtr(way[0], size, way[1], size, unix.MREMAP_MAYMOVE|unix.MREMAP_FIXED|unix.MREMAP_DONTUNMAP); err != nil {
 				return fmt.Errorf("move memory: %w", err)
 			}
+		}
+	}
+	return nil
+}
+
+func (m *memory) detour() error {
+	const size, fixed = 16 * pageSize, unix.MREMAP_MAYMOVE | unix.MREMAP_FIXED
+	for at := len(m.mem) - size; at >= max(0, len(m.mem)-256*size); at -= size {
+		first, err := unix.MmapPtr(-1, 0, nil, 2*size, unix.PROT_NONE, unix.MAP_PRIVATE|unix.MAP_ANON)
+		if err != nil {
+			return err
+		}
+		home, second := unsafe.Pointer(&m.mem[at]), unsafe.Add(first, size)
+		_, err1 := unix.MremapPtr(home, size, first, size, fixed|unix.MREMAP_DONTUNMAP)
+		_, err2 := unix.MremapPtr(first, size, second, size, fixed|unix.MREMAP_DONTUNMAP)
+		err3 := unix.MunmapPtr(home, size)
+		_, err4 := unix.MremapPtr(second, size, home, size, fixed)
+		if err := errors.Join(err1, err2, err3, err4); err != nil {
+			return fmt.Errorf("move memory: %w", err)
 		}
 	}
 	return nil

@@ -9,6 +9,7 @@ const (
 	Scatter               // make many small mappings with content, for Realloc, and one that children get empty, for Wiped
 	Realloc               // have threads grow those mappings, which moves them into each other's places, and check them
 	Wiped                 // have a child check that its mapping is empty
+	Detour                // move one piece after the other twice, unmap its home, and move it back
 
 	// Again is added to Compact for each further time that the memory is given back.
 	Again = 1 << 8
