@@ -10,7 +10,7 @@ import (
 // HostPath is a directory or device that a node has, or that a container needs. Store format 6.
 type HostPath struct {
 	Path string `json:"path"`
-	// ID is one of the Path constants, or a directory's identity: inode-NUMBER[@BIRTH] or fs-TYPE, and then perhaps +MARK.
+	// ID is one of the Path constants, or a directory's identity: inode-NUMBER[@BIRTH][~HANDLE] or fs-TYPE, and then perhaps +MARK.
 	ID string `json:"id"`
 	// Options are those of a directory's mount that both nodes of a migration must share, such as ro,nosuid.
 	Options string `json:"options,omitempty"`
@@ -64,16 +64,22 @@ func (p HostPath) UnmetBy(have ...HostPath) string {
 	return ""
 }
 
-// sameDirectory goes by the mark if the wanted one had any. A time of birth counts only if both sides know it, which NFS clients may not.
+// sameDirectory goes by the mark if the wanted one had any. A time of birth and a handle count only if both sides know them, which NFS clients may not.
 func sameDirectory(want, have string) bool {
 	want, wantMark, marked := strings.Cut(want, "+")
 	have, haveMark, _ := strings.Cut(have, "+")
 	if marked {
 		return wantMark == haveMark
 	}
-	want, wantBirth, _ := strings.Cut(want, "@")
-	have, haveBirth, _ := strings.Cut(have, "@")
-	return want == have && (wantBirth == haveBirth || wantBirth == "" || haveBirth == "")
+	for _, separator := range []string{"~", "@"} {
+		var wanted, had string
+		want, wanted, _ = strings.Cut(want, separator)
+		have, had, _ = strings.Cut(have, separator)
+		if wanted != had && wanted != "" && had != "" {
+			return false
+		}
+	}
+	return want == have
 }
 
 // UnmetPaths is [HostPath.UnmetBy] for the first of several needs.

@@ -37,3 +37,38 @@ func TestInspect(t *testing.T) {
 		t.Errorf("%+v, marked %+v, replaced %+v, copied %+v", empty, marked, replaced, copied)
 	}
 }
+
+// As on two hosts with new disks, the directories get the same inode number within one tick of the clock.
+func TestDirectoriesOfOneInstantDiffer(t *testing.T) {
+	var in Inspector
+	dir := t.TempDir() + "/nas"
+	var last cluster.HostPath
+	for range 200 {
+		if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		now := in.inspect(dir, true)
+		if last.ID != "" && last.UnmetBy(now) == "" {
+			t.Fatalf("%+v is taken for %+v", now, last)
+		}
+		last = now
+	}
+}
+
+func TestLinks(t *testing.T) {
+	dir := t.TempDir()
+	if err := errors.Join(os.MkdirAll(dir+"/real/sub", 0o700), os.Symlink("real", dir+"/link"), os.Symlink(os.DevNull, dir+"/null")); err != nil {
+		t.Fatal(err)
+	}
+	var in Inspector
+	for _, p := range in.Inspect(t.Context(), []string{dir + "/link", dir + "/link/sub", dir + "/null"}, true) {
+		if p.ID != cluster.PathLink {
+			t.Errorf("%+v", p)
+		}
+	}
+	for _, p := range in.Inspect(t.Context(), []string{dir + "/real/sub", "/var/run", "/var/lock", "/bin"}, true) {
+		if !p.IsDirectory() {
+			t.Errorf("%+v", p)
+		}
+	}
+}

@@ -25,6 +25,9 @@ const zfsMagic, gfs2Magic = 0x2fc12fc1, 0x01161970
 var keepInodes = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.BTRFS_SUPER_MAGIC, unix.TMPFS_MAGIC, zfsMagic,
 	unix.NFS_SUPER_MAGIC, unix.CEPH_SUPER_MAGIC, unix.OCFS2_SUPER_MAGIC, gfs2Magic}
 
+// generations are the file systems whose handles have a random number. It tells apart what two hosts with new disks made in the same instant.
+var generations = []uint32{unix.EXT4_SUPER_MAGIC, unix.XFS_SUPER_MAGIC, unix.TMPFS_MAGIC}
+
 // Identify describes the directory at path, which fd refers to.
 func Identify(fd int, path string) cluster.HostPath {
 	var st unix.Statx_t
@@ -37,6 +40,11 @@ func Identify(fd int, path string) cluster.HostPath {
 		id = fmt.Sprintf("fs-%x", uint32(fs.Type))
 	} else if st.Mask&unix.STATX_BTIME != 0 && st.Btime.Sec != 0 {
 		id += fmt.Sprintf("@%d.%09d", st.Btime.Sec, st.Btime.Nsec)
+	}
+	if slices.Contains(generations, uint32(fs.Type)) {
+		if handle, _, err := unix.NameToHandleAt(fd, "", unix.AT_EMPTY_PATH); err == nil {
+			id += fmt.Sprintf("~%.4x", sha256.Sum256(handle.Bytes()))
+		}
 	}
 	var options []string
 	for i, flag := range []int64{unix.ST_RDONLY, unix.ST_NOSUID, unix.ST_NOEXEC, unix.ST_NODIRATIME} {
