@@ -44,7 +44,7 @@ func TestGuestsFilesAreNoConfiguration(t *testing.T) {
 	const (
 		pct     = "hostname: admins\nrootfs: local:x,size=1G\nunprivileged: 1\n"
 		lxc     = "lxc.uts.name = admins\nlxc.idmap = u 0 100000 65536\nlxc.idmap = g 0 100000 65536\n"
-		incus   = "container:\n  name: admins\n  architecture: x86_64\n  type: container\n  expanded_devices: {root: {type: disk, path: /, pool: p}}\n"
+		incus   = "container:\n  name: admins\n  architecture: x86_64\n  type: container\n  devices: {root: {type: disk, path: /, pool: p}}\n"
 		forged  = "hostname: guests\nrootfs: local:x,size=1G\n"
 		refused = ""
 	)
