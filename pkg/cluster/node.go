@@ -85,6 +85,8 @@ type NodeLive struct {
 	Copies []CopyInfo `json:"copies,omitempty"`
 	// Silent: it does not report, so its figures are not known, and are zero here.
 	Silent bool `json:"silent,omitempty"`
+	// NoOrders says why the leader cannot send it its orders, and so does not renew its lease.
+	NoOrders string `json:"no_orders,omitempty"`
 }
 
 // CopyInfo names one copy of a container on one node.

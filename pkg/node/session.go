@@ -13,10 +13,14 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/internal/pieces"
+	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -107,7 +111,8 @@ type link struct {
 	until  time.Duration // the end of the last lease
 
 	directives uint64 // the number of the last one
-	reconciled bool   // a complete directive was taken in
+	out        pieces.Sender
+	reconciled bool // a complete directive was taken in
 	heard      chan struct{}
 }
 
@@ -157,7 +162,7 @@ func (a *Agent) sessionTo(ctx context.Context, addr string) (served bool, err er
 			return false, &fatalError{err}
 		}
 		l.sending(r)
-		if err := stream.Send(r); err != nil {
+		if err := l.send(stream.Send, r); err != nil {
 			if errors.Is(err, io.EOF) { // the reason comes from Recv
 				err = <-ended
 				ended = nil
@@ -187,13 +192,32 @@ func (l *link) sending(r *vzpb.Report) {
 	}
 }
 
+// send sends a report whole if it can, since older masters take no pieces.
+func (l *link) send(send func(*vzpb.Report) error, r *vzpb.Report) error {
+	if r.TakesPieces = true; proto.Size(r) <= rpc.MaxReceive {
+		return send(r)
+	}
+	whole, err := proto.Marshal(r)
+	for _, part := range l.out.Split(whole) {
+		if err == nil {
+			err = send(&vzpb.Report{Pieces: part})
+		}
+	}
+	return err
+}
+
 func (l *link) receive(recv func() (*vzpb.Directive, error)) error {
+	in := pieces.Receiver{Max: pieces.MaxDirective}
 	for {
 		d, err := recv()
-		if err != nil {
-			return err
+		whole := err == nil
+		if whole && d.Pieces != nil {
+			whole, err = in.Add(d.Pieces, d)
 		}
-		if err := l.directive(d); err != nil {
+		if whole {
+			err = l.directive(d)
+		}
+		if err != nil {
 			return err
 		}
 		wait.TrySend(l.heard, struct{}{})

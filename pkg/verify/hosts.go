@@ -71,6 +71,10 @@ func alarms(s *Snapshot, f found) {
 
 func nodesDown(s *Snapshot, f found) {
 	for _, n := range s.Nodes {
+		if n.Live != nil && n.Live.NoOrders != "" {
+			f(cluster.Finding{Code: "node-without-orders", Object: "node " + n.Name, Text: "it gets no orders and no lease: " + n.Live.NoOrders,
+				Do: "upgrade its agent, or shorten its containers' --user-data with 'set'"})
+		}
 		if n.State != cluster.NodeOffline {
 			continue
 		}

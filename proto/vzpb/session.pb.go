@@ -49,6 +49,8 @@ type Report struct {
 	Parked        bool                   `protobuf:"varint,40,opt,name=parked,proto3" json:"parked,omitempty"`                                    // its containers run on without a lease, or it wishes so: none may be started elsewhere
 	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                                // its containers run on without a lease
 	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                                         // absent: other nodes run on the same machine, and its figures would say nothing of this one
+	TakesPieces   bool                   `protobuf:"varint,120,opt,name=takes_pieces,json=takesPieces,proto3" json:"takes_pieces,omitempty"`      // a large directive may come as Pieces
+	Pieces        *Pieces                `protobuf:"bytes,121,opt,name=pieces,proto3" json:"pieces,omitempty"`                                    // if set, nothing else is: a part of a report that is too large for one message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -216,6 +218,97 @@ func (x *Report) GetHost() *HostUsage {
 	return nil
 }
 
+func (x *Report) GetTakesPieces() bool {
+	if x != nil {
+		return x.TakesPieces
+	}
+	return false
+}
+
+func (x *Report) GetPieces() *Pieces {
+	if x != nil {
+		return x.Pieces
+	}
+	return nil
+}
+
+// Pieces is one part of a message that is sent in several. The message is the pieces that all its parts name, joined.
+type Pieces struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint32                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of this part, from 0
+	Last          bool                   `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	Message       uint64                 `protobuf:"varint,5,opt,name=message,proto3" json:"message,omitempty"` // counts up within the stream
+	Digests       []byte                 `protobuf:"bytes,3,opt,name=digests,proto3" json:"digests,omitempty"`  // the first 16 bytes of each piece's SHA-256
+	Data          [][]byte               `protobuf:"bytes,4,rep,name=data,proto3" json:"data,omitempty"`        // those that neither this message nor the one before it in pieces has had
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Pieces) Reset() {
+	*x = Pieces{}
+	mi := &file_session_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Pieces) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Pieces) ProtoMessage() {}
+
+func (x *Pieces) ProtoReflect() protoreflect.Message {
+	mi := &file_session_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Pieces.ProtoReflect.Descriptor instead.
+func (*Pieces) Descriptor() ([]byte, []int) {
+	return file_session_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Pieces) GetIndex() uint32 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Pieces) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
+func (x *Pieces) GetMessage() uint64 {
+	if x != nil {
+		return x.Message
+	}
+	return 0
+}
+
+func (x *Pieces) GetDigests() []byte {
+	if x != nil {
+		return x.Digests
+	}
+	return nil
+}
+
+func (x *Pieces) GetData() [][]byte {
+	if x != nil {
+		return x.Data
+	}
+	return nil
+}
+
 // CopyReport describes one copy of a container on this node. A node can hold a dead copy beside the live one:
 // a copy is named by (ctid, epoch), never by ctid alone (R6).
 type CopyReport struct {
@@ -244,7 +337,7 @@ type CopyReport struct {
 
 func (x *CopyReport) Reset() {
 	*x = CopyReport{}
-	mi := &file_session_proto_msgTypes[1]
+	mi := &file_session_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -256,7 +349,7 @@ func (x *CopyReport) String() string {
 func (*CopyReport) ProtoMessage() {}
 
 func (x *CopyReport) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[1]
+	mi := &file_session_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -269,7 +362,7 @@ func (x *CopyReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CopyReport.ProtoReflect.Descriptor instead.
 func (*CopyReport) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{1}
+	return file_session_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *CopyReport) GetCtid() string {
@@ -420,7 +513,7 @@ type MigrationReport struct {
 
 func (x *MigrationReport) Reset() {
 	*x = MigrationReport{}
-	mi := &file_session_proto_msgTypes[2]
+	mi := &file_session_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -432,7 +525,7 @@ func (x *MigrationReport) String() string {
 func (*MigrationReport) ProtoMessage() {}
 
 func (x *MigrationReport) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[2]
+	mi := &file_session_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -445,7 +538,7 @@ func (x *MigrationReport) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationReport.ProtoReflect.Descriptor instead.
 func (*MigrationReport) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{2}
+	return file_session_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *MigrationReport) GetId() string {
@@ -565,13 +658,14 @@ type Directive struct {
 	Disarmed      bool                   `protobuf:"varint,45,opt,name=disarmed,proto3" json:"disarmed,omitempty"`                             // nothing is started elsewhere until further notice: the agent should park
 	Seq           uint64                 `protobuf:"varint,46,opt,name=seq,proto3" json:"seq,omitempty"`                                       // counts up within the stream: one that is not above the last is a repetition and changes nothing
 	AgentsFormat  int32                  `protobuf:"varint,47,opt,name=agents_format,json=agentsFormat,proto3" json:"agents_format,omitempty"` // the lowest Features.Format of all nodes; 0: unknown
+	Pieces        *Pieces                `protobuf:"bytes,48,opt,name=pieces,proto3" json:"pieces,omitempty"`                                  // if set, nothing else is: a part of a large directive
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Directive) Reset() {
 	*x = Directive{}
-	mi := &file_session_proto_msgTypes[3]
+	mi := &file_session_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +677,7 @@ func (x *Directive) String() string {
 func (*Directive) ProtoMessage() {}
 
 func (x *Directive) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[3]
+	mi := &file_session_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +690,7 @@ func (x *Directive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Directive.ProtoReflect.Descriptor instead.
 func (*Directive) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{3}
+	return file_session_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Directive) GetAck() uint64 {
@@ -760,6 +854,13 @@ func (x *Directive) GetAgentsFormat() int32 {
 	return 0
 }
 
+func (x *Directive) GetPieces() *Pieces {
+	if x != nil {
+		return x.Pieces
+	}
+	return nil
+}
+
 // Identities is what a node has to know of the others' certificates.
 type Identities struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -772,7 +873,7 @@ type Identities struct {
 
 func (x *Identities) Reset() {
 	*x = Identities{}
-	mi := &file_session_proto_msgTypes[4]
+	mi := &file_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -784,7 +885,7 @@ func (x *Identities) String() string {
 func (*Identities) ProtoMessage() {}
 
 func (x *Identities) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[4]
+	mi := &file_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -797,7 +898,7 @@ func (x *Identities) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Identities.ProtoReflect.Descriptor instead.
 func (*Identities) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{4}
+	return file_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Identities) GetTrust() string {
@@ -834,7 +935,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_session_proto_msgTypes[5]
+	mi := &file_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -846,7 +947,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[5]
+	mi := &file_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -859,7 +960,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{5}
+	return file_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Assignment) GetCtid() string {
@@ -904,7 +1005,7 @@ type MigrationAssignment struct {
 
 func (x *MigrationAssignment) Reset() {
 	*x = MigrationAssignment{}
-	mi := &file_session_proto_msgTypes[6]
+	mi := &file_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -916,7 +1017,7 @@ func (x *MigrationAssignment) String() string {
 func (*MigrationAssignment) ProtoMessage() {}
 
 func (x *MigrationAssignment) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[6]
+	mi := &file_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -929,7 +1030,7 @@ func (x *MigrationAssignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MigrationAssignment.ProtoReflect.Descriptor instead.
 func (*MigrationAssignment) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{6}
+	return file_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *MigrationAssignment) GetId() string {
@@ -978,7 +1079,7 @@ type Discard struct {
 
 func (x *Discard) Reset() {
 	*x = Discard{}
-	mi := &file_session_proto_msgTypes[7]
+	mi := &file_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -990,7 +1091,7 @@ func (x *Discard) String() string {
 func (*Discard) ProtoMessage() {}
 
 func (x *Discard) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[7]
+	mi := &file_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1003,7 +1104,7 @@ func (x *Discard) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Discard.ProtoReflect.Descriptor instead.
 func (*Discard) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{7}
+	return file_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Discard) GetCtid() string {
@@ -1032,7 +1133,7 @@ type TemplateWant struct {
 
 func (x *TemplateWant) Reset() {
 	*x = TemplateWant{}
-	mi := &file_session_proto_msgTypes[8]
+	mi := &file_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1044,7 +1145,7 @@ func (x *TemplateWant) String() string {
 func (*TemplateWant) ProtoMessage() {}
 
 func (x *TemplateWant) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[8]
+	mi := &file_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1057,7 +1158,7 @@ func (x *TemplateWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TemplateWant.ProtoReflect.Descriptor instead.
 func (*TemplateWant) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{8}
+	return file_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *TemplateWant) GetName() string {
@@ -1102,7 +1203,7 @@ type HostUsage struct {
 
 func (x *HostUsage) Reset() {
 	*x = HostUsage{}
-	mi := &file_session_proto_msgTypes[9]
+	mi := &file_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1114,7 +1215,7 @@ func (x *HostUsage) String() string {
 func (*HostUsage) ProtoMessage() {}
 
 func (x *HostUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_session_proto_msgTypes[9]
+	mi := &file_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1127,7 +1228,7 @@ func (x *HostUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HostUsage.ProtoReflect.Descriptor instead.
 func (*HostUsage) Descriptor() ([]byte, []int) {
-	return file_session_proto_rawDescGZIP(), []int{9}
+	return file_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *HostUsage) GetCpuNs() uint64 {
@@ -1169,7 +1270,7 @@ var File_session_proto protoreflect.FileDescriptor
 
 const file_session_proto_rawDesc = "" +
 	"\n" +
-	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\x85\x05\n" +
+	"\rsession.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\fcommon.proto\"\xcf\x05\n" +
 	"\x06Report\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x17\n" +
@@ -1191,7 +1292,15 @@ const file_session_proto_rawDesc = "" +
 	"\rgateways_json\x18# \x01(\fR\fgatewaysJson\x12\x16\n" +
 	"\x06parked\x18( \x01(\bR\x06parked\x12\x1a\n" +
 	"\breleased\x18) \x01(\bR\breleased\x12$\n" +
-	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\"\xeb\x03\n" +
+	"\x04host\x18< \x01(\v2\x10.vz.v1.HostUsageR\x04host\x12!\n" +
+	"\ftakes_pieces\x18x \x01(\bR\vtakesPieces\x12%\n" +
+	"\x06pieces\x18y \x01(\v2\r.vz.v1.PiecesR\x06pieces\"z\n" +
+	"\x06Pieces\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\rR\x05index\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\bR\x04last\x12\x18\n" +
+	"\amessage\x18\x05 \x01(\x04R\amessage\x12\x18\n" +
+	"\adigests\x18\x03 \x01(\fR\adigests\x12\x12\n" +
+	"\x04data\x18\x04 \x03(\fR\x04data\"\xeb\x03\n" +
 	"\n" +
 	"CopyReport\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x14\n" +
@@ -1231,7 +1340,7 @@ const file_session_proto_rawDesc = "" +
 	"\tadvancing\x18\v \x01(\bR\tadvancing\x12\x1c\n" +
 	"\tuncarried\x18\f \x01(\bR\tuncarried\x12\x1d\n" +
 	"\n" +
-	"error_code\x18\r \x01(\tR\terrorCode\"\x94\x06\n" +
+	"error_code\x18\r \x01(\tR\terrorCode\"\xbb\x06\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +
@@ -1264,7 +1373,8 @@ const file_session_proto_rawDesc = "" +
 	"\x06parked\x18, \x01(\bR\x06parked\x12\x1a\n" +
 	"\bdisarmed\x18- \x01(\bR\bdisarmed\x12\x10\n" +
 	"\x03seq\x18. \x01(\x04R\x03seq\x12#\n" +
-	"\ragents_format\x18/ \x01(\x05R\fagentsFormat\"c\n" +
+	"\ragents_format\x18/ \x01(\x05R\fagentsFormat\x12%\n" +
+	"\x06pieces\x180 \x01(\v2\r.vz.v1.PiecesR\x06pieces\"c\n" +
 	"\n" +
 	"Identities\x12\x14\n" +
 	"\x05trust\x18\x01 \x01(\tR\x05trust\x12\x1c\n" +
@@ -1313,45 +1423,48 @@ func file_session_proto_rawDescGZIP() []byte {
 	return file_session_proto_rawDescData
 }
 
-var file_session_proto_msgTypes = make([]protoimpl.MessageInfo, 10)
+var file_session_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_session_proto_goTypes = []any{
 	(*Report)(nil),              // 0: vz.v1.Report
-	(*CopyReport)(nil),          // 1: vz.v1.CopyReport
-	(*MigrationReport)(nil),     // 2: vz.v1.MigrationReport
-	(*Directive)(nil),           // 3: vz.v1.Directive
-	(*Identities)(nil),          // 4: vz.v1.Identities
-	(*Assignment)(nil),          // 5: vz.v1.Assignment
-	(*MigrationAssignment)(nil), // 6: vz.v1.MigrationAssignment
-	(*Discard)(nil),             // 7: vz.v1.Discard
-	(*TemplateWant)(nil),        // 8: vz.v1.TemplateWant
-	(*HostUsage)(nil),           // 9: vz.v1.HostUsage
-	(*TaskReport)(nil),          // 10: vz.v1.TaskReport
-	(*PruneReport)(nil),         // 11: vz.v1.PruneReport
-	(*Usage)(nil),               // 12: vz.v1.Usage
-	(*StageTime)(nil),           // 13: vz.v1.StageTime
-	(*Progress)(nil),            // 14: vz.v1.Progress
+	(*Pieces)(nil),              // 1: vz.v1.Pieces
+	(*CopyReport)(nil),          // 2: vz.v1.CopyReport
+	(*MigrationReport)(nil),     // 3: vz.v1.MigrationReport
+	(*Directive)(nil),           // 4: vz.v1.Directive
+	(*Identities)(nil),          // 5: vz.v1.Identities
+	(*Assignment)(nil),          // 6: vz.v1.Assignment
+	(*MigrationAssignment)(nil), // 7: vz.v1.MigrationAssignment
+	(*Discard)(nil),             // 8: vz.v1.Discard
+	(*TemplateWant)(nil),        // 9: vz.v1.TemplateWant
+	(*HostUsage)(nil),           // 10: vz.v1.HostUsage
+	(*TaskReport)(nil),          // 11: vz.v1.TaskReport
+	(*PruneReport)(nil),         // 12: vz.v1.PruneReport
+	(*Usage)(nil),               // 13: vz.v1.Usage
+	(*StageTime)(nil),           // 14: vz.v1.StageTime
+	(*Progress)(nil),            // 15: vz.v1.Progress
 }
 var file_session_proto_depIdxs = []int32{
-	1,  // 0: vz.v1.Report.copies:type_name -> vz.v1.CopyReport
-	2,  // 1: vz.v1.Report.migrations:type_name -> vz.v1.MigrationReport
-	10, // 2: vz.v1.Report.tasks:type_name -> vz.v1.TaskReport
-	11, // 3: vz.v1.Report.prunes:type_name -> vz.v1.PruneReport
-	9,  // 4: vz.v1.Report.host:type_name -> vz.v1.HostUsage
-	12, // 5: vz.v1.CopyReport.usage:type_name -> vz.v1.Usage
-	13, // 6: vz.v1.MigrationReport.stages:type_name -> vz.v1.StageTime
-	14, // 7: vz.v1.MigrationReport.progress:type_name -> vz.v1.Progress
-	5,  // 8: vz.v1.Directive.containers:type_name -> vz.v1.Assignment
-	6,  // 9: vz.v1.Directive.migrations:type_name -> vz.v1.MigrationAssignment
-	7,  // 10: vz.v1.Directive.discards:type_name -> vz.v1.Discard
-	8,  // 11: vz.v1.Directive.templates:type_name -> vz.v1.TemplateWant
-	4,  // 12: vz.v1.Directive.identities:type_name -> vz.v1.Identities
-	0,  // 13: vz.v1.Session.Session:input_type -> vz.v1.Report
-	3,  // 14: vz.v1.Session.Session:output_type -> vz.v1.Directive
-	14, // [14:15] is the sub-list for method output_type
-	13, // [13:14] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	2,  // 0: vz.v1.Report.copies:type_name -> vz.v1.CopyReport
+	3,  // 1: vz.v1.Report.migrations:type_name -> vz.v1.MigrationReport
+	11, // 2: vz.v1.Report.tasks:type_name -> vz.v1.TaskReport
+	12, // 3: vz.v1.Report.prunes:type_name -> vz.v1.PruneReport
+	10, // 4: vz.v1.Report.host:type_name -> vz.v1.HostUsage
+	1,  // 5: vz.v1.Report.pieces:type_name -> vz.v1.Pieces
+	13, // 6: vz.v1.CopyReport.usage:type_name -> vz.v1.Usage
+	14, // 7: vz.v1.MigrationReport.stages:type_name -> vz.v1.StageTime
+	15, // 8: vz.v1.MigrationReport.progress:type_name -> vz.v1.Progress
+	6,  // 9: vz.v1.Directive.containers:type_name -> vz.v1.Assignment
+	7,  // 10: vz.v1.Directive.migrations:type_name -> vz.v1.MigrationAssignment
+	8,  // 11: vz.v1.Directive.discards:type_name -> vz.v1.Discard
+	9,  // 12: vz.v1.Directive.templates:type_name -> vz.v1.TemplateWant
+	5,  // 13: vz.v1.Directive.identities:type_name -> vz.v1.Identities
+	1,  // 14: vz.v1.Directive.pieces:type_name -> vz.v1.Pieces
+	0,  // 15: vz.v1.Session.Session:input_type -> vz.v1.Report
+	4,  // 16: vz.v1.Session.Session:output_type -> vz.v1.Directive
+	16, // [16:17] is the sub-list for method output_type
+	15, // [15:16] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_session_proto_init() }
@@ -1368,7 +1481,7 @@ func file_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_session_proto_rawDesc), len(file_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   10,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -266,7 +266,7 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 		if err := add(c); err != nil {
 			return nil, err
 		}
-		page.weigh(len(c.Spec.UserData))
+		page.weigh(out.Containers[len(out.Containers)-1])
 	}
 	out.NextPageToken = page.next
 	return out, nil

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net"
 	"strings"
 
@@ -31,7 +32,7 @@ func decodeStrictly(b []byte, v any) error {
 func decodeSpec(b []byte) (cluster.Spec, error) {
 	var spec cluster.Spec
 	if len(b) > 64<<10 {
-		return spec, rpcerr.Invalid("spec", "", "larger than 64 KiB", "send less")
+		return spec, rpcerr.Invalid("spec", fmt.Sprint(len(b), " bytes"), "a container's parameters may have 64 KiB as JSON", "shorten --user-data or the arguments of init")
 	}
 	if err := decodeStrictly(b, &spec); err != nil {
 		return spec, rpcerr.Invalid("spec", "", "not a container's spec: "+err.Error(), "send cluster.Spec as JSON; a new parameter needs upgraded masters")

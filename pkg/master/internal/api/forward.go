@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/declared"
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
@@ -203,6 +204,13 @@ func (s *Server) forwardStream(srv any, ss grpc.ServerStream, info *grpc.StreamS
 	}
 	if conn == nil {
 		return next(srv, ss)
+	}
+	// A connection has few streams, and one user's must not hold up all that this master forwards.
+	if who, _ := auth.CallerOf(ss.Context()); s.store.View().Users().Rev(who.Name) != 0 {
+		addr, _ := s.store.Leader()
+		if conn, err = s.peers.Conns.MasterFor(addr, who.Name); err != nil {
+			return rpcerr.NoLeader(err.Error())
+		}
 	}
 	ctx, cancel := context.WithCancel(s.peers.Outgoing(ss.Context()))
 	defer cancel()

@@ -77,14 +77,18 @@ func (s *Server) ListJobs(ctx context.Context, r *vzpb.ListJobsRequest) (*vzpb.L
 	}
 	slices.SortFunc(jobs, func(a, b cluster.Job) int { return cmp.Compare(a.ID, b.ID) })
 	page := newPager(r.Page)
-	var listed []cluster.Job
+	var list []*vzpb.JobResponse
 	for _, job := range jobs {
 		if (r.All || job.State.Open()) && page.take(job.ID) {
-			listed = append(listed, job)
+			one, err := withJSON(&vzpb.JobResponse{}, job)
+			if err != nil {
+				return nil, err
+			}
+			list = append(list, one)
+			page.weigh(one)
 		}
 	}
-	list, err := eachWithJSON[vzpb.JobResponse](listed)
-	return &vzpb.ListJobsResponse{Jobs: list, NextPageToken: page.next}, err
+	return &vzpb.ListJobsResponse{Jobs: list, NextPageToken: page.next}, nil
 }
 
 // CancelJob implements the Cluster service.

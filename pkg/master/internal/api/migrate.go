@@ -163,6 +163,7 @@ func (s *Server) ListMigrations(ctx context.Context, r *vzpb.ListMigrationsReque
 			return nil, err
 		}
 		out.Migrations = append(out.Migrations, one)
+		page.weigh(one)
 	}
 	out.NextPageToken = page.next
 	return out, nil

@@ -21,7 +21,12 @@ func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb
 	}
 	page := newPager(r.Page)
 	listed := st.Nodes().Where(func(n *cluster.Node) bool { return (r.Name == "" || n.Name == r.Name) && page.take(n.Name) })
-	nodes, err := answerEach(listed, s.present(st, seen).node)
+	now := s.present(st, seen)
+	nodes, err := answerEach(listed, func(n cluster.Node) (*vzpb.NodeResponse, error) {
+		one, err := now.node(n)
+		page.weigh(one)
+		return one, err
+	})
 	if err == nil && r.Name != "" && len(nodes) == 0 {
 		return nil, rpcerr.UnknownNode(r.Name)
 	}

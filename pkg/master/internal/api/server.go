@@ -26,6 +26,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/share"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -67,13 +68,14 @@ type Server struct {
 	pki     *pki.Manager
 	guard   *auth.Guard
 	term    atomic.Pointer[Term] // nil: not leading
-	watches atomic.Int32
+	watches share.Places
 	pipe    *bufconn.Listener // see self.go
 }
 
 // New returns the API of one master.
 func New(cfg Config, log store.Log, st *store.Store, p *peers.Manager, ca *pki.Manager) (s *Server, err error) {
 	s = &Server{cfg: cfg, log: log, store: st, peers: p, pki: ca, pipe: bufconn.Listen(256 << 10)}
+	s.watches = share.Places{What: "watches", Total: maxWatches, Each: maxWatches / 4}
 	s.guard, err = s.newGuard()
 	return s, err
 }

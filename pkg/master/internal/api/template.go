@@ -27,6 +27,9 @@ import (
 // maxTemplate is the largest template, bytes.
 const maxTemplate = 1 << 40
 
+// maxTemplates stays below what a node may report.
+const maxTemplates = 1000
+
 // ImportTemplate implements the Cluster service. The content goes through this master to one node, which checks it and keeps it; other
 // nodes fetch it from there. The master hashes what passes and believes only a digest that both have found.
 func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTemplateRequest, vzpb.TemplateResponse]) error {
@@ -69,6 +72,8 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		switch {
 		case ok && old.Digest != digest:
 			return "", status.Errorf(codes.AlreadyExists, "template %s exists with other content (%.12s, now %.12s); choose another name, or 'template remove' it", h.Name, old.Digest, digest)
+		case !ok && tx.State().Templates().Len() >= maxTemplates:
+			return "", rpcerr.Refuse("the cluster has %d templates, which is the limit; remove one with 'template remove'", maxTemplates)
 		case !ok:
 			tx.Templates().Put(cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now, Importer: role})
 		case role == cluster.RoleAdmin:

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -15,6 +16,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/verify"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
+
+const maxFindingBytes = 8 << 20
 
 // Verify implements the Cluster service.
 func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.VerifyResponse, error) {
@@ -35,7 +38,12 @@ func (s *Server) Verify(ctx context.Context, r *vzpb.VerifyRequest) (*vzpb.Verif
 		slices.SortStableFunc(findings, func(a, b cluster.Finding) int { return urgency(b) - urgency(a) })
 		findings = findings[:min(r.Limit, out.Total)]
 	}
-	out.Json, err = record.Encode(findings)
+	for out.Json, err = record.Encode(findings); len(out.Json) > maxFindingBytes; out.Json, err = record.Encode(findings) {
+		slices.SortStableFunc(findings, func(a, b cluster.Finding) int { return urgency(b) - urgency(a) })
+		kept := len(findings) * 3 / 4
+		findings = append(findings[:kept], cluster.Finding{Code: "more-findings", Severity: cluster.Note, Object: "cluster",
+			Text: fmt.Sprintf("%d less urgent findings are left out", int(out.Total)-kept), Do: "mend these, and verify again"}.Diagnosed())
+	}
 	return out, err
 }
 

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/pkg/auth"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -79,10 +80,12 @@ func (send download) Write(b []byte) (n int, err error) {
 // watch calls look on a fresh state, and again after each change (and each period, if not 0) until it is done, ctx ends, or the
 // leadership does. There is no queue: a slow reader gets the newest state, not the ones between.
 func (s *Server) watch(ctx context.Context, period time.Duration, look func(st *store.State, seen session.Snapshot, sent *string) (bool, error)) error {
-	defer s.watches.Add(-1)
-	if s.watches.Add(1) > maxWatches {
-		return status.Errorf(codes.ResourceExhausted, "this master serves %d watches already; try another master, or again later", maxWatches)
+	who, _ := auth.CallerOf(ctx)
+	release, err := s.watches.Take(who.Name, who.Role)
+	if err != nil {
+		return err
 	}
+	defer release()
 	t, st, err := s.freshTerm(ctx)
 	if err != nil {
 		return err

@@ -29,6 +29,7 @@ type Dialer func(addr string, creds credentials.TransportCredentials, opts ...gr
 type Endpoint struct {
 	addr, name string
 	boot       string // of a node's host
+	user       string // whose streams it carries
 }
 
 // kept is a connection with the boots of the host that it was made for: the present one, and the one before.
@@ -51,9 +52,14 @@ func (c *Conns) Master(addr string) (*grpc.ClientConn, error) {
 	return c.Get(Endpoint{addr: addr, name: identity.AnyMaster})
 }
 
+// MasterFor returns the connection to a master that carries one user's streams.
+func (c *Conns) MasterFor(addr, user string) (*grpc.ClientConn, error) {
+	return c.Get(Endpoint{addr: addr, name: identity.AnyMaster, user: user})
+}
+
 // NodeAt is how a node is dialled: nobody else at its address will do.
 func NodeAt(n cluster.Node) Endpoint {
-	return Endpoint{n.Info.Address, identity.ServerName(identity.Node, n.Name), n.BootID}
+	return Endpoint{n.Info.Address, identity.ServerName(identity.Node, n.Name), n.BootID, ""}
 }
 
 // Get returns the connection to a server. It connects, and connects again, by itself. A host that has lost its power has closed
@@ -61,7 +67,7 @@ func NodeAt(n cluster.Node) Endpoint {
 func (c *Conns) Get(to Endpoint) (*grpc.ClientConn, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	key := Endpoint{addr: to.addr, name: to.name}
+	key := Endpoint{addr: to.addr, name: to.name, user: to.user}
 	old, ok := c.open[key]
 	if ok && (to.boot == old.boot || to.boot == old.former) { // the caller may have an older record
 		return old.ClientConn, nil

@@ -29,9 +29,10 @@ type call struct {
 	server  *Server
 	route   *route
 	peer    identity.Peer
-	sent    []byte // the JSON body, once it has been read
-	fields  object // the request of the route's method, by the names in JSON; nil for a raw route
-	release func() // gives up the place among the open streams, if it has one
+	who     *vzpb.GetCallerResponse // once it is known
+	sent    []byte                  // the JSON body, once it has been read
+	fields  object                  // the request of the route's method, by the names in JSON; nil for a raw route
+	release func()                  // gives up the place among the open streams, if it has one
 	// ctx names the peer to the Cluster service. A call made without it would have the master's own rights.
 	ctx context.Context
 }
@@ -94,10 +95,18 @@ func claimed(req *http.Request) (identity.Peer, error) {
 	return identity.Peer{}, status.Error(codes.Unauthenticated, "the request has neither a token nor a user's certificate; 'vzctl-cluster api-token create' creates a token")
 }
 
+// caller has the leader check the request's claim.
+func (c *call) caller() (_ *vzpb.GetCallerResponse, err error) {
+	if c.who == nil {
+		c.who, err = client.Query(c.ctx, c.server.cfg.Client, vzpb.ClusterClient.GetCaller, &vzpb.GetCallerRequest{})
+	}
+	return c.who, err
+}
+
 // admit refuses a caller who may not use the route, before any work is done for them. The refusal comes from the method itself, which
 // audits it.
 func (c *call) admit() error {
-	who, err := client.Query(c.ctx, c.server.cfg.Client, vzpb.ClusterClient.GetCaller, &vzpb.GetCallerRequest{})
+	who, err := c.caller()
 	if err != nil || cluster.Role(who.Role).Includes(c.route.rule.User) {
 		return err
 	}

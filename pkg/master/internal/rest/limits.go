@@ -10,7 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Limits of one master.
@@ -24,7 +24,7 @@ const (
 	burstSeconds = 4
 	// maxStreams leaves half of a follower's one connection to the leader for other calls.
 	maxStreams     = 64
-	maxPeerStreams = 16 // of one token or certificate
+	maxUserStreams = 16
 	// diskReserve is what the conversion of an archive leaves free, in bytes.
 	diskReserve = 2 << 30
 	// maxCount bounds the work of counting how many containers fit.
@@ -65,30 +65,15 @@ func (l *limiter) allow(remote string, now time.Time) error {
 	return nil
 }
 
-// streamCount counts the requests that stay open.
-type streamCount struct {
-	mu     sync.Mutex
-	total  int
-	byPeer map[identity.Peer]int
-}
-
-// stayOpen counts the request as one of them until it ends.
+// stayOpen counts the request among those that stay open, until it ends.
 func (c *call) stayOpen() error {
-	s, p := &c.server.streams, c.peer
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.total >= maxStreams || s.byPeer[p] >= maxPeerStreams {
-		return status.Errorf(codes.ResourceExhausted, "too many open streams: %d for one credential, %d on this master; close one, or use another master", maxPeerStreams, maxStreams)
+	who, err := c.caller()
+	if err != nil {
+		return err
 	}
-	s.total++
-	s.byPeer[p]++
-	c.release = func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.total--
-		if s.byPeer[p]--; s.byPeer[p] == 0 {
-			delete(s.byPeer, p)
-		}
+	release, err := c.server.streams.Take(c.peer.Name, cluster.Role(who.Role))
+	if err == nil {
+		c.release = release
 	}
-	return nil
+	return err
 }

@@ -61,6 +61,9 @@ func newRig(t *testing.T, edit ...func(*master.HTTPConfig)) *rig {
 		r.users[role] = id
 		founding.Users = append(founding.Users, cluster.User{Name: string(role), Role: role, Certificates: []cluster.UserCertificate{{Serial: id.Self().Serial, Expires: id.Expires()}}})
 	}
+	for i := range 7 {
+		founding.Users = append(founding.Users, cluster.User{Name: fmt.Sprint("admin", i), Role: cluster.RoleAdmin})
+	}
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	dir := t.TempDir()

@@ -24,8 +24,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/vzcluster/vzcluster/pkg/client"
-	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/internal/slots"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/share"
 )
 
 // Config is what a [Server] needs.
@@ -45,7 +45,7 @@ type Server struct {
 	def     *definition
 	handler http.Handler
 	limiter limiter
-	streams streamCount
+	streams share.Places
 	// One archive is converted, and one capacity is counted, at a time.
 	converting, counting sync.Mutex
 }
@@ -63,7 +63,7 @@ func New(cfg Config) (*Server, error) {
 	}
 	s := &Server{cfg: cfg, def: def}
 	s.limiter.perSecond, s.limiter.clients = cmp.Or(cfg.Rate, DefaultRate), map[netip.Addr]*rate.Limiter{}
-	s.streams.byPeer = map[identity.Peer]int{}
+	s.streams = share.Places{What: "streams", Total: maxStreams, Each: maxUserStreams}
 	api, verbs := http.NewServeMux(), map[string][]string{}
 	for _, r := range def.routes {
 		h := http.Handler(s.serve(r))

@@ -3,13 +3,17 @@ package rest_test
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"errors"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master"
 )
@@ -120,4 +124,60 @@ func TestOwnCertificateIsReloaded(t *testing.T) {
 	if err := os.WriteFile(file, nil, 0o600); err != nil || !shown().Equal(next) {
 		t.Error("a damaged file took the certificate away", err)
 	}
+}
+
+func TestStreamsAreSharedByUsersAndRoles(t *testing.T) {
+	r := newRig(t)
+	admin := r.admin()
+	open := func(user string, role cluster.Role) (n int64) {
+		for range 3 { // tokens
+			c := r.as(nil).bearer(admin.token(fmt.Sprintf(`{"user": %q, "role": %q}`, user, role)))
+			for {
+				resp := must(c.open("GET /v1/events", ""))
+				t.Cleanup(func() { resp.Body.Close() })
+				if resp.StatusCode != 200 {
+					break
+				}
+				n++
+			}
+		}
+		return n
+	}
+	each := limittest.Value(t, "open REST streams of a user")
+	if n := open("viewer", cluster.RoleViewer); n != each {
+		t.Errorf("a user with three tokens has %d streams", n)
+	}
+	open("operator", cluster.RoleViewer)
+	if n := open("admin", cluster.RoleViewer); n != 0 {
+		t.Errorf("viewers have %d streams beyond their share", n)
+	}
+	if n := open("admin", cluster.RoleAdmin); n != each {
+		t.Errorf("the admin is left %d streams", n)
+	}
+}
+
+func TestLimits(t *testing.T) {
+	refused := func(resp *http.Response) error {
+		if resp.StatusCode >= 300 {
+			return errors.New(resp.Status)
+		}
+		return nil
+	}
+	limittest.Try(t, "JSON body of a REST request", func(t *testing.T, n int64) error {
+		resp, _ := newRig(t).admin().do("POST /v1/tokens", "{}"+strings.Repeat(" ", int(n)-2))
+		return refused(resp)
+	})
+	limittest.Try(t, "open REST streams", func(t *testing.T, n int64) (err error) {
+		r := newRig(t)
+		var c client
+		for i := int64(0); i < n && err == nil; i++ {
+			if user := fmt.Sprint("admin", i/10); i%10 == 0 {
+				c = r.as(nil).bearer(r.admin().token(fmt.Sprintf(`{"user": %q}`, user)))
+			}
+			resp := must(c.open("GET /v1/events", ""))
+			defer resp.Body.Close()
+			err = refused(resp)
+		}
+		return err
+	})
 }

@@ -16,15 +16,25 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
+// encodings keep each container's record as it was last sent, by CTID.
+type encodings map[string]encoding
+
+type encoding struct {
+	rev  store.Rev
+	json []byte
+}
+
 // directive works out everything that the cluster wants of one node: a pure function of the records and of what was reported. The
 // lease (ack, term, times) is the session's part.
-func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, error) {
+func directive(st *store.State, node string, seen Snapshot, encoded encodings) (*vzpb.Directive, error) {
 	d := &vzpb.Directive{Complete: true, AgentsFormat: int32(agentsFormat(st))}
 	if n, ok := st.Nodes().Get(node); ok {
 		d.Parked = n.Parked
 	}
 	meta, _ := st.Meta()
 	d.Disarmed = meta.HA.Disarmed
+	before := maps.Clone(encoded)
+	clear(encoded)
 	for c := range st.ContainersOn(node) {
 		if c.Adopt {
 			continue
@@ -35,11 +45,16 @@ func directive(st *store.State, node string, seen Snapshot) (*vzpb.Directive, er
 		if c.Task.PruneLater {
 			c.Task.Keep = cluster.Retention{}
 		}
-		b, err := json.Marshal(c)
-		if err != nil {
-			return nil, fmt.Errorf("container %s: %w", c.CTID, err)
+		e := before[c.CTID]
+		if rev := st.Containers().Rev(c.CTID); e.json == nil || e.rev != rev {
+			b, err := json.Marshal(c)
+			if err != nil {
+				return nil, fmt.Errorf("container %s: %w", c.CTID, err)
+			}
+			e = encoding{rev, b}
 		}
-		d.Containers = append(d.Containers, &vzpb.Assignment{Ctid: c.CTID, Epoch: uint64(c.Epoch), Json: b,
+		encoded[c.CTID] = e
+		d.Containers = append(d.Containers, &vzpb.Assignment{Ctid: c.CTID, Epoch: uint64(c.Epoch), Json: e.json,
 			Destroy: c.State == cluster.ContainerDestroying})
 	}
 	if err := addMigrations(d, st, node, seen); err != nil {

@@ -20,6 +20,7 @@ import (
 type liveNode struct {
 	last    *Report
 	session *agentStream // nil: no stream
+	unsent  string       // see [Report.Unsent]
 }
 
 // Snapshot returns the present snapshot, and a channel that is closed when there is a newer one.
@@ -88,11 +89,23 @@ func (l *Registry) put(s *agentStream, r *Report) bool {
 		return false
 	}
 	news := n.last == nil || n.last.essence != r.essence || r.At.Sub(n.last.At) >= l.gap
+	r.Unsent = n.unsent
 	n.last, l.shown = r, nil
 	if news {
 		l.bumpLocked()
 	}
 	return true
+}
+
+// setUnsent records why a node gets no directive, or nil.
+func (l *Registry) setUnsent(node string, why error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if n := l.nodes[node]; n != nil {
+		if n.unsent = ""; why != nil {
+			n.unsent = why.Error()
+		}
+	}
 }
 
 // poke makes the named nodes' sessions look again.

@@ -82,6 +82,8 @@ type Report struct {
 	// ListsRemains: a replica that it no longer reports is gone. Earlier agents stop when they begin to delete it.
 	ListsRemains bool
 
+	Unsent string // why the node gets no directive; empty: it does
+
 	ByCTID  map[string][]int // indexes into Copies
 	essence string           // equal for two reports that differ only in usage and progress
 }

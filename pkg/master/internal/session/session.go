@@ -36,7 +36,8 @@ func (s *agentStream) poke() {
 var errReplaced = errors.New("a newer session of the same agent took over")
 
 // Serve serves one agent until the stream, the agent's place, or this leadership ends.
-func (h *Hub) Serve(stream grpc.BidiStreamingServer[vzpb.Report, vzpb.Directive]) error {
+func (h *Hub) Serve(raw grpc.BidiStreamingServer[vzpb.Report, vzpb.Directive]) error {
+	stream := newWire(raw)
 	first, err := stream.Recv()
 	if err != nil {
 		return err
@@ -79,7 +80,7 @@ func (h *Hub) Serve(stream grpc.BidiStreamingServer[vzpb.Report, vzpb.Directive]
 //
 // Nothing is said before the first report is proven to have come to the leader, and a lease is renewed by proven ones alone. A directive that is
 // pushed needs no proof: it may be late wherever it was proven, and so an agent starts and releases nothing without a lease.
-func (h *Hub) serve(ctx context.Context, stream grpc.BidiStreamingServer[vzpb.Report, vzpb.Directive], me *agentStream, first *Report) error {
+func (h *Hub) serve(ctx context.Context, stream *wire, me *agentStream, first *Report) error {
 	reports := make(chan *Report)
 	failed := make(chan error, 1)
 	go func() { failed <- receive(ctx, stream, me.node, reports) }()
@@ -103,7 +104,7 @@ func (h *Hub) serve(ctx context.Context, stream grpc.BidiStreamingServer[vzpb.Re
 	if err := take(first); err != nil {
 		return err
 	}
-	seq := uint64(0)
+	seq, encoded := uint64(0), encodings{}
 	for sent, begun, look := "", false, false; ; {
 		renew := false
 		select {
@@ -131,7 +132,7 @@ func (h *Hub) serve(ctx context.Context, stream grpc.BidiStreamingServer[vzpb.Re
 		if !begun {
 			continue
 		}
-		d, print, err := h.directive(ctx, me.node)
+		d, print, err := h.directive(ctx, me.node, encoded)
 		if err != nil {
 			return err
 		}
@@ -146,6 +147,10 @@ func (h *Hub) serve(ctx context.Context, stream grpc.BidiStreamingServer[vzpb.Re
 		d.Seq, d.Ack, d.Term, d.Look, d.ClockUnixNs = seq, ack, h.cfg.Term, look, time.Now().UnixNano()
 		d.LeaseNs, d.PeriodNs = int64(h.cfg.Leases.Lease), int64(h.cfg.Leases.Period)
 		d.GraceNs = int64(h.cfg.Leases.Grace)
+		tooLarge := stream.check(d)
+		if h.Registry.setUnsent(me.node, tooLarge); tooLarge != nil {
+			return status.Errorf(codes.ResourceExhausted, "no directive for %s: %v", me.node, tooLarge)
+		}
 		if err := stream.Send(d); err != nil {
 			return err
 		}
@@ -154,12 +159,12 @@ func (h *Hub) serve(ctx context.Context, stream grpc.BidiStreamingServer[vzpb.Re
 }
 
 // directive works out what a node is to be told, once that is certain, with its fingerprint.
-func (h *Hub) directive(ctx context.Context, node string) (d *vzpb.Directive, print string, err error) {
+func (h *Hub) directive(ctx context.Context, node string, encoded encodings) (d *vzpb.Directive, print string, err error) {
 	if err := h.Registry.answerable(ctx, node); err != nil {
 		return nil, "", err
 	}
 	st := h.store.View()
-	if d, err = directive(st, node, h.Registry.near(st, node)); err == nil {
+	if d, err = directive(st, node, h.Registry.near(st, node), encoded); err == nil {
 		d.GossipJson, err = h.cfg.GossipSetup()
 	}
 	if err == nil {
@@ -179,7 +184,7 @@ func (h *Hub) directive(ctx context.Context, node string) (d *vzpb.Directive, pr
 }
 
 // receive decodes reports until the stream ends. It ends by itself at the latest when the handler returns.
-func receive(ctx context.Context, stream grpc.BidiStreamingServer[vzpb.Report, vzpb.Directive], node string, out chan<- *Report) error {
+func receive(ctx context.Context, stream *wire, node string, out chan<- *Report) error {
 	for {
 		p, err := stream.Recv()
 		if err != nil {

@@ -44,7 +44,7 @@ func (s Snapshot) LiveOf(node string, now time.Time, lease time.Duration) *clust
 		return nil
 	}
 	u, running := r.nodeUsage()
-	n := &cluster.NodeLive{LastReport: r.At, LeaseLeft: max(0, r.At.Add(lease).Sub(now)), Usage: u, Running: running, Host: r.Host, Used: r.Used}
+	n := &cluster.NodeLive{LastReport: r.At, LeaseLeft: max(0, r.At.Add(lease).Sub(now)), Usage: u, Running: running, Host: r.Host, Used: r.Used, NoOrders: r.Unsent}
 	for _, c := range r.Copies {
 		n.Copies = append(n.Copies, c.CopyInfo)
 	}

@@ -65,10 +65,24 @@ func AddForward(tx *store.Tx, network, ref string, f cluster.Forward) error {
 		return rpcerr.Refuse("network %s: port %s is forwarded to container %s already; remove that first, or choose another port", network, f.Label(), def.Forwards[i].CTID)
 	case len(def.Forwards) >= cluster.MaxForwards:
 		return rpcerr.Refuse("network %s forwards %d ports, which is the limit; remove one", network, len(def.Forwards))
+	case forwards(tx.State()) >= maxForwards:
+		return rpcerr.Refuse("the cluster forwards %d ports, which is the limit; remove one", maxForwards)
 	}
 	def.Forwards = slices.Insert(def.Forwards, i, f)
 	tx.Networks().Put(def)
 	return nil
+}
+
+// maxForwards keeps the list of all networks' forwards within a message.
+const maxForwards = 16384
+
+func forwards(st *store.State) (n int) {
+	for range st.Networks().Where(func(def *cluster.NetworkDef) bool {
+		n += len(def.Forwards)
+		return false // keeps none, so none is copied
+	}) {
+	}
+	return n
 }
 
 // RemoveForward withdraws the forward with the protocol and port of f.

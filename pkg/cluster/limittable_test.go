@@ -1,0 +1,51 @@
+package cluster
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
+)
+
+func numbered(n int64, format string) (all []string) {
+	for i := range n {
+		all = append(all, fmt.Sprintf(format, i+1))
+	}
+	return all
+}
+
+func TestLimitsOfParameters(t *testing.T) {
+	for name, fill := range map[string]func(s *Spec, n int64){
+		"user data":                      func(s *Spec, n int64) { s.UserData = "#!/bin/sh\n" + strings.Repeat("#", int(n)-10) },
+		"words of init's command":        func(s *Spec, n int64) { s.Init = numbered(n, "/%d") },
+		"size of such a word":            func(s *Spec, n int64) { s.Init = []string{"/init", strings.Repeat("x", int(n))} },
+		"devices of a container":         func(s *Spec, n int64) { s.Devices = numbered(n, "/dev/ttyUSB%d") },
+		"tags of a container":            func(s *Spec, n int64) { s.Tags = numbered(n, "t%02d") },
+		"addresses given to a container": func(s *Spec, n int64) { s.Net.Addresses = numbered(n, "192.0.2.%d/24") },
+		"name servers":                   func(s *Spec, n int64) { s.Net.Nameserver = numbered(n, "192.0.2.%d") },
+		"search domains":                 func(s *Spec, n int64) { s.Net.Search = numbered(n, "d%d.example") },
+		"placement rules of one kind":    func(s *Spec, n int64) { s.Rules.AntiAffinity = numbered(n, "g%02d") },
+		"interfaces of a container": func(s *Spec, n int64) {
+			for _, name := range numbered(n-1, "eth%d") {
+				s.Net.Interfaces = append(s.Net.Interfaces, Interface{Name: name})
+			}
+		},
+		"volumes of a container": func(s *Spec, n int64) {
+			for _, name := range numbered(n, "v%02d") {
+				s.Volumes = append(s.Volumes, Volume{Name: name, MountPoint: "/" + name, Bytes: 1 << 30})
+			}
+		},
+		"bind mounts of a container": func(s *Spec, n int64) {
+			for _, path := range numbered(n, "/b%02d") {
+				s.Binds = append(s.Binds, Bind{Source: path, MountPoint: path})
+			}
+		},
+	} {
+		limittest.Try(t, name, func(_ *testing.T, n int64) error {
+			s := Spec{Template: "t", Resources: Resources{CPUMilli: 100, MemoryBytes: 1 << 30, DiskBytes: 1 << 30}}
+			fill(&s, n)
+			return s.Validate()
+		})
+	}
+}

@@ -1,0 +1,210 @@
+package master
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/identity"
+	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/store"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// store writes n records.
+func (w *world) store(n int64, put func(tx *store.Tx, i int64)) {
+	for first := int64(0); first < n; first += 8 {
+		w.succeeds(w.leader().store.Update(w.ctx, func(tx *store.Tx) error {
+			for i := first; i < min(n, first+8); i++ {
+				put(tx, i)
+			}
+			return nil
+		}))
+	}
+}
+
+// watchAs opens n watches for users of a role, who have so many each. They last until the world ends.
+func (w *world) watchAs(master int, role cluster.Role, n, each int64) (err error) {
+	var c vzpb.ClusterClient
+	for i := int64(0); i < n && err == nil; i++ {
+		if i%each%100 == 0 {
+			id := identitytest.User(fmt.Sprint(role, i/each))
+			w.store(1, func(tx *store.Tx, _ int64) {
+				u, _ := tx.Users().Get(id.Self().Name)
+				u.Name, u.Role, u.Certificates = id.Self().Name, role, append(u.Certificates, cluster.UserCertificate{Serial: id.Self().Serial, Expires: id.Expires()})
+				tx.Users().Put(u)
+			})
+			conn, err := w.lan.dial(w.addrs[master], id.Client(identity.AnyMaster))
+			w.succeeds(nil, err)
+			context.AfterFunc(w.ctx, func() { conn.Close() })
+			c = vzpb.NewClusterClient(conn)
+		}
+		err = firstOf(c.WatchEvents(w.ctx, &vzpb.WatchEventsRequest{}))
+	}
+	return err
+}
+
+func (w *world) forward(c vzpb.ClusterClient, here, elsewhere int64) error {
+	w.overlay(c)
+	w.succeeds(c.CreateContainer(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: "web",
+		SpecJson: spec(func(s *cluster.Spec) { s.Net.Name, s.Net.Addresses = "back", []string{"auto"} })}))
+	web, _ := w.state().FindContainer("web")
+	fill := func(def cluster.NetworkDef, n int64) {
+		for port := range int(n) {
+			def.Forwards = append(def.Forwards, cluster.Forward{Protocol: "tcp", Port: 1000 + port, CTID: web.CTID, TargetPort: 80, Created: web.Created})
+		}
+		w.store(1, func(tx *store.Tx, _ int64) { tx.Networks().Put(def) })
+	}
+	back, _ := w.state().Networks().Get("back")
+	back.NATAddresses = append(back.NATAddresses, cluster.AddrOf("192.0.2.50"))
+	fill(back, here)
+	for i := uint64(100); elsewhere > 0; i, elsewhere = i+1, elsewhere-cluster.MaxForwards {
+		fill(cluster.NetworkDef{Name: fmt.Sprint("net", i), ID: i, Driver: cluster.DriverRouted}, min(elsewhere, cluster.MaxForwards))
+	}
+	err := errOf(c.AddForward(w.ctx, &vzpb.AddForwardRequest{OpKey: w.opKey(), Network: "back", Container: "web", Protocol: "udp", Port: 53}))
+	w.succeeds(c.ListForwards(w.ctx, &vzpb.ListForwardsRequest{}))
+	w.succeeds(c.ListNetworks(w.ctx, &vzpb.ListNetworksRequest{}))
+	return err
+}
+
+// only keeps an error that is about a limit.
+func only(code codes.Code, err error) error {
+	if status.Code(err) != code {
+		return nil
+	}
+	return err
+}
+
+func TestLimits(t *testing.T) {
+	for name, try := range map[string]func(w *world, c vzpb.ClusterClient, n int64) error{
+		"size of a container's parameters": func(w *world, c vzpb.ClusterClient, n int64) error {
+			body := append(spec(), bytes.Repeat([]byte(" "), int(n)-len(spec()))...)
+			return errOf(c.CreateContainer(w.ctx, &vzpb.CreateContainerRequest{OpKey: w.opKey(), Name: "web", SpecJson: body}))
+		},
+		"snapshots of a container": func(w *world, c vzpb.ClusterClient, n int64) error {
+			a := w.agents["n1"]
+			a.do(func() { a.info.Features.Format = cluster.Format5 })
+			ctid := w.running(c, "web", "n1")
+			w.store(n-1, func(tx *store.Tx, i int64) {
+				web, _ := tx.Containers().Get(ctid)
+				web.Snapshots = append(web.Snapshots, cluster.Snapshot{Name: fmt.Sprint("s", i)})
+				tx.Containers().Put(web)
+			})
+			return errOf(c.CreateContainerSnapshot(w.ctx, &vzpb.ContainerSnapshotRequest{OpKey: w.opKey(), Name: "web", Snapshot: "last"}))
+		},
+		"templates": func(w *world, c vzpb.ClusterClient, n int64) error {
+			w.store(n-2, func(tx *store.Tx, i int64) {
+				tx.Templates().Put(cluster.Template{Name: fmt.Sprint("t", i), Digest: "d-t", Size: 1})
+			})
+			s, err := c.ImportTemplate(w.ctx)
+			w.succeeds(nil, err)
+			_ = s.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: &vzpb.ImportTemplateRequest_Header{OpKey: w.opKey(), Name: "last", Size: 3}}})
+			_ = s.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Data{Data: []byte("abc")}})
+			return errOf(s.CloseAndRecv())
+		},
+		"networks": func(w *world, c vzpb.ClusterClient, n int64) (err error) {
+			for i := int64(0); i < n && err == nil; i++ {
+				err = errOf(c.CreateNetwork(w.ctx, &vzpb.CreateNetworkRequest{OpKey: w.opKey(), Name: fmt.Sprint("net", i), Json: fmt.Appendf(nil, `{"driver":"bridged","vlan":%d}`, i+1)}))
+			}
+			return err
+		},
+		"subnets of a network": func(w *world, c vzpb.ClusterClient, n int64) error {
+			var subnets []string
+			for i := range n {
+				subnets = append(subnets, fmt.Sprintf(`{"prefix":"10.90.%d.0/24"}`, i))
+			}
+			return errOf(c.CreateNetwork(w.ctx, &vzpb.CreateNetworkRequest{OpKey: w.opKey(), Name: "lan", Json: fmt.Appendf(nil, `{"driver":"routed","subnets":[%s]}`, strings.Join(subnets, ","))}))
+		},
+		"forwarded ports of a network":    func(w *world, c vzpb.ClusterClient, n int64) error { return w.forward(c, n-1, 0) },
+		"forwarded ports of all networks": func(w *world, c vzpb.ClusterClient, n int64) error { return w.forward(c, 0, n-1) },
+		"API tokens of a user": func(w *world, c vzpb.ClusterClient, n int64) (err error) {
+			for range n {
+				err = cmp.Or(err, errOf(c.CreateAPIToken(w.ctx, &vzpb.CreateAPITokenRequest{OpKey: w.opKey(), Hash: identity.NewBearer("admin").Hash()})))
+			}
+			return err
+		},
+		"containers created by one command": func(w *world, c vzpb.ClusterClient, n int64) error { // the node has no room for them
+			return only(codes.InvalidArgument, errOf(c.CreateBatch(w.ctx, &vzpb.CreateBatchRequest{OpKey: w.opKey(), Name: "web", Count: uint32(n), SpecJson: spec()})))
+		},
+		"nodes of an evacuation": func(w *world, c vzpb.ClusterClient, n int64) error {
+			var nodes []string
+			for i := range n {
+				nodes = append(nodes, fmt.Sprint("more", i))
+				w.start(newAgent(nodes[i]))
+			}
+			w.settle(3 * time.Second)
+			return errOf(c.Evacuate(w.ctx, &vzpb.EvacuateRequest{OpKey: w.opKey(), Nodes: nodes, DryRun: true}))
+		},
+		"watches of a user": func(w *world, _ vzpb.ClusterClient, n int64) error { return w.watchAs(0, cluster.RoleAdmin, n, n) },
+		"watches over gRPC": func(w *world, _ vzpb.ClusterClient, n int64) error { return w.watchAs(0, cluster.RoleAdmin, n, 400) },
+	} {
+		limittest.Try(t, name, func(t *testing.T, n int64) (err error) {
+			withClient(t, 1, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) { err = try(w, c, n) })
+			return err
+		})
+	}
+}
+
+func TestViewersLeaveAFollowerToOthers(t *testing.T) {
+	inWorld(t, 3, []string{"n1"}, func(w *world) {
+		follower := (w.log.Leader() + 1) % 3
+		w.succeeds(nil, w.watchAs(follower, cluster.RoleViewer, 128, 128))
+		admin, done := w.client(follower)
+		defer done()
+		ctx, cancel := context.WithTimeout(w.ctx, 10*time.Second)
+		defer cancel()
+		w.succeeds(admin.Status(ctx, &vzpb.StatusRequest{}))
+		w.succeeds(nil, firstOf(admin.WatchEvents(ctx, &vzpb.WatchEventsRequest{})))
+	})
+}
+
+// large stores failed containers on n1 whose records have so many bytes in all, most of them in their reasons.
+func (w *world) large(bytes int64) {
+	const each = 64 << 10
+	w.store(bytes/each, func(tx *store.Tx, i int64) {
+		tx.Containers().Put(cluster.Container{CTID: fmt.Sprint(1000 + i), Node: "n1", Epoch: 1, State: cluster.ContainerFailed, Reason: strings.Repeat("x", each-500)})
+	})
+	w.settle(5 * time.Second)
+}
+
+func (w *world) finds(c vzpb.ClusterClient, code string) bool {
+	r, err := c.Verify(w.ctx, &vzpb.VerifyRequest{})
+	w.succeeds(nil, err)
+	return slices.ContainsFunc(decodeJSON[[]cluster.Finding](w.t, r.Json), func(f cluster.Finding) bool { return f.Code == code })
+}
+
+// These agents take no pieces.
+func TestSumsOfLargeRecords(t *testing.T) {
+	for code, name := range map[string]string{"node-without-orders": "the same, with an agent before format 6", "more-findings": "findings of `verify`"} {
+		t.Run(code, func(t *testing.T) {
+			limit := limittest.Value(t, name)
+			limittest.Capped(t, func() {
+				withClient(t, 1, []string{"n1"}, func(w *world, c vzpb.ClusterClient) {
+					if w.large(limit * 9 / 10); w.finds(c, code) {
+						t.Error("found below the limit")
+					}
+					if w.large(limit * 11 / 10); !w.finds(c, code) {
+						t.Error("not found above the limit")
+					}
+					for page := (&vzpb.Page{}); ; {
+						r, err := c.ListContainers(w.ctx, &vzpb.ListContainersRequest{Page: page})
+						w.succeeds(nil, err)
+						if page.Token = r.NextPageToken; page.Token == "" {
+							break
+						}
+					}
+				})
+			})
+		})
+	}
+}
