@@ -111,6 +111,15 @@ func TestInventory(t *testing.T) {
 	}
 }
 
+func TestInventoryLeavesAnsiblesNamesAlone(t *testing.T) {
+	for _, name := range []string{"all", "ungrouped", "localhost"} {
+		r := newFake(t).has(web(func(c *cluster.Container) { c.Name = name })).run(t, "inventory", "--list")
+		if r.code != 0 || strings.Contains(r.out, `"`+name+`"`) || !strings.Contains(r.out, `"101": {`) || !strings.Contains(r.err, "something else to Ansible") {
+			t.Errorf("exit %d, stderr %q, stdout\n%s", r.code, r.err, r.out)
+		}
+	}
+}
+
 func TestListTakesOtherNamesOfColumns(t *testing.T) {
 	got := newFake(t).has(web()).run(t, "list", "-H", "-o", "veid,VPSID,CTID,IP_ADDR,smart_name,physpages.l", "-s", "-VEID").ok(t).out
 	if want := "101 101 101 10.0.0.5/24 10.0.0.6/24 web 131072"; strings.Join(strings.Fields(strings.ReplaceAll(got, ",", " ")), " ") != want {

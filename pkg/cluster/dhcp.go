@@ -40,8 +40,10 @@ func (f Interface) validateDHCP() error {
 
 // GuestNetwork is what an agent has found inside a running container. It is reported, and never stored.
 type GuestNetwork struct {
-	// Leases are the addresses that the guest has got for its interfaces with [AddressDHCP].
+	// Leases are the addresses that the guest has got for its interfaces with [AddressDHCP]. They are its own word.
 	Leases []GuestAddress `json:"leases,omitempty"`
+	// Disputed are those that the masters have taken out of Leases, since a host or another container has them too.
+	Disputed []GuestAddress `json:"disputed,omitempty"`
 	// Missing names what its parameters give it and it lacks, such as "address 10.0.0.5/24 on eth0".
 	Missing []string `json:"missing,omitempty"`
 }
@@ -50,6 +52,7 @@ type GuestNetwork struct {
 type GuestAddress struct {
 	Interface string `json:"interface"`
 	Address   string `json:"address"`
+	Holder    string `json:"holder,omitempty"` // who else has a disputed one
 }
 
 // Addresses returns those of an interface with its leases in the place of [AddressDHCP], if it has any. g may be nil.

@@ -20,6 +20,7 @@ import (
 // inventoryHost has the variables of one container. None is free text, which Ansible would expand as a template.
 type inventoryHost struct {
 	Address string   `json:"ansible_host" yaml:"ansible_host"`
+	Claimed bool     `json:"vzcluster_address_claimed" yaml:"vzcluster_address_claimed"` // only the guest says that it has it
 	CTID    string   `json:"vzcluster_ctid" yaml:"vzcluster_ctid"`
 	Node    string   `json:"vzcluster_node" yaml:"vzcluster_node"`
 	Status  string   `json:"vzcluster_status" yaml:"vzcluster_status"`
@@ -69,6 +70,9 @@ A container without an address is left out, with a warning. --list and --host ar
 	return cmd
 }
 
+// ansibleNames are its own groups, and the machine that it runs on. Our groups have a _, which no container's name has.
+var ansibleNames = []string{"all", "ungrouped", "localhost"}
+
 var notInGroupRE = regexp.MustCompile(`\W`)
 
 func readInventory(ctx context.Context, a *app.Invocation, f client.Filter, all bool) (inventory, error) {
@@ -81,6 +85,11 @@ func readInventory(ctx context.Context, a *app.Invocation, f client.Filter, all 
 		if !all && s.State != cluster.ContainerRunning {
 			continue
 		}
+		if g := s.GuestNetwork(); g != nil {
+			for _, l := range g.Disputed {
+				a.Warn("container %s claims %s, which %s has too; that address is left out", cli.Title(&s.Container), l.Address, l.Holder)
+			}
+		}
 		addresses := s.Addresses()
 		i := slices.IndexFunc(addresses, func(a string) bool { return cluster.AddrOf(a).IsValid() })
 		if i < 0 { // Ansible would look its name up, and might find another host
@@ -88,7 +97,12 @@ func readInventory(ctx context.Context, a *app.Invocation, f client.Filter, all 
 			continue
 		}
 		name := cmp.Or(s.Name, s.CTID)
-		inv.hosts[name] = inventoryHost{cluster.AddrOf(addresses[i]).WithZone("").String(), s.CTID, s.Node, lookup.ContainerDoc{ContainerStatus: s}.StatusText(), append([]string{}, s.Spec.Tags...)}
+		if slices.Contains(ansibleNames, name) {
+			a.Warn("container %s is the host %s, since its name means something else to Ansible", cli.Title(&s.Container), s.CTID)
+			name = s.CTID
+		}
+		claimed := !slices.Contains(s.Spec.Net.AllAddresses(), addresses[i])
+		inv.hosts[name] = inventoryHost{cluster.AddrOf(addresses[i]).WithZone("").String(), claimed, s.CTID, s.Node, lookup.ContainerDoc{ContainerStatus: s}.StatusText(), append([]string{}, s.Spec.Tags...)}
 		for _, text := range groupsOf(s.Container) {
 			group := notInGroupRE.ReplaceAllString(text, "_")
 			if !slices.Contains(spelled[group], text) {

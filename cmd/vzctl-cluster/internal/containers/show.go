@@ -63,7 +63,10 @@ func show(ctx context.Context, a *app.Invocation, name string) error {
 	rows.Add("changed", app.Stamp(d.Changed))
 	if g := d.GuestNetwork(); g != nil {
 		for _, l := range g.Leases {
-			rows.Add("lease", l.Address+" on "+l.Interface)
+			rows.Add("lease", l.Address+" on "+l.Interface+", as the guest says")
+		}
+		for _, l := range g.Disputed {
+			rows.Add("disputed", l.Address+" on "+l.Interface+", which "+l.Holder+" has too")
 		}
 		rows.Add("missing", g.Missing...)
 	}

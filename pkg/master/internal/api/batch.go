@@ -12,7 +12,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -50,9 +49,7 @@ func (s *Server) CreateContainers(ctx context.Context, r *vzpb.CreateContainerRe
 			return nil, err
 		}
 	}
-	made, err := answerEach(slices.Values(c.Made), func(ct cluster.Container) (*vzpb.ContainerResponse, error) {
-		return containerResponse(ct, session.Snapshot{})
-	})
+	made, err := answerEach(slices.Values(c.Made), containerResponse)
 	if len(made) > 0 {
 		warn(made[0], cluster.CodeUnchecked, unchecked...)
 	}

@@ -272,12 +272,8 @@ func (s *Server) ListContainers(ctx context.Context, r *vzpb.ListContainersReque
 	return out, nil
 }
 
-func containerResponse(c cluster.Container, seen session.Snapshot) (*vzpb.ContainerResponse, error) {
-	out, err := withJSON(&vzpb.ContainerResponse{Status: string(c.Status(""))}, c)
-	if u := seen.UsageOf(c); u != nil && err == nil {
-		out.UsageJson, err = record.Encode(u)
-	}
-	return out, err
+func containerResponse(c cluster.Container) (*vzpb.ContainerResponse, error) {
+	return withJSON(&vzpb.ContainerResponse{Status: string(c.Status(""))}, c)
 }
 
 // warn adds warnings about its container to an answer, which may be nil.

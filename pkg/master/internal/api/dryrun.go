@@ -15,7 +15,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -226,6 +225,6 @@ func (s *Server) plannedContainer(ctx context.Context, c cluster.Container, star
 			return nil, err
 		}
 	}
-	out, err := containerResponse(c, session.Snapshot{})
+	out, err := containerResponse(c)
 	return warn(out, cluster.CodeUnchecked, p.warnings...), err
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"sync"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -14,14 +15,15 @@ import (
 
 // present answers how containers and nodes are now. What a silent node reported last is left out. It serves one request.
 type present struct {
-	s     *Server
-	st    *store.State
-	seen  session.Snapshot
-	nodes map[string]cluster.NodeState // those that were looked up
+	s       *Server
+	st      *store.State
+	seen    session.Snapshot
+	nodes   map[string]cluster.NodeState // those that were looked up
+	holders func() holders
 }
 
 func (s *Server) present(st *store.State, seen session.Snapshot) present {
-	return present{s, st, seen, map[string]cluster.NodeState{}}
+	return present{s, st, seen, map[string]cluster.NodeState{}, sync.OnceValue(func() holders { return holdersOf(st, seen) })}
 }
 
 func (p present) nodeState(name string) cluster.NodeState {
@@ -39,13 +41,19 @@ func (p present) status(c *cluster.Container) cluster.ContainerState {
 }
 
 func (p present) container(c cluster.Container) (*vzpb.ContainerResponse, error) {
-	node, seen := p.nodeState(c.Node), p.seen
-	if !node.Reporting() {
-		seen = session.Snapshot{}
-	}
-	out, err := containerResponse(c, seen)
+	node := p.nodeState(c.Node)
+	out, err := containerResponse(c)
 	if err != nil || c.Node == "" {
 		return out, err
+	}
+	if u := p.seen.UsageOf(c); u != nil && node.Reporting() {
+		shown := *u
+		if g := u.Network; g != nil && len(g.Leases) > 0 {
+			shown.Network = p.holders().sift(c.CTID, *g)
+		}
+		if out.UsageJson, err = record.Encode(shown); err != nil {
+			return nil, err
+		}
 	}
 	out.NodeState, out.Status, out.Frozen = string(node), string(c.Status(node)), migration.Frozen(p.st, c, p.seen)
 	if r := p.replica(c); r != nil {

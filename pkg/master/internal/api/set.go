@@ -13,7 +13,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/session"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/pkg/verify"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -88,7 +87,7 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		return c.CTID, nil
 	})
 	if errors.Is(err, record.ErrDryRun) {
-		return containerResponse(planned, session.Snapshot{})
+		return containerResponse(planned)
 	}
 	if err != nil {
 		return nil, err

@@ -9,11 +9,13 @@ import (
 	"net"
 	"net/textproto"
 	"net/url"
+	"os"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/wneessen/go-mail"
+	"github.com/wneessen/go-mail/smtp"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -99,27 +101,101 @@ func compose(s cluster.MailSettings, m message) (*mail.Msg, error) {
 	return out, err
 }
 
+// greeting is this host's name if it is fully qualified, and else its address: servers may refuse any other (RFC 5321, 4.1.4).
+func greeting(conn net.Conn) string {
+	if name, _ := os.Hostname(); strings.Contains(name, ".") {
+		return name
+	}
+	ip := conn.LocalAddr().(*net.TCPAddr).IP
+	if ip.To4() == nil {
+		return "[IPv6:" + ip.String() + "]"
+	}
+	return "[" + ip.String() + "]"
+}
+
+// errSomeRefused marks a message that all recipients have got who ever will.
+var errSomeRefused = errors.New("the others got the message")
+
+// transmit sends to the recipients whom the server takes, and adds them to served. The library would send to none if one is refused.
+func transmit(session *smtp.Client, out *mail.Msg, served map[string]bool) error {
+	from, err := out.GetSender(false)
+	if err == nil {
+		err = session.Mail(from)
+	}
+	if err != nil {
+		return err
+	}
+	all, err := out.GetRecipients()
+	if err != nil {
+		return err
+	}
+	var taken, refused []string
+	final := true
+	for _, to := range all {
+		if served[to] {
+			continue
+		}
+		err := session.Rcpt(to)
+		if reply, ok := errors.AsType[*textproto.Error](err); ok {
+			refused, final = append(refused, fmt.Sprintf("%s with %d", to, reply.Code)), final && reply.Code >= 500
+		} else if err != nil {
+			return err
+		} else {
+			taken = append(taken, to)
+		}
+	}
+	if len(taken) > 0 {
+		body, err := session.Data()
+		if err == nil {
+			_, err = out.WriteTo(body)
+		}
+		if err == nil {
+			err = body.Close()
+		}
+		if err != nil {
+			return err
+		}
+	}
+	for _, to := range taken {
+		served[to] = true
+	}
+	switch why := "the server refused " + strings.Join(refused, ", "); {
+	case len(refused) == 0:
+		return nil
+	case final && len(served) > 0:
+		return fmt.Errorf("%s; %w", why, errSomeRefused)
+	default:
+		return errors.New(why)
+	}
+}
+
 func sendMail(ctx context.Context, s cluster.MailSettings, password string, m message) error {
 	out, err := compose(s, m)
 	if err != nil {
 		return err
 	}
-	// The library gives its context only to the dial. This connection ends with ctx, and so with the leader's term.
-	client, err := mailClient(s, password, mail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) {
-		dial := new(net.Dialer).DialContext
-		if s.TLS == implicitTLS {
-			dial = new(tls.Dialer).DialContext
-		}
-		conn, err := dial(ctx, "tcp", s.Server)
-		if err == nil {
-			context.AfterFunc(ctx, func() { conn.Close() })
-		}
-		return conn, err
-	}))
-	if err == nil {
-		err = client.DialAndSendWithContext(ctx, out)
+	dial := new(net.Dialer).DialContext
+	if s.TLS == implicitTLS {
+		dial = new(tls.Dialer).DialContext
 	}
-	if err == nil || out.IsDelivered() {
+	conn, err := dial(ctx, "tcp", s.Server)
+	if err != nil {
+		return cmp.Or(connectionError(ctx, err), err)
+	}
+	defer conn.Close()
+	// The library gives its context only to the dial. This connection ends with ctx, and so with the leader's term.
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	client, err := mailClient(s, password, mail.WithHELO(greeting(conn)),
+		mail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }))
+	if err != nil {
+		return err
+	}
+	session, err := client.DialToSMTPClientWithContext(ctx)
+	if err == nil {
+		err = transmit(session, out, m.served)
+		_ = session.Quit() // what was accepted stays so
+	}
+	if err == nil {
 		return nil
 	}
 	if reply, ok := errors.AsType[*textproto.Error](err); ok && password != "" { // its text may repeat the password, in any encoding

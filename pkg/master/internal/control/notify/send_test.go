@@ -16,6 +16,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/emersion/go-sasl"
@@ -158,5 +159,47 @@ func TestMail(t *testing.T) {
 			r.MailTo[0] += "\r\nBcc: x@example.org"
 			wantError(t, sendTo(t, r), "give one such as")
 		})
+	}
+}
+
+// strict is a mail server that wants a full name in the greeting, and refuses some recipients.
+type strict struct {
+	inbox
+	conn   *smtp.Conn
+	refuse *sync.Map
+	to     chan string
+}
+
+func (s strict) Rcpt(to string, _ *smtp.RcptOptions) error {
+	if code, ok := s.refuse.Load(to); ok {
+		return &smtp.SMTPError{Code: code.(int), Message: "no"}
+	} else if !strings.Contains(s.conn.Hostname(), ".") {
+		return &smtp.SMTPError{Code: 504, Message: "need a fully qualified name"}
+	}
+	s.to <- to
+	return nil
+}
+
+func TestOneRecipientSilencesNoOther(t *testing.T) {
+	s := strict{inbox: make(inbox, 9), refuse: &sync.Map{}, to: make(chan string, 9)}
+	s.refuse.Store("gone@example.org", 550)
+	s.refuse.Store("late@example.org", 451)
+	srv := smtp.NewServer(smtp.BackendFunc(func(c *smtp.Conn) (smtp.Session, error) { return strict{s.inbox, c, s.refuse, s.to}, nil }))
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	go srv.Serve(l)
+	defer srv.Close()
+	settings := cluster.MailSettings{TLS: noTLS, Server: l.Addr().String(), From: "vz@example.org", To: []string{"gone@example.org", "ops@example.org", "late@example.org"}}
+	m := messageOf("c1", []cluster.Delivery{{}})
+	for _, want := range []string{"ops@example.org", "late@example.org"} {
+		err := sendMail(t.Context(), settings, "", m)
+		if len(s.inbox) != 1 || len(s.to) != 1 || <-s.to != want || errors.Is(err, errSomeRefused) != (want == "late@example.org") {
+			t.Fatalf("%d messages, want one to %s: %v", len(s.inbox), want, err)
+		}
+		wantError(t, err, "<gone@example.org> with 550")
+		<-s.inbox
+		s.refuse.Delete("late@example.org")
 	}
 }

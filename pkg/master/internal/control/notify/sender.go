@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -55,6 +56,8 @@ func (s Sender) Run(ctx context.Context) error {
 func (s Sender) serve(ctx context.Context, name string) {
 	var pause time.Duration
 	var failed time.Time
+	var last []cluster.Delivery
+	var served map[string]bool
 	for wait.Sleep(ctx, gather) == nil {
 		st := s.Store.View()
 		t, ok := st.NotifyTargets().Get(name)
@@ -68,7 +71,13 @@ func (s Sender) serve(ctx context.Context, name string) {
 		if len(due) == 0 || time.Since(failed) < pause {
 			continue
 		}
-		if err := s.deliver(ctx, t, due[:min(len(due), maxBatch)]); err != nil && ctx.Err() == nil {
+		batch := due[:min(len(due), maxBatch)]
+		if !slices.Equal(batch, last) {
+			last, served = batch, map[string]bool{}
+		}
+		if err := s.deliver(ctx, t, batch, served); errors.Is(err, errSomeRefused) {
+			slog.Warn("a recipient of notifications was refused", "target", name, "err", err)
+		} else if err != nil && ctx.Err() == nil {
 			failed, pause = time.Now(), min(max(2*pause, firstRetry), lastRetry)
 			slog.Warn("notifications were not delivered", "target", name, "pending", len(due), "retry_in", pause, "err", err)
 		}
@@ -78,23 +87,25 @@ func (s Sender) serve(ctx context.Context, name string) {
 // Test sends one message, once.
 func (s Sender) Test(ctx context.Context, t cluster.NotifyTarget) error {
 	n := cluster.Notification{Topic: cluster.TopicTest, Object: "target/" + t.Name, Time: time.Now().UTC(), Title: "Test of the target " + t.Name}
-	return s.deliver(ctx, t, []cluster.Delivery{{Target: t.Name, Notification: n}})
+	return s.deliver(ctx, t, []cluster.Delivery{{Target: t.Name, Notification: n}}, map[string]bool{})
 }
 
 // deliver sends one message and records the outcome.
-func (s Sender) deliver(ctx context.Context, t cluster.NotifyTarget, batch []cluster.Delivery) error {
+func (s Sender) deliver(ctx context.Context, t cluster.NotifyTarget, batch []cluster.Delivery, served map[string]bool) error {
 	meta, _ := s.Store.View().Meta()
-	failure := s.send(ctx, t, messageOf(meta.ClusterID, batch))
+	m := messageOf(meta.ClusterID, batch)
+	m.served = served
+	failure := s.send(ctx, t, m)
 	_, err := s.Store.Update(ctx, func(tx *store.Tx) error {
 		for _, d := range batch {
-			if is, ok := tx.Deliveries().Get(d.ID()); ok && is.Time.Equal(d.Time) && (failure == nil || time.Since(d.Queued) > giveUp) {
+			if is, ok := tx.Deliveries().Get(d.ID()); ok && is.Time.Equal(d.Time) && (failure == nil || errors.Is(failure, errSomeRefused) || time.Since(d.Queued) > giveUp) {
 				is.Done = true
 				tx.Deliveries().Put(is)
 			}
 		}
 		if is, _ := tx.NotifyTargets().Get(t.Name); is.Sealed == t.Sealed {
 			if failure != nil {
-				is.LastError = failure.Error()
+				is.LastError = record.ClipText(failure.Error())
 			} else {
 				is.LastError, is.LastSuccess = "", time.Now().UTC()
 			}
@@ -118,10 +129,10 @@ func (s Sender) send(ctx context.Context, t cluster.NotifyTarget, m message) err
 	default:
 		err = sendMail(ctx, t.Mail, hidden.Password, m)
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errSomeRefused) {
 		return errors.New(record.ClipText(err.Error()))
 	}
-	return nil
+	return err
 }
 
 // message is the body of a webhook's request.
@@ -130,10 +141,12 @@ type message struct {
 	// Text has the titles, one on a line. Chat servers read markup in it, so details stay out.
 	Text          string                 `json:"text"`
 	Notifications []cluster.Notification `json:"notifications"`
+
+	served map[string]bool // the recipients who have got it as mail
 }
 
 func messageOf(clusterID string, batch []cluster.Delivery) message {
-	m := message{Cluster: clusterID}
+	m := message{Cluster: clusterID, served: map[string]bool{}}
 	var titles []string
 	for _, d := range batch {
 		m.Notifications, titles = append(m.Notifications, d.Notification), append(titles, d.Title)
