@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
+	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -37,6 +38,9 @@ func dispatch(ctx context.Context, a *app.Invocation, args []string) error {
 	}
 	if err == nil {
 		a.Renew(ctx)
+	}
+	if e, ok := errors.AsType[*cli.Error](err); ok && e.Diagnostic.Code == cluster.CodeInitFailed {
+		e.Message += guest.ConsoleEnd(ctx, a, e.Diagnostic.Object.Name)
 	}
 	if a.Conn != nil {
 		a.Conn.Close()

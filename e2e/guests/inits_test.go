@@ -128,6 +128,32 @@ func TestBootWithoutPrompt(t *testing.T) {
 	g.until(t, "systemctl is-active multi-user.target && pgrep -x sshd && systemctl is-failed mnt.mount")
 }
 
+// As NixOS, the guest starts systemd from a script; as published images, it has no host keys.
+func TestSystemdBehindAScriptWithoutKeys(t *testing.T) {
+	const up = "systemctl is-active multi-user.target ssh && ssh-keyscan -t ed25519 127.0.0.1 | grep ssh-ed25519"
+	g := create(t, debian13.name, "n1")
+	g.booted(t)
+	g.sh(t, `rm /sbin/init /etc/ssh/ssh_host_*; printf '#!/bin/sh\nexec /lib/systemd/systemd "$@"\n' >/sbin/init
+		printf '#!/bin/sh\nit=/lib/systemd/systemd\nexec $it\n' >/hidden; printf '#!/bin/sh\necho s3cret; exit 1\n' >/failing; chmod +x /sbin/init /hidden /failing`)
+	must(t, "stop", g.name, "--fast")
+	clone := &guest{name: g.name + "-clone"}
+	must(t, "clone", g.name, clone.name, "--start")
+	defer must(t, "destroy", clone.name, "--force", "--yes")
+	clone.until(t, up)
+
+	must(t, "set", clone.name, "--init", "/hidden")
+	fails(t, []string{"restart", clone.name, "--fast"}, "right after its start")
+	must(t, "set", clone.name, "--init-system", "systemd")
+	must(t, "start", clone.name)
+	clone.until(t, up)
+
+	must(t, "set", clone.name, "--init", "/failing", "--init-system", "auto")
+	fails(t, []string{"restart", clone.name, "--fast"}, "s3cret")
+	if told := must(t, "show", clone.name) + must(t, "events"); strings.Contains(told, "s3cret") {
+		t.Errorf("viewers read the console:\n%s", told)
+	}
+}
+
 func TestPublishedWithoutRunlevel(t *testing.T) {
 	if !*allPublished {
 		t.Skip("needs -published")

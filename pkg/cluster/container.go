@@ -84,6 +84,7 @@ type Spec struct {
 	Replica          string        `json:"replica,omitempty"`
 	ReplicaInterval  time.Duration `json:"replica_interval,omitempty"`
 	MaxDataLoss      time.Duration `json:"max_data_loss,omitempty"`
+	InitSystem       string        `json:"init_system,omitempty"`
 }
 
 // Container is the record of one container.

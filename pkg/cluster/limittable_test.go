@@ -49,3 +49,13 @@ func TestLimitsOfParameters(t *testing.T) {
 		})
 	}
 }
+
+func TestZoneIsAnInterface(t *testing.T) {
+	for address, valid := range map[string]bool{"fe80::1%eth0": true, "fe80::1%x options evil": false, "fe80::1%x\ny": false} {
+		for _, n := range []Network{{Gateway: address}, {Nameserver: []string{address}}} {
+			if err := (Spec{Net: n}).ValidateNew(Spec{}); (err == nil) != valid {
+				t.Errorf("%+v: %v", n, err)
+			}
+		}
+	}
+}

@@ -197,6 +197,30 @@ func checkRules(_ Param, s *Spec) error   { return s.Rules.validate() }
 func checkHA(_ Param, s *Spec) error      { return s.validateHA() }
 func checkInit(_ Param, s *Spec) error    { return validateInit(s.Init) }
 
+// InitSystemd is the value of [Spec.InitSystem] for systemd.
+const InitSystemd = "systemd"
+
+func checkInitSystem(p Param, s *Spec) error {
+	if s.InitSystem != InitSystemd {
+		return &InvalidError{p.Flag, s.InitSystem, "unknown", "use systemd or auto"}
+	}
+	return nil
+}
+
+// checkZones keeps text out of the guest's files: to the parser, all that follows a % is a zone.
+func checkZones(p Param, s *Spec) error {
+	addresses := s.Net.Nameserver
+	if p.Field == FieldGateway {
+		addresses = []string{s.Net.Gateway}
+	}
+	for _, a := range addresses {
+		if _, zone, has := strings.Cut(a, "%"); has && !ifnameRE().MatchString(zone) {
+			return &InvalidError{p.Flag, a, "its zone is not the name of an interface", "for example fe80::1%eth0"}
+		}
+	}
+	return nil
+}
+
 func checkNesting(p Param, s *Spec) error {
 	if s.Privileged {
 		return &InvalidError{p.Flag, "yes", "it needs a user namespace, and a privileged container has none", "leave out --privileged"}

@@ -93,7 +93,7 @@ func TestLimits(t *testing.T) {
 		},
 		"snapshots of a container": func(w *world, c vzpb.ClusterClient, n int64) error {
 			a := w.agents["n1"]
-			a.do(func() { a.info.Features.Format = cluster.Format5 })
+			a.do(func() { a.info.Tasks = true })
 			ctid := w.running(c, "web", "n1")
 			w.store(n-1, func(tx *store.Tx, i int64) {
 				web, _ := tx.Containers().Get(ctid)

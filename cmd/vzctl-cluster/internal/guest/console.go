@@ -2,7 +2,9 @@ package guest
 
 import (
 	"context"
+	"fmt"
 	"strings"
+	"time"
 	"unicode"
 
 	"github.com/spf13/cobra"
@@ -58,4 +60,15 @@ func visible(r rune) rune {
 		return '?'
 	}
 	return r
+}
+
+// ConsoleEnd quotes the end of a container's console for an error, if the caller may read it. Records do not have it, since viewers read those.
+func ConsoleEnd(ctx context.Context, a *app.Invocation, name string) string {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	resp, _ := client.Query(ctx, a.API(), vzpb.ClusterClient.ConsoleLog, &vzpb.ConsoleLogRequest{Name: name, MaxBytes: 600}) // the error stands without it
+	if text := strings.TrimSpace(strings.ReplaceAll(string(resp.GetData()), "\r", "")); text != "" {
+		return fmt.Sprintf("; its console ends with %q", text)
+	}
+	return ""
 }

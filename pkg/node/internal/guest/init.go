@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"time"
 
@@ -40,12 +41,41 @@ type Process struct {
 
 // FindInit identifies the program init in the directory root.
 func FindInit(root, init string) Init {
-	path, _ := securejoin.SecureJoin(root, init) // then it cannot be executed either
-	found := initNamed(filepath.Base(path))
-	if s, ok := found.(*Systemd); ok {
-		s.Version = systemdVersion(root, init)
+	found := initNamed(filepath.Base(resolve(root, init)))
+	if _, ok := found.(*Systemd); ok || startsSystemd(root, init, maxScripts) {
+		return SystemdIn(root, init)
 	}
 	return found
+}
+
+// SystemdIn describes the systemd that the program init is, or starts.
+func SystemdIn(root, init string) *Systemd { return &Systemd{Version: systemdVersion(root, init)} }
+
+// resolve follows symbolic links as the guest would.
+func resolve(root, name string) string {
+	path, _ := securejoin.SecureJoin(root, name) // then it cannot be executed either
+	return filepath.Join("/", strings.TrimPrefix(path, filepath.Clean(root)))
+}
+
+// maxScripts is how many scripts that execute each other are read.
+const maxScripts = 4
+
+// execLine finds the program of an exec that begins a line or follows env.
+var execLine = regexp.MustCompile(`(?m)^\s*exec\s+(?:\S*env\s+(?:-\S*\s+|\w+=\S*\s+)*)?["']?([^\s"';<>]+)`)
+
+// startsSystemd tells whether a program is a script whose last exec is that of systemd. NixOS's names it by a link that its boot makes.
+func startsSystemd(root, name string, depth int) bool {
+	var script string
+	_ = guestfs.Within(root, 0, func(r *guestfs.Root) error {
+		script = r.Read(name)
+		return nil
+	})
+	all := execLine.FindAllStringSubmatch(script, -1)
+	if depth == 0 || !strings.HasPrefix(script, "#!") || all == nil {
+		return false
+	}
+	next := all[len(all)-1][1]
+	return filepath.Base(resolve(root, next)) == "systemd" || startsSystemd(root, next, depth-1)
 }
 
 // RunningInit identifies a process well enough for [Init.Halt].

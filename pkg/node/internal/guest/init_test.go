@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,6 +32,37 @@ func TestSystemdVersion(t *testing.T) {
 			t.Errorf("%+v: found %+v", c, s)
 		}
 	}
+}
+
+func TestSystemdBehindAScript(t *testing.T) {
+	for script, want := range map[string]int{
+		"#!/bin/sh\nexec /lib/systemd/systemd\n":                                                 255,
+		"#!/bin/sh\r\nexec 1>/dev/null\r\n  exec env -i A=b \"/lib/systemd/systemd\" \"$@\"\r\n": 255,
+		"#!/bin/sh\nexec /second\n":                                                              255,
+		"#!/bin/sh\nexec /run/current-system/systemd/lib/systemd/systemd \"$@\"\n":               255,
+		"#!/bin/sh\n# exec /lib/systemd/systemd\nexec runit\n":                                   -1,
+		"#!/bin/sh\nexec /sbin/init\n":                                                           -1,
+	} {
+		root := t.TempDir()
+		err := errors.Join(writeFile(root+"/nix/system/init", script), writeFile(root+"/second", "#!/bin/sh\nexec systemd"), os.Mkdir(root+"/sbin", 0o755),
+			writeFile(root+"/nix/sd/lib/systemd/libsystemd-shared-255.so", ""), os.Symlink("/nix/sd", root+"/nix/system/systemd"), os.Symlink("/nix/system/init", root+"/sbin/init"))
+		if s, ok := FindInit(root, "/sbin/init").(*Systemd); err != nil || ok != (want > 0) || ok && s.Version != want {
+			t.Errorf("%q: found %+v, %v", script, s, err)
+		}
+	}
+}
+
+func FuzzInitScript(f *testing.F) {
+	f.Add("#!/bin/sh\nexec env -i A=b /init\n")
+	root := f.TempDir()
+	f.Fuzz(func(t *testing.T, script string) {
+		if err := writeFile(root+"/init", script); err != nil {
+			t.Fatal(err)
+		}
+		if _, ok := FindInit(root, "/init").(*Systemd); ok && !strings.Contains(script, "systemd") {
+			t.Errorf("%q is taken for systemd", script)
+		}
+	})
 }
 
 func TestGettyOnConsole(t *testing.T) {

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"os"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -20,7 +21,7 @@ const (
 
 // systemdVersion tells the version of the program init in the directory dir; 0 if it cannot.
 func systemdVersion(dir, init string) int {
-	version := libraryVersion(dir)
+	version := libraryVersion(dir, init)
 	if version == 0 { // before version 231 there was no library
 		_ = guestfs.Within(dir, 0, func(root *guestfs.Root) error {
 			code, _ := root.LoadUpTo(init, maxProgram)
@@ -50,7 +51,7 @@ func runningVersion(pid int) int {
 }
 
 // libraryVersion reads the version from the name of systemd's library; 0 if it finds none.
-func libraryVersion(dir string) (version int) {
+func libraryVersion(dir, init string) (version int) {
 	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return 0
@@ -65,7 +66,8 @@ func libraryVersion(dir string) (version int) {
 		names, _ := f.Readdirnames(maxNames) // what cannot be read holds no library
 		return names
 	}
-	libs := []string{"lib"}
+	// NixOS has a link to its systemd beside init.
+	libs := []string{"lib", "." + resolve(dir, filepath.Dir(resolve(dir, init))+"/systemd/lib")}
 	for _, name := range list("usr") {
 		if strings.HasPrefix(name, "lib") {
 			libs = append(libs, "usr/"+name)

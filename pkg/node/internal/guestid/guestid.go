@@ -1,4 +1,4 @@
-// Package guestid edits the files that tell one guest from another, in a root that no process uses. It edits only regular files that exist,
+// Package guestid edits the files that tell one guest from another, in a root that no process uses. It edits only regular files,
 // which keep their owner and mode. Symbolic links are read as the guest would, so none leads out of the root.
 package guestid
 
@@ -26,9 +26,11 @@ type root string
 func Renew(dir, host string) error {
 	r := root(dir)
 	errs := []error{r.renewMachineID(), r.remove(secrets...)}
-	for kind := range keyTypes {
-		errs = append(errs, r.renewKey("etc/ssh/ssh_host_"+kind+"_key", kind, "root@"+host, openSSH),
-			r.renewKey("etc/dropbear/dropbear_"+kind+"_host_key", kind, "root@"+host, dropbear))
+	for _, s := range sshServers {
+		errs = append(errs, r.addMissingKeys(s))
+		for kind := range keyTypes {
+			errs = append(errs, r.renewKey(s.key(kind), kind, "root@"+host, s.format))
+		}
 	}
 	return errors.Join(errs...)
 }

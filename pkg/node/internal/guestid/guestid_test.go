@@ -16,3 +16,18 @@ func TestLinksAreNotFollowed(t *testing.T) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
+
+func TestInstalledServerGetsKeys(t *testing.T) {
+	root := t.TempDir()
+	err := errors.Join(os.MkdirAll(root+"/etc/ssh", 0o755), os.Mkdir(root+"/etc/dropbear", 0o755), os.MkdirAll(root+"/usr/sbin", 0o755),
+		os.WriteFile(root+"/usr/sbin/sshd", nil, 0o755), Renew(root, "a"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if fi, err := os.Stat(root + "/etc/ssh/ssh_host_ed25519_key"); err != nil || fi.Mode() != 0o600 || fi.Size() == 0 {
+		t.Errorf("%v, %v", fi, err)
+	}
+	if unused, _ := os.ReadDir(root + "/etc/dropbear"); len(unused) > 0 {
+		t.Errorf("keys for a server that is not installed: %v", unused)
+	}
+}

@@ -9,9 +9,15 @@ import (
 	"crypto/rsa"
 	"encoding/pem"
 	"errors"
+	"fmt"
 	"math/big"
+	"os"
+	"path/filepath"
+	"slices"
 	"strings"
+	"syscall"
 
+	securejoin "github.com/cyphar/filepath-securejoin"
 	"golang.org/x/crypto/ssh"
 )
 
@@ -26,6 +32,48 @@ var keyTypes = map[string]func() (crypto.Signer, error){
 
 // keyFormat writes a private key as one server keeps it.
 type keyFormat func(key crypto.Signer, public ssh.PublicKey, comment string) ([]byte, error)
+
+type sshServer struct {
+	program, dir, file string
+	format             keyFormat
+}
+
+var sshServers = []sshServer{{"sshd", "etc/ssh", "ssh_host_%s_key", openSSH}, {"dropbear", "etc/dropbear", "dropbear_%s_host_key", dropbear}}
+
+func (s sshServer) key(kind string) string { return s.dir + "/" + fmt.Sprintf(s.file, kind) }
+
+// addMissingKeys makes empty files for the keys of a server that is installed and has none. Debian's does not make them when it boots.
+func (r root) addMissingKeys(s sshServer) error {
+	installed := slices.ContainsFunc([]string{"usr/sbin/", "usr/bin/", "sbin/"}, func(dir string) bool {
+		path, _ := securejoin.SecureJoin(string(r), dir+s.program)
+		_, err := os.Lstat(path)
+		return err == nil
+	})
+	dir, _ := securejoin.SecureJoin(string(r), s.dir)
+	fi, err := os.Lstat(dir)
+	if !installed || err != nil || !fi.IsDir() {
+		return nil
+	}
+	files := map[string]os.FileMode{}
+	for kind := range keyTypes {
+		name := filepath.Join(dir, filepath.Base(s.key(kind)))
+		if _, err := os.Lstat(name); err == nil {
+			return nil
+		}
+		files[name], files[name+".pub"] = 0o600, 0o644
+	}
+	owner := fi.Sys().(*syscall.Stat_t)
+	for name, mode := range files {
+		f, failed := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+		if failed == nil {
+			failed = errors.Join(f.Chown(int(owner.Uid), int(owner.Gid)), f.Chmod(mode), f.Close())
+		}
+		if !errors.Is(failed, os.ErrExist) {
+			err = errors.Join(err, failed)
+		}
+	}
+	return err
+}
 
 func (r root) renewKey(name, kind, comment string, format keyFormat) error {
 	if r.regular(name) == "" {

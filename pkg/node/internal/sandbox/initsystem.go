@@ -25,7 +25,7 @@ func (r initSystem) setUp(_ context.Context, b *Box) error {
 		return nil
 	}
 	root, args := r.MountPoint(b.CTID), initArgs(b.Container)
-	b.kind = guest.FindInit(root, args[0])
+	b.kind = findInit(b.Container, root)
 	if b.boots, b.systemd = b.kind.(*guest.Systemd); b.systemd {
 		b.boots.FullSandbox = b.Spec.FullSandbox
 		b.boots.NestedNamespaces = r.agentsAreCurrent() && slices.Contains(criu.Features(r.cfg.CRIU), "nested-namespaces")

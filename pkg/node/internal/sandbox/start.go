@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/opencontainers/runc/libcontainer"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/launch"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
@@ -42,6 +42,14 @@ func (h *Host) Boot(ctx context.Context, c cluster.Container) (warning string, e
 		return "", diag.Mark(cluster.CodeInitFailed, cluster.ContainerRef(c.CTID), h.startFailure(c.CTID, initArgs(c)[0], logged))
 	}
 	return b.withStorageWarning(b.needs.Warning), nil
+}
+
+// findInit identifies a container's init, unless its parameters do.
+func findInit(c cluster.Container, root string) guest.Init {
+	if c.Spec.InitSystem == cluster.InitSystemd {
+		return guest.SystemdIn(root, initArgs(c)[0])
+	}
+	return guest.FindInit(root, initArgs(c)[0])
 }
 
 // Assemble makes a container without its network, whose init waits to be executed.
@@ -125,8 +133,6 @@ const (
 	maxStartWatch = 2 * time.Second
 	// StatusPatience is how long a monitor may take to record the status of an init that has ended.
 	StatusPatience = 2 * time.Second
-	// lastOutput is how much of the console an error quotes, in bytes.
-	lastOutput = 600
 )
 
 // WantsReboot tells whether a stopped container ended by a reboot inside. Its last start order then counts as not carried out, so the
@@ -156,14 +162,8 @@ func (h *Host) startFailure(ctid, program string, logged int64) error {
 	}
 	_ = os.Remove(h.StatusFile(ctid)) // a reboot this early would repeat for ever
 	_ = h.consoles.Detach(ctid)       // flushes it
-	written := sys.FileSize(h.consoles.LogFile(ctid)) - logged
-	if written < 0 { // the log was rotated
-		written = lastOutput
+	if sys.FileSize(h.consoles.LogFile(ctid)) == logged {
+		return fmt.Errorf("init (%s) %s right after its start, without output; check --init and the template, and give --init-system systemd if it starts that", program, how)
 	}
-	out, _ := h.consoles.Tail(ctid, min(written, lastOutput))
-	text := strings.TrimFunc(strings.ReplaceAll(string(out), "\r", ""), unicode.IsSpace)
-	if text == "" {
-		return fmt.Errorf("init (%s) %s right after its start, without output; check --init and the template", program, how)
-	}
-	return fmt.Errorf("init (%s) %s right after its start; its last output: %q", program, how, text)
+	return fmt.Errorf("init (%s) %s right after its start; 'console %s' has its output", program, how, ctid) // which viewers may not read
 }

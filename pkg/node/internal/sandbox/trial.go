@@ -66,14 +66,14 @@ func usableRoot(ctx context.Context, c cluster.Container, v storage.Volume) (boo
 	if err != nil {
 		return false, err
 	}
-	init, mountPoints := initArgs(c)[0], []string{"proc", "sys", "dev"}
+	mountPoints := []string{"proc", "sys", "dev"}
 	if err := CheckInit(c, root); err != nil {
 		if c.Want == cluster.WantRunning {
 			return false, fmt.Errorf("%w, or stop it and move it cold", err)
 		}
 		return false, nil
 	}
-	if _, systemd := guest.FindInit(root, init).(*guest.Systemd); systemd {
+	if _, systemd := findInit(c, root).(*guest.Systemd); systemd {
 		mountPoints = append(mountPoints, "run")
 	}
 	return !slices.ContainsFunc(mountPoints, func(dir string) bool { return !sys.IsDir(filepath.Join(root, dir)) }), nil // a start makes them
