@@ -19,6 +19,8 @@ import (
 
 // client is an operator with the command line: he asks one master after the other, with the same key until he has an answer.
 type client struct {
+	patience time.Duration // for one answer; 0: half of what the real one has
+
 	w     *World
 	proc  *process
 	conns []*grpc.ClientConn
@@ -48,7 +50,7 @@ const patience = 3 * time.Minute
 func (c *client) ask(key string, f func(ctx context.Context, api vzpb.ClusterClient) error) error {
 	deadline := time.Now().Add(patience)
 	for next := int(hashString(key) % 64); ; next++ {
-		ctx, cancel := context.WithTimeout(c.w.ctx, 10*time.Second)
+		ctx, cancel := context.WithTimeout(c.w.ctx, cmp.Or(c.patience, 10*time.Second))
 		err := f(ctx, vzpb.NewClusterClient(c.conns[next%len(c.conns)]))
 		cancel()
 		switch status.Code(err) {

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -24,12 +25,14 @@ type network struct {
 	seed  uint64
 	delay time.Duration // the shortest; the longest is ten times as long
 
-	mu        sync.Mutex
-	listeners map[string]*listener // by address
-	cut       map[link]bool
-	slow      map[link]time.Duration // added to each delay
-	twice     map[link]bool          // see twice.go
-	conns     map[*conn]bool         // both ends of each
+	mu         sync.Mutex
+	listeners  map[string]*listener // by address
+	cut        map[link]bool
+	slow       map[link]time.Duration // added to each delay
+	twice      map[link]bool          // see twice.go
+	unchecked  atomic.Bool            // no agent answers a check
+	checkDelay atomic.Int64           // of those that name a container
+	conns      map[*conn]bool         // both ends of each
 }
 
 // debug, if not nil, is told everything that may tell two runs apart.

@@ -3,10 +3,12 @@ package sim
 import (
 	"context"
 	"reflect"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -33,6 +35,11 @@ func (n *network) isTwice(l link) bool {
 func (n *network) repeated(l link) []grpc.DialOption {
 	return []grpc.DialOption{
 		grpc.WithChainUnaryInterceptor(func(ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, call grpc.UnaryInvoker, opts ...grpc.CallOption) error {
+			if check, ok := req.(*vzpb.NodeCheckRequest); ok && n.unchecked.Load() {
+				<-ctx.Done()
+			} else if delay := n.checkDelay.Load(); ok && check.Ctid != "" && delay > 0 {
+				_ = wait.Sleep(ctx, time.Duration(delay)) // the call fails
+			}
 			if n.isTwice(l) {
 				_ = call(ctx, method, req, reflect.New(reflect.TypeOf(reply).Elem()).Interface(), conn, opts...) // this answer is lost
 			}

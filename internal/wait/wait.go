@@ -48,3 +48,37 @@ func TrySend[T any](ch chan<- T, v T) {
 	default:
 	}
 }
+
+// Grace is how long work has to notice that its context has ended, before others go on without it.
+const Grace = time.Second
+
+// OrLeave returns what f returns. If f still runs when [Grace] has passed since the end of ctx, it returns the cause of that end and leaves f
+// behind: a system call may never return. So f must own what it writes to, or hold a lock.
+func OrLeave[T any](ctx context.Context, f func() (T, error)) (none T, _ error) {
+	type result struct {
+		value T
+		err   error
+	}
+	done := make(chan result, 1)
+	go func() {
+		value, err := f()
+		done <- result{value, err}
+	}()
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-ctx.Done():
+	}
+	select {
+	case r := <-done:
+		return r.value, r.err
+	case <-time.After(Grace):
+		return none, context.Cause(ctx)
+	}
+}
+
+// DoOrLeave is [OrLeave] for a function without a value.
+func DoOrLeave(ctx context.Context, f func() error) error {
+	_, err := OrLeave(ctx, func() (struct{}, error) { return struct{}{}, f() })
+	return err
+}

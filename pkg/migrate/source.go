@@ -55,6 +55,7 @@ type Source struct {
 	announced chan struct{} // the container's address has been announced there
 	released  chan struct{} // the container runs there
 	rounds    []Round
+	final     func() (rootcopy.Sent, error) // waits for the last round of files; nil: it has not begun
 	mem       precopy
 	post      bool                           // what changes in memory is left here, and goes when the container runs there
 	copying   atomic.Pointer[memoryProgress] // nil: no round of memory is under way
@@ -229,7 +230,6 @@ func (s *Source) settle(ctx context.Context) error {
 
 // abort thaws: on the verdict about this very attempt, and on nothing else (R3).
 func (s *Source) abort(ctx context.Context) error {
-	s.disconnect()
 	end := s.watch.begin(StageThaw)
 	if s.live() { // else the masters have ordered its start anew: see [Apply]
 		if err := s.insist(ctx, "thaw", func(ctx context.Context) error { return s.cfg.Engine.Thaw(ctx, s.attempt) }); err != nil {
@@ -237,6 +237,7 @@ func (s *Source) abort(ctx context.Context) error {
 		}
 	}
 	end()
+	s.disconnect()
 	return s.finish(ctx, stepThawed, cluster.SourceThawed)
 }
 

@@ -6,10 +6,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
@@ -296,7 +298,11 @@ func (s *Source) dump(ctx context.Context, dir string) error {
 	g, gctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
 		defer s.watch.begin(StageFinal)()
-		sent, err := failpoint.Get(gctx, failpoint.SourceFinal, func() (rootcopy.Sent, error) { return s.out.Send(gctx, true) })
+		out := s.out
+		s.final = sync.OnceValues(func() (rootcopy.Sent, error) {
+			return failpoint.Get(gctx, failpoint.SourceFinal, func() (rootcopy.Sent, error) { return out.Send(gctx, true) })
+		})
+		sent, err := wait.OrLeave(gctx, s.final)
 		if err != nil {
 			return fmt.Errorf("transfer: %w", err)
 		}

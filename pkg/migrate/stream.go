@@ -74,6 +74,9 @@ func (s *Source) connect(ctx context.Context, a Assignment) error {
 func closer(c chan struct{}) func() { return sync.OnceFunc(func() { close(c) }) }
 
 func (s *Source) disconnect() {
+	if s.final != nil {
+		_, _ = s.final() // an abort has not waited for it
+	}
 	s.mu.Lock()
 	out := s.out
 	s.out = nil

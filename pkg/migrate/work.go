@@ -2,10 +2,10 @@ package migrate
 
 import (
 	"cmp"
-	"fmt"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 )
 
 // Census counts what has to be dumped and restored one by one.
@@ -14,7 +14,10 @@ type Census struct {
 	Descriptors                  int
 	Sockets                      int // each once, however many descriptors it has
 	MountNamespaces, Mounts      int
+	allCounts
 }
+
+type allCounts = census.Carried
 
 // CensusTaker is an optional interface of a source's engine. Without it the masters' prediction of the fixed work stands.
 type CensusTaker interface {
@@ -23,22 +26,12 @@ type CensusTaker interface {
 }
 
 func (c Census) String() string {
-	return fmt.Sprintf("%d processes, %d threads, %d mappings, %d descriptors, %d sockets and %d mounts",
-		c.Processes, c.Threads, c.Mappings, c.Descriptors, c.Sockets, c.Mounts)
+	return c.all().Costly(census.Processes, census.Threads, census.Mappings, census.Descriptors, census.Sockets, census.Mounts)
 }
 
-// What the work under the freeze takes where both hosts share two processors. Only the proportions matter once a cluster has moved
+// What the work on memory takes under the freeze where both hosts share two processors. Only the proportions matter once a cluster has moved
 // something: [cluster.Prediction.Factor] scales them.
 const (
-	perFreeze         = 17 * time.Millisecond
-	perProcess        = 1700 * time.Microsecond
-	perThread         = 600 * time.Microsecond
-	perMapping        = 25 * time.Microsecond
-	perDescriptor     = 100 * time.Microsecond
-	perSocket         = 500 * time.Microsecond
-	perMountNamespace = 5 * time.Millisecond
-	perMount          = 400 * time.Microsecond
-
 	// Bytes per second.
 	placeRate   = 700 << 20  // the target puts files into a tmpfs, and fills shared memory
 	dumpRate    = 3000 << 20 // CRIU reads memory, which is then compared with what was sent
@@ -49,11 +42,17 @@ const (
 	maxMemoryFactor = 2
 )
 
-func (c Census) cost() time.Duration {
-	times := func(n int, each time.Duration) time.Duration { return time.Duration(n) * each }
-	return perFreeze + times(c.Processes, perProcess) + times(c.Threads, perThread) + times(c.Mappings, perMapping) +
-		times(c.Descriptors, perDescriptor) + times(c.Sockets, perSocket) + times(c.MountNamespaces, perMountNamespace) + times(c.Mounts, perMount)
+// all has the named counts too, which are all that another engine takes.
+func (c Census) all() *census.Counts {
+	all := census.In(&c)
+	for kind, n := range map[census.Kind]int{census.Processes: c.Processes, census.Threads: c.Threads, census.Mappings: c.Mappings,
+		census.Descriptors: c.Descriptors, census.Sockets: c.Sockets, census.MountNamespaces: c.MountNamespaces, census.Mounts: c.Mounts} {
+		_ = all.AtLeast(kind, n) // limits are the engine's business
+	}
+	return all
 }
+
+func (c Census) cost() time.Duration { return c.all().Cost() }
 
 // takeCensus keeps the last one if it fails: an estimate is no reason to abort.
 func (s *Source) takeCensus() {

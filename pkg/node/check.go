@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -23,19 +24,87 @@ type Checker interface {
 
 // Check implements the Node service.
 func (s *server) Check(ctx context.Context, r *vzpb.NodeCheckRequest) (*vzpb.NodeCheckResponse, error) {
+	inTime, cancel := context.WithTimeout(ctx, checkLimit)
+	defer cancel()
 	if err := cmp.Or(s.a.awaitSpec(ctx, r.Ctid, r.SpecGen), s.running(r.Ctid)); err != nil {
 		return nil, err
 	}
 	if s.a.rt.checker == nil {
 		return nil, status.Error(codes.Unimplemented, "this runtime cannot check containers")
 	}
-	found, err := s.a.rt.checker.Blockers(ctx, r.Ctid)
+	found, err := s.a.check(inTime, r.Ctid, r.SpecGen)
+	if err != nil && inTime.Err() != nil && ctx.Err() == nil {
+		found, err = census.Late(checkLimit), nil
+	}
 	if err != nil {
 		return nil, status.Errorf(codes.FailedPrecondition, "check %s: %v", r.Ctid, err)
 	}
 	const maxBlockers = 100
 	raw, err := json.Marshal(found[:min(len(found), maxBlockers)])
 	return &vzpb.NodeCheckResponse{Json: raw}, err
+}
+
+// checkLimit is how long an answer may take. Masters wait a little longer.
+const checkLimit = 10 * time.Second
+
+// check is the one look for a container's blockers that is under way. All who ask meanwhile share it, and it ends when the last has left.
+type check struct {
+	specGen uint64
+	askers  int // guarded by the agent's mu; 0: it is ending
+	cancel  context.CancelFunc
+	done    chan struct{}
+	found   cluster.Blockers
+	err     error
+}
+
+func (a *Agent) check(ctx context.Context, ctid string, specGen uint64) (cluster.Blockers, error) {
+	for {
+		c, joined := a.joinCheck(ctid, specGen)
+		select {
+		case <-c.done:
+			if joined {
+				return c.found, c.err
+			}
+		case <-ctx.Done():
+			if joined {
+				a.leaveCheck(c)
+			}
+			return nil, ctx.Err()
+		}
+	}
+}
+
+// joinCheck returns the container's check, which it begins if there is none. One that is ending, or is of older parameters, is not joined.
+func (a *Agent) joinCheck(ctid string, specGen uint64) (_ *check, joined bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	w := a.workers.edit(ctid)
+	if c := w.check; c != nil {
+		if joined = c.askers > 0 && c.specGen >= specGen; joined {
+			c.askers++
+		}
+		return c, joined
+	}
+	ctx, cancel := context.WithCancel(a.ctx)
+	c := &check{specGen: specGen, askers: 1, cancel: cancel, done: make(chan struct{})}
+	w.check = c
+	go func() {
+		defer close(c.done)
+		defer cancel()
+		c.found, c.err = a.rt.checker.Blockers(ctx, ctid)
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		a.workers.edit(ctid).check = nil
+	}()
+	return c, true
+}
+
+func (a *Agent) leaveCheck(c *check) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if c.askers--; c.askers == 0 {
+		c.cancel()
+	}
 }
 
 // CheckStart implements the Node service.

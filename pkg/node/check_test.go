@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/node"
@@ -53,4 +55,59 @@ func TestCheckWaitsForTheLastChange(t *testing.T) {
 			})
 		})
 	}
+}
+
+// slowRuntime ends a check only with its context, or at a word of the test.
+type slowRuntime struct {
+	*nodetest.Runtime
+	begun, running *atomic.Int32
+	answer         chan struct{}
+}
+
+func (r slowRuntime) Blockers(ctx context.Context, _ string) (cluster.Blockers, error) {
+	r.begun.Add(1)
+	r.running.Add(1)
+	defer r.running.Add(-1)
+	select {
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	case <-r.answer:
+		return cluster.Blockers{{Code: "answered"}}, nil
+	}
+}
+
+func TestChecksAreSharedAndEnd(t *testing.T) {
+	limit := time.Duration(limittest.Value(t, "time of a check"))
+	inWorld(t, func(w *world) {
+		rt := slowRuntime{nodetest.New("n1", t.TempDir()), new(atomic.Int32), new(atomic.Int32), make(chan struct{})}
+		rt.Put(node.Copy{CTID: "101", Epoch: 1, SpecGen: 1, RunGen: 1, State: cluster.CopyRunning}, "")
+		newLeader(w, "m1:7700")
+		w.agent("n1", t.TempDir(), rt, "m1:7700")
+		settle()
+		client := clientAs(t, w, identitytest.Master("m1"))
+		ask := func(patience time.Duration) <-chan string {
+			answer := make(chan string, 1)
+			go func() {
+				ctx, cancel := context.WithTimeout(w.ctx, patience)
+				defer cancel()
+				r, err := client.Check(ctx, &vzpb.NodeCheckRequest{Ctid: "101"})
+				answer <- fmt.Sprint(string(r.GetJson()), err)
+			}()
+			return answer
+		}
+		want := func(when, answer, part string, begun, running int32) {
+			t.Helper()
+			if time.Sleep(time.Millisecond); !strings.Contains(answer, part) || rt.begun.Load() != begun || rt.running.Load() != running {
+				t.Errorf("%s: %s; %d checks have begun, and %d run", when, answer, rt.begun.Load(), rt.running.Load())
+			}
+		}
+
+		first, second := ask(time.Second), ask(time.Hour)
+		want("the first has left", <-first, "DeadlineExceeded", 1, 1)
+		time.Sleep(limit - time.Second - 100*time.Millisecond)
+		rt.answer <- struct{}{}
+		want("just in time", <-second, "answered", 1, 0)
+		want("the only one has left", <-ask(time.Second), "DeadlineExceeded", 2, 0)
+		want("too late", <-ask(limit+100*time.Millisecond), "slow-check", 3, 0)
+	})
 }

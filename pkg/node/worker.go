@@ -17,6 +17,7 @@ import (
 //	migration   it is not inHands    the sender pauses
 //	sender      it is free           it gives way to all of these
 //	session     its door is open     no migration or task can dump the container
+//	check       no other is running  whoever asks shares it
 //	shutdown    it is finished       nothing else begins
 type worker struct {
 	job      *job
@@ -24,6 +25,7 @@ type worker struct {
 	moves    []*migration // until the masters have closed them
 	sender   *replicaSender
 	sessions []*execSession
+	check    *check
 	pruned   [3]uint64 // see startPrune
 }
 
@@ -72,7 +74,7 @@ func (w worker) door() error {
 
 // idle tells whether w has nothing to remember.
 func (w worker) idle() bool {
-	return w.job == nil && w.task == nil && w.sender == nil && len(w.moves)+len(w.sessions) == 0 && w.pruned == [3]uint64{}
+	return w.job == nil && w.task == nil && w.sender == nil && w.check == nil && len(w.moves)+len(w.sessions) == 0 && w.pruned == [3]uint64{}
 }
 
 // workers are by CTID. Idle ones are dropped, so nobody keeps one after releasing the agent's mu.

@@ -1,10 +1,15 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
+
+	"github.com/opencontainers/runc/libcontainer"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -20,25 +25,41 @@ func (r *Runtime) Blockers(ctx context.Context, ctid string) (cluster.Blockers, 
 	if err != nil || !ok {
 		return nil, errors.Join(err, ErrNotRunning)
 	}
-	found, err := r.checkpoints.Blockers(ctx, rec.Spec, checkpoint.CheckPatience, false)
-	if err != nil {
+	if _, st, _, err := r.boxes.Running(ctid); err != nil || st == libcontainer.Stopped { // then no volume is to be mounted
+		return nil, cmp.Or(err, ErrNotRunning)
+	}
+	var ofProcesses, ofFiles cluster.Blockers
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() (err error) {
+		ofProcesses, err = r.checkpoints.Blockers(ctx, rec.Spec, checkpoint.CheckPatience, false)
+		return err
+	})
+	g.Go(func() error {
+		volumes := r.copies.Volumes(rec.Spec)
+		for _, v := range volumes {
+			more, err := r.fileBlockers(ctx, rec.Spec, v, min(rootCheckTime, filesCheckTime/time.Duration(2*len(volumes))))
+			if err != nil {
+				return v.Named(err)
+			}
+			ofFiles = append(ofFiles, more...)
+		}
+		return nil
+	})
+	if err := g.Wait(); err != nil {
 		return nil, err
 	}
-	for _, v := range r.copies.Volumes(rec.Spec) {
-		more, err := r.fileBlockers(ctx, rec.Spec, v)
-		if err != nil {
-			return nil, v.Named(err)
-		}
-		found = append(found, more...)
-	}
-	return append(found, move.Blockers(r.copies, rec.Spec)...), nil
+	return slices.Concat(ofProcesses, ofFiles, move.Blockers(r.copies, rec.Spec)), nil
 }
 
-// rootCheckTime bounds each look at a root's files. A migration's first round sees all of them, before any freeze.
-const rootCheckTime = 2 * time.Second
+// rootCheckTime bounds each of the two looks at a volume's files, and filesCheckTime all of them. A migration's first round sees every file, before
+// any freeze.
+const (
+	rootCheckTime  = 2 * time.Second
+	filesCheckTime = 8 * time.Second
+)
 
 // fileBlockers names a file, or an amount of data, that no other node would take.
-func (r *Runtime) fileBlockers(ctx context.Context, c cluster.Container, v storage.Volume) (cluster.Blockers, error) {
+func (r *Runtime) fileBlockers(ctx context.Context, c cluster.Container, v storage.Volume, limit time.Duration) (cluster.Blockers, error) {
 	if v.Shared() {
 		return nil, nil // its files stay where they are
 	}
@@ -46,7 +67,7 @@ func (r *Runtime) fileBlockers(ctx context.Context, c cluster.Container, v stora
 	if err != nil {
 		return nil, err
 	}
-	limited, cancel := context.WithTimeout(ctx, rootCheckTime)
+	limited, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	err = fstree.Check(limited, root, tartree.Options{IDBase: c.IDBase}.IDs())
 	if found := new(fstree.Error); errors.As(err, &found) {
@@ -60,14 +81,14 @@ func (r *Runtime) fileBlockers(ctx context.Context, c cluster.Container, v stora
 	}
 	if !v.IsRoot() {
 		c.Spec = cluster.Spec{Layout: v.Layout, Resources: cluster.Resources{DiskBytes: v.Bytes}}
-		if found, err := outgrown(ctx, c, root, 0, rootCheckTime); len(found) == 0 {
+		if found, err := outgrown(ctx, c, root, 0, limit); len(found) == 0 {
 			return nil, err
 		}
 		return cluster.Blockers{{Code: cluster.BlockerOverQuota, Reason: fmt.Sprintf("the files of its volume %s take more than its size of %d MiB", v.Name, v.Bytes>>20),
 			Remedy: fmt.Sprintf("delete files in it, or grow it with 'set %s --volume %s,size=...'", c.CTID, v.Name)}}, nil
 	}
 	last, _ := r.Usage(ctx, c.CTID) // zero if it has just stopped
-	return outgrown(ctx, c, root, last.DiskBytes, rootCheckTime)
+	return outgrown(ctx, c, root, last.DiskBytes, limit)
 }
 
 // outgrown measures a root anew, because the last figure can be minutes old. That figure still counts if the walk is cut short.

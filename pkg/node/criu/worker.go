@@ -134,6 +134,10 @@ func start(cfg Config, features []string) (*Worker, error) {
 		if err := apparmor.Join(cfg.Dumps); err != nil {
 			return nil, err
 		}
+		// A dump is ended by a limit on the size of its files. That must fail its writes, and not kill it.
+		if err := unix.PthreadSigmask(unix.SIG_BLOCK, &unix.Sigset_t{Val: [16]uint64{1 << (unix.SIGXFSZ - 1)}}, nil); err != nil {
+			return nil, err
+		}
 	}
 	if cfg.Move != nil {
 		cfg.Move()

@@ -64,6 +64,14 @@ func New(pids func() ([]int, error), files func() []*os.File, opener []string, l
 
 // Close implements [memory.Source].
 func (c *Copier) Close() {
+	if c.last != nil {
+		select {
+		case <-c.last.begun:
+		default: // an aborted dump has not waited for it
+			go func() { <-c.last.begun; c.Close() }()
+			return
+		}
+	}
 	c.track.Close()
 	c.writers.close()
 	closeAll(c.shared)

@@ -79,6 +79,9 @@ func (c *Copier) lookLast(l *last, v Viewer) (work []piece, err error) {
 	}
 	read := readFrozen(pids)
 	for _, p := range c.track.Last(pids) {
+		if err := l.ctx.Err(); err != nil {
+			return nil, err
+		}
 		f := read()[p.Pid]
 		if f.idErr != nil {
 			return nil, f.idErr

@@ -96,6 +96,9 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 	}
 	seen := map[string]bool{}
 	open := func(path string) {
+		if len(all) == mostListed { // each takes a descriptor of the agent's
+			return
+		}
 		// By now it may be another file, and one that would wait for somebody.
 		f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK|unix.O_NOCTTY, 0)
 		if err != nil {
@@ -184,7 +187,7 @@ func appendFiles(all []segment, files []*os.File) []segment {
 			continue
 		}
 		id, ok := memory.FileID(st.Dev, st.Ino)
-		if !ok || slices.ContainsFunc(all, func(g segment) bool { return g.id.ID == id }) { // it has several names
+		if !ok || len(all) == mostListed || slices.ContainsFunc(all, func(g segment) bool { return g.id.ID == id }) { // it has several names
 			f.Close()
 			continue
 		}

@@ -6,8 +6,11 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -23,9 +26,19 @@ func ask[Req, Resp any](ctx context.Context, c *Conns, n cluster.Node, timeout t
 	return method(vzpb.NewNodeClient(conn), ctx, req)
 }
 
-// Blockers asks a node what prevents a live migration of one of its containers. An older agent answers codes.Unimplemented.
+// checkLimit is how long an agent may take for a container's blockers. One of 8d99bff0 or earlier does not end its check by itself.
+const checkLimit = 12 * time.Second
+
+// Blockers asks a node what prevents a live migration of one of its containers. An older agent answers codes.Unimplemented. If the answer is
+// late although the agent works, that is the blocker.
 func (c *Conns) Blockers(ctx context.Context, n cluster.Node, of cluster.Container) (found cluster.Blockers, err error) {
-	out, err := ask(ctx, c, n, 15*time.Second, vzpb.NodeClient.Check, &vzpb.NodeCheckRequest{Ctid: of.CTID, SpecGen: of.SpecGen})
+	out, err := ask(ctx, c, n, checkLimit, vzpb.NodeClient.Check, &vzpb.NodeCheckRequest{Ctid: of.CTID, SpecGen: of.SpecGen})
+	if status.Code(err) == codes.DeadlineExceeded && ctx.Err() == nil {
+		// Every agent refuses this at once.
+		if _, probe := ask(ctx, c, n, 2*time.Second, vzpb.NodeClient.Check, &vzpb.NodeCheckRequest{}); status.Code(probe) == codes.InvalidArgument {
+			return census.Late(checkLimit), nil
+		}
+	}
 	if err == nil {
 		err = json.Unmarshal(out.Json, &found)
 	}

@@ -110,6 +110,8 @@ func (g *Agent) do(ctx context.Context, o Order, reply *Reply) (err error) {
 		return r.Preflight(ctx, o.A)
 	case "memory":
 		reply.Bytes, err = r.MemoryUsed(o.A)
+	case "copy memory": // no round is made
+		_, err = r.CopyMemory(ctx, o.A)
 	case "arm":
 		return r.Arm(ctx, o.A)
 	case "freeze":

@@ -46,7 +46,7 @@ func images(t *testing.T, state string, peer ...string) string {
 	dir := t.TempDir()
 	s, err := armCopier(t, &state, peer...)
 	if err == nil {
-		err = errors.Join(s.Save(), s.Write(dir))
+		err = errors.Join(s.Save(t.Context()), s.Write(t.Context(), dir))
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -88,7 +88,7 @@ func TestPeerWithoutUnits(t *testing.T) {
 	}
 	state = ""
 	s, err := armCopier(t, &state)
-	if state = "late"; err != nil || s.Save() == nil {
+	if state = "late"; err != nil || s.Save(t.Context()) == nil {
 		t.Errorf("state that appears after Arm is dropped (%v)", err)
 	}
 }
@@ -232,8 +232,8 @@ func TestFreezeDrains(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var got string
 			step := func(name string) func() error { return func() error { got += name + " "; return nil } }
-			s := Source{guest: &Guest{}, units: []Unit{busyFor(d)}}
-			if s.Freeze(t.Context(), step("freeze"), step("drain")) != nil {
+			s := Source{turn: make(chan struct{}, 1), guest: &Guest{}, units: []Unit{busyFor(d)}}
+			if s.Quiet(t.Context(), step("freeze"), step("drain")) != nil || s.Frozen(t.Context()) != nil {
 				got += "refusal"
 			}
 			if got != want {
@@ -248,7 +248,7 @@ func TestImagesNeedTheFeaturesOfTheirCRIU(t *testing.T) {
 	units := func() []Unit { return []Unit{&copier{host: &state}} }
 	s, err := Arm(t.Context(), &Guest{Features: []string{"both", "source"}}, units, []string{"copier", CRIUFeature("both")})
 	if err == nil {
-		err = errors.Join(s.Save(), s.Write(dir))
+		err = errors.Join(s.Save(t.Context()), s.Write(t.Context(), dir))
 	}
 	if err != nil {
 		t.Fatal(err)

@@ -8,22 +8,29 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 )
 
 // each calls a step of every unit that has it.
-func each[Step any](units []Unit, call func(Step) error) error {
+func each[Step any](g *Guest, units []Unit, call func(Step) error) error {
 	for _, u := range units {
-		if step, ok := u.(Step); ok {
-			if err := call(step); err != nil {
+		if step, ok := u.(Step); ok && g.Err() == nil {
+			if err := call(step); err != nil && g.Err() == nil {
 				return fmt.Errorf("%s: %w", u.Name(), err)
 			}
 		}
 	}
-	return nil
+	return g.Err() // a unit may have taken it for a finding, or for the end of a list
+}
+
+// Count adds what the container has to counts, up to the first limit.
+func Count(ctx context.Context, g *Guest, units []Unit, counts *census.Counts) error {
+	defer g.Until(ctx)()
+	return each(g, units, func(u Counter) error { return u.Count(g, counts) })
 }
 
 func detect(g *Guest, units []Unit) (all cluster.Blockers, err error) {
-	err = each(units, func(u Detector) error {
+	err = each(g, units, func(u Detector) error {
 		found, err := u.Detect(g)
 		all = append(all, found...)
 		return err
@@ -34,7 +41,7 @@ func detect(g *Guest, units []Unit) (all cluster.Blockers, err error) {
 // busy takes a new snapshot and lists its transient conditions.
 func busy(g *Guest, units []Unit) (all cluster.Blockers, err error) {
 	g.Refresh()
-	err = each(units, func(u Waiter) error {
+	err = each(g, units, func(u Waiter) error {
 		found, err := u.Busy(g)
 		for _, b := range found {
 			b.Transient = true
@@ -51,6 +58,7 @@ const maxSuccessors = 3
 // Check lists the blockers of a running container. A transient condition counts only if it lasts for all of patience. Any
 // other is confirmed by a second look, because a process that is starting or exiting can resemble one.
 func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) (cluster.Blockers, error) {
+	defer g.Until(ctx)()
 	look := func() (cluster.Blockers, error) {
 		transient, err := busy(g, units)
 		if err != nil {

@@ -1,8 +1,10 @@
 package carry
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"slices"
 
@@ -33,7 +35,8 @@ type Guest struct {
 	// Features are those of this host's CRIU; once the target is known, only those that its CRIU has too.
 	Features []string
 
-	unsupported []string // units that the target lacks
+	ctx         context.Context // see Until; nil: no end
+	unsupported []string        // units that the target lacks
 	required    cluster.Blockers
 	snapshot    map[any]any
 	kept        map[any]any
@@ -46,6 +49,37 @@ type Kept struct {
 	Inodes bool // st_ino
 	Device bool // st_dev
 	Order  bool // the offsets in directories
+}
+
+// Until has the work on the guest end with ctx, until end is called.
+func (g *Guest) Until(ctx context.Context) (end func()) {
+	before := g.ctx
+	g.ctx = ctx
+	return func() { g.ctx = before }
+}
+
+// Err tells why the work on the guest is to end, or nil. A loop whose length the guest chooses asks for it, as those of this package do.
+func (g *Guest) Err() error {
+	if g.ctx == nil || g.ctx.Err() == nil {
+		return nil
+	}
+	return context.Cause(g.ctx)
+}
+
+// While is for such a loop: it yields items until [Guest.Err] has an error. The step is then failed with that, whatever it returns.
+func While[T any](g *Guest, items []T) iter.Seq[T] {
+	return func(yield func(T) bool) {
+		for _, item := range items {
+			if g.Err() != nil || !yield(item) {
+				return
+			}
+		}
+	}
+}
+
+// Nested returns a guest for the namespaces of one of the processes.
+func (g *Guest) Nested(p *Process) *Guest {
+	return &Guest{Container: g.Container, Init: p.Host, Pids: g.Pids, Features: g.Features, ctx: g.ctx}
 }
 
 // Supported tells whether the target has a unit.

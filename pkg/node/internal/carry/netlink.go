@@ -1,6 +1,10 @@
 package carry
 
-import "github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+import (
+	"cmp"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
+)
 
 // Netlink returns the units' shared connection to a netlink protocol in the container's network namespace.
 func (g *Guest) Netlink(protocol int) (*nlmsg.Conn, error) {
@@ -27,4 +31,16 @@ func (g *Guest) Dump(protocol int, typ uint16, header []byte) (all []nlmsg.Messa
 		return nil, nil
 	}
 	return all, err
+}
+
+// Visit is Dump for a [Counter], which keeps no object. After an error the guest can only be closed.
+func (g *Guest) Visit(protocol int, request nlmsg.Message, visit func(nlmsg.Message) error) error {
+	c, err := g.Netlink(protocol)
+	if err == nil {
+		err = c.Visit(request, len(request.Header), func(m nlmsg.Message) error { return cmp.Or(g.Err(), visit(m)) })
+	}
+	if nlmsg.Unsupported(err) {
+		return nil
+	}
+	return err
 }

@@ -58,7 +58,7 @@ func (g *Guest) Processes() ([]*Process, error) {
 			err error
 		}
 		var all []*Process
-		for _, r := range quick.Map(pids, func(pid int) result { p, err := readProcess(pid, depth); return result{p, err} }) {
+		for _, r := range quick.Map(pids, func(pid int) result { p, err := g.readProcess(pid, depth); return result{p, err} }) {
 			if r.err == nil {
 				g.onRefresh = append(g.onRefresh, func() { unix.Close(r.pidfd); r.pidfd = -1 })
 				all = append(all, r.Process)
@@ -74,7 +74,10 @@ func (g *Guest) Processes() ([]*Process, error) {
 	})
 }
 
-func readProcess(pid, depth int) (p *Process, err error) {
+func (g *Guest) readProcess(pid, depth int) (p *Process, err error) {
+	if err := g.Err(); err != nil {
+		return nil, err
+	}
 	p = &Process{Host: pid}
 	if p.Status, err = proc.ReadFile(p.Proc("status")); err != nil {
 		return nil, err
@@ -162,6 +165,9 @@ func (g *Guest) EachFile(prefix string, visit func(File) error) error {
 		for _, f := range p.Files {
 			if !strings.HasPrefix(f.Link, prefix) {
 				continue
+			}
+			if err := g.Err(); err != nil {
+				return err
 			}
 			if err := visit(f); err != nil && !Gone(err) {
 				return err

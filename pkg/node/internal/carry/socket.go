@@ -66,6 +66,9 @@ func (g *Guest) EachSocket(match func(*Socket) bool, visit func(s *Socket, fd in
 		if !match(s) {
 			continue
 		}
+		if err := g.Err(); err != nil {
+			return err
+		}
 		err := s.With(func(fd int) error {
 			var st unix.Stat_t
 			if err := unix.Fstat(fd, &st); err != nil || st.Ino != s.Inode { // the number was reused

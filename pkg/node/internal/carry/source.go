@@ -9,7 +9,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
@@ -27,7 +26,8 @@ type header struct {
 
 // Source runs the units on the host that the container leaves.
 type Source struct {
-	mu          sync.Mutex // CRIU's hooks can outlive a cancelled dump
+	turn        chan struct{} // has an element during a step, which can outlive a cancelled dump
+	stuck       chan struct{} // closed when what waits for such a step is done; nil: nothing waits
 	guest       *Guest
 	units, sent []Unit
 	inventory   []string
@@ -40,7 +40,8 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 			g.Close()
 		}
 	}()
-	s := &Source{guest: g, units: newUnits()}
+	defer g.Until(ctx)()
+	s := &Source{turn: make(chan struct{}, 1), guest: g, units: newUnits()}
 	g.Features = slices.DeleteFunc(slices.Clone(g.Features), func(f string) bool { return !slices.Contains(peer, CRIUFeature(f)) })
 	for _, u := range s.units {
 		if slices.Contains(peer, u.Name()) {
@@ -57,10 +58,13 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 		return nil, found
 	}
 	trial := slices.DeleteFunc(newUnits(), g.Supported)
-	if err := each(slices.Concat(s.units, trial), func(u Armer) error { return u.Arm(g) }); err != nil {
+	if err := each(g, slices.Concat(s.units, trial), func(u Armer) error { return u.Arm(g) }); err != nil {
 		return nil, err
 	}
 	if err := save(g, trial); err != nil && !Gone(err) {
+		return nil, err
+	}
+	if err := g.Err(); err != nil { // the caller may have left
 		return nil, err
 	}
 	g.Refresh()
@@ -68,7 +72,7 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 }
 
 func save(g *Guest, units []Unit) error {
-	if err := each(units, func(u Saver) error { return u.Save(g) }); err != nil {
+	if err := each(g, units, func(u Saver) error { return u.Save(g) }); err != nil {
 		return err
 	}
 	if len(g.required) > 0 {
@@ -83,25 +87,34 @@ const drainLimit = 5 * time.Second
 // patience is how long [Guest.Patient] lasts.
 const patience = 50 * time.Millisecond
 
-// Freeze freezes the container at a moment when no unit is busy. drain undoes freeze, but keeps new connections waiting.
-func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+// do runs f with the guest to itself, until ctx ends.
+func (s *Source) do(ctx context.Context, f func() error) error {
+	s.turn <- struct{}{}
+	defer func() { <-s.turn }()
+	defer s.guest.Until(ctx)()
+	return f()
+}
+
+// Quiet freezes the container at a moment when no unit is busy. drain undoes freeze, but keeps new connections waiting.
+func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 	start := time.Now()
 	look := func() (cluster.Blockers, error) {
-		s.guest.Patient = time.Since(start) < patience
-		return busy(s.guest, s.units)
+		return wait.OrLeave(ctx, func() (found cluster.Blockers, err error) {
+			err = s.do(ctx, func() (err error) {
+				s.guest.Patient = time.Since(start) < patience
+				found, err = busy(s.guest, s.units)
+				return err
+			})
+			return found, err
+		})
 	}
 	for {
 		if err := freeze(); err != nil {
 			return err
 		}
 		found, err := look()
-		if err != nil {
+		if err != nil || len(found) == 0 {
 			return err
-		}
-		if len(found) == 0 {
-			return each(s.units, func(u Freezer) error { return u.Frozen(s.guest) })
 		}
 		if err := drain(); err != nil {
 			return err
@@ -120,26 +133,31 @@ func (s *Source) Freeze(ctx context.Context, freeze, drain func() error) error {
 	}
 }
 
+// Frozen follows Quiet.
+func (s *Source) Frozen(ctx context.Context) error {
+	return wait.DoOrLeave(ctx, func() error {
+		return s.do(ctx, func() error { return each(s.guest, s.units, func(u Freezer) error { return u.Frozen(s.guest) }) })
+	})
+}
+
 // Seized is called when CRIU holds all threads.
-func (s *Source) Seized() error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return each(s.units, func(u Examiner) error { return u.Seized(s.guest) })
+func (s *Source) Seized(ctx context.Context) error {
+	return s.do(ctx, func() error { return each(s.guest, s.units, func(u Examiner) error { return u.Seized(s.guest) }) })
 }
 
 // Save reads the state of the frozen container.
-func (s *Source) Save() (err error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err := save(s.guest, s.units); err != nil {
+func (s *Source) Save(ctx context.Context) error {
+	return s.do(ctx, func() (err error) {
+		if err := save(s.guest, s.units); err != nil {
+			return err
+		}
+		s.inventory, err = inventory(s.guest, s.sent)
 		return err
-	}
-	s.inventory, err = inventory(s.guest, s.sent)
-	return err
+	})
 }
 
 func inventory(g *Guest, units []Unit) (all []string, err error) {
-	err = each(units, func(u Lister) error {
+	err = each(g, units, func(u Lister) error {
 		lines, err := u.Inventory(g)
 		all = append(all, lines...)
 		return err
@@ -148,10 +166,12 @@ func inventory(g *Guest, units []Unit) (all []string, err error) {
 }
 
 // Write adds the saved state to CRIU's complete images.
-func (s *Source) Write(images string) error {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if err := each(s.units, func(u Editor) error { return u.Dumped(s.guest, images) }); err != nil {
+func (s *Source) Write(ctx context.Context, images string) error {
+	return s.do(ctx, func() error { return s.write(images) })
+}
+
+func (s *Source) write(images string) error {
+	if err := each(s.guest, s.units, func(u Editor) error { return u.Dumped(s.guest, images) }); err != nil {
 		return err
 	}
 	if len(s.sent) == 0 {
@@ -162,32 +182,54 @@ func (s *Source) Write(images string) error {
 	if err := enc.Encode(header{Names(s.sent), s.inventory, s.guest.Features}); err != nil {
 		return fmt.Errorf("%s: %w", Image, err)
 	}
-	if err := each(s.sent, func(u Restorer) error { return enc.Encode(u) }); err != nil {
+	if err := each(s.guest, s.sent, func(u Restorer) error { return enc.Encode(u) }); err != nil {
 		return err
 	}
 	return os.WriteFile(filepath.Join(images, Image), buf.Bytes(), 0o600)
 }
 
-// Abort prepares the container for the thaw. s may be nil.
-func (s *Source) Abort() (failed error) {
+// Abort prepares the container for the thaw. s may be nil. Behind a step that does not end, that is done later.
+func (s *Source) Abort() error {
 	if s == nil {
 		return nil
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, u := range s.units {
-		if a, ok := u.(Aborter); ok {
-			failed = errors.Join(failed, a.Abort(s.guest))
+	return s.finally(func() (failed error) {
+		for _, u := range s.units {
+			if a, ok := u.(Aborter); ok {
+				failed = errors.Join(failed, a.Abort(s.guest))
+			}
 		}
-	}
-	return failed
+		return failed
+	})
 }
 
 // Close ends the migration on the source. s may be nil.
 func (s *Source) Close() {
 	if s != nil {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.guest.Close()
+		_ = s.finally(func() error { s.guest.Close(); return nil }) // it is closed later
 	}
+}
+
+var errStuck = errors.New("a look at the container does not end")
+
+// finally calls f after the step that is under way, but does not wait long for that.
+func (s *Source) finally(f func() error) error {
+	if s.stuck == nil {
+		select {
+		case s.turn <- struct{}{}:
+			defer func() { <-s.turn }()
+			return f()
+		case <-time.After(wait.Grace):
+		}
+	}
+	before, done := s.stuck, make(chan struct{})
+	s.stuck = done
+	go func() {
+		defer close(done)
+		if before != nil {
+			<-before
+		}
+		_ = s.do(context.Background(), f) // the caller has been told of a loss
+	}()
+	return errStuck
 }

@@ -22,7 +22,7 @@ type Target struct {
 
 // Prepare does the work that needs nothing of the source.
 func Prepare(g *Guest, units []Unit) (*Target, error) {
-	return &Target{guest: g, known: units}, each(units, Preparer.Prepare)
+	return &Target{guest: g, known: units}, each(g, units, Preparer.Prepare)
 }
 
 // Load reads what the source has saved. An agent without units saves nothing, and then no unit runs here.
@@ -51,7 +51,7 @@ func (t *Target) Load(images string) error {
 		t.units = append(t.units, t.known[i])
 	}
 	t.inventory = h.Inventory
-	return each(t.units, func(u Restorer) error { return dec.Decode(u) })
+	return each(t.guest, t.units, func(u Restorer) error { return dec.Decode(u) })
 }
 
 // Has tells whether the source has sent a unit.
@@ -73,7 +73,7 @@ func (t *Target) Restore(init int, stage Stage) error {
 	if stage != Held {
 		t.guest.Refresh()
 	}
-	if err := each(t.units, func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
+	if err := each(t.guest, t.units, func(u Restorer) error { return u.Restore(t.guest, stage) }); err != nil || stage != Held {
 		return err
 	}
 	have, err := inventory(t.guest, t.units)

@@ -3,17 +3,26 @@
 // Each kind of state is a [Unit]. This package runs the units and gives them a view of the container, the [Guest]; the units
 // themselves are in its subpackages. The steps of a migration, in order:
 //
-//	source, running:  Detect, Busy, Arm
+//	source, running:  Count, Detect, Busy, Arm
 //	source, frozen:   Busy (thaw and retry while it reports anything), Frozen, Seized, then beside CRIU: Save, Inventory; Dumped
 //	target:           Prepare (before the freeze), Restore at each Stage, Inventory (compared before the vote)
 package carry
 
-import "github.com/vzcluster/vzcluster/pkg/cluster"
+import (
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
+)
 
 // Unit is a pointer to a struct that handles one kind of state in one migration. It implements any of the interfaces below.
 // Its exported fields travel to the target, encoded with gob, if it is a [Restorer]. The target runs only the units that the
 // source has, so an incompatible change of the fields needs a new name.
 type Unit interface{ Name() string }
+
+// Counter counts what the other steps will take time for, with little time and memory for each object. It returns the first error of
+// [census.Counts.Add]. It may run beside them, on another [Guest], and changes nothing.
+type Counter interface {
+	Count(*Guest, *census.Counts) error
+}
 
 // Detector reports state that cannot be migrated. The container runs.
 type Detector interface {

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/opencontainers/runc/libcontainer"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/imagecheck"
@@ -34,9 +36,14 @@ func (e *Engine) Blockers(ctx context.Context, c cluster.Container, patience tim
 	if err != nil {
 		return nil, err
 	}
-	defer g.Close()
-	identify(ctx, g, b, anyTarget)
-	found, err := carry.Check(ctx, g, e.units(b), patience)
+	found, err := look(ctx, e, b, func(ctx context.Context) (cluster.Blockers, error) {
+		defer g.Close()
+		identify(ctx, g, b, anyTarget)
+		return carry.Check(ctx, g, e.units(b), patience)
+	})
+	if bound, ok := errors.AsType[cluster.Blockers](err); ok {
+		return slices.Clone(bound), nil
+	}
 	for i := range found { // such a file that is open for all of patience is likely to stay so
 		found[i].Transient = found[i].Transient && found[i].Code != cluster.BlockerInode
 	}
@@ -65,13 +72,17 @@ func (e *Engine) AwaitComplete(ctx context.Context, ctid string) error {
 }
 
 // UnlinkedBytes is the size of a running container's open files without a name.
-func (e *Engine) UnlinkedBytes(c cluster.Container) (uint64, error) {
-	_, g, err := e.runningGuest(c, false)
+func (e *Engine) UnlinkedBytes(ctx context.Context, c cluster.Container) (uint64, error) {
+	b, g, err := e.runningGuest(c, false)
 	if err != nil {
 		return 0, err
 	}
-	defer g.Close()
-	return files.UnlinkedBytes(g)
+	return look(ctx, e, b, func(ctx context.Context) (uint64, error) {
+		defer g.Close()
+		defer g.Until(ctx)()
+		size, err := files.UnlinkedBytes(g)
+		return size, cmp.Or(g.Err(), err)
+	})
 }
 
 // MemoryUsed is how many bytes of memory a container has here that are on no disk.
@@ -84,15 +95,18 @@ func (e *Engine) MemoryUsed(c cluster.Container) (uint64, error) {
 }
 
 // CheckFrozen looks again for what CRIU dumps and cannot restore: it may have appeared since [Engine.Blockers].
-func (e *Engine) CheckFrozen(c cluster.Container) error {
+func (e *Engine) CheckFrozen(ctx context.Context, c cluster.Container) error {
 	b, err := e.boxes.RunningBox(c)
 	if err != nil {
 		return err
 	}
-	g := e.guest(b, stableUnless(false))
-	defer g.Close()
-	return errors.Join(carry.Refuse(devdir.Blockers(b.DeviceDir(), b.PortableNodes())), carry.Refuse(new(files.Unlinked).Detect(g)),
-		carry.Refuse(new(files.Tmpfs).Detect(g)))
+	return wait.DoOrLeave(ctx, func() error {
+		g := e.guest(b, stableUnless(false))
+		defer g.Close()
+		defer g.Until(ctx)()
+		return errors.Join(carry.Refuse(devdir.Blockers(b.DeviceDir(), b.PortableNodes())), carry.Refuse(new(files.Unlinked).Detect(g)),
+			carry.Refuse(new(files.Tmpfs).Detect(g)), g.Err())
+	})
 }
 
 // TryImages takes the steps of a restore that come before CRIU's, in a scratch directory. CRIU's own cannot be tried beside the original

@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sys/unix"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
@@ -34,27 +35,29 @@ import (
 
 // dump is one of a container. CRIU is told of it while the container runs, and waits.
 type dump struct {
-	worker  *criu.Worker
-	memory  *memcopy.Copier // nil: all memory is in the images
-	carry   *carry.Source
-	devices devicePacker
-	calls   blocked.Calls
-	box     *sandbox.Box
-	cgroup  cgroups.Manager
-	freezer cgroup.Freezer
-	pid     int    // of init
-	start   uint64 // its start time
-	inside  bool   // the worker is in the container's namespaces
-	images  string // directory
-	files   *imageFiles
-	opts    *rpc.CriuOpts
-	early   *criu.TaskImages
-	ready   atomic.Pointer[func(image string) error] // for early
-	done    atomic.Int64                             // processes that CRIU has dumped
+	worker      *criu.Worker
+	workerStart uint64          // its start time
+	memory      *memcopy.Copier // nil: all memory is in the images
+	carry       *carry.Source
+	devices     devicePacker
+	calls       blocked.Calls
+	box         *sandbox.Box
+	cgroup      cgroups.Manager
+	freezer     cgroup.Freezer
+	pid         int    // of init
+	start       uint64 // its start time
+	inside      bool   // the worker is in the container's namespaces
+	images      string // directory
+	files       *imageFiles
+	opts        *rpc.CriuOpts
+	early       *criu.TaskImages
+	ready       atomic.Pointer[func(image string) error] // for early
+	done        atomic.Int64                             // processes that CRIU has dumped
 
 	seizing bool // CRIU takes hold of the tasks, and thaws their cgroup for that
 	begun   bool
 	ended   chan error // CRIU's result, once
+	halting sync.Once
 }
 
 // dumpNice is the nice value of a CRIU that dumps: the container stands still for as long as that one waits for a processor. One that
@@ -102,6 +105,11 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 			d.end()
 		}
 	}()
+	worker, err := system.Stat(d.worker.Pid())
+	if err != nil {
+		return nil, err
+	}
+	d.workerStart = worker.StartTime
 	if err := unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), dumpNice); err != nil {
 		s.log.Debug("on a busy host the freeze takes longer", "err", err)
 	}
@@ -134,12 +142,15 @@ func (d *dump) seize() error {
 
 // run dumps, and returns when the images are complete: CRIU still has to let go of the tasks.
 func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, ready func(string) error) (sent memory.Sent, err error) {
-	// A killed CRIU harms the tasks. So when ctx ends, the next hook or page fails and CRIU cleans up. It is killed only if it stalls.
-	life, kill := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
+	d.seizing, d.begun = true, true
+	defer context.AfterFunc(ctx, d.halt)()
+	life, over := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
 	var stalled atomic.Bool
 	go func() {
 		stalled.Store(d.worker.AwaitStallOf(life, stallLimit, func() []int { return cgroup.Threads(d.cgroup) }))
-		kill()
+		if stalled.Load() || errors.Is(life.Err(), context.DeadlineExceeded) {
+			d.halt()
+		}
 	}()
 	copying, stop := context.WithCancelCause(ctx) // ends also when CRIU has failed
 	defer stop(nil)
@@ -156,7 +167,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 	defer func() { err = errors.Join(err, d.early.Stop()) }()
 	dumped, complete, looked, held := make(chan struct{}), make(chan struct{}), make(chan struct{}), make(chan struct{})
 	holds := sync.OnceFunc(func() { close(held) })
-	save := sync.OnceValue(d.carry.Save)
+	save := sync.OnceValue(func() error { return d.carry.Save(copying) })
 	admitting, endAdmitting := context.WithCancel(life)
 	defer endAdmitting()
 	admit := sync.OnceValue(func() error { return d.admitStopped(admitting.Done()) })
@@ -164,7 +175,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 	seized := func() error {
 		endAdmitting()
 		_ = admit() // from here on the cgroups of every thread are read
-		return errors.Join(ctx.Err(), d.carry.Seized())
+		return errors.Join(ctx.Err(), d.carry.Seized(copying))
 	}
 	hooks := criu.Hooks{
 		criu.QueryExtFiles: func(context.Context, int) error {
@@ -175,7 +186,7 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 			close(dumped)
 			err := errors.Join(ctx.Err(), admit(), edits.All(), save())
 			if err == nil {
-				err = d.carry.Write(d.images)
+				err = d.carry.Write(copying, d.images)
 			}
 			if err == nil {
 				_ = unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), 0) // sending the images is more urgent than its cleanup
@@ -184,7 +195,6 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 			return err
 		},
 	}
-	d.begun = true
 	if last != nil {
 		d.memory.Begin(copying, last, d.worker)
 		hooks[criu.QueryExtFiles] = func(context.Context, int) error {
@@ -202,15 +212,20 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 			return err
 		}
 	}
+	for point, hook := range hooks { // CRIU gets its answer, and cleans up
+		hooks[point] = func(_ context.Context, pid int) error {
+			return wait.DoOrLeave(ctx, func() error { return hook(ctx, pid) })
+		}
+	}
 	go func() {
-		defer kill()
+		defer over()
 		defer d.files.close()
 		defer holds()
 		var err error
 		if last == nil {
-			err = d.worker.Dump(life, d.opts, hooks)
+			err = d.worker.Dump(context.WithoutCancel(ctx), d.opts, hooks)
 		} else {
-			err = d.worker.DumpPages(life, d.opts, hooks, d.images, d.memory)
+			err = d.worker.DumpPages(context.WithoutCancel(ctx), d.opts, hooks, d.images, d.memory)
 		}
 		if err != nil && stalled.Load() {
 			err = fmt.Errorf("no progress for %v: %w", stallLimit, err)
@@ -255,10 +270,11 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 	} else {
 		close(looked)
 	}
+	var copied memory.Sent
 	g.Go(func() (err error) {
 		_ = d.await(dumped) // a failure is seen below
 		if last != nil {
-			sent, err = d.memory.End(copying)
+			copied, err = d.memory.End(copying)
 		}
 		err = errors.Join(d.await(complete), err)
 		if <-looked; err == nil && around != nil {
@@ -266,7 +282,8 @@ func (d *dump) run(ctx context.Context, last *memory.Round, tmpfs ownTmpfs, read
 		}
 		return err
 	})
-	if err = g.Wait(); errors.Is(err, context.Canceled) {
+	sent, err = wait.OrLeave(copying, func() (memory.Sent, error) { err := g.Wait(); return copied, err })
+	if errors.Is(err, context.Canceled) {
 		err = cmp.Or(context.Cause(copying), err)
 	}
 	return sent, errors.Join(err, ctx.Err())
@@ -305,19 +322,10 @@ func (d *dump) showMappings(complete <-chan struct{}) {
 // alive tells whether it is still about what runs.
 func (d *dump) alive() bool { return sys.Alive(d.pid, d.start) }
 
-// end waits for the end of what is under way, and kills what only waits.
+// end ends CRIU, whatever it does.
 func (d *dump) end() {
 	defer d.freezer.DropFrozen()
-	if d.begun {
-		select {
-		case err := <-d.ended:
-			d.ended <- err
-			return
-		case <-time.After(settleLimit):
-		}
-	}
-	d.worker.Kill()
-	if d.begun {
+	if d.halt(); d.begun {
 		return
 	}
 	if d.early != nil {
@@ -352,8 +360,11 @@ func (s *Dumper) Dump(ctx context.Context, dir string, last *memory.Round, ready
 	if ok, err := s.dump.freezer.Frozen(); !s.dump.seizing && (err != nil || !ok) {
 		return sent, errors.Join(err, errors.New("it is not frozen"))
 	}
-	s.dump.calls = s.calls
+	s.dump.calls, s.sound = s.calls, false
+	ctx, end := s.growth.guard(ctx)
+	defer end()
 	sent, err = s.dump.run(ctx, last, s.ownTmpfs(), ready)
+	s.growth.stop()
 	if err == nil {
 		err = sys.EmptyDir(dir)
 	}
@@ -361,11 +372,11 @@ func (s *Dumper) Dump(ctx context.Context, dir string, last *memory.Round, ready
 		err = os.NewSyscallError("rename", unix.Rename(s.dump.images, dir)) // os.Rename refuses an empty directory, too
 	}
 	if err == nil {
-		err = s.dump.box.SyncShared() // another host may read what this one has written
+		err = wait.DoOrLeave(ctx, s.dump.box.SyncShared) // another host may read what this one has written
 	}
 	if err != nil {
 		s.endDump()
-		return sent, errors.Join(err, s.fence(ctx))
+		return sent, errors.Join(outgrown(ctx, err), s.fence(ctx))
 	}
 	return sent, nil
 }

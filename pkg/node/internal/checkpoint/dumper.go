@@ -43,6 +43,8 @@ type Dumper struct {
 	calls  blocked.Calls // that the freeze has interrupted
 	cpuUse int64         // before it was slowed down, in microseconds per period; 0: it was not
 	carry  *carry.Source // nil: not armed
+	growth *growth       // nil: it is not frozen for a dump
+	sound  bool          // none of its sockets is in repair mode
 }
 
 // Dumper does nothing yet.
@@ -52,6 +54,7 @@ func (e *Engine) Dumper(id string, c cluster.Container, log *slog.Logger) *Dumpe
 
 // Abandon lets go of everything without touching the container.
 func (s *Dumper) Abandon() {
+	s.growth.stop()
 	s.endDump()
 	s.carry.Close()
 	s.carry = nil
@@ -139,7 +142,8 @@ func (s *Dumper) armUnits(ctx context.Context, b *sandbox.Box) (err error) {
 		identify(ctx, g, b, s.forecast)
 		var units func() []carry.Unit
 		if units, err = s.sourceUnits(b); err == nil {
-			s.carry, err = carry.Arm(ctx, g, units, s.Readers)
+			readers := s.Readers
+			s.carry, err = look(ctx, s.Engine, b, func(ctx context.Context) (*carry.Source, error) { return carry.Arm(ctx, g, units, readers) })
 		}
 	}
 	s.dump.carry = s.carry
@@ -173,8 +177,17 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 		}
 		return failpoint.Do(ctx, failpoint.HostFreeze, func() error { return s.freezeWhole(ctx, before) })
 	}
-	if err := s.carry.Freeze(ctx, stop, s.drain); err != nil {
-		return err
+	s.growth.stop()
+	s.growth = s.watchGrowth(s.dump.box)
+	ctx, end := s.growth.guard(ctx)
+	defer end()
+	s.sound = true
+	if err := s.carry.Quiet(ctx, stop, s.drain); err != nil {
+		return outgrown(ctx, err)
+	}
+	s.sound = false
+	if err := s.carry.Frozen(ctx); err != nil {
+		return outgrown(ctx, err)
 	}
 	if err := s.dump.seize(); err != nil {
 		return err
@@ -212,6 +225,9 @@ func (s *Dumper) thawTasks(fr cgroup.Freezer, m cgroups.Manager) error {
 
 // endRepair heals the sockets that a killed dump left unable to send.
 func (s *Dumper) endRepair() error {
+	if s.sound {
+		return nil
+	}
 	m, err := s.boxes.Cgroups().Manager(s.c)
 	if err != nil {
 		return err
@@ -221,7 +237,7 @@ func (s *Dumper) endRepair() error {
 		return err
 	}
 	n, err := criu.EndTCPRepair(all)
-	if n > 0 {
+	if s.sound = err == nil; n > 0 {
 		s.log.Info("took sockets out of repair mode", "sockets", n)
 	}
 	return err
@@ -254,6 +270,7 @@ func (s *Dumper) Thaw(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("thaw %s: %w", ctid, err)
 	}
+	s.growth.stop()
 	s.endDump()
 	fr.DropFrozen() // a former agent's
 	// Whatever still has a hold on the tasks goes first; then the way for frames is open before anybody can send.

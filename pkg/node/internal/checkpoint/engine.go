@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/checkpoint-restore/go-criu/v7/rpc"
@@ -56,6 +57,7 @@ type Engine struct {
 	log   *slog.Logger
 	boxes *sandbox.Host
 	net   *hostnet.Links
+	looks sync.Map // a *turn.Turn for each CTID: see look
 }
 
 // New starts nothing.

@@ -34,9 +34,20 @@ type copiedFiles func(dev, inode uint64) (segment uint64, pages *memory.Pages, o
 // largeDevices opens the large files in a device directory.
 func largeDevices(dir string) (files []*os.File) {
 	for _, tree := range devicesTrees {
-		eachLarge(filepath.Join(dir, tree), func(_ string, f *os.File, _ *unix.Stat_t) { files = append(files, f) })
+		eachLarge(filepath.Join(dir, tree), func(_ string, f *os.File, _ *unix.Stat_t) { files = appendLarge(files, f) })
 	}
 	return files
+}
+
+// mostLarge is how many are kept open. The others come with the images.
+const mostLarge = 1 << 12
+
+func appendLarge(files []*os.File, f *os.File) []*os.File {
+	if len(files) == mostLarge {
+		f.Close()
+		return files
+	}
+	return append(files, f)
 }
 
 // mostFiles is how many are looked at in a tree. Those that are behind it come with the images.

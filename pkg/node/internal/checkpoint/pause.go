@@ -6,13 +6,14 @@ import (
 	"sync"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 )
 
 // WhileFrozen runs f with the container's processes frozen, and returns for how long they were. Its network stays up: the kernel queues
-// what arrives. If the agent dies meanwhile, Thaw ends it. recurring: see [blocked.Calls.Recurring].
+// what arrives. Once ctx has ended, the thaw does not wait for f. If the agent dies meanwhile, Thaw ends it. recurring: see [blocked.Calls.Recurring].
 func (s *Dumper) WhileFrozen(ctx context.Context, recurring bool, f func() error) (time.Duration, error) {
 	m, err := s.boxes.Cgroups().Manager(s.c)
 	if err != nil {
@@ -27,14 +28,27 @@ func (s *Dumper) WhileFrozen(ctx context.Context, recurring bool, f func() error
 	before, start := blocked.Observe(cgroup.Threads(m)), time.Now()
 	if err = failpoint.Do(ctx, failpoint.HostFreeze, func() error { return fr.Freeze(ctx) }); err == nil {
 		var noted sync.WaitGroup
-		noted.Go(func() { s.calls = before.Interrupted(cgroup.Threads(m), !fr.V2) })
-		err = f()
+		noted.Go(func() {
+			s.calls, _ = noteCalls(ctx, func() blocked.Calls { return before.Interrupted(cgroup.Threads(m), !fr.V2) }) // what f has read is good
+		})
+		read := sync.OnceValue(f)
+		defer func() { _ = read() }() // its error has been returned, or no longer counts
+		err = wait.DoOrLeave(ctx, read)
 		if noted.Wait(); recurring {
 			s.calls.Recurring()
 		}
 	}
 	err = errors.Join(err, s.thawTasks(fr, m))
 	return time.Since(start), err
+}
+
+// noteCalls returns none if the look at the threads hangs, as it can on a page of theirs, and ctx has ended. Their calls then end with EINTR.
+func noteCalls(ctx context.Context, look func() blocked.Calls) (blocked.Calls, error) {
+	calls, err := wait.OrLeave(ctx, func() (blocked.Calls, error) { return look(), nil })
+	if err != nil {
+		return blocked.Calls{}, err
+	}
+	return calls, nil
 }
 
 // leastUse is what a container counts as using that has rested just then, in microseconds per period: it is not to be starved for that.

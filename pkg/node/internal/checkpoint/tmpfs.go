@@ -89,7 +89,7 @@ func (o ownTmpfs) eachLarge(pid int, visit func(mount, path string, f *os.File, 
 
 // large opens them.
 func (o ownTmpfs) large(pid int) (files []*os.File) {
-	_ = o.eachLarge(pid, func(_, _ string, f *os.File, _ *unix.Stat_t) { files = append(files, f) }) // it has ended
+	_ = o.eachLarge(pid, func(_, _ string, f *os.File, _ *unix.Stat_t) { files = appendLarge(files, f) }) // it has ended
 	return files
 }
 

@@ -6,6 +6,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/audit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/cgtree"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/counts"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/descriptors"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
@@ -26,8 +27,8 @@ import (
 // units returns new units for one dump, restore or check, in the order in which they run.
 func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 	return withoutTurnedOff([]carry.Unit{
+		counts.Unit{Tasks: func() int { return pidsOf(b) }},
 		resourceUnit{b},
-		imageCount{},
 		cgtree.NewUnit(func(cluster.Container) (string, bool) { return b.CgroupTree() }),
 		mappings.NewUnit(func(cluster.Container) (uint64, error) { return cgroup.MemoryUsed(b.Cgroups) }),
 		mounts.NewUnit(func(string) (paths []string) {

@@ -39,11 +39,16 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 			return err
 		}
 		var vforking atomic.Int64
-		s.calls = before.Visit(blocked.Threads(all), !fr.V2, func(tid int, line string) {
-			if isVfork(line, func(addr uint64) (uint64, error) { return peek(tid, addr) }) {
-				vforking.Store(int64(tid))
-			}
+		s.calls, err = noteCalls(ctx, func() blocked.Calls {
+			return before.Visit(blocked.Threads(all), !fr.V2, func(tid int, line string) {
+				if isVfork(line, func(addr uint64) (uint64, error) { return peek(tid, addr) }) {
+					vforking.Store(int64(tid))
+				}
+			})
 		})
+		if err != nil {
+			return err
+		}
 		who := vforking.Load()
 		if who == 0 {
 			return nil

@@ -63,8 +63,8 @@ func (e *Engine) TargetCarries(a migrate.Attempt, kinds []string) {
 }
 
 // UnlinkedBytes implements [migrate.Carrier].
-func (e *Engine) UnlinkedBytes(_ context.Context, a migrate.Attempt) (uint64, error) {
-	return e.checkpoints.UnlinkedBytes(a.Container)
+func (e *Engine) UnlinkedBytes(ctx context.Context, a migrate.Attempt) (uint64, error) {
+	return e.checkpoints.UnlinkedBytes(ctx, a.Container)
 }
 
 // Preview implements [migrate.Previewer].

@@ -8,10 +8,12 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -55,8 +57,8 @@ func (t *taskRun) checkDump(ctx context.Context, inPlace bool) error {
 }
 
 // dumpFrozen freezes the container, cuts its network off and writes its images to the scratch space. Whatever it returns, the caller has to
-// thaw or end the container. files, which may be nil, gets its last round.
-func (t *taskRun) dumpFrozen(ctx context.Context, d *checkpoint.Dumper, files *capture.Mirror) (frozen time.Time, err error) {
+// thaw or end the container. files, which may be nil, gets its last round. That may outlast ctx, and is in last.
+func (t *taskRun) dumpFrozen(ctx context.Context, d *checkpoint.Dumper, files *capture.Mirror, last *sync.WaitGroup) (frozen time.Time, err error) {
 	d.Images, d.InPlace, d.NewInodes = filepath.Join(t.dir, "dump"), files == nil, files != nil
 	if err := errors.Join(t.Quiesce(), d.Arm(ctx)); err != nil {
 		return frozen, err
@@ -73,7 +75,10 @@ func (t *taskRun) dumpFrozen(ctx context.Context, d *checkpoint.Dumper, files *c
 	}
 	g, gctx := errgroup.WithContext(ctx)
 	if files != nil {
-		g.Go(func() error { return files.Finish(gctx) })
+		last.Add(1)
+		g.Go(func() error {
+			return wait.DoOrLeave(gctx, func() error { defer last.Done(); return files.Finish(gctx) })
+		})
 	}
 	g.Go(func() error {
 		_, err := d.Dump(gctx, t.imagesDir(), nil, func(string) error { return nil })
@@ -85,7 +90,7 @@ func (t *taskRun) dumpFrozen(ctx context.Context, d *checkpoint.Dumper, files *c
 	if err := d.EndDump(ctx); err != nil {
 		return frozen, err
 	}
-	if err := t.checkpoints.CheckFrozen(t.c); err != nil {
+	if err := t.checkpoints.CheckFrozen(ctx, t.c); err != nil {
 		return frozen, fmt.Errorf("its memory cannot be saved: %w", err)
 	}
 	return frozen, nil
@@ -100,7 +105,9 @@ func (t *taskRun) dumpAndThaw(ctx context.Context, files *capture.Mirror) error 
 		return err
 	}
 	defer end()
-	frozen, err := t.dumpFrozen(ctx, d, files)
+	var last sync.WaitGroup
+	defer last.Wait()
+	frozen, err := t.dumpFrozen(ctx, d, files, &last)
 	err = errors.Join(err, t.thaw(ctx, t.c.CTID, d))
 	if !frozen.IsZero() {
 		t.result.Pause = time.Since(frozen)
@@ -151,16 +158,16 @@ func (t *taskRun) suspend(ctx context.Context) error {
 		return err
 	}
 	defer end()
-	if _, err = t.dumpFrozen(ctx, d, nil); err == nil {
+	if _, err = t.dumpFrozen(ctx, d, nil, nil); err == nil {
 		err = t.packMemory(ctx, func() error { // the processes need their files as they are now, also after a power failure
-			return errors.Join(t.syncVolumes(ctx), sys.WriteJSON(t.journalPath(t.c.CTID), taskJournal{ID: id, Result: t.result}), t.copies.Claim(ctx, t.c))
+			synced := wait.DoOrLeave(ctx, func() error { return t.syncVolumes(ctx) })
+			return errors.Join(synced, sys.WriteJSON(t.journalPath(t.c.CTID), taskJournal{ID: id, Result: t.result}), t.copies.Claim(ctx, t.c))
 		})
 	}
-	ctx = context.WithoutCancel(ctx)
 	if err != nil && !t.hasSnapshotFile(t.c, cluster.MemoryFile(id)) {
 		return errors.Join(err, t.thaw(ctx, t.c.CTID, d))
 	}
-	if err = errors.Join(err, t.endSuspended(ctx, t.c.CTID, d)); err != nil { // the start cleans up again
+	if err = errors.Join(err, t.endSuspended(context.WithoutCancel(ctx), t.c.CTID, d)); err != nil { // the start cleans up again
 		t.result.Warning = err.Error()
 	}
 	return nil

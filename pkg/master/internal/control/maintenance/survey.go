@@ -25,10 +25,14 @@ type Survey struct {
 	Connections map[string]*cluster.GatewaySurvey // by network; nil: its gateway has not told
 
 	rank map[string]int // [targetRanks] of a rolling job that is not stored yet
+	end  time.Time      // of the asking
 }
 
 // checksAtOnce bounds the load that a survey puts on the agents.
 const checksAtOnce = 8
+
+// surveyLimit is how long a survey asks: less than a client waits for an answer. Migrations find the blockers of the containers that are left.
+const surveyLimit = 16 * time.Second
 
 // Survey asks about the containers that are to move, and about the masters.
 func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers []cluster.Container) (Survey, error) {
@@ -36,7 +40,8 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 		return Survey{}, rpcerr.Refuse("%d containers would move, and one job takes at most %d; name fewer nodes, or migrate some first",
 			len(containers), cluster.MaxMaintenanceMoves)
 	}
-	s := Survey{Blockers: map[string]cluster.Blockers{}, Unchecked: map[string]string{}, Masters: ctl.Masters.List(ctx, st)}
+	s := Survey{Blockers: map[string]cluster.Blockers{}, Unchecked: map[string]string{}, end: time.Now().Add(surveyLimit)}
+	s.Masters = ctl.Masters.List(ctx, st)
 	s.Connections = ctl.countConnections(ctx, st)
 	return s, ctl.ask(ctx, st, s, containers)
 }
@@ -59,7 +64,9 @@ func (ctl *Controller) SurveyBestEffort(ctx context.Context, st *store.State, co
 // ask adds the containers' blockers to s. One whose agent does not answer gets a blocker, and the error names the first.
 func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, containers []cluster.Container) error {
 	found, unchecked := make([]cluster.Blockers, len(containers)), make([]string, len(containers))
-	g, ctx := errgroup.WithContext(ctx)
+	inTime, cancel := context.WithDeadline(ctx, s.end)
+	defer cancel()
+	g, asking := errgroup.WithContext(inTime)
 	g.SetLimit(checksAtOnce)
 	for i, c := range containers {
 		n, _ := st.Nodes().Get(c.Node)
@@ -67,7 +74,11 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 			continue
 		}
 		g.Go(func() (err error) {
-			found[i], err = ctl.Blockers(ctx, n, c)
+			found[i], err = ctl.Blockers(asking, n, c)
+			if err != nil && ctx.Err() == nil && !time.Now().Before(s.end) {
+				unchecked[i] = "the checks of other containers took too long"
+				return nil
+			}
 			switch status.Code(err) {
 			case codes.OK:
 			case codes.Unimplemented:

@@ -1,12 +1,18 @@
 package cgtree
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
@@ -34,6 +40,19 @@ func (u *Unit) read(g *carry.Guest) (Tree, error) {
 		return nil, nil
 	}
 	return Save(dir)
+}
+
+// Count implements [carry.Counter].
+func (u *Unit) Count(g *carry.Guest, c *census.Counts) error {
+	dir, delegated := u.locate(g.Container)
+	if !delegated {
+		return nil
+	}
+	stat, err := os.ReadFile(filepath.Join(dir, "cgroup.stat"))
+	_, text, _ := strings.Cut(string(stat), "nr_descendants ")
+	text, _, _ = strings.Cut(text, "\n")
+	n, _ := strconv.Atoi(text) // the kernel prints a number
+	return cmp.Or(err, c.Add(census.Cgroups, n))
 }
 
 // Detect implements [carry.Detector].

@@ -58,8 +58,8 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, p := range all {
-		for _, f := range p.Files {
+	for p := range carry.While(g, all) {
+		for f := range carry.While(g, p.Files) {
 			err := f.With(func(fd int) error {
 				o, err := v.descriptor(f, fd)
 				found = append(found, o.against(p)...)
@@ -69,7 +69,7 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 				return nil, err
 			}
 		}
-		found = slices.Concat(found, v.otherFiles(p), controllingTerminal(g, p).against(p))
+		found = append(found, slices.Concat(v.otherFiles(p), controllingTerminal(g, p).against(p))...)
 	}
 	return found, nil
 }

@@ -125,7 +125,7 @@ func (s *set) locate(g *carry.Guest, e *entry) {
 		return
 	}
 	all, _ := g.Processes() // the set is from them
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		for _, f := range p.Files {
 			if s.leadsTo(e, f) {
 				e.File, e.link = f.Ref(), f.Link

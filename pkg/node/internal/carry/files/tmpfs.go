@@ -1,6 +1,7 @@
 package files
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -36,6 +38,20 @@ func (*Tmpfs) Name() string { return "tmpfs" }
 
 // maxTmpfsPath is the longest path below the mount point of a tmpfs, in bytes. The tar that CRIU runs cannot unpack much more.
 const maxTmpfsPath = 4000
+
+// Count implements [carry.Counter]. It walks, since a tmpfs without a limit on inodes does not count them.
+func (*Tmpfs) Count(g *carry.Guest, c *census.Counts) error {
+	return eachTmpfs(g, func(m *tmpfsMount, device uint64) (visited bool, err error) {
+		err = m.walk(g, device, func(_ int, name string, _ *unix.Stat_t) error {
+			visited = true
+			return cmp.Or(c.Add(census.TmpfsFiles, 1), c.Add(census.Paths, len(name)))
+		})
+		if _, many := errors.AsType[census.TooMany](err); !many {
+			err = nil // Detect says what is wrong with it
+		}
+		return visited, err
+	})
+}
 
 // Detect implements [carry.Detector].
 func (*Tmpfs) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
@@ -113,6 +129,9 @@ func (m *tmpfsMount) walk(g *carry.Guest, device uint64, visit func(fd int, name
 	return walk(top, ".", func(fd int, name string, st *unix.Stat_t) error {
 		if st.Dev != device || name == "." && st.Mode&unix.S_IFMT != unix.S_IFDIR { // it is covered, or a single file
 			return unix.EXDEV
+		}
+		if err := g.Err(); err != nil {
+			return err
 		}
 		return visit(fd, name, st)
 	})

@@ -80,8 +80,8 @@ func unlinkedFiles(g *carry.Guest) (all []unlinkedFile, total uint64, err error)
 		}
 	}
 	processes, err := g.Processes()
-	for _, p := range processes {
-		for _, f := range p.Files {
+	for p := range carry.While(g, processes) {
+		for f := range carry.While(g, p.Files) {
 			add(p, f.Link, f.Path())
 		}
 		for _, dir := range []string{p.Proc("cwd"), p.Proc("root")} {

@@ -5,8 +5,6 @@ import (
 	"path"
 
 	"golang.org/x/sys/unix"
-
-	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
 // beneath opens a path below a directory with O_PATH, without following a symbolic link or crossing a mount point.
@@ -33,19 +31,24 @@ func walk(fd int, name string, visit func(fd int, name string, st *unix.Stat_t) 
 	if err != nil {
 		return err
 	}
-	entries, err := carry.ReadDir(dir)
-	unix.Close(dir)
-	for _, entry := range entries {
-		child, err := beneath(fd, entry)
-		if err == nil {
-			err = walk(child, path.Join(name, entry), visit)
-			unix.Close(child)
-		}
-		if err != nil && !absent(err) {
+	defer unix.Close(dir)
+	for buf := make([]byte, 4096); ; { // the guest decides how many entries there are
+		n, err := unix.Getdents(dir, buf)
+		if n <= 0 {
 			return err
 		}
+		_, _, entries := unix.ParseDirent(buf[:n], -1, nil)
+		for _, entry := range entries {
+			child, err := beneath(fd, entry)
+			if err == nil {
+				err = walk(child, path.Join(name, entry), visit)
+				unix.Close(child)
+			}
+			if err != nil && !absent(err) {
+				return err
+			}
+		}
 	}
-	return err
 }
 
 // absent tells whether beneath has found no file, or a mount point.

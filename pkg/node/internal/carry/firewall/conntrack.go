@@ -12,13 +12,17 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
-// tracking tells whether the container may have tracked connections.
-func tracking(g *carry.Guest) bool {
-	var count string
-	err := g.Inside(func() (err error) {
+func tracked(g *carry.Guest) (count string, err error) {
+	err = g.Inside(func() (err error) {
 		count, err = proc.ReadFile("/proc/sys/net/netfilter/nf_conntrack_count")
 		return err
 	})
+	return count, err
+}
+
+// tracking tells whether the container may have tracked connections.
+func tracking(g *carry.Guest) bool {
+	count, err := tracked(g)
 	return count != "0\n" && !errors.Is(err, unix.ENOENT)
 }
 

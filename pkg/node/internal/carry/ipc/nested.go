@@ -32,7 +32,7 @@ const maxNestedBytes = 64 << 20
 
 // view shows the container from the namespace of a process.
 func view(g *carry.Guest, p *carry.Process) *carry.Guest {
-	return &carry.Guest{Container: g.Container, Init: p.Host, Pids: g.Pids, Features: g.Features}
+	return g.Nested(p)
 }
 
 // eachNested visits each nested namespace, with its processes. Without our CRIU none can be dumped.

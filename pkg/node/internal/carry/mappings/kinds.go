@@ -38,7 +38,7 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err == nil {
 		found, err = sameNumbers(g, all)
 	}
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		smaps, _ := proc.Smaps(p.Host) // none if it has exited
 		s := survey{process: p, settings: g.CRIUHas("memory-settings"), anyCode: g.CRIUHas("shared-code")}
 		for m := range smaps {

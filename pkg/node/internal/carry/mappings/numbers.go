@@ -27,7 +27,7 @@ func sameNumbers(g *carry.Guest, all []*carry.Process) (found []cluster.Blocker,
 	if len(segments) == 0 {
 		return nil, err
 	}
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		for _, inode := range sharedInodes(p) {
 			if _, ok := segments[inode]; ok {
 				delete(segments, inode)

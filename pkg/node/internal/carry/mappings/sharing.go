@@ -44,7 +44,7 @@ func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	room := max(limit-min(limit, used), spec.Resources.MemoryBytes/64)
 	var total, largest uint64
 	byPid := map[string]*carry.Process{}
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		own := proc.Bytes(p.Status, "RssAnon", "VmSwap")
 		total, largest, byPid[strconv.Itoa(p.Host)] = total+own, max(largest, own), p
 	}
@@ -54,7 +54,7 @@ func (u *Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	var worst *carry.Process
 	var growth, most uint64
 	seen := map[uint64]bool{}
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		n := duplicated(p, byPid[proc.Field(p.Status, "PPid")], seen)
 		if growth += n; n > most {
 			worst, most = p, n

@@ -44,17 +44,22 @@ func Unsupported(err error) bool {
 
 // Do sends requests in one datagram and returns the first error.
 func (c *Conn) Do(requests ...Message) error {
-	_, err := c.exchange(requests, 0)
-	return err
+	return c.exchange(requests, 0, func(Message) error { return nil })
 }
 
 // Dump lists objects whose messages have a fixed header of headerSize bytes.
-func (c *Conn) Dump(request Message, headerSize int) ([]Message, error) {
-	request.Flags |= unix.NLM_F_DUMP
-	return c.exchange([]Message{request}, headerSize)
+func (c *Conn) Dump(request Message, headerSize int) (all []Message, err error) {
+	err = c.Visit(request, headerSize, func(m Message) error { all = append(all, m); return nil })
+	return all, err
 }
 
-func (c *Conn) exchange(requests []Message, headerSize int) (replies []Message, failed error) {
+// Visit is Dump for one object at a time. After an error of visit the connection can only be closed.
+func (c *Conn) Visit(request Message, headerSize int, visit func(Message) error) error {
+	request.Flags |= unix.NLM_F_DUMP
+	return c.exchange([]Message{request}, headerSize, visit)
+}
+
+func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) error) (failed error) {
 	var out []byte
 	for _, m := range requests {
 		out = native.AppendUint32(out, uint32(unix.NLMSG_HDRLEN+len(m.Header)+len(m.Attrs)))
@@ -63,22 +68,22 @@ func (c *Conn) exchange(requests []Message, headerSize int) (replies []Message, 
 		out = append(out, make([]byte, align(len(out))-len(out))...)
 	}
 	if _, err := unix.Write(c.fd, out); err != nil {
-		return nil, os.NewSyscallError("netlink write", err)
+		return os.NewSyscallError("netlink write", err)
 	}
 	for {
 		n, from, err := unix.Recvfrom(c.fd, c.buf, 0)
 		if err == unix.EAGAIN {
-			return replies, failed
+			return failed
 		}
 		if err != nil {
-			return nil, os.NewSyscallError("netlink read", err)
+			return os.NewSyscallError("netlink read", err)
 		}
 		if sender, ok := from.(*unix.SockaddrNetlink); !ok || sender.Pid != 0 {
 			continue // from a process in the container
 		}
 		all, err := syscall.ParseNetlinkMessage(bytes.Clone(c.buf[:align(n)]))
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for _, m := range all {
 			switch typ := m.Header.Type; {
@@ -87,7 +92,9 @@ func (c *Conn) exchange(requests []Message, headerSize int) (replies []Message, 
 					failed = unix.Errno(-int32(native.Uint32(m.Data)))
 				}
 			case len(m.Data) >= headerSize:
-				replies = append(replies, Message{Type: typ, Header: m.Data[:headerSize], Attrs: m.Data[headerSize:]})
+				if err := visit(Message{Type: typ, Header: m.Data[:headerSize], Attrs: m.Data[headerSize:]}); err != nil {
+					return err
+				}
 			}
 		}
 	}

@@ -53,7 +53,7 @@ func (u *ExitWrites) Detect(g *carry.Guest) (found []cluster.Blocker, err error)
 	}
 	u.mapped = map[int][]proc.Mapping{}
 	all, err := g.Processes()
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		var shared []proc.Mapping
 		maps, _ := proc.Maps(p.Host)
 		for m := range maps {

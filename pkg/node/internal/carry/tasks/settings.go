@@ -125,7 +125,7 @@ func (u *Settings) Save(g *carry.Guest) error {
 		return err
 	}
 	all, err := g.Processes()
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		for _, tid := range threadsOf(g, p) {
 			if s, what := in.differences(p, tid); what != "" {
 				s.PID, s.TID = p.PID, idOf(p, tid)

@@ -24,7 +24,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 		return nil, err
 	}
 	all, err := g.Processes()
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		threads := threadsOf(g, p)
 		for _, tid := range threads {
 			found = append(found, checkThread(g, p, tid)...)
@@ -38,7 +38,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 // Busy implements [carry.Waiter]: a process that was killed just before the freeze would end during the dump.
 func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Processes()
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		if proc.Mask(p.Status, "SigPnd")&(1<<(unix.SIGKILL-1)) != 0 {
 			found = append(found, p.Blocker("process", "was killed and has not ended", "try again when it has"))
 		}
@@ -56,7 +56,7 @@ func silentlyLost(g *carry.Guest) (found []cluster.Blocker, err error) {
 		return nil, err
 	}
 	spaces := newNamespaces(g)
-	for _, p := range all {
+	for p := range carry.While(g, all) {
 		found = append(found, spaces.checkProcess(p, threadsOf(g, p))...)
 		found = append(found, checkExitSignal(p)...)
 	}
