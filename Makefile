@@ -23,7 +23,7 @@ LAB := runtime criu $(PRODUCT) bin/vzlab bin/vzprobe
 .PHONY: help deps web build build-failpoints provider install package cli-cross proto check demo clean FORCE
 .PHONY: test test-all test-due release-check suites model mutants fuzz soak
 .PHONY: bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-replica bench-network bench-rootfs bench-trees bench-store
-.PHONY: bench-scheduler bench-quality bench-web bench-gap
+.PHONY: bench-scheduler bench-quality bench-web bench-gap bench-counts
 
 help: ## say what can be made
 	@awk -F ':.*## ' '/^[a-z%-]+:.*## / {sub("%", "NAME", $$1); printf "  make %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -135,6 +135,10 @@ bench-replica: ## moves with a replica beside those without; what rounds cost am
 bench-gap: ## the gap of an idle Redis; RELEASE=COMMIT measures that one too, as for bench-replica (root)
 	$(BENCH) criu-stock debian-redis bin/vzbench
 	bin/vzbench -only vzcluster -sizes 0 -runs 15 $(call option,-release,RELEASE)
+
+bench-counts: ## a check's CPU time and the freeze with 1, 10 and 100 times as much of each of the KINDS that a guest can multiply (root)
+	$(BENCH) debian-12-systemd bin/vzbenchcounts
+	bin/vzbenchcounts $(call option,-kinds,KINDS)
 
 bench-network: ## the network drivers: gap of a migration, throughput beside a bare veth pair, rate limits (root)
 	$(BENCH) bin/vzwork bin/vzbenchnetwork

@@ -475,6 +475,13 @@ suites:
     packages: [./e2e/pull]
     needs: [lab, image-servers, debian-13-systemd]
     guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh]
+  - name: bounds
+    groups: [long]
+    minutes: 7
+    load: computes
+    packages: [./e2e/bounds]
+    needs: [failpoints, releases, debian-12-systemd]
+    guards: [pkg/internal/census, pkg/node/internal/carry, pkg/node/internal/checkpoint, docs/limits.md]
   - name: guests-long
     groups: [long]
     minutes: 5

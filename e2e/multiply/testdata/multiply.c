@@ -1,0 +1,258 @@
+// multiply KIND N makes N objects of a kind, and leaves processes behind that hold them. It returns when all are there.
+#define _GNU_SOURCE
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <netinet/in.h>
+#include <pthread.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/epoll.h>
+#include <sys/eventfd.h>
+#include <sys/inotify.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
+#include <sys/msg.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/sem.h>
+#include <sys/shm.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/timerfd.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#define TRY(call) ({ long r = (long)(call); if (r == -1) { perror(#call); exit(1); } r; })
+#define ONCE(call) ({ static long kept = -1; kept == -1 ? kept = TRY(call) : kept; })
+
+// path names the i-th file below a directory, which it makes.
+static char *path(const char *dir, int i) {
+	static char name[100];
+	mkdir(dir, 0755);
+	sprintf(name, "%s/%d", dir, i);
+	return name;
+}
+
+static int file(const char *dir, int i) { return TRY(open(path(dir, i), O_RDWR | O_CREAT, 0644)); }
+
+static char *directory(int i) {
+	TRY(mkdir(path("/many", i), 0755));
+	return path("/many", i);
+}
+
+static void *rest(void *unused) {
+	for (;;)
+		pause();
+}
+
+// child leaves a process with new namespaces behind.
+static void child(int namespaces) {
+	int ready[2];
+	char byte;
+	TRY(pipe(ready));
+	if (!TRY(fork())) {
+		TRY(unshare(namespaces));
+		close(1), close(2), close(ready[0]), close(ready[1]);
+		rest(0);
+	}
+	close(ready[1]);
+	TRY(read(ready[0], &byte, 1));
+	close(ready[0]);
+}
+
+static void processes(int i) { child(0); }
+static void mount_namespaces(int i) { child(CLONE_NEWNS); }
+static void uts_namespaces(int i) { child(CLONE_NEWUTS); }
+static void ipc_namespaces(int i) { child(CLONE_NEWIPC); }
+
+static void zombies(int i) {
+	if (!TRY(fork()))
+		_exit(0);
+}
+
+static void threads(int i) {
+	pthread_attr_t attr;
+	pthread_t thread;
+	pthread_attr_init(&attr);
+	pthread_attr_setstacksize(&attr, 64 << 10);
+	TRY((errno = pthread_create(&thread, &attr, rest, 0)) ? -1 : 0);
+}
+
+// descriptors are those of a server that opens its files and then forks: each of 100 processes has them all.
+static void descriptors(int i) {
+	if (i % 100 == 0)
+		file("/many", 0);
+}
+
+static void files(int i) { file("/many", i); }
+static void eventfds(int i) { TRY(eventfd(0, 0)); }
+static void memfds(int i) { TRY(memfd_create("many", 0)); }
+static void timerfds(int i) { TRY(timerfd_settime(TRY(timerfd_create(CLOCK_MONOTONIC, 0)), 0, &(struct itimerspec){.it_value = {86400}}, 0)); }
+static void epolls(int i) { TRY(epoll_create1(0)); }
+static void tmpfs_files(int i) { close(file("/dev/shm/many", i)); }
+static void pipes(int i) { TRY(pipe((int[2]){})); }
+static void fifos(int i) { TRY(mkfifo(path("/many", i), 0600)), file("/many", i); }
+static void unix_sockets(int i) { TRY(i % 2 ? 0 : socketpair(AF_UNIX, SOCK_STREAM, 0, (int[2]){})); }
+
+static void deleted_files(int i) {
+	file("/many", i);
+	TRY(unlink(path("/many", i)));
+}
+
+static int bound(int type, int address) {
+	int fd = TRY(socket(AF_INET, type, 0));
+	TRY(bind(fd, (void *)&(struct sockaddr_in){AF_INET, htons(1000), {htonl(INADDR_LOOPBACK + address)}}, sizeof(struct sockaddr_in)));
+	return fd;
+}
+
+static void udp_sockets(int i) { bound(SOCK_DGRAM, i); }
+
+static void tcp_sockets(int i) {
+	struct sockaddr_in to;
+	int listener = ONCE(bound(SOCK_STREAM, i));
+	if (i % 2)
+		return;
+	TRY(listen(listener, 1));
+	TRY(getsockname(listener, (void *)&to, &(socklen_t){sizeof to}));
+	TRY(connect(TRY(socket(AF_INET, SOCK_STREAM, 0)), (void *)&to, sizeof to));
+	TRY(accept(listener, 0, 0));
+}
+
+static void unread_datagrams(int i) {
+	static int pair[2], made;
+	if (made++ % 100 == 0)
+		TRY(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair));
+	TRY(send(pair[0], "x", 1, MSG_DONTWAIT));
+}
+
+static void flows(int i) {
+	struct sockaddr_in to = {AF_INET, htons(1000), {htonl(INADDR_LOOPBACK + i)}};
+	TRY(sendto(ONCE(socket(AF_INET, SOCK_DGRAM, 0)), "", 0, 0, (void *)&to, sizeof to));
+}
+
+static void cgroups(int i) { TRY(mkdir(path("/sys/fs/cgroup/many", i), 0755)); }
+
+static void terminals(int i) {
+	int master = TRY(posix_openpt(O_RDWR | O_NOCTTY));
+	TRY(unlockpt(master));
+	TRY(open(ptsname(master), O_RDWR | O_NOCTTY));
+}
+
+// Neighbours differ in their protection, so that the kernel does not join them.
+static void mappings(int i) { TRY(mmap(0, 4096, i % 2 ? PROT_READ : PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0)); }
+static void shared_mappings(int i) { *(char *)TRY(mmap(0, 4096, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0)) = 1; }
+
+static void mapped_files(int i) {
+	int fd = file("/many", i);
+	TRY(mmap(0, 4096, PROT_READ, MAP_SHARED, fd, 0));
+	close(fd);
+}
+
+static void mounts(int i) {
+	ONCE(mkdir("/source", 0755));
+	TRY(mount("/source", directory(i), 0, MS_BIND, 0));
+}
+
+static void tmpfs_mounts(int i) { TRY(mount("many", directory(i), "tmpfs", 0, 0)); }
+
+static void watches(int i) {
+	close(file("/many", i));
+	TRY(inotify_add_watch(ONCE(inotify_init()), path("/many", i), IN_DELETE_SELF));
+}
+
+// Each epoll set has the same 1,000 descriptors.
+static void epoll_entries(int i) {
+	static int set, targets[1000], made;
+	int *target = &targets[made % 1000];
+	if (made++ % 1000 == 0)
+		set = TRY(epoll_create1(0));
+	if (!*target)
+		*target = TRY(eventfd(0, 0));
+	TRY(epoll_ctl(set, EPOLL_CTL_ADD, *target, &(struct epoll_event){EPOLLIN}));
+}
+
+static void timers(int i) { TRY(timer_create(CLOCK_MONOTONIC, &(struct sigevent){.sigev_notify = SIGEV_NONE}, &(timer_t){0})); }
+static void locks(int i) { TRY(fcntl(ONCE(file("/many", i)), F_SETLK, &(struct flock){F_WRLCK, SEEK_SET, 2 * i, 1})); }
+static void segments(int i) { TRY(shmget(IPC_PRIVATE, 4096, 0600)); }
+static void semaphores(int i) { TRY(semget(IPC_PRIVATE, 1, 0600)); }
+static void queues(int i) { TRY(msgget(IPC_PRIVATE, 0600)); }
+
+static void messages(int i) {
+	static int queue, made;
+	if (made++ % 10000 == 0)
+		queue = TRY(msgget(IPC_PRIVATE, 0600));
+	TRY(msgsnd(queue, (long[2]){1}, 1, IPC_NOWAIT));
+}
+
+static void signals(int i) {
+	sigset_t set;
+	sigemptyset(&set), sigaddset(&set, SIGRTMIN);
+	TRY(sigprocmask(SIG_BLOCK, &set, 0));
+	TRY(sigqueue(getpid(), SIGRTMIN, (union sigval){i}));
+}
+
+static void filters(int i) {
+	ONCE(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
+	TRY(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){1, &(struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)}));
+}
+
+// A kind is spread over processes that hold at most so many each.
+#define KIND(name, most) {#name, name, most}
+#define ALL (1 << 30)
+
+static const struct {
+	const char *name;
+	void (*make)(int);
+	int most;
+} kinds[] = {
+	KIND(processes, ALL), KIND(mount_namespaces, ALL), KIND(uts_namespaces, ALL), KIND(ipc_namespaces, ALL), KIND(zombies, ALL), KIND(threads, ALL),
+	KIND(descriptors, ALL), KIND(files, 10000), KIND(eventfds, 10000), KIND(memfds, 10000), KIND(timerfds, 10000), KIND(epolls, 10000),
+	KIND(tmpfs_files, ALL), KIND(pipes, 5000), KIND(fifos, 10000), KIND(unix_sockets, 10000), KIND(deleted_files, 10000), KIND(udp_sockets, 10000), KIND(tcp_sockets, 10000),
+	KIND(unread_datagrams, 100000), KIND(terminals, ALL), KIND(mappings, 50000), KIND(shared_mappings, 50000), KIND(mapped_files, 50000), KIND(mounts, ALL),
+	KIND(tmpfs_mounts, ALL), KIND(watches, ALL), KIND(epoll_entries, 100000), KIND(timers, ALL), KIND(locks, ALL), KIND(segments, ALL),
+	KIND(semaphores, ALL), KIND(queues, ALL), KIND(messages, ALL), KIND(signals, ALL), KIND(filters, 500), KIND(flows, ALL), KIND(cgroups, ALL),
+};
+
+// hold makes the objects from first to end in a process that stays.
+static void hold(void (*make)(int), int first, int end) {
+	int done[2];
+	char byte;
+	TRY(pipe(done));
+	if (!TRY(fork())) {
+		setsid();
+		for (int i = first; i < end; i++)
+			make(i);
+		for (int i = 1; make == descriptors && i < 100; i++)
+			child(0);
+		TRY(write(done[1], "", 1));
+		close(1), close(2), close(done[0]), close(done[1]);
+		rest(0);
+	}
+	close(done[1]);
+	if (read(done[0], &byte, 1) != 1)
+		exit(1);
+	close(done[0]);
+}
+
+int main(int argc, char **argv) {
+	struct rlimit files;
+	TRY(getrlimit(RLIMIT_NOFILE, &files));
+	files.rlim_cur = files.rlim_max;
+	TRY(setrlimit(RLIMIT_NOFILE, &files));
+	TRY(dup2(TRY(open("/dev/null", O_RDONLY)), 0));
+	for (size_t k = 0; argc == 3 && k < sizeof kinds / sizeof *kinds; k++) {
+		if (strcmp(argv[1], kinds[k].name))
+			continue;
+		for (int first = 0, n = atoi(argv[2]), most = kinds[k].most; first < n; first += most)
+			hold(kinds[k].make, first, n - first < most ? n : first + most);
+		return 0;
+	}
+	fputs("usage: multiply KIND N\n", stderr);
+	return 2;
+}
