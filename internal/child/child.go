@@ -105,8 +105,8 @@ func (j *Job[In, Out]) Run(ctx context.Context, in In, s Streams) (out Out, err 
 	var a answer[Out]
 	answered := make(chan bool, 1)
 	go func() { answered <- gob.NewDecoder(p.answer).Decode(&a) == nil }()
-	own := p.stream(s)
-	if own != nil {
+	ended, own := p.stream(s)
+	if own != nil && !ended {
 		p.kill()
 	}
 	ok := <-answered
@@ -115,9 +115,9 @@ func (j *Job[In, Out]) Run(ctx context.Context, in In, s Streams) (out Out, err 
 	}
 	p.end()
 	switch {
-	case ok && a.Failed && (own == nil || s.Feed != nil): // it has failed at what was fed earlier
+	case ok && a.Failed && (own == nil || ended || s.Feed != nil): // it has failed at what was fed earlier
 		return a.Out, a.err(j.kinds())
-	case own != nil:
+	case own != nil && (!ended || ok && s.Drain != nil):
 		return out, own
 	case ok:
 		return a.Out, nil
@@ -190,8 +190,8 @@ func start(name string, s Streams) (_ *process, err error) {
 	return p, err
 }
 
-// stream feeds or drains the process. It returns only an error that is not due to the end of the process.
-func (p *process) stream(s Streams) (err error) {
+// stream feeds or drains the process. ended says that the process has closed its side, which an error may be due to.
+func (p *process) stream(s Streams) (ended bool, err error) {
 	pipe := &watchedPipe{file: p.data}
 	switch {
 	case s.Feed != nil:
@@ -199,11 +199,10 @@ func (p *process) stream(s Streams) (err error) {
 	case s.Drain != nil:
 		err = s.Drain(pipe)
 	}
-	if err != nil && !pipe.ended {
-		return err
+	if err == nil || pipe.ended { // else it must not take its input for complete
+		p.data.Close()
 	}
-	p.data.Close()
-	return nil
+	return pipe.ended, err
 }
 
 type watchedPipe struct {

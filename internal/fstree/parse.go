@@ -14,6 +14,8 @@ const MaxEntries = 20 << 20
 type Index struct {
 	// Max raises the bound on the number of directories above [MaxEntries].
 	Max int
+	// Admit, which may be nil, is asked for each new directory.
+	Admit func(name string) error
 
 	mu   sync.Mutex
 	dirs map[indexKey]*Path
@@ -36,6 +38,11 @@ func (x *Index) Dir(parent *Path, name string) (*Path, error) {
 	}
 	if limit := max(x.Max, MaxEntries); len(x.dirs) >= limit {
 		return nil, fmt.Errorf("more than %d directories", limit)
+	}
+	if x.Admit != nil {
+		if err := x.Admit(name); err != nil {
+			return nil, err
+		}
 	}
 	p := parent.Join(strings.Clone(name))
 	x.dirs[indexKey{parent, p.name}] = p

@@ -65,12 +65,16 @@ func (p *Path) Depth() int {
 	return int(p.depth)
 }
 
-// Base is the directory that [Path.Split] returns.
-func (p *Path) Base() *Path {
-	if p == nil {
-		return nil
+// Ancestor returns the directory of that depth that p is in; p itself if it is no deeper.
+func (p *Path) Ancestor(depth int) *Path {
+	for p.Depth() > depth {
+		if p.base.Depth() >= depth {
+			p = p.base
+		} else {
+			p = p.parent
+		}
 	}
-	return p.base
+	return p
 }
 
 // Split returns p as text of at most 4000 bytes, and the directory that the text is relative to. That is the root, unless the path is longer.
@@ -194,12 +198,12 @@ func Below(dir string) func(p *Path, isDir bool) (out *Path, inside bool) {
 		if dir == "" {
 			return p, true
 		}
+		if _, known := dirs[p.Parent()]; !known && p.Ancestor(depth).Text() != dir {
+			return nil, false
+		}
 		var way []*Path
 		for out, inside = dirs[p]; !inside && p.Depth() > depth; out, inside = dirs[p] {
 			way, p = append(way, p), p.Parent()
-		}
-		if !inside && p.Text() != dir {
-			return nil, false
 		}
 		for i, p := range slices.Backward(way) {
 			if out = out.Join(p.Name()); i > 0 || isDir {

@@ -176,6 +176,12 @@ func (a *Accounts) learn(h *tar.Header) {
 	a.add(account{true, h.Gname}, uint32(h.Gid))
 }
 
+// Owner returns the ID of a name that an owner in the archive has had.
+func (a *Accounts) Owner(name string, group bool) (uint32, bool) {
+	id, known := a.ids[account{group, name}]
+	return id, known
+}
+
 func (a *Accounts) id(who account) (uint32, error) {
 	if id, known := a.ids[who]; known {
 		return id, nil

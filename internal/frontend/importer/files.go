@@ -97,7 +97,7 @@ func checkVolumes(m *Options, root *rootfs.Root, c *foreign.Container, own bool)
 		}
 	}
 	if c.Format == foreign.Proxmox && len(missing) > 0 { // the others never hold a volume's files
-		err := root.Walk(func(e *fstree.Entry) error {
+		err := root.List(func(e *fstree.Entry) error {
 			missing = slices.DeleteFunc(missing, func(d foreign.Disk) bool {
 				return e.Path.Depth() == strings.Count(d.MountPoint, "/")+1 && "/"+e.Path.Parent().Text() == d.MountPoint
 			})

@@ -16,6 +16,7 @@ import (
 
 // names is what all passes over an archive share.
 type names struct {
+	dirCount
 	index    fstree.Index
 	accounts tarfile.Accounts
 	unknown  bool // an ACL has a name that no owner had before it
@@ -64,7 +65,7 @@ func (n *names) walkTar(in io.Reader, visit visitor) error {
 var errNoEnd = errors.New("the end marker is missing")
 
 // archiveWalker reads formats that have no owners: everything becomes root's.
-func (n *names) archiveWalker(ctx context.Context, file string, format archives.Extractor) walker {
+func (n *names) archiveWalker(file string, format archives.Extractor) walker {
 	return func(visit visitor) error {
 		f, err := os.Open(file)
 		if err != nil {
@@ -74,7 +75,7 @@ func (n *names) archiveWalker(ctx context.Context, file string, format archives.
 		var visitErr error
 		var present member
 		d := n.decoder(&present)
-		err = format.Extract(ctx, f, func(_ context.Context, info archives.FileInfo) error {
+		err = format.Extract(context.Background(), f, func(_ context.Context, info archives.FileInfo) error {
 			h, err := tar.FileInfoHeader(info, info.LinkTarget)
 			if err != nil {
 				return err

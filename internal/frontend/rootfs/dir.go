@@ -11,11 +11,11 @@ import (
 
 // WriteDir writes a directory as an archive that any tar extracts. It has no sockets.
 func WriteDir(w io.Writer, dir string) error {
-	return writeTar(w, true, dirWalker(context.Background(), dir, ""))
+	return writeTar(w, true, dirWalker(dir, ""))
 }
 
 // dirWalker reads a directory. It leaves out the directory skip, and what is mounted on a root's proc, sys, dev and run.
-func dirWalker(ctx context.Context, dir, skip string) walker {
+func dirWalker(dir, skip string) walker {
 	return func(visit visitor) error {
 		o := fstree.WalkOptions{Privileged: true, Mount: func(p *fstree.Path) bool {
 			return p.Depth() > 1 || !slices.Contains([]string{"proc", "sys", "dev", "run"}, p.Name())
@@ -23,6 +23,6 @@ func dirWalker(ctx context.Context, dir, skip string) walker {
 		if fi, err := os.Stat(skip); err == nil {
 			o.Skip = fi
 		}
-		return fstree.Walk(ctx, dir, o, visit)
+		return fstree.Walk(context.Background(), dir, o, visit)
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/mholt/archives"
 	"github.com/ulikunitz/xz/lzma"
 
+	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/tarfile"
-	"github.com/vzcluster/vzcluster/internal/wait"
 )
 
 // headSize is how much of a file identifies its format.
@@ -68,29 +68,29 @@ func NeedsConversion(head []byte) bool {
 }
 
 // identify sets r.walk for a directory or an archive. Of anything else it removes one layer, and returns the resulting file.
-func (r *Root) identify(source string) (inner string, err error) {
+func (r *reader) identify(source string) (inner string, err error) {
 	f, err := os.Open(source)
 	if err != nil {
 		return "", err
 	}
 	defer f.Close()
 	if st, err := f.Stat(); err != nil || st.IsDir() {
-		r.walk = dirWalker(r.ctx, source, r.temp)
+		r.walk = dirWalker(source, r.TempDir)
 		return "", err
 	}
 	if isTar(source, plain) {
-		r.walk, r.native = r.names.tarWalker(source, plain), source
+		r.walk, r.native = r.names.tarWalker(source, plain), true
 		return "", nil
 	}
 	in := bufio.NewReaderSize(f, headSize)
 	head, _ := in.Peek(headSize) // most files are longer, some are not
 	matches := func(format archives.Format) bool {
-		m, err := format.Match(r.ctx, "", bytes.NewReader(head))
+		m, err := format.Match(context.Background(), "", bytes.NewReader(head))
 		return err == nil && m.ByStream
 	}
 	for _, c := range []archives.Compression{archives.Gz{}, archives.Zstd{}} { // nodes read these
 		if matches(c) && isTar(source, c.OpenReader) {
-			r.walk, r.native = r.names.tarWalker(source, c.OpenReader), source
+			r.walk, r.native = r.names.tarWalker(source, c.OpenReader), true
 			return "", nil
 		}
 	}
@@ -107,7 +107,7 @@ func (r *Root) identify(source string) (inner string, err error) {
 	}
 	for _, a := range []archives.Extraction{archives.Zip{}, archives.SevenZip{}} {
 		if matches(a) {
-			r.walk = r.names.archiveWalker(r.ctx, source, a)
+			r.walk = r.names.archiveWalker(source, a)
 			return "", nil
 		}
 	}
@@ -117,7 +117,7 @@ func (r *Root) identify(source string) (inner string, err error) {
 	return "", errors.New("not a tar archive, nor another known form of a root file system (a directory, zip, squashfs, an OCI or docker image)")
 }
 
-func (r *Root) decompress(in io.Reader, open decompressor) (string, error) {
+func (r *reader) decompress(in io.Reader, open decompressor) (string, error) {
 	out, err := open(in)
 	if err != nil {
 		return "", damaged(err)
@@ -127,14 +127,15 @@ func (r *Root) decompress(in io.Reader, open decompressor) (string, error) {
 }
 
 // convert runs the program that reads a format.
-func (r *Root) convert(s signature, source string) (string, error) {
+func (r *reader) convert(s signature, source string) (string, error) {
 	if s.convert == nil {
 		return "", s.refusal()
 	}
-	if r.noPrograms {
+	if r.NoPrograms {
 		return "", fmt.Errorf("it is %s, which is not read here; convert it with '%s FILE >root.tar', or use the command line", s.what, strings.Join(s.convert[:len(s.convert)-1], " "))
 	}
-	ctx, cancel := context.WithCancel(r.ctx)
+	child.LimitPrograms()
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	cmd := exec.CommandContext(ctx, s.convert[0], slices.Concat(s.convert[1:], []string{source})...)
 	var stderr strings.Builder
@@ -151,7 +152,6 @@ func (r *Root) convert(s signature, source string) (string, error) {
 		cancel()
 	}
 	if failed := cmd.Wait(); err == nil && failed != nil {
-		wait.ForInterrupt(ctx)
 		err = damaged(fmt.Errorf("%s: %w: %.300s", s.convert[0], failed, stderr.String()))
 	}
 	return file, err

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path"
 	"path/filepath"
 	"regexp"
 
@@ -28,16 +29,16 @@ var ociFileRE = regexp.MustCompile(`^(index\.json|blobs/[a-z0-9]+/[a-f0-9]+)$`)
 func (s *survey) imageKind() string {
 	switch {
 	case s.root.found && s.root.rank <= 1: // the files at the top are the guest's, or beside its root
-	case s.top[ociLayout]:
+	case s.top[ociLayout] > 0:
 		return ociLayout
-	case s.top[dockerManifest]:
+	case s.top[dockerManifest] > 0:
 		return dockerManifest
 	}
 	return ""
 }
 
 // flatten merges the layers of an image into one tar, and returns that file.
-func (r *Root) flatten(kind string) (string, error) {
+func (r *reader) flatten(kind string) (string, error) {
 	open := r.dockerImage
 	if kind == ociLayout {
 		open = r.ociImage
@@ -57,7 +58,10 @@ func (r *Root) flatten(kind string) (string, error) {
 	if err != nil {
 		return "", damaged(err)
 	}
-	return r.spoolTar(false, r.merge(layers))
+	if len(layers) > maxLayers {
+		return "", fmt.Errorf("it has %d layers, and the limit is %d", len(layers), maxLayers)
+	}
+	return r.spoolTar(false, merge(layers))
 }
 
 func runnable(p *v1.Platform) bool {
@@ -65,7 +69,7 @@ func runnable(p *v1.Platform) bool {
 }
 
 // spoolTar writes entries to a temporary file, and returns its name.
-func (r *Root) spoolTar(plain bool, walk walker) (string, error) {
+func (r *reader) spoolTar(plain bool, walk walker) (string, error) {
 	out, in := io.Pipe()
 	written := make(chan struct{})
 	go func() {
@@ -78,7 +82,10 @@ func (r *Root) spoolTar(plain bool, walk walker) (string, error) {
 	return file, err
 }
 
-func (r *Root) dockerImage() (v1.Image, error) {
+func (r *reader) dockerImage() (v1.Image, error) {
+	if err := checkDocument(dockerManifest, r.survey.top[dockerManifest]); err != nil {
+		return nil, err
+	}
 	file, err := r.spoolTar(true, r.walk)
 	if err != nil {
 		return nil, err
@@ -86,8 +93,8 @@ func (r *Root) dockerImage() (v1.Image, error) {
 	return tarball.ImageFromPath(file, nil)
 }
 
-func (r *Root) ociImage() (v1.Image, error) {
-	dir, err := os.MkdirTemp(r.temp, "")
+func (r *reader) ociImage() (v1.Image, error) {
+	dir, err := os.MkdirTemp(r.TempDir, "")
 	if err != nil {
 		return nil, err
 	}
@@ -95,6 +102,9 @@ func (r *Root) ociImage() (v1.Image, error) {
 		name := shallow(e.Path)
 		if !e.IsRegular() || !ociFileRE.MatchString(name) {
 			return nil
+		}
+		if err := checkDocument(name, e.Size); err != nil && name == "index.json" {
+			return err
 		}
 		file, err := r.spool(e.Content())
 		if err != nil {
@@ -110,39 +120,64 @@ func (r *Root) ociImage() (v1.Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	images := map[v1.Hash]v1.Image{}
-	if err := collect(index, images, maxNesting); err != nil {
+	c := collector{dir: dir, images: map[v1.Hash]v1.Image{}}
+	if err := c.collect(index); err != nil {
 		return nil, err
 	}
-	for _, image := range images {
-		if len(images) == 1 {
-			return image, nil
+	for _, image := range c.images {
+		if len(c.images) == 1 {
+			m, err := image.Manifest()
+			if err != nil {
+				return nil, err
+			}
+			return image, c.check(m.Config)
 		}
 	}
-	return nil, fmt.Errorf("it has %d images for linux/amd64; export exactly one", len(images))
+	return nil, fmt.Errorf("it has %d images for linux/amd64; export exactly one", len(c.images))
 }
 
-// collect adds the images for linux/amd64 of an index and of those in it.
-func collect(index v1.ImageIndex, images map[v1.Hash]v1.Image, depth int) error {
+// collector finds the images for linux/amd64 in an OCI layout.
+type collector struct {
+	dir    string
+	images map[v1.Hash]v1.Image
+	listed int // an index that is listed twice counts twice
+}
+
+// check refuses a blob that is too large to be read as a document.
+func (c *collector) check(d v1.Descriptor) error {
+	name := path.Join("blobs", d.Digest.Algorithm, d.Digest.Hex)
+	st, err := os.Stat(filepath.Join(c.dir, name))
+	if err != nil {
+		return fmt.Errorf("it lacks %s", name)
+	}
+	return checkDocument(name, st.Size())
+}
+
+// collect adds the images of an index and of those in it.
+func (c *collector) collect(index v1.ImageIndex) error {
 	manifest, err := index.IndexManifest()
 	if err != nil {
 		return err
 	}
+	if c.listed += len(manifest.Manifests); c.listed > maxManifests {
+		return fmt.Errorf("its indexes list more than %d manifests; export exactly one image", maxManifests)
+	}
 	for _, d := range manifest.Manifests {
-		switch {
-		case d.Platform != nil && !d.Platform.Satisfies(v1.Platform{OS: "linux", Architecture: "amd64"}):
+		if d.Platform != nil && !d.Platform.Satisfies(v1.Platform{OS: "linux", Architecture: "amd64"}) || !d.MediaType.IsImage() && !d.MediaType.IsIndex() {
+			continue
+		}
+		var inner v1.ImageIndex
+		switch err = c.check(d); {
+		case err != nil:
 		case d.MediaType.IsImage():
-			if images[d.Digest], err = index.Image(d.Digest); err != nil {
-				return err
+			c.images[d.Digest], err = index.Image(d.Digest)
+		default:
+			if inner, err = index.ImageIndex(d.Digest); err == nil {
+				err = c.collect(inner)
 			}
-		case d.MediaType.IsIndex() && depth > 0:
-			inner, err := index.ImageIndex(d.Digest)
-			if err == nil {
-				err = collect(inner, images, depth-1)
-			}
-			if err != nil {
-				return err
-			}
+		}
+		if err != nil {
+			return err
 		}
 	}
 	return nil

@@ -36,7 +36,7 @@ type layerNode struct {
 
 // merge applies layers in order, as a container runtime does. A first pass finds the names that each entry ends up with, and a second one yields
 // the entries under those.
-func (r *Root) merge(layers []v1.Layer) walker {
+func merge(layers []v1.Layer) walker {
 	names := newNames()
 	each := func(visit func(layer int, e *fstree.Entry) error) error {
 		for i, l := range layers {
@@ -44,7 +44,7 @@ func (r *Root) merge(layers []v1.Layer) walker {
 			if err != nil {
 				return damaged(err)
 			}
-			err = names.walkTar(contextReader{r.ctx, in}, func(e *fstree.Entry) error { return visit(i, e) })
+			err = names.walkTar(in, func(e *fstree.Entry) error { return visit(i, e) })
 			if in.Close(); err != nil && !errors.Is(err, errNoEnd) { // some builders write none; the digest tells that it is whole
 				return err
 			}

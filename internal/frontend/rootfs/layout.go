@@ -96,13 +96,7 @@ func (p *place) add(e *fstree.Entry) {
 
 // leading returns the first n names of a path.
 func leading(p *fstree.Path, n int) []string {
-	for p.Depth() > n {
-		if base := p.Base(); base.Depth() >= n {
-			p = base
-		} else {
-			p = p.Parent()
-		}
-	}
+	p = p.Ancestor(n)
 	names := make([]string, p.Depth())
 	for i := len(names) - 1; i >= 0; i, p = i-1, p.Parent() {
 		names[i] = p.Name()

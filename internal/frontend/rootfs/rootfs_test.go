@@ -4,12 +4,14 @@ import (
 	"archive/tar"
 	"archive/zip"
 	"bytes"
+	"fmt"
 	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -237,7 +239,7 @@ func TestRefusals(t *testing.T) {
 	checksum := bytes.Clone(gz)
 	checksum[len(gz)-6]++
 	nested := root
-	for range maxNesting + 1 {
+	for range maxNesting + 2 {
 		nested = compressed(archives.Gz{}, nested)
 	}
 	for what, c := range map[string]struct{ source, want string }{
@@ -281,17 +283,30 @@ func FuzzOpen(f *testing.F) {
 	f.Add(compressed(archives.Gz{}, rootAt("/", "dev/mem:device")))
 	f.Add(docker("amd64"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		r, err := Open(t.Context(), "-", bytes.NewReader(data), testLimit)
+		s, err := open(state{Options: Options{Limit: testLimit, TempDir: t.TempDir(), NoPrograms: true}, Source: file(t, data)})
 		if err != nil {
 			return
 		}
-		defer r.Close()
-		_ = r.Walk(func(e *fstree.Entry) error {
-			if !filepath.IsLocal("./" + e.Path.Text()) {
-				t.Errorf("entry %v", e.Path)
+		list := func(all *[]string) visitor {
+			return func(e *fstree.Entry) error {
+				if !filepath.IsLocal("./" + e.Path.Text()) {
+					t.Errorf("entry %v", e.Path)
+				}
+				content := make([]byte, e.DataSize())
+				_, err := io.ReadFull(e.Data, content)
+				*all = append(*all, fmt.Sprint(e.Path, e.Link, e.Mode, e.UID, e.GID, e.Mtime.UnixNano(), e.Xattrs, e.Target, e.Major, e.Minor, e.Size, e.Extents, content))
+				return err
 			}
-			return nil
-		})
+		}
+		var direct, streamed []string
+		var stream bytes.Buffer
+		if must(reopen(s)).walkRoot(list(&direct)) != nil {
+			return
+		}
+		check(writeEntries(&stream, true, must(reopen(s)).walkRoot))
+		if check(readEntries(&stream, true, list(&streamed))); !slices.Equal(direct, streamed) {
+			t.Errorf("%q has arrived as %q", direct, streamed)
+		}
 	})
 }
 

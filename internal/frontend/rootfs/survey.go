@@ -1,26 +1,20 @@
 package rootfs
 
 import (
-	"fmt"
 	"io"
 	"path"
 	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/fstree"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
-
-// maxEntries is what nodes unpack at most.
-const maxEntries = 4 << 20
 
 var (
 	// programRE matches where a root without init and shell has its program.
 	programRE = regexp.MustCompile(`^([^/]+|(bin|sbin|usr|opt|app|srv|ko-app)/.*)$`)
 	memberRE  = regexp.MustCompile(`(?i)\.(tar(\.[a-z0-9]+)?|t[gx]z|tbz2?|tzst|squashfs|sqfs|hdd?s?|qcow2|raw|img)$`)
-
-	errTooManyEntries = fmt.Errorf("it has more than %d entries", maxEntries)
 )
 
 // survey is what one pass over all entries has found.
@@ -28,18 +22,18 @@ type survey struct {
 	bytes     int64
 	root      place
 	vzdump    bool
-	configs   map[string]bool // the files that are named as one beside a root is
-	program   bool            // the top has an ELF executable
-	irregular bool            // nodes would refuse an entry
-	refused   []*fstree.Path  // device nodes that no container may have
-	top       map[string]bool // the files that identify a container image
-	members   []string        // archives and disk images inside
+	configs   map[string]bool  // the files that are named as one beside a root is
+	program   bool             // the top has an ELF executable
+	irregular bool             // nodes would refuse an entry
+	refused   []*fstree.Path   // device nodes that no container may have
+	top       map[string]int64 // the sizes of the files that identify a container image
+	members   []string         // archives and disk images inside
 }
 
-// scan reads all entries. isRoot says that the source is known to be a root and nothing else.
-func (r *Root) scan(isRoot bool) (*survey, error) {
-	s := &survey{configs: map[string]bool{}, top: map[string]bool{}}
-	if isRoot {
+// scan reads all entries. Those of a directory are the input that earns the time.
+func (r *reader) scan(isDir bool) (*survey, error) {
+	s := &survey{configs: map[string]bool{}, top: map[string]int64{}}
+	if r.IsRoot {
 		s.root = top
 	}
 	entries := 0
@@ -47,17 +41,25 @@ func (r *Root) scan(isRoot bool) (*survey, error) {
 		if entries++; entries > maxEntries {
 			return errTooManyEntries
 		}
-		if e.DataSize() > r.limit-s.bytes {
+		if isDir {
+			child.Earn(e.DataSize() + 4096)
+		}
+		if isDir && e.IsDir() && e.Path != nil {
+			if err := r.names.admit(e.Path.Name()); err != nil {
+				return err
+			}
+		}
+		if e.DataSize() > r.Limit-s.bytes {
 			return r.tooLarge()
 		}
-		if entries == 1 && !isRoot && e.IsRegular() && shallow(e.Path) == VzdumpConfig {
+		if entries == 1 && !r.IsRoot && e.IsRegular() && shallow(e.Path) == VzdumpConfig {
 			s.root, s.vzdump = top, true
 		} else {
 			s.root.add(e)
 		}
 		s.bytes += e.DataSize()
 		s.add(e)
-		return r.ctx.Err()
+		return nil
 	})
 }
 
@@ -72,7 +74,7 @@ func (s *survey) add(e *fstree.Entry) {
 		s.irregular = true
 	case !e.IsRegular():
 	case name == ociLayout || name == dockerManifest:
-		s.top[name] = true
+		s.top[name] = max(s.top[name], e.Size, 1)
 	case slices.Contains(besideConfigs, e.Path.Name()) && (!s.root.found || 2*e.Path.Depth()-1 <= s.root.rank):
 		s.configs[name] = true
 	case memberRE.MatchString(name) && len(s.members) < 100:
@@ -107,12 +109,4 @@ func (s *survey) member() string {
 		}
 	}
 	return ""
-}
-
-// shift is the host id of the root user, if the files come from a container with a user namespace.
-func (s *survey) shift() uint32 {
-	if s.root.owner >= cluster.IDRange {
-		return s.root.owner
-	}
-	return 0
 }
