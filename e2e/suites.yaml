@@ -468,6 +468,13 @@ suites:
     tests: [TestDisasters]
     needs: [failpoints, restic]
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule, pkg/master/internal/control/recovery, pkg/master/internal/control/notify]
+  - name: archives
+    groups: [long]
+    minutes: 3
+    load: computes
+    packages: [./e2e/archives]
+    needs: [lab]
+    guards: [internal/child, internal/frontend/rootfs, pkg/node/unpack, pkg/backup]
   - name: pull
     groups: [long]
     minutes: 1.3

@@ -46,7 +46,7 @@ type Job[In, Out any] struct {
 	Kinds []error
 }
 
-// Streams connect the caller with the work. At most one is set.
+// Streams connect the caller with the work. Feed excludes the others.
 type Streams struct {
 	File  *os.File              // is stdin
 	Feed  func(io.Writer) error // writes stdin
@@ -169,9 +169,10 @@ func start(name string, s Streams) (_ *process, err error) {
 	p := &process{request: ends[0][1], answer: ends[1][0], data: ends[2][0]}
 	p.cmd = &exec.Cmd{Path: self, Args: []string{"vz-" + name}, Env: append(os.Environ(), jobEnv+"="+name, "GOMAXPROCS=2"), Stderr: &p.stderr,
 		ExtraFiles: []*os.File{ends[0][0], ends[1][1]}, SysProcAttr: &syscall.SysProcAttr{Setpgid: true}}
-	switch {
-	case s.File != nil:
+	if s.File != nil {
 		p.cmd.Stdin = s.File
+	}
+	switch {
 	case s.Feed != nil:
 		p.cmd.Stdin, p.data = ends[2][0], ends[2][1]
 	case s.Drain != nil:

@@ -33,6 +33,7 @@ type Writer struct {
 	attributes Attributes
 	dirs       []lateMeta
 	buf        []byte
+	room       *Meter
 }
 
 // lateMeta is what a directory gets when everything is in it. Until then its time would move, and new files would inherit the ACL.
@@ -43,12 +44,14 @@ type lateMeta struct {
 }
 
 // NewWriter writes into a directory that exists. Call Finish after the last entry, and Close in any case. Nothing is synced.
+// It keeps the room of [WithRooms].
 func NewWriter(ctx context.Context, dir string, o WriteOptions) (*Writer, error) {
 	root, err := OpenRoot(dir)
 	if err != nil {
 		return nil, err
 	}
-	return &Writer{ctx: ctx, opt: o, root: root, cursor: NewCursor(root), links: NewCursor(root), attributes: Attributes{Privileged: true}}, nil
+	return &Writer{ctx: ctx, opt: o, root: root, cursor: NewCursor(root), links: NewCursor(root), attributes: Attributes{Privileged: true},
+		room: NewMeter(ctx, dir)}, nil
 }
 
 // Close releases the directory.
@@ -71,6 +74,9 @@ func (w *Writer) Add(e *Entry) error {
 		return err
 	}
 	if e.Link != nil {
+		if err := w.room.Take(2*MaxName, 0); err != nil {
+			return err
+		}
 		return w.link(dir, p.name, e.Link)
 	}
 	f, err := w.create(dir, p.Name(), e)
@@ -100,6 +106,13 @@ func (w *Writer) remove(p *Path) error {
 }
 
 func (w *Writer) create(dir int, name string, e *Entry) (f File, err error) {
+	size := blockSize // the inode, the name, and a directory's or a link's content
+	for _, x := range e.Xattrs {
+		size += len(x.Name) + len(x.Value)
+	}
+	if err := w.room.Take(blocks(size), 1); err != nil {
+		return f, err
+	}
 	if e.IsDir() {
 		if err := unix.Mkdirat(dir, name, 0o700); err == nil || err == unix.EEXIST {
 			if f, err := OpenFile(dir, name, e.Mode); !Gone(err) {
@@ -261,6 +274,9 @@ func (w *Writer) content(f File, e *Entry) error {
 				return err
 			}
 			if !bytes.Equal(p, zeroBlock[:len(p)]) {
+				if err := w.room.Take(blocks(len(p)+int(at%blockSize)), 0); err != nil {
+					return err
+				}
 				if err := f.WriteAt(p, at); err != nil {
 					return err
 				}
@@ -345,6 +361,9 @@ func (w *Writer) Finish() error {
 			continue // a later entry has taken its place
 		}
 		f := File{FD: fd}
+		if err == nil && d.acl != nil {
+			err = w.room.Take(blocks(len(d.acl)), 0)
+		}
 		if err == nil && d.acl != nil {
 			if err = f.setXattr(Xattr{DefaultACL, d.acl}); w.goesWithout(d.path, err) {
 				err = nil

@@ -4,6 +4,7 @@ package inventory
 import (
 	"context"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -23,6 +24,11 @@ type Keeper interface {
 // StartChecker is a [Keeper] that can tell whether a container would start, and changes nothing for that.
 type StartChecker interface {
 	CheckStart(ctx context.Context, c cluster.Container, part vzpb.CheckStartRequest_Part) error
+}
+
+// RoomKeeper is a [Keeper] that knows what the containers have reserved of the node's disk.
+type RoomKeeper interface {
+	Room() (fstree.Room, error)
 }
 
 // Provider gives the runtime that embeds it a [Keeper], and adds nothing to its exported methods.

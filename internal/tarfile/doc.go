@@ -12,6 +12,9 @@
 //     number of entries alone. Other programs extract the files to the right place, and the links besides.
 package tarfile
 
+// MaxWindow is the largest window of zstd that nodes read, in bytes: that of 'zstd --long'.
+const MaxWindow = 128 << 20
+
 const (
 	blockSize = 512
 

@@ -29,6 +29,9 @@ const (
 
 // Reader is like [tar.Reader], and also tells where a file has holes. It reads nothing ahead.
 type Reader struct {
+	// LargeMap, which may be nil, is asked before more than a MiB is kept of where a file has holes.
+	LargeMap func() error
+
 	in      io.Reader
 	raw     []byte // the blocks of the present header
 	data    data
@@ -95,7 +98,7 @@ func (r *Reader) read(n int64) ([]byte, error) {
 
 func (r *Reader) header() (*tar.Header, error) {
 	r.raw, r.data = r.raw[:0], data{}
-	var sparse sparseMap
+	sparse := sparseMap{large: r.LargeMap}
 	block, err := r.blocks(&sparse)
 	if err != nil {
 		return nil, err

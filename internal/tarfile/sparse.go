@@ -23,6 +23,18 @@ type sparseMap struct {
 	size    int64
 	numbers []int64 // offset and length of each extent
 	bad     bool
+	large   func() error // see [Reader.LargeMap]
+	refusal error        // of that
+}
+
+func (m *sparseMap) add(n int64) {
+	const usual = 2 << 16
+	if len(m.numbers) == usual && m.large != nil && m.refusal == nil {
+		m.refusal = m.large()
+	}
+	if m.refusal == nil {
+		m.numbers = append(m.numbers, n)
+	}
 }
 
 // records yields the key and the value of PAX records, each "LENGTH KEY=VALUE\n", up to the first that is malformed.
@@ -54,7 +66,7 @@ func (m *sparseMap) takeRecords(text []byte) {
 		copy(key, standIn)
 		if name := string(name); name == "offset" || name == "numbytes" || name == "map" && len(value) > 0 {
 			for digits := range bytes.SplitSeq(value, []byte(",")) {
-				m.numbers = append(m.numbers, m.decimal(string(digits)))
+				m.add(m.decimal(string(digits)))
 			}
 		}
 	}
@@ -99,10 +111,10 @@ func (m *sparseMap) readPAX(h *tar.Header, data io.Reader) error {
 	if count > fstree.MaxExtents+1 {
 		return fmt.Errorf("more than %d extents", fstree.MaxExtents)
 	}
-	for m.numbers = nil; err == nil && int64(len(m.numbers)) < 2*count; {
+	for m.numbers = nil; err == nil && m.refusal == nil && int64(len(m.numbers)) < 2*count; {
 		var n int64
 		n, err = next()
-		m.numbers = append(m.numbers, n)
+		m.add(n)
 	}
 	return err
 }
@@ -120,9 +132,9 @@ func (m *sparseMap) readOld(header []byte, in io.Reader) (err error) {
 			if err != nil {
 				return err
 			}
-			m.numbers = append(m.numbers, n)
+			m.add(n)
 		}
-		if more := block[2*count*field]; more == 0 {
+		if more := block[2*count*field]; more == 0 || m.refusal != nil {
 			return nil
 		}
 		block = make([]byte, blockSize)
@@ -135,8 +147,8 @@ func (m *sparseMap) readOld(header []byte, in io.Reader) (err error) {
 
 // extents checks the map against the number of bytes that the archive has.
 func (m *sparseMap) extents(stored int64) (list []fstree.Extent, err error) {
-	if m.bad || len(m.numbers)%2 != 0 {
-		return nil, errMap
+	if m.bad || len(m.numbers)%2 != 0 || m.refusal != nil {
+		return nil, cmp.Or(m.refusal, errMap)
 	}
 	for i, end := 0, int64(0); i < len(m.numbers); i += 2 {
 		x := fstree.Extent{Offset: m.numbers[i], Length: m.numbers[i+1]}
@@ -144,8 +156,14 @@ func (m *sparseMap) extents(stored int64) (list []fstree.Extent, err error) {
 			return nil, errMap
 		}
 		if end, stored = x.Offset+x.Length, stored-x.Length; x.Length > 0 {
+			if list == nil {
+				list = make([]fstree.Extent, 0, (len(m.numbers)-i)/2)
+			}
 			list = append(list, x)
 		}
+	}
+	if len(list) > fstree.MaxExtents {
+		return nil, fmt.Errorf("more than %d extents", fstree.MaxExtents)
 	}
 	if stored != 0 {
 		return nil, errMap

@@ -39,6 +39,7 @@ const (
 	manifestName = "backup.json"
 	checksumName = "checksum"
 	maxManifest  = 1 << 20
+	maxHead      = 3 << 20 // the manifest with its header
 	blockSize    = 512
 )
 

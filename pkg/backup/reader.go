@@ -31,6 +31,9 @@ type Reader struct {
 	sum  *lagSum
 	tar  *tarfile.Reader
 
+	memory share
+	wide   bool // it has a large window
+
 	begun int         // how many of the manifest's volumes
 	held  *tar.Header // the first entry of the last of those, until it is asked for
 }
@@ -74,17 +77,27 @@ func NewReader(in io.Reader) (r *Reader, err error) {
 	buffered := bufio.NewReaderSize(r.in, 64<<10)
 	var plain io.Reader = buffered
 	if magic, _ := buffered.Peek(4); bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}) {
-		if r.zstd, err = zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(128<<20)); err != nil {
+		window := uint64(usualWindow)
+		if r.wide = !hasUsualWindow(buffered); r.wide {
+			window, err = tarfile.MaxWindow, r.memory.take()
+		}
+		if err == nil {
+			r.zstd, err = zstd.NewReader(buffered, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxWindow(window))
+		}
+		if err != nil {
+			r.Close()
 			return nil, err
 		}
 		plain = r.zstd
 	}
-	r.sum = &lagSum{r: plain, sum: blake3.New()}
+	r.sum = &lagSum{r: io.LimitReader(plain, maxHead), sum: blake3.New()}
 	r.tar = tarfile.NewReader(r.sum)
+	r.tar.LargeMap = r.memory.take
 	if err := r.readManifest(); err != nil {
 		r.Close()
 		return nil, err
 	}
+	r.sum.r = plain
 	return r, nil
 }
 
@@ -111,6 +124,7 @@ func (r *Reader) Close() {
 	if r.zstd != nil {
 		r.zstd.Close()
 	}
+	r.memory.release()
 }
 
 // Offset is how many bytes of the uncompressed tar were read.
@@ -123,6 +137,9 @@ func (r *Reader) Next(tree string) (*tar.Header, error) { return r.next(tree, fa
 // next is Next. With more, it also returns io.EOF where the next volume begins.
 func (r *Reader) next(tree string, more bool) (h *tar.Header, err error) {
 	if h, r.held = r.held, nil; h == nil {
+		if !r.wide {
+			r.memory.release()
+		}
 		if h, err = r.tar.Next(); err != nil {
 			return nil, r.explain(err)
 		}
@@ -188,6 +205,10 @@ func (r *Reader) explain(err error) error {
 	switch {
 	case r.in.err != nil:
 		return r.in.err
+	case errors.Is(err, errBusy):
+		return err
+	case errors.Is(err, zstd.ErrWindowSizeExceeded), errors.Is(err, zstd.ErrDecoderSizeExceeded):
+		return fmt.Errorf("it was compressed with too large a window (the limit is %d MiB); decompress it first", tarfile.MaxWindow>>20)
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF):
 		return ErrTruncated
 	}

@@ -109,6 +109,7 @@ type Agent struct {
 	desired   map[string]desiredMigration
 	templates map[string]*storedTemplate // by digest
 	fetching  map[string]*fetch
+	trial     chan struct{}         // is held while a new template is tried
 	networks  []cluster.NodeNetwork // as last ordered
 	host      *vzpb.HostUsage       // as last measured; nil: not
 
@@ -183,7 +184,7 @@ func New(cfg Config) (*Agent, error) {
 		guide: identity.NewGuide(cfg.Masters), networkNews: make(chan struct{}, 1),
 		copies: map[string][]seenCopy{}, failures: map[string]failure{}, wanted: map[string]wanted{}, workers: workers{},
 		prunes: map[string]*prune{}, desired: map[string]desiredMigration{},
-		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{}, initialCopies: make(chan struct{}, initialCopies),
+		templates: map[string]*storedTemplate{}, fetching: map[string]*fetch{}, trial: make(chan struct{}, 1), initialCopies: make(chan struct{}, initialCopies),
 	}, nil
 }
 

@@ -62,6 +62,7 @@ type optional struct {
 	tasks      TaskRunner
 	inventory  inventory.Keeper
 	starts     inventory.StartChecker
+	room       inventory.RoomKeeper
 }
 
 func optionalOf(rt Runtime) (o optional) {
@@ -83,6 +84,7 @@ func optionalOf(rt Runtime) (o optional) {
 	o.shutdowner, _ = rt.(Shutdowner)
 	o.tasks, _ = rt.(TaskRunner)
 	o.inventory = inventory.Of(rt)
+	o.room, _ = o.inventory.(inventory.RoomKeeper)
 	o.starts, _ = o.inventory.(inventory.StartChecker)
 	return o
 }

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
@@ -78,9 +79,9 @@ func (s *server) PutTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTempla
 	if header.Size == 0 || header.Size > MaxTemplate {
 		return status.Errorf(codes.InvalidArgument, "template of %d bytes: it may have 1 to %d", header.Size, uint64(MaxTemplate))
 	}
-	in, err := s.a.newIncoming()
+	in, err := s.a.newIncoming(header.Size)
 	if err != nil {
-		return status.Errorf(codes.Internal, "template: %v", err)
+		return s.refuseTemplate(codes.Internal, "template", err)
 	}
 	defer in.discard()
 	for {
@@ -95,14 +96,14 @@ func (s *server) PutTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTempla
 			return status.Errorf(codes.InvalidArgument, "more than the %d bytes that were announced", header.Size)
 		}
 		if err := in.write(m.GetData()); err != nil {
-			return status.Errorf(codes.Internal, "template: %v", err)
+			return s.refuseTemplate(codes.Internal, "template", err)
 		}
 	}
 	if in.size != header.Size {
 		return status.Errorf(codes.InvalidArgument, "%d bytes were announced, %d came", header.Size, in.size)
 	}
 	if err := s.tryTemplate(stream.Context(), in); err != nil {
-		return status.Errorf(codes.InvalidArgument, "the template can't be unpacked: %v", err)
+		return s.refuseTemplate(codes.InvalidArgument, "the template can't be unpacked", err)
 	}
 	if err := in.keep(header.Name); err != nil {
 		return status.Errorf(codes.Internal, "template: %v", err)
@@ -110,8 +111,25 @@ func (s *server) PutTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTempla
 	return stream.SendAndClose(&vzpb.PutTemplateResponse{Digest: in.digest(), Size: in.size})
 }
 
+func (s *server) refuseTemplate(code codes.Code, what string, err error) error {
+	if errors.Is(err, fstree.ErrNoRoom) {
+		return diag.Mark(cluster.CodeNoRoom, cluster.Ref{}, status.Errorf(codes.FailedPrecondition, "node %s has no room for the template: %v", s.a.cfg.Name, err))
+	}
+	return status.Errorf(code, "%s: %v", what, err)
+}
+
 // tryTemplate unpacks the template once, for nothing: what a create would refuse is refused now.
 func (s *server) tryTemplate(ctx context.Context, in *incoming) error {
+	select { // one at a time, since no container pays for its memory
+	case s.a.trial <- struct{}{}:
+		defer func() { <-s.a.trial }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	ctx, err := s.a.keepingRoom(ctx)
+	if err != nil {
+		return err
+	}
 	dir, err := os.MkdirTemp(s.a.templateDir(), ".incoming-")
 	if err != nil {
 		return err

@@ -116,7 +116,7 @@ func (a *Agent) fetchFrom(peer, digest string, size uint64) error {
 	if err != nil {
 		return err
 	}
-	in, err := a.newIncoming()
+	in, err := a.newIncoming(size)
 	if err != nil {
 		return err
 	}
@@ -149,17 +149,38 @@ type incoming struct {
 	h    *blake3.Hasher
 	size uint64
 	kept bool
+	room *fstree.Meter
 }
 
-func (a *Agent) newIncoming() (*incoming, error) {
+// keepingRoom returns the context for what is written among the templates. That takes nothing that containers have reserved.
+func (a *Agent) keepingRoom(ctx context.Context) (context.Context, error) {
+	if a.rt.room == nil {
+		return ctx, nil
+	}
+	room, err := a.rt.room.Room()
+	return fstree.WithRooms(ctx, fstree.Rooms{"": room.For(a.templateDir())}), err
+}
+
+// newIncoming refuses a template of that size if it would not fit.
+func (a *Agent) newIncoming(size uint64) (*incoming, error) {
+	ctx, err := a.keepingRoom(a.ctx)
+	if err == nil {
+		err = fstree.NewMeter(ctx, a.templateDir()).Take(size, 1)
+	}
+	if err != nil {
+		return nil, err
+	}
 	f, err := os.CreateTemp(a.templateDir(), ".incoming-")
 	if err != nil {
 		return nil, err
 	}
-	return &incoming{a: a, f: f, h: blake3.New()}, nil
+	return &incoming{a: a, f: f, h: blake3.New(), room: fstree.NewMeter(ctx, a.templateDir())}, nil
 }
 
 func (in *incoming) write(p []byte) error {
+	if err := in.room.Take(uint64(len(p)), 0); err != nil {
+		return err
+	}
 	_, _ = in.h.Write(p) // a hasher never fails
 	in.size += uint64(len(p))
 	_, err := in.f.Write(p)
@@ -211,6 +232,10 @@ func (a *Agent) addTemplate(ctx context.Context, at migrate.Attempt, l *basis.Li
 	a.mu.Unlock()
 	if !here {
 		return nil
+	}
+	ctx, err := a.keepingRoom(ctx)
+	if err != nil {
+		return err
 	}
 	f, err := unpack.Plain(ctx, a.templatePath(at.Container.Digest))
 	if err != nil {

@@ -27,10 +27,13 @@ func (m *Importer) RestoredSpec(of backup.Manifest) ([]byte, error) {
 	return m.Apply(of.RestoredSpec(m.As != ""), cmp.Or(m.As, of.Name, of.CTID))
 }
 
+// maxHead bounds what is kept of a backup while its manifest is read, in bytes. Empty frames of zstd could go on for ever.
+const maxHead = 4 << 20
+
 // Restore makes a container of a backup archive, and sets it up. file names the archive in errors; size is 0 if it is not known.
 func (m *Importer) Restore(ctx context.Context, file string, in io.Reader, size uint64) (r Result, err error) {
 	var head bytes.Buffer
-	first := &tarfile.CommentedReader{Reader: io.TeeReader(in, &head)}
+	first := &tarfile.CommentedReader{Reader: io.TeeReader(io.LimitReader(in, maxHead), &head)}
 	archive, err := backup.NewReader(first)
 	if errors.Is(err, backup.ErrNotBackup) {
 		err = fmt.Errorf("%w; 'import' takes a vzdump archive, or an export of Incus or LXD", err)

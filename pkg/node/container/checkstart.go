@@ -13,7 +13,10 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-var _ inventory.StartChecker = records{}
+var (
+	_ inventory.StartChecker = records{}
+	_ inventory.RoomKeeper   = records{}
+)
 
 func (k records) CheckStart(ctx context.Context, c cluster.Container, part vzpb.CheckStartRequest_Part) error {
 	r := k.r

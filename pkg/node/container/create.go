@@ -36,6 +36,10 @@ func (r *Runtime) Create(ctx context.Context, c cluster.Container, templateTar s
 
 // populate fills a new root from its template.
 func (r *Runtime) populate(ctx context.Context, c cluster.Container, templateTar, root string, omitted *unpack.Omissions) error {
+	ctx, err := r.copies.Filling(ctx, c, map[string]storage.Volume{"": r.copies.Root(c)})
+	if err != nil {
+		return err
+	}
 	limit := c.Spec.Limits().DiskBytes
 	into := func(dir string, idBase uint32) error {
 		o := unpack.Options{IDBase: idBase, IDRange: cluster.IDRange, MaxBytes: limit}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/opencontainers/runc/libcontainer"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/copies"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
@@ -85,3 +86,6 @@ func (k records) Halt(_ context.Context, c cluster.Container) error {
 	defer k.r.copies.Lock(c.CTID)()
 	return k.r.boxes.Clean(c.CTID)
 }
+
+// Room is what the agent has to leave on the disk when it stores and unpacks templates.
+func (k records) Room() (fstree.Room, error) { return k.r.copies.Room("") }

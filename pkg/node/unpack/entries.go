@@ -9,6 +9,7 @@ import (
 	"io"
 	"slices"
 
+	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
@@ -22,8 +23,11 @@ type Source interface {
 // Entries is [Unpack] for an archive that the caller reads, such as a backup.
 func Entries(ctx context.Context, from Source, dir string, o Options) error {
 	o.MaxEntries = cmp.Or(o.MaxEntries, fstree.MaxEntries)
-	return (&unpacker{opt: o}).run(ctx, from, dir)
+	return inProcess(ctx, dir, o, false, child.Streams{Feed: func(w io.Writer) error { return relay(w, from) }})
 }
+
+// entryWorth is the input, in bytes, for whose CPU time an entry can be made.
+const entryWorth = 256
 
 // unusedID is one that no account has: -1 in 16 bits.
 const unusedID = 65535
@@ -66,6 +70,7 @@ func (u *unpacker) run(ctx context.Context, from Source, dir string) error {
 			u.opt.Omitted.Add(&fstree.Error{Path: e.Path, Err: fmt.Errorf("its ACL names %.100q without an ID", unknown[0])})
 			unknown = nil
 		}
+		child.Earn(entryWorth)
 		wanted, err := u.admit(e)
 		if err == nil && wanted {
 			err = trees.add(ctx, e)

@@ -16,6 +16,8 @@ import (
 	"github.com/klauspost/compress/zstd"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/child"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/internal/tarfile"
 )
 
@@ -68,18 +70,25 @@ func File(ctx context.Context, file, dir string, o Options) error {
 		return err
 	}
 	defer f.Close()
-	return Unpack(ctx, f, dir, o)
+	return inProcess(ctx, dir, o, true, child.Streams{File: f})
 }
 
 // Unpack is [File] for an archive from anywhere.
 func Unpack(ctx context.Context, in io.Reader, dir string, o Options) error {
+	return inProcess(ctx, dir, o, true, child.Streams{Feed: func(w io.Writer) error {
+		_, err := io.Copy(w, in)
+		return err
+	}})
+}
+
+func (u *unpacker) archive(ctx context.Context, in io.Reader, dir string) error {
 	plain, closer, err := decompress(in)
 	if err != nil {
 		return err
 	}
 	defer closer()
-	o.MaxEntries = cmp.Or(o.MaxEntries, maxEntries)
-	u, from := &unpacker{opt: o, template: true}, &headers{Reader: tarfile.NewReader(plain)}
+	u.opt.MaxEntries = cmp.Or(u.opt.MaxEntries, maxEntries)
+	from := &headers{Reader: tarfile.NewReader(plain)}
 	if err = u.run(ctx, from, dir); err == nil && from.count == 0 {
 		return fmt.Errorf("%w: it has no entries", ErrNotTar)
 	}
@@ -113,13 +122,8 @@ func Plain(ctx context.Context, file string) (_ *os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	plain, closer, err := decompress(f)
-	if err != nil {
-		f.Close()
-		return nil, err
-	}
-	defer closer()
-	if _, same := plain.(*bufio.Reader); same {
+	var magic [4]byte
+	if n, _ := f.ReadAt(magic[:], 0); !bytes.HasPrefix(magic[:n], gzipMagic) && !bytes.HasPrefix(magic[:n], zstdMagic) {
 		return f, nil
 	}
 	defer f.Close()
@@ -127,19 +131,27 @@ func Plain(ctx context.Context, file string) (_ *os.File, err error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() {
-		if err != nil {
-			to.Close()
+	const step = 1 << 20
+	room := fstree.NewMeter(ctx, filepath.Dir(file))
+	_, err = decompressJob.Run(ctx, true, child.Streams{File: f, Drain: func(plain io.Reader) (err error) {
+		for err == nil {
+			if err = room.Take(step, 0); err == nil {
+				_, err = io.CopyN(to, plain, step)
+			}
 		}
-	}()
-	for err == nil && ctx.Err() == nil {
-		_, err = io.CopyN(to, plain, 1<<20)
+		if err == io.EOF {
+			return nil
+		}
+		return err
+	}})
+	if err != nil {
+		to.Close()
+		return nil, err
 	}
-	if errors.Is(err, io.EOF) {
-		return to, nil
-	}
-	return nil, errors.Join(err, ctx.Err())
+	return to, nil
 }
+
+var gzipMagic, zstdMagic = []byte{0x1f, 0x8b}, []byte{0x28, 0xb5, 0x2f, 0xfd}
 
 // decompress looks at the first bytes.
 func decompress(in io.Reader) (io.Reader, func(), error) {
@@ -149,14 +161,14 @@ func decompress(in io.Reader) (io.Reader, func(), error) {
 		return nil, nil, err
 	}
 	switch {
-	case bytes.HasPrefix(magic, []byte{0x1f, 0x8b}):
+	case bytes.HasPrefix(magic, gzipMagic):
 		zr, err := gzip.NewReader(br)
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: %w", ErrNotTar, err)
 		}
 		return zr, func() { _ = zr.Close() }, nil
-	case bytes.Equal(magic, []byte{0x28, 0xb5, 0x2f, 0xfd}):
-		zr, err := zstd.NewReader(br, zstd.WithDecoderMaxWindow(128<<20))
+	case bytes.Equal(magic, zstdMagic):
+		zr, err := zstd.NewReader(br, zstd.WithDecoderMaxWindow(tarfile.MaxWindow))
 		if err != nil {
 			return nil, nil, fmt.Errorf("%w: %w", ErrNotTar, err)
 		}

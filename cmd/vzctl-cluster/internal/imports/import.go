@@ -15,7 +15,6 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/migration"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/templates"
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
 	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/pkg/cli"
@@ -25,8 +24,9 @@ import (
 // importFlags say where a container comes from, and how it is to differ from its original.
 type importFlags struct {
 	importer.Options
-	from  string
-	grace time.Duration
+	from     string
+	grace    time.Duration
+	accounts hostAccounts
 }
 
 // importDoc is the result of an import.
@@ -72,6 +72,7 @@ If an import fails, nothing remains here and the original is started again.`,
 	f.BoolVar(&m.NewMAC, "new-mac", false, "have the cluster choose the MAC addresses, for a copy beside the original")
 	f.BoolVar(&m.Stopped, "no-start", false, "leave it stopped")
 	f.BoolVar(&m.DryRun, "dry-run", false, "read the source, ask the cluster, and list what has no equivalent; change nothing")
+	m.accounts.register(f)
 	m.Copy.RegisterCopy(cmd.Flags())
 	_ = f.MarkHidden("start") // fails only for a flag that does not exist
 	return cmd
@@ -99,7 +100,7 @@ func (m *importFlags) readConfig() ([]byte, error) {
 
 // openFiles reads an archive or a directory to its end, so that damage shows before anything is made.
 func openFiles(ctx context.Context, a *app.Invocation, m *importFlags, source string, conf []byte) (from *importer.Source, done func(), err error) {
-	root, err := templates.OpenRoot(ctx, a, source, cluster.MaxBytes)
+	root, err := m.accounts.open(ctx, a, source)
 	if err != nil {
 		return nil, nil, err
 	}

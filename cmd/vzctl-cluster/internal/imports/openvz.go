@@ -7,12 +7,10 @@ import (
 
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
-	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/templates"
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
 	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/internal/frontend/openvz"
 	"github.com/vzcluster/vzcluster/pkg/cli"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func ImportOpenVZCommand(a *app.Invocation) *cobra.Command {
@@ -55,7 +53,7 @@ func importOpenVZ(ctx context.Context, a *app.Invocation, o importer.Options, pr
 			return cli.Errorf(cli.Usage, "%v", err)
 		}
 	}
-	root, err := templates.OpenRoot(ctx, a, private, cluster.MaxBytes)
+	root, err := hostAccounts{}.open(ctx, a, private)
 	if err != nil {
 		return err
 	}

@@ -41,7 +41,7 @@ func templateImport(ctx context.Context, a *app.Invocation, o *app.Order, name, 
 
 // storeTemplate makes a template of the root in a file or directory.
 func storeTemplate(ctx context.Context, a *app.Invocation, o *app.Order, name, source string) (cluster.Template, error) {
-	root, err := OpenRoot(ctx, a, source, maxTemplate)
+	root, err := OpenRoot(ctx, a, source, rootfs.Options{Limit: maxTemplate})
 	if err != nil {
 		return cluster.Template{}, err
 	}
@@ -54,8 +54,8 @@ func storeTemplate(ctx context.Context, a *app.Invocation, o *app.Order, name, s
 }
 
 // OpenRoot finds the root file system in what the user has named.
-func OpenRoot(ctx context.Context, a *app.Invocation, source string, limit int64) (*rootfs.Root, error) {
-	root, err := rootfs.Open(ctx, source, a.In, limit)
+func OpenRoot(ctx context.Context, a *app.Invocation, source string, o rootfs.Options) (*rootfs.Root, error) {
+	root, err := o.Open(ctx, source, a.In)
 	if err != nil {
 		return nil, interruption(ctx, cli.Errorf(cli.Usage, "%s: %v", source, err))
 	}

@@ -40,6 +40,8 @@ type ImportOptions struct {
 	AllowEmpty []string          `json:"allow_empty"`
 	BridgeMap  map[string]string `json:"bridge_map"`
 	Conf       string            `json:"conf"`
+	HostPasswd string            `json:"host_passwd"`
+	HostGroup  string            `json:"host_group"`
 	Spec       cluster.Spec      `json:"spec"`
 }
 
@@ -88,7 +90,7 @@ var importArchive = composite(describeForm[ImportOptions], func(c *call) (any, e
 		conf = []byte(o.Conf)
 	}
 	name := cmp.Or(file.FileName(), "file") // that of a vzdump archive has the CTID
-	return c.withRoot(file, cluster.MaxBytes, func(root *rootfs.Root) (any, error) {
+	return c.withRoot(file, rootfs.Options{Limit: cluster.MaxBytes, Passwd: o.HostPasswd, Group: o.HostGroup}, func(root *rootfs.Root) (any, error) {
 		return c.runImporter(options, func(ctx context.Context, m *importer.Importer) (importer.Result, error) {
 			return m.ImportAny(ctx, root, name, conf)
 		})
@@ -115,7 +117,8 @@ func (c *call) readForm(options any) (file *formFile, given []string, err error)
 	if media != mediaForm || params["boundary"] == "" {
 		return nil, nil, invalid("Content-Type: not a form; " + form)
 	}
-	parts := multipart.NewReader(c.longBody(), params["boundary"])
+	body := c.longBody()
+	parts := multipart.NewReader(body, params["boundary"])
 	part, err := parts.NextPart()
 	if err == nil && part.FormName() == "options" {
 		if given, err = c.readOptions(part, options); err != nil {
@@ -126,7 +129,7 @@ func (c *call) readForm(options any) (file *formFile, given []string, err error)
 	if err != nil || part.FormName() != "file" {
 		return nil, nil, invalid("file: missing; " + form)
 	}
-	return &formFile{Part: part, rest: parts}, given, nil
+	return &formFile{Part: part, rest: parts, body: body}, given, nil
 }
 
 func (c *call) readOptions(part io.Reader, options any) (given []string, err error) {
@@ -146,6 +149,7 @@ func (c *call) readOptions(part io.Reader, options any) (given []string, err err
 type formFile struct {
 	*multipart.Part
 	rest *multipart.Reader
+	body io.Reader
 	end  error
 }
 
@@ -155,6 +159,7 @@ func (f *formFile) Read(p []byte) (n int, err error) {
 			if _, err := f.rest.NextPart(); err != io.EOF {
 				f.end = errors.New("the form goes on after the file; send the options first")
 			}
+			_, _ = io.CopyN(io.Discard, f.body, 4096) // only after its end does the server notice that a client leaves
 		}
 	}
 	if n > 0 {
@@ -191,7 +196,7 @@ func override(o *importer.Options, spec cluster.Spec, given []string) error {
 
 // asOptions names the options where the importer's texts name the command line's flags.
 var asOptions = strings.NewReplacer("--as CTID or --as NAME", "`as`", "--as CTID", "`as`", "--as", "`as`", "--conf", "`conf`", "--new-mac", "`new_mac`",
-	"--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false")
+	"--host-passwd", "`host_passwd`", "--host-group", "`host_group`", "--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false")
 
 func (c *call) runImporter(o importer.Options, run func(context.Context, *importer.Importer) (importer.Result, error)) (any, error) {
 	out := Imported{Warnings: []string{}}

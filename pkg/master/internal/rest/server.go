@@ -13,7 +13,6 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -41,13 +40,13 @@ type Config struct {
 
 // Server is the REST API of one master.
 type Server struct {
-	cfg     Config
-	def     *definition
-	handler http.Handler
-	limiter limiter
-	streams share.Places
-	// One archive is converted, and one capacity is counted, at a time.
-	converting, counting sync.Mutex
+	cfg       Config
+	def       *definition
+	handler   http.Handler
+	limiter   limiter
+	streams   share.Places
+	converter *converter
+	counting  sync.Mutex // one capacity is counted at a time
 }
 
 // New fails if a route does not fit its method.
@@ -56,12 +55,10 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("REST routes: %w", err)
 	}
-	if cfg.UploadDir != "" {
-		if err := os.RemoveAll(cfg.UploadDir); err != nil {
-			return nil, err
-		}
+	s := &Server{cfg: cfg, def: def, converter: &converter{dir: cfg.UploadDir, turn: make(chan struct{}, 1)}}
+	if err := s.converter.clear(); err != nil {
+		return nil, err
 	}
-	s := &Server{cfg: cfg, def: def}
 	s.limiter.perSecond, s.limiter.clients = cmp.Or(cfg.Rate, DefaultRate), map[netip.Addr]*rate.Limiter{}
 	s.streams = share.Places{What: "streams", Total: maxStreams, Each: maxUserStreams}
 	api, verbs := http.NewServeMux(), map[string][]string{}

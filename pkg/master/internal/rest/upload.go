@@ -2,9 +2,6 @@ package rest
 
 import (
 	"bufio"
-	"cmp"
-	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -13,12 +10,8 @@ import (
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
-	"golang.org/x/sys/unix"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
-	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -53,7 +46,7 @@ var upload = composite(func(s *schemas, r *route, op *huma.Operation) {
 		}
 		return t, err
 	}
-	return c.withRoot(body, maxTemplate, func(root *rootfs.Root) (any, error) {
+	return c.withRoot(body, rootfs.Options{Limit: maxTemplate}, func(root *rootfs.Root) (any, error) {
 		file, err := root.Template()
 		if err != nil {
 			return nil, invalid("convert the root: %v", err)
@@ -113,53 +106,4 @@ func (c *call) linger() {
 		_ = c.control.SetReadDeadline(time.Now().Add(lingerTime))
 		_, _ = io.Copy(io.Discard, c.req.Body) // however it ends
 	}
-}
-
-// withRoot copies an archive to this master's disk, and calls use with the root file system in it. It gives up before the disk is full,
-// since the masters' log may be on it.
-func (c *call) withRoot(archive io.Reader, limit int64, use func(*rootfs.Root) (any, error)) (answer any, err error) {
-	if !c.server.converting.TryLock() {
-		return nil, status.Error(codes.ResourceExhausted, "this master is converting another archive; try again later, or use another master")
-	}
-	defer c.server.converting.Unlock()
-	dir := c.server.cfg.UploadDir
-	if dir == "" {
-		dir = cmp.Or(os.Getenv("TMPDIR"), "/var/tmp")
-	} else if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	} else {
-		defer os.Remove(dir)
-	}
-	ctx, stop := keepFree(c.ctx, dir, max(c.req.ContentLength, 0))
-	defer stop()
-	root, err := rootfs.Options{Limit: limit, TempDir: dir, NoPrograms: true}.Open(ctx, "-", archive)
-	if err != nil {
-		err = invalid("file: %v", err)
-	} else {
-		defer root.Close()
-		answer, err = use(root)
-	}
-	if full, ok := errors.AsType[*Problem](context.Cause(ctx)); ok && problemOf(cmp.Or(err, error(full))).Status == http.StatusBadRequest {
-		return nil, full
-	}
-	return answer, err
-}
-
-// keepFree returns a context that ends when less than [diskReserve] is free in dir, or would be after coming bytes.
-func keepFree(ctx context.Context, dir string, coming int64) (context.Context, func()) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	check := func(need int64) {
-		var fs unix.Statfs_t
-		if err := unix.Statfs(dir, &fs); err != nil || int64(fs.Bavail)*fs.Bsize-diskReserve < need {
-			cancel(problem(http.StatusRequestEntityTooLarge, "TOO_LARGE",
-				"this master has no room to convert the archive, and keeps %d MiB free; use another master, or the command line", diskReserve>>20))
-		}
-	}
-	check(coming)
-	go func() {
-		for wait.Sleep(ctx, 50*time.Millisecond) == nil {
-			check(0)
-		}
-	}()
-	return ctx, func() { cancel(nil) }
 }

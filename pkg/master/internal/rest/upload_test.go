@@ -9,7 +9,7 @@ import (
 
 func TestKeepFree(t *testing.T) {
 	ctx, stop := keepFree(t.Context(), t.TempDir(), math.MaxInt64)
-	defer stop()
+	defer stop(nil)
 	if ctx.Err() == nil || problemOf(context.Cause(ctx)).Status != http.StatusRequestEntityTooLarge {
 		t.Errorf("an archive larger than the disk is taken: %v", context.Cause(ctx))
 	}

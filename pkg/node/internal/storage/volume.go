@@ -9,6 +9,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/durable"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
@@ -136,6 +137,20 @@ func (v Volume) Resize(ctx context.Context) error {
 // Usage is [Driver.Usage].
 func (v Volume) Usage() (Usage, bool) { return v.driver().Usage(v.Path) }
 
+// Allocated is Usage as the node's disk sees it. An image need not be mounted for that.
+func (v Volume) Allocated() (Usage, bool) {
+	d, ok := v.driver().(*imageDriver)
+	if !ok {
+		return v.Usage()
+	}
+	var st unix.Stat_t
+	file, _, err := d.locate(v.Path)
+	if err == nil {
+		err = unix.Stat(file, &st)
+	}
+	return Usage{Bytes: uint64(st.Blocks) * 512}, err == nil
+}
+
 // Disks is [Driver.Disks].
 func (v Volume) Disks() []string { return v.driver().Disks(v.Path) }
 
@@ -181,7 +196,7 @@ func (local) Commit(ctx context.Context, staged Volume, path string) error {
 }
 
 // diskReserve is how much of a disk tasks leave free, for the containers that run on it and the agent's records.
-const diskReserve = 64 << 20
+const diskReserve = fstree.LeastBytes
 
 // CheckRoom returns how many bytes a task may write below dir, and fails if that is less than need.
 func CheckRoom(dir string, need uint64) (uint64, error) {

@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -148,10 +149,16 @@ func newFillTarget(v storage.Volume, open func() (string, tartree.Options, error
 func (t *taskRun) fill(ctx context.Context, from capture.Source, targets []fillTarget) error {
 	first, opt := targets[0], targets[0].opt
 	opt.IDBase = t.c.IDBase
+	dirs := map[string]storage.Volume{first.dir: first.volume}
 	for _, m := range targets[1:] {
+		dirs[m.dir] = m.volume
 		opt.Mounts = append(opt.Mounts, unpack.Mount{Point: m.volume.MountPoint, Dir: m.dir, MaxBytes: m.opt.MaxBytes})
 	}
-	err := from.Fill(ctx, first.volume.Name, first.dir, opt)
+	ctx, err := t.copies.Filling(ctx, t.c, dirs)
+	if err != nil {
+		return err
+	}
+	err = from.Fill(ctx, first.volume.Name, first.dir, opt)
 	if err == nil {
 		return nil
 	}
@@ -171,6 +178,8 @@ func (f fillTarget) explain(err error) error {
 	switch {
 	case tooLarge && opt.MaxBytes == room:
 		return fmt.Errorf("the disk is full: its files do not fit into the %d MiB that are free; free some space and try again", room>>20)
+	case errors.Is(err, child.ErrMemory):
+		return fmt.Errorf("%w; a container with more --ram may take as much", err)
 	case overQuota && v.IsRoot():
 		return fmt.Errorf("its files do not fit into its --diskspace of %d MiB, or its --diskinodes; give it more", v.Bytes>>20)
 	case overQuota:

@@ -30,7 +30,7 @@ type Meters struct {
 // New has the counters of a container booked whenever it ends.
 func New(copies *copies.Store, boxes *sandbox.Host, net *hostnet.Links, consoles *console.Client) *Meters {
 	ms := &Meters{copies: copies, boxes: boxes, net: net, consoles: consoles}
-	boxes.Ending = ms.lastReading
+	boxes.Ending, copies.Walked = ms.lastReading, ms.disk.last
 	return ms
 }
 
