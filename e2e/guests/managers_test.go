@@ -3,10 +3,13 @@ package guests
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 var (
@@ -127,12 +130,25 @@ func TestUserDataWithoutCloudInit(t *testing.T) {
 	}
 }
 
+// builtForLXC imports a template as distrobuilder's generators cloud-init and hostname leave it for LXC, which is the root.tar.xz of published images.
+func builtForLXC(t *testing.T, tpl template) string {
+	dir, name := t.TempDir(), tpl.use(t)+"-lxc"
+	cmd := exec.CommandContext(t.Context(), "sh", "-ec", `mkdir -p etc/cloud; : >etc/cloud/cloud-init.disabled; echo LXC_NAME >etc/hostname
+		cp "$0" root.tar; tar rf root.tar ./etc/cloud/cloud-init.disabled ./etc/hostname`, filepath.Join(harness.TemplateDir(), tpl.name+".tar"))
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	must(t, "template", "import", name, filepath.Join(dir, "root.tar"))
+	return name
+}
+
 // cloud-init runs its user data once: not again after a move and a restart, but again when they change.
 func TestPublishedCloudInit(t *testing.T) {
 	if !*allPublished {
 		t.Skip("needs -published")
 	}
-	g := create(t, cloudInit.use(t), "n1", "--gateway", gateway, "--nameserver", nameServer, "--user-data", userData(t, "first"))
+	g := create(t, builtForLXC(t, cloudInit), "n1", "--gateway", gateway, "--nameserver", nameServer, "--user-data", userData(t, "first"))
 	ran := func(want string) {
 		t.Helper()
 		g.booted(t)

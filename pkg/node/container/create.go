@@ -8,6 +8,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnames"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guestnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
@@ -26,7 +27,7 @@ func (r *Runtime) Create(ctx context.Context, c cluster.Container, templateTar s
 		if err := guestid.Renew(root, guestnames.Hostname(c)); err != nil {
 			return fmt.Errorf("give it its own identity: %w", err)
 		}
-		return errors.Join(r.names().Write(root, c), r.boxes.Check(ctx, c, root))
+		return errors.Join(guestnet.Adopt(root, c.IDBase, guestnames.Hostname(c)), r.names().Write(root, c), r.boxes.Check(ctx, c, root))
 	})
 	if err != nil {
 		return fmt.Errorf("create %s: %w", c.CTID, err)

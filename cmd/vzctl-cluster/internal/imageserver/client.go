@@ -13,6 +13,7 @@ import (
 	"net/netip"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/go-containerregistry/pkg/v1/remote/transport"
@@ -24,6 +25,9 @@ import (
 
 // attempts is how often in a row a request may fail without progress.
 const attempts = 3
+
+// leastProgress is what a server has to send within each [Options.Stall], in bytes, unless the answer ends.
+const leastProgress = 16 << 10
 
 // client makes the requests to one source.
 type client struct {
@@ -169,8 +173,8 @@ func (g *guard) RoundTrip(req *http.Request) (*http.Response, error) {
 		return nil, cli.Errorf(cli.Denied, "%s", refusal)
 	}
 	ctx, cancel := context.WithCancelCause(req.Context())
-	w := &watchedBody{ctx: ctx, cancel: cancel, stall: g.stall}
-	w.timer = time.AfterFunc(g.stall, func() { cancel(fmt.Errorf("%.100s has sent nothing for %v (see --timeout)", req.URL.Host, g.stall)) })
+	w := &watchedBody{ctx: ctx, cancel: cancel, stall: g.stall, left: g.stall}
+	w.timer = time.AfterFunc(g.stall, func() { cancel(&stallError{req.URL.Host, w.bytes.Load(), g.stall}) })
 	req = req.Clone(ctx)
 	req.Header.Set("User-Agent", "vzcluster/"+cluster.Version)
 	resp, err := g.next.RoundTrip(req)
@@ -182,18 +186,38 @@ func (g *guard) RoundTrip(req *http.Request) (*http.Response, error) {
 	return resp, nil
 }
 
-// watchedBody fails a read that waits too long.
+type stallError struct {
+	host  string
+	bytes int64
+	stall time.Duration
+}
+
+func (e *stallError) Error() string {
+	if e.bytes == 0 {
+		return fmt.Sprintf("%.100s has sent nothing for %v (see --timeout)", e.host, e.stall)
+	}
+	return fmt.Sprintf("%.100s has sent only %d bytes in %v (see --timeout)", e.host, e.bytes, e.stall)
+}
+
+// watchedBody fails when reads have waited too long for [leastProgress].
 type watchedBody struct {
 	body   io.ReadCloser
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 	timer  *time.Timer
 	stall  time.Duration
+	left   time.Duration // of the stall
+	bytes  atomic.Int64  // in that time
 }
 
 func (w *watchedBody) Read(p []byte) (int, error) {
-	w.timer.Reset(w.stall)
+	began := time.Now()
+	w.timer.Reset(w.left)
 	n, err := w.body.Read(p)
+	if w.left -= time.Since(began); w.bytes.Add(int64(n)) >= leastProgress {
+		w.left = w.stall
+		w.bytes.Store(0)
+	}
 	if w.timer.Stop(); err != nil && err != io.EOF {
 		err = cmp.Or(context.Cause(w.ctx), err)
 	}

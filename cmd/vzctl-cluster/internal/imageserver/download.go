@@ -86,6 +86,9 @@ func (c *client) download(ctx context.Context, b blob, file string, progress Pro
 			before := furthest
 			err := t.fetch(ctx)
 			furthest = max(furthest, t.have)
+			if _, stalled := errors.AsType[*stallError](err); stalled {
+				return furthest >= before+leastProgress, err
+			}
 			return furthest > before, err
 		})
 		if err != nil {

@@ -5,8 +5,10 @@
 package imageserver
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"net/http"
 	"slices"
 	"strings"
@@ -21,7 +23,7 @@ import (
 type Options struct {
 	// PlainHTTP allows HTTP without TLS also where the source neither is on loopback nor has an http:// URL.
 	PlainHTTP bool
-	// Stall is how long a server may send nothing.
+	// Stall is how long a server may send next to nothing. A search, or finding an image, may take 20 times as long.
 	Stall time.Duration
 	// Limit is the most bytes that an image's files may have together.
 	Limit int64
@@ -76,11 +78,20 @@ func (s Source) server(o Options) server {
 	return &registry{Source: s, client: c}
 }
 
+// asking limits the time for a server's lists and manifests.
+func (o Options) asking(ctx context.Context) (context.Context, context.CancelFunc) {
+	const stalls = 20
+	limit := stalls * min(max(o.Stall, time.Second), math.MaxInt64/stalls)
+	return context.WithTimeoutCause(ctx, limit, fmt.Errorf("the server has not answered in full within %v (see --timeout)", limit))
+}
+
 // Resolve finds the newest version for linux/amd64 of the image that s names.
 func Resolve(ctx context.Context, s Source, o Options) (*Image, error) {
+	ctx, cancel := o.asking(ctx)
+	defer cancel()
 	image, err := s.server(o).resolve(ctx)
 	if err != nil {
-		return nil, explain(s.String(), err)
+		return nil, explain(s.String(), cmp.Or(context.Cause(ctx), err))
 	}
 	left := o.Limit
 	for _, b := range image.blobs {
@@ -93,9 +104,11 @@ func Resolve(ctx context.Context, s Source, o Options) (*Image, error) {
 
 // Search lists what the server of s has, if it contains all of words.
 func Search(ctx context.Context, s Source, words []string, o Options) ([]Entry, error) {
+	ctx, cancel := o.asking(ctx)
+	defer cancel()
 	entries, more, err := s.server(o).list(ctx)
 	if err != nil {
-		return nil, explain(s.String(), err)
+		return nil, explain(s.String(), cmp.Or(context.Cause(ctx), err))
 	}
 	words = slices.Concat(more, words)
 	return slices.DeleteFunc(entries, func(e Entry) bool {

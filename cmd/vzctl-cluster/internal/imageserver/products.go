@@ -7,19 +7,25 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // product is one release, variant and architecture of a distribution on a simplestreams server.
 type product struct {
-	Aliases  string `json:"aliases"` // separated by commas
-	Arch     string `json:"arch"`
-	OS       string `json:"os"`
-	Release  string `json:"release"`
-	Title    string `json:"release_title"`
-	Variant  string `json:"variant"`
-	Versions map[string]struct {
-		Items map[string]item `json:"items"`
-	} `json:"versions"`
+	Aliases string `json:"aliases"` // separated by commas
+	Arch    string `json:"arch"`
+	OS      string `json:"os"`
+	Release string `json:"release"`
+	Title   string `json:"release_title"`
+	Variant string `json:"variant"`
+
+	versions []build // those for containers
+}
+
+// build is one version of a product.
+type build struct {
+	serial string
+	root   item
 }
 
 // item is a file of one version of a product.
@@ -43,9 +49,8 @@ func (i item) size() int64 {
 // rootTypes are the items that hold a container's root, the preferred first. squashfs needs a further program.
 var rootTypes = []string{"root.tar.xz", "root.tar.gz", "incus_combined.tar.gz", "lxd_combined.tar.gz", "squashfs"}
 
-// root returns the item with the root of one version.
-func (p product) root(version string) (item, bool) {
-	items := p.Versions[version].Items
+// rootAmong returns the item of a version that has the root.
+func rootAmong(items map[string]item) (item, bool) {
 	keys := slices.Sorted(maps.Keys(items))
 	for _, kind := range rootTypes {
 		for _, key := range keys {
@@ -57,15 +62,17 @@ func (p product) root(version string) (item, bool) {
 	return item{}, false
 }
 
-// containerVersions are those with a root, the newest first.
-func (p product) containerVersions() []string {
-	versions := slices.SortedFunc(maps.Keys(p.Versions), func(a, b string) int { return compareVersions(b, a) })
-	return slices.DeleteFunc(versions, func(v string) bool { _, ok := p.root(v); return !ok })
+// newestFirst sorts the versions, and returns them.
+func (p product) newestFirst() []build {
+	slices.SortFunc(p.versions, func(a, b build) int { return compareVersions(b.serial, a.serial) })
+	return p.versions
 }
+
+func isSeparator(r rune) bool { return r == ',' || unicode.IsSpace(r) }
 
 // aliases returns the product's names, the usual one first.
 func (p product) aliases() []string {
-	names := strings.Fields(strings.ReplaceAll(p.Aliases, ",", " "))
+	names := strings.FieldsFunc(p.Aliases, isSeparator)
 	if len(names) == 0 {
 		return []string{strings.ToLower(strings.Join(strings.Fields(p.OS+" "+p.Release+" "+p.Variant), "/"))}
 	}
@@ -84,6 +91,8 @@ func compareVersions(a, b string) int {
 		a, b = strings.TrimLeft(a, "0"), strings.TrimLeft(b, "0")
 		return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b))
 	}
-	parts := func(s string) []string { return versionPartRE.FindAllString(strings.ReplaceAll(s, ":", ""), -1) }
+	parts := func(s string) []string {
+		return versionPartRE.FindAllString(strings.ReplaceAll(s[:min(len(s), 64)], ":", ""), -1)
+	}
 	return cmp.Or(slices.CompareFunc(parts(a), parts(b), numerically), cmp.Compare(a, b))
 }

@@ -29,9 +29,13 @@ import (
 const (
 	maxManifest = 4 << 20 // bytes; also of a configuration, and of a page of a list
 	maxIndexes  = 4       // inside each other
+	maxListed   = 1000    // manifests of an index, or layers of an image
 	maxPages    = 200     // of a list
 	pageSize    = "1000"
 )
+
+// dockerZstdLayer is in no specification, but BuildKit writes it.
+const dockerZstdLayer = "application/vnd.docker.image.rootfs.diff.tar.zstd"
 
 var acceptManifests = http.Header{"Accept": {strings.Join([]string{
 	string(types.OCIImageIndex), string(types.OCIManifestSchema1), string(types.DockerManifestList), string(types.DockerManifestSchema2)}, ",")}}
@@ -105,7 +109,7 @@ func (r *registry) resolve(ctx context.Context) (*Image, error) {
 	seen := map[v1.Hash]bool{}
 	for _, l := range m.Layers {
 		switch {
-		case !l.MediaType.IsLayer() || !l.MediaType.IsDistributable():
+		case !l.MediaType.IsLayer() && l.MediaType != dockerZstdLayer || !l.MediaType.IsDistributable():
 			return nil, cli.Errorf(cli.Conflict, "it has a layer of the type %.100s; only tar layers that the registry itself holds are read", l.MediaType)
 		case l.Size <= 0 || l.Digest.Hex == "":
 			return nil, malformed("a layer has no size or no digest")
@@ -159,6 +163,10 @@ func (r *registry) imageManifest(ctx context.Context, id string) (*manifest, err
 		raw, digest, err := r.verified(ctx, "manifests", id, acceptManifests)
 		if err != nil {
 			return nil, err
+		}
+		var counted struct{ Manifests, Layers []struct{} }
+		if _ = json.Unmarshal(raw, &counted); max(len(counted.Manifests), len(counted.Layers)) > maxListed { // its error comes again below
+			return nil, malformed("the manifest lists more than %d manifests or layers", maxListed)
 		}
 		m := &manifest{raw: raw, digest: digest}
 		switch err := json.Unmarshal(raw, m); {
@@ -282,6 +290,7 @@ var nextPageRE = regexp.MustCompile(`<([^>]+)>[^,]*rel="?next`)
 func (r *registry) pages(ctx context.Context, list string) (names []string, err error) {
 	u := r.base.JoinPath(list)
 	u.RawQuery = "n=" + pageSize
+	var kept budget
 	for range maxPages {
 		data, header, err := r.document(ctx, u, nil, maxManifest)
 		if err != nil {
@@ -291,7 +300,12 @@ func (r *registry) pages(ctx context.Context, list string) (names []string, err 
 		if err := json.Unmarshal(data, &page); err != nil {
 			return nil, malformed("the list cannot be read (%.200v)", err)
 		}
-		names = append(append(names, page.Tags...), page.Repositories...)
+		for _, name := range append(page.Tags, page.Repositories...) {
+			if err := kept.keep(name); err != nil {
+				return nil, err
+			}
+			names = append(names, name)
+		}
 		link := nextPageRE.FindStringSubmatch(header.Get("Link"))
 		if link == nil {
 			return names, nil

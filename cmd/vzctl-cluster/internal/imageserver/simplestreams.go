@@ -1,9 +1,12 @@
 package imageserver
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
+	"io"
 	"io/fs"
 	"maps"
 	"net/url"
@@ -19,7 +22,7 @@ import (
 
 // Limits of a simplestreams server.
 const (
-	maxStreamFile  = 128 << 20 // bytes of the index, or of a list of products
+	maxStreamFile  = 128 << 20 // bytes of a list of products
 	maxStreamFiles = 16        // lists of products
 )
 
@@ -43,22 +46,20 @@ func (s *streamServer) locate(path string) (*url.URL, error) {
 }
 
 // read decodes one of the server's files.
-func (s *streamServer) read(ctx context.Context, path string, v any) error {
+func (s *streamServer) read(ctx context.Context, path string, limit int64, decode func(io.Reader) error) error {
 	u, err := s.locate(path)
 	if err != nil {
 		return err
 	}
-	data, _, err := s.document(ctx, u, nil, maxStreamFile)
+	data, _, err := s.document(ctx, u, nil, limit)
 	if err != nil {
 		return err
 	}
-	if data, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), data); err == nil {
-		err = json.Unmarshal(data, v)
-	}
-	if err != nil {
+	err = decode(transform.NewReader(bytes.NewReader(data), unicode.BOMOverride(transform.Nop)))
+	if _, explained := errors.AsType[*cli.Error](err); err != nil && !explained {
 		return malformed("%.200s is not a simplestreams file (%.200v)", path, err)
 	}
-	return nil
+	return err
 }
 
 // products returns those of all lists of images.
@@ -66,7 +67,7 @@ func (s *streamServer) products(ctx context.Context) ([]product, error) {
 	var index struct {
 		Index map[string]struct{ Datatype, Path string }
 	}
-	if err := s.read(ctx, streamIndex, &index); err != nil {
+	if err := s.read(ctx, streamIndex, maxMember, func(r io.Reader) error { return json.NewDecoder(r).Decode(&index) }); err != nil {
 		if cli.AsError(explain("", err)).Code == cli.NotFound {
 			err = cli.Errorf(cli.NotFound, "there is no %s, so it is no simplestreams server; a registry is named oci://HOST, and a single file goes to 'template import'", streamIndex)
 		}
@@ -85,13 +86,18 @@ func (s *streamServer) products(ctx context.Context) ([]product, error) {
 		return nil, malformed("the index has %d lists of images, and the limit is %d", len(paths), maxStreamFiles)
 	}
 	var all []product
+	var kept budget
 	for _, path := range slices.Sorted(maps.Keys(paths)) {
-		var list struct{ Products map[string]product }
-		if err := s.read(ctx, path, &list); err != nil {
+		var list map[string]product
+		err := s.read(ctx, path, maxStreamFile, func(r io.Reader) (err error) {
+			list, err = readProducts(r, &kept)
+			return err
+		})
+		if err != nil {
 			return nil, err
 		}
-		for _, key := range slices.Sorted(maps.Keys(list.Products)) {
-			all = append(all, list.Products[key])
+		for _, key := range slices.Sorted(maps.Keys(list)) {
+			all = append(all, list[key])
 		}
 	}
 	return all, nil
@@ -100,13 +106,12 @@ func (s *streamServer) products(ctx context.Context) ([]product, error) {
 func (s *streamServer) list(ctx context.Context) (entries []Entry, words []string, err error) {
 	products, err := s.products(ctx)
 	for _, p := range products {
-		versions, aliases := p.containerVersions(), p.aliases()
+		versions, aliases := p.newestFirst(), p.aliases()
 		if !isAMD64(p.Arch) || len(versions) == 0 {
 			continue
 		}
-		root, _ := p.root(versions[0])
 		entries = append(entries, Entry{Source: s.prefix + aliases[0], Aliases: aliases, OS: p.OS, Release: cmp.Or(p.Title, p.Release), Variant: p.Variant,
-			Version: versions[0], Size: root.size()})
+			Version: versions[0].serial, Size: versions[0].root.size()})
 	}
 	return entries, []string{s.image}, err
 }
@@ -122,7 +127,7 @@ func (s *streamServer) resolve(ctx context.Context) (*Image, error) {
 	if err != nil {
 		return nil, err
 	}
-	root, _ := p.root(version)
+	root := version.root
 	b := blob{size: root.size()}
 	if b.url, err = s.locate(root.Path); err != nil {
 		return nil, err
@@ -131,7 +136,7 @@ func (s *streamServer) resolve(ctx context.Context) (*Image, error) {
 		return nil, malformed("the index lacks a valid SHA-256 checksum or size for %.200s, so it cannot be verified", root.Path)
 	}
 	return &Image{
-		Name: s.name(p, alias), Version: version, Digest: b.digest, client: s.client, blobs: []blob{b},
+		Name: s.name(p, alias), Version: version.serial, Digest: b.digest, client: s.client, blobs: []blob{b},
 		arrange: func(dir string) (string, error) { return blobPath(dir, b.digest), nil },
 	}, nil
 }
@@ -145,13 +150,13 @@ func (p product) answersTo(alias string) bool {
 }
 
 // choose returns the wanted version, or else the newest, among the products of an alias.
-func (s *streamServer) choose(products []product, alias, wanted string) (best product, version string, err error) {
+func (s *streamServer) choose(products []product, alias, wanted string) (best product, version build, err error) {
 	var others, versions []string
 	for _, p := range products {
 		if !p.answersTo(alias) {
 			continue
 		}
-		own := p.containerVersions()
+		own := p.newestFirst()
 		switch {
 		case !isAMD64(p.Arch):
 			others = append(others, p.Arch)
@@ -159,22 +164,22 @@ func (s *streamServer) choose(products []product, alias, wanted string) (best pr
 		case len(own) == 0:
 			others = append(others, "virtual machines")
 		}
-		versions = append(versions, own...)
 		for _, v := range own {
-			if v == wanted || wanted == "" && (version == "" || compareVersions(v, version) > 0) {
+			versions = append(versions, v.serial)
+			if v.serial == wanted || wanted == "" && (version.serial == "" || compareVersions(v.serial, version.serial) > 0) {
 				best, version = p, v
 			}
 		}
 	}
 	switch {
-	case version != "":
+	case version.serial != "":
 		return best, version, nil
 	case len(versions) > 0:
-		return best, "", cli.Errorf(cli.NotFound, "no such version; the server has %.200s", strings.Join(versions, ", "))
+		return best, version, cli.Errorf(cli.NotFound, "no such version; the server has %.200s", strings.Join(versions, ", "))
 	case len(others) > 0:
-		return best, "", otherPlatforms(others)
+		return best, version, otherPlatforms(others)
 	}
-	return best, "", cli.Errorf(cli.NotFound, "no such image; 'template search %s' lists what the server has", Source{prefix: s.prefix})
+	return best, version, cli.Errorf(cli.NotFound, "no such image; 'template search %s' lists what the server has", Source{prefix: s.prefix})
 }
 
 // name makes debian-13 of debian/13/default/amd64, and ubuntu-24.04 of ubuntu:24.04.

@@ -175,7 +175,7 @@ func TestBadIndexes(t *testing.T) {
 		w.Header().Set("Content-Length", fmt.Sprint(maxStreamFile+1))
 	}))
 	_, err := s.resolve("images:one")
-	fails(t, err, cli.Conflict, "limit of 128M")
+	fails(t, err, cli.Conflict, "limit of 8M")
 
 	const odd = "%2e%2e/a b?c#d" // is a name, not a URL
 	f := single(itemOf("squashfs", odd, content))

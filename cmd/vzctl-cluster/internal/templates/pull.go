@@ -60,7 +60,7 @@ func templatePullCommand(a *app.Invocation) *cobra.Command {
 		Long: `download the newest image for amd64 from a simplestreams server or an OCI registry, verify its checksum, and create a template from it.
 SOURCE is REMOTE:IMAGE, URL#ALIAS or HOST/REPOSITORY:TAG. The remotes are images, ubuntu, ubuntu-daily, ubuntu-minimal and docker, and those of
 VZ_REMOTES (NAME=URL,...). NAME is derived from the image's by default. After an interruption the same command resumes. --timeout also says how long
-the server may send nothing (default 30s).`,
+the server may send next to nothing (default 30s).`,
 		Example: "  vzctl-cluster template pull images:debian/13\n  vzctl-cluster template pull https://images.example.org#alpine/3.22 alpine\n" +
 			"  vzctl-cluster template pull registry.example.org/base/debian:13",
 		RunE: func(cmd *cobra.Command, args []string) error {

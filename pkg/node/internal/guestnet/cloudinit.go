@@ -52,7 +52,7 @@ func Seed(dir string, owner uint32, hostname, userData string) error {
 		if err := f.Put(seedDir+"/meta-data", fmt.Sprintf("%s\nlocal-hostname: %q\n", id, hostname), 0o644); err != nil {
 			return err
 		}
-		return errors.Join(f.Put(instanceFile, id, 0o644), f.Put(seedDir+"/user-data", userData, 0o600))
+		return errors.Join(wakeCloudInit(f), f.Put(instanceFile, id, 0o644), f.Put(seedDir+"/user-data", userData, 0o600))
 	})
 }
 
@@ -66,7 +66,7 @@ func CheckSeed(dir string, owner uint32, userData string) error {
 		case f.Read(seedDir+"/user-data") == userData && f.Exists("/var/lib/cloud/instances"):
 		case !hasProgram(f, "cloud-init"):
 			return errors.New("--user-data: the guest has no cloud-init; use a template that has it, or give --user-data none")
-		case f.Exists("/etc/cloud/cloud-init.disabled"):
+		case f.Exists(cloudSwitch) && f.Read(cloudSwitch) != dormant:
 			return errors.New("--user-data: the guest's cloud-init is turned off; remove its /etc/cloud/cloud-init.disabled, or give --user-data none")
 		}
 		return nil

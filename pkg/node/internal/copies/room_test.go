@@ -1,0 +1,42 @@
+package copies
+
+import (
+	"log/slog"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+)
+
+func TestRoomOfReservations(t *testing.T) {
+	const gib = 1 << 30
+	least := uint64(limittest.Value(t, "room that unpacking leaves beside the containers' reservations"))
+	disk := unix.Statfs_t{Bsize: gib, Blocks: 100, Bfree: 90, Bavail: 90, Files: 100_000}
+	for name, c := range map[string]struct {
+		except        string
+		capacity      uint64
+		bytes, inodes uint64
+	}{
+		"a template":            {"", 0, 30 * gib, 20_000},
+		"a container's own":     {"101", 0, 0, 0},
+		"an overcommitted disk": {"", 200 * gib, 15 * gib, 10_000},
+	} {
+		s, err := Open(hostconfig.Config{DataDir: t.TempDir(), Log: slog.Default(), Capacity: cluster.Resources{DiskBytes: c.capacity}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.Walked = func(string) (uint64, uint64) { return 5 * gib, 1 }
+		ct := cluster.Container{CTID: "101", Spec: cluster.Spec{Resources: cluster.Resources{DiskBytes: 25 * gib},
+			Volumes: []cluster.Volume{{Name: "image", Bytes: 10 * gib, Layout: cluster.LayoutImage}, {Name: "far", Bytes: 50 * gib, Storage: "nfs"}}}}
+		if err := s.Stage(RecordOf(ct), s.StageDir(ct.CTID, CreateAttempt)); err != nil {
+			t.Fatal(err)
+		}
+		s.ledger.owed = s.survey()
+		if got := s.roomOn(disk, c.except); got.Bytes != c.bytes+least || got.Inodes != c.inodes+1024 {
+			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
