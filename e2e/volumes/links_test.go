@@ -21,3 +21,16 @@ func TestGuestCannotRedirectABindMount(t *testing.T) {
 	do(t, "exec", "up", "--", "sh", "-c", "rm /share/pub; mv /share/old /share/pub")
 	do(t, "start", "pub")
 }
+
+func TestGuestCannotMoveAMountOntoABindMount(t *testing.T) {
+	onHost(t, "n1", "mkdir -p /vz/tank/pub /vz/tank/secret; mount -t tmpfs none /vz/tank/secret")
+	defer onHost(t, "n1", "umount -l /vz/tank/pub || umount -l /vz/tank/secret; rm -r /vz/tank")
+	create(t, "pub", "--bind=/vz/tank/pub:/pub")
+	create(t, "up", "--bind=/vz/tank:/share")
+	do(t, "exec", "up", "--", "sh", "-c", "rmdir /share/pub; mv /share/secret /share/pub")
+	do(t, "stop", "up", "--force")
+	do(t, "stop", "pub", "--force")
+	refused(t, `was mounted on "/vz/tank/secret"`, "start", "pub")
+	onHost(t, "n1", "rm /run/vzcluster/exposed-mounts/*")
+	do(t, "start", "pub")
+}

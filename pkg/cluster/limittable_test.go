@@ -50,6 +50,19 @@ func TestLimitsOfParameters(t *testing.T) {
 	}
 }
 
+func TestLimitsOfLists(t *testing.T) {
+	limittest.Try(t, "patterns that a backup excludes", func(_ *testing.T, n int64) error {
+		_, err := ParseExclusions(numbered(n, "/var/%d"))
+		return err
+	})
+	limittest.Try(t, "protected addresses of a host", func(_ *testing.T, n int64) error {
+		if kept := NewAddressSet(numbered(n, "192.0.2.%d")...).Bounded().List(); len(kept) < int(n) {
+			return fmt.Errorf("%d are kept", len(kept))
+		}
+		return nil
+	})
+}
+
 func TestZoneIsAnInterface(t *testing.T) {
 	for address, valid := range map[string]bool{"fe80::1%eth0": true, "fe80::1%x options evil": false, "fe80::1%x\ny": false} {
 		for _, n := range []Network{{Gateway: address}, {Nameserver: []string{address}}} {

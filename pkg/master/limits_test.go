@@ -77,6 +77,13 @@ func (w *world) forward(c vzpb.ClusterClient, here, elsewhere int64) error {
 	return err
 }
 
+func names(n int64) (all []string) {
+	for i := range n {
+		all = append(all, fmt.Sprint("x", i))
+	}
+	return all
+}
+
 // only keeps an error that is about a limit.
 func only(code codes.Code, err error) error {
 	if status.Code(err) != code {
@@ -144,6 +151,26 @@ func TestLimits(t *testing.T) {
 			}
 			w.settle(3 * time.Second)
 			return errOf(c.Evacuate(w.ctx, &vzpb.EvacuateRequest{OpKey: w.opKey(), Nodes: nodes, DryRun: true}))
+		},
+		"clones made by one command": func(w *world, c vzpb.ClusterClient, n int64) error { // these agents make none
+			w.running(c, "web", "n1")
+			return only(codes.InvalidArgument, firstOf(c.Clone(w.ctx, &vzpb.CloneRequest{OpKey: w.opKey(), Name: "web", Clones: names(n), SpecJson: spec()})))
+		},
+		"containers of a batch": func(w *world, c vzpb.ClusterClient, n int64) error {
+			all := names(n)
+			w.store(n, func(tx *store.Tx, i int64) {
+				tx.Containers().Put(cluster.Container{CTID: fmt.Sprint(1000 + i), Name: all[i], Node: "n1", Epoch: 1, State: cluster.ContainerStopped, Want: cluster.WantStopped})
+			})
+			return errOf(c.RunBatch(w.ctx, &vzpb.RunBatchRequest{OpKey: w.opKey(), Action: "stop", Names: all}))
+		},
+		"nodes of a rolling job": func(w *world, c vzpb.ClusterClient, n int64) error { // they are not known
+			return only(codes.InvalidArgument, errOf(c.StartRolling(w.ctx, &vzpb.StartRollingRequest{OpKey: w.opKey(), Nodes: names(n)})))
+		},
+		"targets of notifications": func(w *world, c vzpb.ClusterClient, n int64) (err error) {
+			for _, name := range names(n) {
+				err = cmp.Or(err, errOf(c.SetNotifyTarget(w.ctx, &vzpb.SetNotifyTargetRequest{OpKey: w.opKey(), Name: name, Url: "http://127.0.0.1:1/"})))
+			}
+			return err
 		},
 		"watches of a user": func(w *world, _ vzpb.ClusterClient, n int64) error { return w.watchAs(0, cluster.RoleAdmin, n, n) },
 		"watches over gRPC": func(w *world, _ vzpb.ClusterClient, n int64) error { return w.watchAs(0, cluster.RoleAdmin, n, 400) },

@@ -2,11 +2,14 @@ package hostpath
 
 import (
 	"errors"
+	"fmt"
 	"os"
+	"slices"
 	"testing"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -71,4 +74,13 @@ func TestLinks(t *testing.T) {
 			t.Errorf("%+v", p)
 		}
 	}
+}
+
+func TestLimit(t *testing.T) {
+	limittest.Try(t, "directories and devices that nodes report on", func(t *testing.T, n int64) error {
+		if got := new(Inspector).Inspect(t.Context(), slices.Repeat([]string{"/"}, int(n)), false); len(got) < int(n) {
+			return fmt.Errorf("%d are reported", len(got))
+		}
+		return nil
+	})
 }
