@@ -12,11 +12,13 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/internal/pieces"
 	"github.com/vzcluster/vzcluster/pkg/store"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -234,4 +236,27 @@ func TestSumsOfLargeRecords(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestReportInPieces(t *testing.T) {
+	inWorld(t, 1, nil, func(w *world) {
+		a := newAgent("n1")
+		report := a.report(1)
+		for i := range 2000 {
+			report.Copies = append(report.Copies, &vzpb.CopyReport{Ctid: fmt.Sprint(1000 + i), Epoch: 1, State: string(cluster.CopyFailed), Error: strings.Repeat("x", 4000)})
+		}
+		whole, err := proto.Marshal(report)
+		w.succeeds(nil, err)
+		conn, err := w.lan.dial(w.addrs[0], a.who.Client(identity.AnyMaster))
+		w.succeeds(nil, err)
+		defer conn.Close()
+		stream, err := vzpb.NewSessionClient(conn).Session(w.ctx)
+		w.succeeds(nil, err)
+		for _, part := range new(pieces.Sender).Split(whole) {
+			w.succeeds(nil, stream.Send(&vzpb.Report{Pieces: part}))
+		}
+		if d, err := stream.Recv(); err != nil || d.Ack != 1 {
+			t.Errorf("report %d is acknowledged: %v", d.GetAck(), err)
+		}
+	})
 }
