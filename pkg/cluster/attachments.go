@@ -18,6 +18,8 @@ type Bind struct {
 	Shared bool `json:"shared,omitempty"`
 	// NoIDMap leaves the owners as the host has them, for a file system without id-mapped mounts.
 	NoIDMap bool `json:"no_idmap,omitempty"`
+	// IDRanges says which IDs of the host are the container's, as [ParseIDRanges] reads it; empty: those from 0 on. Since [Format6].
+	IDRanges string `json:"id_ranges,omitempty"`
 }
 
 // The virtual devices of [Spec.Devices]. Any other is the path of a device node on the host.

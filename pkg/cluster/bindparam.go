@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// ParseBind reads HOSTDIR:GUESTDIR[:ro][,shared][,idmap=no].
+// ParseBind reads HOSTDIR:GUESTDIR[:ro][,shared][,idmap=no|RANGES].
 func ParseBind(text string) (b Bind, err error) {
 	const form = "for example /srv/media:/media:ro,shared"
 	options := strings.Split(text, ",")
@@ -18,13 +18,15 @@ func ParseBind(text string) (b Bind, err error) {
 	}
 	b = Bind{Source: trimSlash(paths[0]), MountPoint: trimSlash(paths[1]), ReadOnly: len(paths) == 3 && paths[2] == "ro"}
 	for _, option := range options[1:] {
-		switch option {
-		case "shared":
+		switch ranges, mapped := strings.CutPrefix(option, "idmap="); {
+		case option == "shared":
 			b.Shared = true
-		case "idmap=no", "idmap=yes":
-			b.NoIDMap = option == "idmap=no"
+		case option == "idmap=no", option == "idmap=yes":
+			b.NoIDMap, b.IDRanges = option == "idmap=no", ""
+		case mapped && ranges != "":
+			b.NoIDMap, b.IDRanges = false, ranges
 		default:
-			return b, &InvalidError{"bind", text, strconv.Quote(clip(option)) + " is not shared or idmap=no", form}
+			return b, &InvalidError{"bind", text, strconv.Quote(clip(option)) + " is not shared or idmap=no|RANGES", form}
 		}
 	}
 	return b, b.validate()
@@ -42,10 +44,19 @@ func (b Bind) String() string {
 	if b.NoIDMap {
 		text += ",idmap=no"
 	}
+	if b.IDRanges != "" {
+		text += ",idmap=" + b.IDRanges
+	}
 	return text
 }
 
 func (b Bind) validate() error {
+	if b.IDRanges != "" && b.NoIDMap {
+		return &InvalidError{"idmap", b.IDRanges, "the mount is not to be id-mapped", "give either no_idmap or id_ranges"}
+	}
+	if _, err := ParseIDRanges(cmp.Or(b.IDRanges, "0")); err != nil {
+		return err
+	}
 	return cmp.Or(validatePath("host directory", b.Source, "/srv/media"), ValidateMountPoint(b.MountPoint))
 }
 

@@ -40,6 +40,8 @@ type Network struct {
 	Search     []string    `json:"search,omitempty"`     // DNS search domains
 	Rate       uint64      `json:"rate,omitempty"`       // bits per second, of each interface in each direction; 0: no limit
 	Interfaces []Interface `json:"interfaces,omitempty"` // beside eth0
+
+	Routes []string `json:"routes,omitempty"` // as [ParseRoute] reads them; stored from [Format6] on
 }
 
 // Spec is what the operator asked for. The leader checks it with [Spec.Validate] before it is stored.

@@ -96,6 +96,9 @@ func (s Spec) newParameters() (flags []string) {
 	if s.Net.UsesDHCP() {
 		flags = append(flags, FlagDHCP)
 	}
+	if s.UsesIDRanges() {
+		flags = append(flags, flagIDRanges)
+	}
 	return flags
 }
 

@@ -16,6 +16,7 @@ const (
 	FieldBridge      = "net.bridge"
 	FieldNetwork     = "net.network"
 	FieldSearch      = "net.search"
+	FieldRoutes      = "net.routes"
 	FieldRate        = "net.rate"
 	FieldInterfaces  = "net.interfaces"
 	FieldOnBoot      = "onboot"
@@ -112,6 +113,8 @@ var params = located([]Param{
 		Doc: "Its further interfaces, `eth1` to `eth7`."},
 	{Field: FieldSearch, Flag: "searchdomain", Arg: "DOMAIN", None: "none", By: ByNetwork, Format: Format4, check: checkSearch,
 		Doc: "Up to 6 DNS search domains."},
+	{Field: FieldRoutes, Flag: "route", Arg: "PREFIX,via=ADDR[,dev=ethN]", None: "none", Example: "192.168.50.0/24,via=10.0.0.7", By: ByNetwork, Format: Format6, check: checkRoutes,
+		Doc: "Further routes, each by a gateway on the link. One counts while its interface has a fixed address of that IP version."},
 	{Field: FieldRate, Flag: "rate", None: "none", Unit: UnitBitRate, Min: MinRate, Max: MaxRate, Default: "no limit", Example: "100mbit", By: ByNetwork, Format: Format4,
 		Doc: "The limit of each interface in each direction."},
 	{Field: "privileged", Flag: "privileged", Effect: EffectFixed, Format: Format1,
@@ -154,7 +157,7 @@ var params = located([]Param{
 		Doc: "Neither rebalancing nor making room for others moves it. The evacuation of its node does."},
 	{Field: FieldVolumes, Flag: "volume", Arg: "NAME,KEY=VALUE,...", Format: Format5, check: checkVolumes,
 		Doc: "Up to 16 volumes beside its root, each with its own quota."},
-	{Field: FieldBinds, Flag: "bind", Arg: "HOSTDIR:GUESTDIR[:ro][,shared][,idmap=no]", Format: Format5, check: checkBinds,
+	{Field: FieldBinds, Flag: "bind", Arg: "HOSTDIR:GUESTDIR[:ro][,shared][,idmap=no|RANGES]", Format: Format5, check: checkBinds,
 		Doc: "Up to 16 mounted directories of the node, which pin it there unless other nodes share them. Needs an admin."},
 	{Field: FieldDevices, Flag: "device", Arg: "tun|fuse|/dev/PATH", Kind: ParamSet, Example: "tun fuse /dev/ttyUSB0", Format: Format5, check: checkDevices,
 		Doc: "Up to 16 devices: `tun`, `fuse`, or a path in the node's `/dev`, which needs an admin and pins it there."},

@@ -76,7 +76,7 @@ func (r Requirements) UnmetBy(n NodeInfo) string {
 
 func (r Requirements) unsupportedBy(f Features) string {
 	for _, flag := range r.Parameters {
-		if flag == FlagDHCP && f.Format >= Format5 {
+		if flag == FlagDHCP && f.Format >= Format5 || flag == flagIDRanges && f.Format >= Format6 {
 			continue
 		}
 		// Agents before Format4 report no format. A flag that this release does not know is newer than every agent that it knows.

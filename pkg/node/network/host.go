@@ -195,6 +195,12 @@ func (h *Host) Interfaces(ctid string, n cluster.Network) (all Interfaces, err e
 		return nil, nil
 	}
 	var defaults []netip.Addr // the gateways of the default routes so far
+	own := n.RoutesInForce()
+	for _, r := range own {
+		if r.To.Bits() == 0 {
+			defaults = append(defaults, r.Via)
+		}
+	}
 	for _, f := range n.All() {
 		number, _ := cluster.InterfaceNumber(f.Name)
 		c := Config{Host: HostName(ctid), MAC: f.MAC, Addresses: cluster.StaticAddresses(f.Addresses), DHCP: f.DHCP(), Rate: n.Rate}
@@ -206,13 +212,19 @@ func (h *Host) Interfaces(ctid string, n cluster.Network) (all Interfaces, err e
 		def, s, failure := h.find(f.Network, c.Bridge)
 		err = errors.Join(err, failure)
 		c.Bridge, c.Uplink, c.Driver, c.AntiSpoofing = s.bridge, s.uplink, def.Driver, !def.AllowSpoofing
-		if number == 0 && f.Network == "" && len(c.Addresses) > 0 && (!c.DHCP || strings.Contains(h.Gateway, ":")) {
+		v6 := strings.Contains(h.Gateway, ":")
+		if number == 0 && f.Network == "" && len(c.Addresses) > 0 && (!c.DHCP || v6) && !slices.ContainsFunc(defaults, func(gw netip.Addr) bool { return gw.Is6() == v6 }) {
 			c.Gateway = cmp.Or(c.Gateway, h.Gateway)
 		}
 		if gw, err := netip.ParseAddr(c.Gateway); err == nil {
 			defaults = append(defaults, gw)
 		}
 		c.Routes = routesOf(def, c.Addresses, &defaults)
+		for _, r := range own {
+			if r.Interface == f.Name {
+				c.Routes = append(slices.DeleteFunc(c.Routes, func(o Route) bool { return o.To == r.To }), Route{r.To, r.Via})
+			}
+		}
 		if c.DHCP && number == 0 { // its server names the gateway
 			defaults = append(defaults, netip.IPv4Unspecified())
 		}

@@ -23,6 +23,7 @@ var bindAttributes = []kind.Attribute{
 	{Name: "read_only", Type: kind.Bool, Doc: "The container cannot write to it."},
 	{Name: "shared", Type: kind.Bool, Doc: "Other nodes have the same directory, so the container can migrate."},
 	{Name: "idmap", Type: kind.Bool, Default: true, Doc: "The mount is id-mapped."},
+	{Name: "id_ranges", Type: kind.String, Doc: "Which IDs of the node are the container's, if not those from 0 on, as after `idmap=` in `--bind`."},
 }
 
 func volumes(s *spec) any {
@@ -90,7 +91,7 @@ func sameVolumes(want, have object.Object) bool {
 func binds(s *spec) any {
 	all := object.Object{}
 	for _, b := range s.Binds {
-		all[b.MountPoint] = object.Object{"source": b.Source, "read_only": b.ReadOnly, "shared": b.Shared, "idmap": !b.NoIDMap}
+		all[b.MountPoint] = object.Object{"source": b.Source, "read_only": b.ReadOnly, "shared": b.Shared, "idmap": !b.NoIDMap, "id_ranges": b.IDRanges}
 	}
 	return all
 }
@@ -100,7 +101,8 @@ func setBinds(s *spec, v any) error {
 	s.Binds = nil
 	for _, at := range all.Keys() {
 		o := object.As[object.Object](all[at])
-		s.Binds = append(s.Binds, cluster.Bind{Source: o.Text("source"), MountPoint: at, ReadOnly: o.Bool("read_only"), Shared: o.Bool("shared"), NoIDMap: o["idmap"] == false})
+		s.Binds = append(s.Binds, cluster.Bind{Source: o.Text("source"), MountPoint: at, ReadOnly: o.Bool("read_only"), Shared: o.Bool("shared"), NoIDMap: o["idmap"] == false,
+			IDRanges: o.Text("id_ranges")})
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func TestEveryParameterHasAnAttribute(t *testing.T) {
 func TestAttributesReachTheirFields(t *testing.T) {
 	samples := []any{"16M", "3", "1m0s", "100mbit", "10.0.0.1", "02:00:00:00:00:01", true, false, int64(3), []any{"10.0.0.1"}, []any{"tun"},
 		object.Object{"data": object.Object{"mount_point": "/d", "size": "1G", "layout": "dir", "storage": "local", "backup": false}},
-		object.Object{"/d": object.Object{"source": "/s", "read_only": true, "shared": true, "idmap": false}},
+		object.Object{"/d": object.Object{"source": "/s", "read_only": true, "shared": true, "idmap": false, "id_ranges": "100000"}},
 		object.Object{"eth1": object.Object{"network": "back", "addresses": []any{"auto"}, "mac": "02:00:00:00:00:01"}}}
 	for _, p := range params {
 		works := func(v any) bool {

@@ -30,6 +30,11 @@ func RequireSpecFormat(st *store.State, spec cluster.Spec) error {
 			return err
 		}
 	}
+	if spec.UsesIDRanges() {
+		if err := RequireFormat(st, cluster.Format6, "--bind with idmap=RANGES"); err != nil {
+			return err
+		}
+	}
 	for _, p := range cluster.Params() {
 		if !p.IsSet(&spec) {
 			continue

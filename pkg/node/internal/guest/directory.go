@@ -11,16 +11,14 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
-// inUserNamespace calls f with a stopped process that has new user and mount namespaces. Its ids are those of a container whose root is owner.
-func inUserNamespace(owner uint32, f func(pid int) error) error {
-	ids := []syscall.SysProcIDMap{{HostID: int(owner), Size: cluster.IDRange}}
+// inUserNamespace calls f with a stopped process that has new user and mount namespaces.
+func inUserNamespace(users, groups []syscall.SysProcIDMap, f func(pid int) error) error {
 	return thread.Do(func() error { // a traced process stops before its first instruction, and belongs to the thread that made it
 		p, err := os.StartProcess("/proc/self/exe", []string{"vz-userns"}, &os.ProcAttr{Sys: &syscall.SysProcAttr{
-			Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, UidMappings: ids, GidMappings: ids, Ptrace: true, Pdeathsig: unix.SIGKILL,
+			Cloneflags: unix.CLONE_NEWUSER | unix.CLONE_NEWNS, UidMappings: users, GidMappings: groups, Ptrace: true, Pdeathsig: unix.SIGKILL,
 		}})
 		if err != nil {
 			return fmt.Errorf("create a user namespace: %w", err)
@@ -38,23 +36,11 @@ func inUserNamespace(owner uint32, f func(pid int) error) error {
 	})
 }
 
-// MapIDs has a detached mount show the host's ids from 0 on as those of the container whose root is owner.
-func MapIDs(tree int, owner uint32) error {
-	return inUserNamespace(owner, func(pid int) error {
-		ns, err := os.Open(fmt.Sprintf("/proc/%d/ns/user", pid))
-		if err != nil {
-			return err
-		}
-		defer ns.Close()
-		return unix.MountSetattr(tree, "", unix.AT_EMPTY_PATH, &unix.MountAttr{Attr_set: unix.MOUNT_ATTR_IDMAP, Userns_fd: uint64(ns.Fd())})
-	})
-}
-
 // MountLocked is [Mount] for sources that are mounts, whose flags the container must not change: the kernel locks them in the copy that it
 // makes for another user namespace.
 func MountLocked(pid int, owner uint32, binds ...Bind) error {
 	var d *Detached
-	err := inUserNamespace(owner, func(helper int) error {
+	err := inUserNamespace(containerIDs(owner), containerIDs(owner), func(helper int) error {
 		return inMountNamespace(helper, func() (err error) {
 			d, err = Detach(binds...)
 			return err

@@ -83,8 +83,8 @@ func (d directory) open(ctx context.Context, idBase uint32) (_ *os.File, err err
 		return nil, &os.PathError{Op: "open_tree", Path: d.origin(), Err: err}
 	}
 	tree := os.NewFile(uintptr(fd), d.origin())
-	if err = unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err == nil && d.bind.Source != "" && !d.bind.NoIDMap && idBase != 0 {
-		if err = guest.MapIDs(fd, idBase); err == unix.EINVAL {
+	if err = unix.MountSetattr(fd, "", unix.AT_EMPTY_PATH, &attr); err == nil && d.bind.Source != "" && !d.bind.NoIDMap && (idBase != 0 || d.bind.IDRanges != "") {
+		if err = guest.MapIDs(fd, idBase, d.bind.IDRanges); err == unix.EINVAL {
 			err = errors.New("its file system has no id-mapped mounts; add idmap=no, and give its files to the container's ids")
 		}
 	}
