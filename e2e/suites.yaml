@@ -502,7 +502,7 @@ suites:
     minutes: 4
     load: waits
     packages: [./e2e/switching]
-    tests: [TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
+    tests: [TestGuestOfLXCSeesTheSame, TestGuestOfIncusSeesTheSame, TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
     needs: [lab, lxc, incus, debian-12-systemd, debian-postgres]
     guards: [internal/frontend/importer, internal/frontend/foreign, internal/frontend/openvz, cmd/vzctl-cluster/internal/origin, docs/switching.md, scripts/incus.sh]
 

@@ -27,7 +27,7 @@ func TestImportVzdump(t *testing.T) {
 		{`vzctl-cluster import vzdump-lxc-501-*`, 4, `exists already.*--as; nothing was changed$`},
 		{`vzctl-cluster import vzdump-lxc-501-* --as copy`, 4, `mac bc:24:11:00:00:01: container .*--new-mac`},
 		{`vzctl-cluster import vzdump-lxc-501-* --as copy --new-mac`, 4, `10.77.1.40/16: container .*shop.* has this address.*nothing was changed$`},
-		{`vzctl-cluster import vzdump-lxc-501-* --as copy --new-mac --ipadd 10.77.1.41 --init /nothing`, 4, `/nothing.*nothing was imported$`},
+		{`vzctl-cluster import vzdump-lxc-501-* --as copy --new-mac --ipadd 10.77.1.41 --init /nothing`, 4, `/nothing.*nothing was changed$`},
 		{`head -c 500000 vzdump-lxc-501-* | vzctl-cluster import - --as copy`, 2, `incomplete`},
 		{`head -c 5000 /dev/zero | tr '\0' x >junk; vzctl-cluster import junk`, 2, `not a tar archive`},
 		{`vzctl-cluster import $TEMPLATES/busybox.tar`, 2, `without the configuration.*--conf`},
@@ -35,7 +35,8 @@ func TestImportVzdump(t *testing.T) {
 		{`vzctl-cluster destroy shop --force`, 4, `protect`},
 		{`vzctl-cluster set shop --protect no && vzctl-cluster destroy shop --force`, 0, `gone`},
 
-		{`head -c 80M /dev/urandom >root/srv/data/large && vzctl-cluster import root --conf pct.conf`, 4, `volume mp0.*do not fit into its size of 64 MiB.*nothing was imported$`},
+		{`head -c 80M /dev/urandom >root/srv/data/large && vzctl-cluster import root --conf pct.conf --dry-run`, 0, `mp0=.*so it gets 112M.*would be imported`},
+		{`vzctl-cluster import root --conf pct.conf --volume mp0,size=64M`, 4, `volume mp0.*do not fit into its size of 64 MiB.*nothing was changed$`},
 		{`rm -r root/srv/data/* && sed -i 's/backup=1,//; /^protection/d' pct.conf && ` + vzdump + `vzdump vzdump-lxc-100-x.tar.zst && vzctl-cluster import vzdump-lxc-100-*`, 2, `lacks the files of the volume at /srv/data`},
 		{`vzctl-cluster import vzdump-lxc-100-* --allow-empty /srv/data --no-start -j`, 0, `"name": "shop".*"state": "stopped".*"format": "proxmox".*"parameter": "CTID"`},
 		{`vzctl-cluster destroy shop`, 0, `gone`},

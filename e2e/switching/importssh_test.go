@@ -3,6 +3,7 @@ package switching
 import (
 	"bytes"
 	"context"
+	"os"
 	"os/exec"
 	"testing"
 
@@ -17,7 +18,7 @@ func oldHost(t *testing.T, kind string) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	var log bytes.Buffer
-	cmd, err := c.Lab.Command(context.Background(), "n2", "unshare", "-m", "testdata/oldhost.sh", kind, harness.Cache(), keys)
+	cmd, err := c.Lab.Command(context.Background(), "n2", "unshare", "-m", "testdata/oldhost.sh", kind, harness.Cache(), keys, os.Getenv("NAS"))
 	if err == nil {
 		cmd.Stdout, cmd.Stderr = &log, &log
 		err = cmd.Start()
@@ -123,7 +124,7 @@ const (
 	wantWeb   = `It works.*RUNNING\nlxc.start.auto = 1$`
 	killSSH   = `vzlab exec client -- sh -c 'kill $(cat /run/ssh.pid)'`
 	holdLast  = `old 'echo "lxc.hook.post-stop = /bin/touch /vz/old/signals/hold" >>/vz/old/lxc/web/config; lxc-stop -k -n web; lxc-start -d -n web'`
-	letGo     = `old 'rm -f /vz/old/signals/*'`
+	letGo     = `old 'rm -rf /vz/old/signals/*'`
 	startsWeb = `old 'mkct web busybox 52 && lxc-start -d -n web'`
 )
 
@@ -136,12 +137,13 @@ func TestFailedImportLeavesTheOriginalRunning(t *testing.T) {
 		{`old 'mkct twin busybox 53 && lxc-start -d -n twin' && ` + from + `web --ipadd 10.77.1.53/16`, 4, `10.77.1.53: it is in use.*nothing was changed$`},
 		{`old 'touch /vz/old/lxc/web/rootfs/secret; chmod 600 /vz/old/lxc/web/rootfs/secret' && ` + from + `web`, 4, `secret.*Permission denied.*nothing was imported; the original was not stopped$`},
 		{`old 'rm /vz/old/lxc/web/rootfs/secret' && ` + from + `web --diskspace 1M`, 4, `do not fit.*nothing was imported; the original (was not stopped|runs again)$`},
-		{from + `web --init /nothing`, 4, `/nothing.*nothing was imported; the original runs again$`},
+		{from + `web --init /nothing --dry-run`, 4, `/nothing.*nothing was changed$`},
+		{from + `web --init /nothing`, 4, `/nothing.*nothing was imported; the original was not stopped$`},
 		{from + `web --init '/bin/sleep 0'`, 4, `nothing was imported; the original runs again$`},
 		{from + `web --bind /vz/absent:/mnt`, 4, `/vz/absent.*(nothing was changed|the original was not stopped)$`},
 		{webRuns, 0, wantWeb},
 
-		{`old 'touch /vz/old/signals/hold'; ` + lose(killSSH), 5, `ssh connection failed.*nothing was imported; the original was not stopped$`},
+		{`old 'touch /vz/old/signals/hold /vz/old/signals/later'; ` + lose(killSSH), 5, `ssh connection failed.*nothing was imported; the original was not stopped$`},
 		{holdLast + ` && ` + letGo, 0, `^$`},
 		{lose(killSSH), 5, `stopping the original.*ssh connection failed.*nothing was imported; n2 starts the original again`},
 		{webRuns, 0, wantWeb},
@@ -160,7 +162,7 @@ func TestImportPrivilegedOverSSH(t *testing.T) {
 		{`old 'mkdir /vz/old/media && echo film >/vz/old/media/a && mkct raw busybox 55 "lxc.signal.halt = SIGWINCH" "lxc.mount.entry = /vz/old/media media none bind,ro,create=dir 0 0" &&
 			cd /vz/old/lxc/raw && sed -i /idmap/d config && chown -hR 0:0 rootfs && mknod rootfs/disk b 8 0 && ln rootfs/disk rootfs/disk2 &&
 			setfattr -n user.note -v kept rootfs/www && setfacl -m u:77:r rootfs/www/index.html && lxc-start -d -n raw'`, 0, `^$`},
-		{from + `raw --on n2 --stop-timeout 1s`, 0, `is privileged.*own /vz/old/media is mounted.*device node "/disk2?" is left out.*was killed.*is running on n2.*bind`},
+		{from + `raw --on n2 --stop-timeout 1s --grant privileged --grant bind=/vz/old/media:/media:ro`, 0, `own /vz/old/media is mounted.*is privileged.*device node "/disk2?" is left out.*was killed.*is running on n2.*bind`},
 		{`vzctl exec raw 'cat /proc/self/uid_map /media/a; ls /disk* 2>&1'; true`, 0, `^ +0 +0 +4294967295\nfilm\nls: .*No such`},
 		{`vzctl-cluster backup raw -o raw.tar.zst && tar -tvv --xattrs --xattrs-include='*' -f raw.tar.zst rootfs/www rootfs/media`, 0, `user.note.*system.posix_acl_access`},
 		{`vzctl-cluster destroy raw --force`, 0, `gone`},
@@ -195,17 +197,25 @@ func TestImportOverSilentConnection(t *testing.T) {
 	})
 }
 
+// setUpIncus begins a command for the old host, with which a template becomes the image "image". It lacks its closing quote.
+func setUpIncus(template string) string {
+	raw := "lxc.cgroup.relative = 1"
+	if template == "busybox" {
+		raw += "\nlxc.signal.halt = SIGUSR2"
+	}
+	return `old 'incus admin waitready && incus storage create default dir && incus profile device add default root disk path=/ pool=default &&
+		incus profile device add default eth0 nic nictype=bridged parent=vzbr0 && incus profile set default limits.memory=128MiB &&
+		incus profile set default raw.lxc="` + raw + `" &&
+		printf "architecture: x86_64\ncreation_date: 1\n" >metadata.yaml && tar cf meta.tar metadata.yaml && incus image import meta.tar /templates/` + template + `.tar --alias image`
+}
+
 func TestImportFromRealIncus(t *testing.T) {
 	oldHost(t, "incus")
 	// exec carries output and errors apart: their order holds only where the guest joins them.
 	const show = `vzctl exec shop 'hostname; stat -c %u:%g /own; cat /srv/data/db 2>&1; ip addr show eth0'; vzlist -H -o physpages.l,cpus shop`
 	play(t, []step{
-		{`old 'incus admin waitready && incus storage create default dir && incus profile device add default root disk path=/ pool=default &&
-			incus profile device add default eth0 nic nictype=bridged parent=vzbr0 && incus profile set default limits.memory=128MiB &&
-			incus profile set default raw.lxc="lxc.cgroup.relative = 1
-lxc.signal.halt = SIGUSR2" &&
-			printf "architecture: x86_64\ncreation_date: 1\n" >metadata.yaml && tar cf meta.tar metadata.yaml && incus image import meta.tar /templates/busybox.tar --alias busybox &&
-			incus launch busybox shop -c limits.cpu=1 -c boot.autostart=true && incus snapshot create shop early &&
+		{setUpIncus("busybox") + ` &&
+			incus launch image shop -c limits.cpu=1 -c boot.autostart=true && incus snapshot create shop early &&
 			incus storage volume create default data && incus storage volume attach default data shop /srv/data &&
 			incus exec shop -- sh -c "touch /own; chown 12:34 /own; echo row >/srv/data/db; ip addr add 10.77.1.54/16 dev eth0"' </dev/null`, 0, ``},
 		{`old 'incus config get shop volatile.eth0.hwaddr' >mac && old 'incus export -q shop shop.tar.gz && cat shop.tar.gz' >shop.tar.gz`, 0, `^$`},
@@ -218,6 +228,6 @@ lxc.signal.halt = SIGUSR2" &&
 		{`{ ` + show + `; } 2>&1 | sed "s/$(cat mac)/MAC/"`, 0, `^shop\n12:34\n.*No such file.*ether MAC .*10.77.1.54/16.* 32768 +1$`},
 		{`vzctl-cluster destroy shop --force`, 0, `gone`},
 		{from + `shop`, 4, `not running`},
-		{`old 'incus start shop' && ` + from + `shop --init /nothing`, 4, `the original runs again$`},
+		{`old 'incus start shop' && ` + from + `shop --init '/bin/sleep 0'`, 4, `the original runs again$`},
 	})
 }

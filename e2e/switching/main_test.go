@@ -2,6 +2,7 @@ package switching
 
 import (
 	"context"
+	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -24,21 +25,21 @@ func TestMain(m *testing.M) {
 		Lab:       lab.Config{Name: "switching", Masters: 1, Nodes: 2},
 		Templates: []string{"busybox", "debian-12-systemd"},
 		Run: func() (int, error) {
-			bin, err := harness.BinDir()
-			if err == nil {
-				env, err = c.Lab.Environ()
-			}
-			if err != nil {
+			var err error
+			if env, err = environ(c); err != nil {
 				return 1, err
 			}
-			data, err := filepath.Abs("testdata")
-			if err != nil {
-				return 1, err
-			}
-			env = append(env, "PATH="+bin+":"+data+"/bin:"+os.Getenv("PATH"), "DATA="+data, "TEMPLATES="+harness.TemplateDir(), "VZ_OPENVZ_DIR=etc")
 			return m.Run(), nil
 		},
 	}.Main(m, &c)
+}
+
+func environ(c *harness.Cluster) ([]string, error) {
+	bin, binErr := harness.BinDir()
+	data, dataErr := filepath.Abs("testdata")
+	env, err := c.Lab.Environ()
+	env = append(env, "PATH="+bin+":"+data+"/bin:"+os.Getenv("PATH"), "DATA="+data, "TEMPLATES="+harness.TemplateDir(), "VZ_OPENVZ_DIR=etc")
+	return env, errors.Join(binErr, dataErr, err)
 }
 
 // step is a line of the shell, its exit code, and a pattern for its output and errors. "..." before a line repeats it until it is right.

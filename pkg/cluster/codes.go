@@ -15,6 +15,7 @@ const (
 	CodeRefused          = "refused"
 	CodeRefusedForNow    = "refused-for-now"
 	CodeDenied           = "denied"
+	CodeNotGranted       = "not-granted"
 	CodeUnavailable      = "unavailable"
 	CodeUnknownOutcome   = "unknown-outcome"
 	CodePartial          = "partial"

@@ -163,5 +163,21 @@ await step("a Proxmox container is imported, after a dry run", async () => {
   assert.equal(await inside("701", "cat /origin"), "from Proxmox");
 });
 
+await step("an archive is privileged only when that is granted", async () => {
+  await destroy("moved");
+  await menu("Containers");
+  await press("Import");
+  await field("Archive").setInputFiles(scratch("vzdump-lxc-701-2026_01_01-00_00_00.tar.zst"));
+  await dialog.getByText("More options").click();
+  await field("Configuration file").fill("hostname: moved\nmemory: 64\nrootfs: local:1,size=1G");
+  await press("Import", dialog);
+  await sees("its root is the node's root", dialog);
+  await assert.rejects(cli("show", "moved"));
+  await field("Grant privileged").check();
+  await press("Import", dialog);
+  await sees("was created, and is running", dialog);
+  assert.equal((await show("moved")).spec.privileged, true);
+});
+
 await destroy("wiki", "wiki-copy", "wiki-file", "moved");
 await finish();

@@ -52,6 +52,7 @@ tar c -C root . | zstd -q >vzdump-lxc-801-x.tar.zst
 vz /imports -F 'options={"dry_run": true}' -F file=@vzdump-lxc-801-x.tar.zst | jq -e '.format == "proxmox" and any(.no_equivalent[]; .parameter == "hookscript")'
 refused NOT_FOUND '' /containers/801
 refused PERMISSION_DENIED '' /imports -F 'options={"spec": {"privileged": true}}' -F file=@vzdump-lxc-801-x.tar.zst
+refused PERMISSION_DENIED '' /imports -F 'options={"conf": "rootfs: x", "grant": ["privileged"]}' -F file=@vzdump-lxc-801-x.tar.zst
 vz /imports -F 'options={"spec": {"net": {"addresses": ["10.77.9.2/255.255.0.0"]}}}' -F file=@vzdump-lxc-801-x.tar.zst |
 	jq -e '.blockers == [] and (.container | .ctid == "801" and .state == "running" and .spec.net.addresses == ["10.77.9.2/16"] and .spec.tags == ["prod", "routes"])'
 in_guest pve 'ip address show eth0 | grep -q 10.77.9.2/16 && ! test -e /etc/vzdump'

@@ -1,6 +1,6 @@
 #!/bin/bash
-# oldhost.sh lxc|incus CACHE KEYS: runs the host that containers come from, with an ssh server at port 2222, in a mount namespace of its own
-# on a lab node. Its containers share that node's bridge.
+# oldhost.sh lxc|incus CACHE KEYS [DIR]: runs the host that containers come from, with an ssh server at port 2222, in a mount namespace of its own
+# on a lab node. Its containers share that node's bridge, and it has that node's DIR.
 set -euo pipefail
 here=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 kind=$1 cache=$2 key=$(cat "$3/key.pub") dir=/vz/old
@@ -15,8 +15,8 @@ if [[ $kind == incus ]]; then
 	mkdir -p $dir/root/{$dir/{bin,signals},templates,former}
 	mount --bind "$cache/templates" $dir/root/templates
 	mount --bind $dir/incus $dir/root/var/lib/incus
-	for d in /proc /sys /dev $dir/bin $dir/signals; do
-		mount --rbind "$d" "$dir/root$d"
+	for d in /proc /sys /dev $dir/bin $dir/signals ${4:+"$4"}; do
+		mount --mkdir --rbind "$d" "$dir/root$d"
 	done
 	cd $dir/root
 	pivot_root . former

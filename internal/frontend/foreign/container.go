@@ -4,7 +4,6 @@ package foreign
 
 import (
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"regexp"
@@ -32,15 +31,23 @@ const (
 type Container struct {
 	Format Format
 	Name   string // empty if it has none that is valid here
-	// Spec lacks the interfaces and volumes. [Container.Complete] adds them.
+	// Spec lacks the interfaces, volumes and bind mounts. [Container.Complete] adds them.
 	Spec      cluster.Spec
 	NICs      []NIC
 	Disks     []Disk
 	Foreign   []string // mount points whose files belong to the host
 	IDs       IDMap
-	Autostart bool // its host is told to start it at boot
-	Ephemeral bool // its host deletes it when it stops
+	Root      Setting // lxc.rootfs.path
+	Autostart bool    // its host is told to start it at boot
+	Ephemeral bool    // its host deletes it when it stops
 	Notes     []Note
+
+	Optional map[string]Setting // mount points and devices without which it starts too
+	Unmapped []cluster.Bind     // those for which it is not known which owners the guest saw
+
+	binds     []hostMount
+	templated bool // its host is yet to write its name into its files
+	running   bool // see Observe
 }
 
 // Setting is a line of a configuration.
@@ -56,14 +63,6 @@ type Note struct {
 	Reason string `json:"reason"`
 }
 
-// Disk is a file system of the container beside its root.
-type Disk struct {
-	Setting
-	Name, MountPoint string
-	Bytes            uint64 // 0: not limited
-	Backup           bool   // its host's backups hold its files
-}
-
 var (
 	yamlRE = regexp.MustCompile(`(?m)^(container|instance|config|devices|expanded_config):\s*(\{\})?\s*(#.*)?$`)
 	pctRE  = regexp.MustCompile(`(?m)^[ \t]*rootfs[ \t]*:`)
@@ -77,7 +76,7 @@ func Parse(raw []byte) (*Container, error) {
 		return nil, err
 	}
 	text = cli.ToUTF8(text)
-	c := &Container{Spec: cluster.Spec{Unlimited: cluster.Unlimited{CPU: true, Memory: true, Disk: true}}}
+	c := &Container{Optional: map[string]Setting{}, Spec: cluster.Spec{Unlimited: cluster.Unlimited{CPU: true, Memory: true, Disk: true}}}
 	var parse func(string) error
 	switch {
 	case yamlRE.MatchString(text):
@@ -101,8 +100,10 @@ func (c *Container) Note(s Setting, format string, args ...any) {
 	c.Notes = append(c.Notes, Note{s, fmt.Sprintf(format, args...)})
 }
 
-// unknown is the reason for most settings.
-const unknown = "not imported"
+// amend adds to the last note.
+func (c *Container) amend(format string, args ...any) {
+	c.Notes[len(c.Notes)-1].Reason += fmt.Sprintf(format, args...)
+}
 
 // invalid is the error for a setting that its own program would not take either.
 func (s Setting) invalid(err error) error {
@@ -193,58 +194,17 @@ func (c *Container) setHostname(s Setting) {
 }
 
 func (c *Container) setArchitecture(s Setting) error {
-	if !slices.Contains([]string{"amd64", "x86_64", "linux64", "i386", "i686", "x86", "linux32", ""}, s.Value) {
+	if slices.Contains([]string{"i386", "i686", "x86", "linux32"}, s.Value) {
+		c.Note(s, "its programs run, but uname names x86_64")
+	} else if !slices.Contains([]string{"amd64", "x86_64", "linux64", ""}, s.Value) {
 		return errors.New("nodes run only x86 programs")
 	}
 	return nil
 }
 
-// addBind mounts the directory of the same name on the node.
-func (c *Container) addBind(s Setting, b cluster.Bind) {
-	c.Foreign = append(c.Foreign, b.MountPoint)
-	if strings.HasPrefix(b.MountPoint, "/dev/") {
-		c.addDevice(s, b.Source, b.MountPoint)
-	} else if c.set(s, func(spec *cluster.Spec) { spec.Binds = append(spec.Binds, b) }) {
-		c.Note(s, "its files are not copied: the node's own %s is mounted; --bind-del %s leaves it out", b.Source, b.MountPoint)
-	}
-}
-
-func (c *Container) addDevice(s Setting, onHost, inGuest string) {
-	device, _ := cluster.ParseDevice(onHost) // set reports what is wrong with it
-	switch {
-	case onHost != inGuest:
-		c.Note(s, "a device has the same path here as on its node; give --device")
-	case slices.Contains(c.Spec.Devices, device):
-	case c.set(s, func(spec *cluster.Spec) { spec.Devices = append(spec.Devices, device) }) && cluster.IsHostDevice(device):
-		c.Note(s, "it gets the node's own %s; --device-del %[1]s leaves it out", device)
-	}
-}
-
-// Complete adds the interfaces and volumes to the spec. used is what all files take: it sizes what has no limit.
-func (c *Container) Complete(used uint64, choose ChooseNetwork) error {
-	room := max(cluster.DefaultDisk, (2*used)>>30<<30+1<<30)
-	c.Spec.Resources.DiskBytes = cmp.Or(c.Spec.Resources.DiskBytes, room)
-	slices.SortStableFunc(c.Disks, func(a, b Disk) int { return cmp.Compare(len(a.MountPoint), len(b.MountPoint)) })
-	for _, d := range c.Disks {
-		// Only Proxmox has a switch for each volume. Incus leaves all of them out, and has backups of their own for them.
-		v := cluster.Volume{Name: validName(d.Name), MountPoint: d.MountPoint, Bytes: cmp.Or(d.Bytes, room), NoBackup: c.Format == Proxmox && !d.Backup}
-		if c.set(d.Setting, func(s *cluster.Spec) { s.Volumes = append(s.Volumes, v) }) {
-			if d.Bytes == 0 {
-				c.Note(d.Setting, "a volume has a size here; it gets %s", cluster.FormatSize(room))
-			}
-			continue
-		}
-		c.Notes[len(c.Notes)-1].Reason += "; its files go into the file system above it"
-		if i := slices.IndexFunc(c.Spec.Volumes, func(o cluster.Volume) bool { return Within(v.MountPoint, o.MountPoint) }); i >= 0 {
-			c.Spec.Volumes[i].Bytes += v.Bytes
-		} else {
-			c.Spec.Resources.DiskBytes += v.Bytes
-		}
-	}
+// Complete adds the interfaces, volumes and bind mounts to the spec. used sizes the file systems.
+func (c *Container) Complete(used Usage, choose ChooseNetwork) error {
+	c.addVolumes(used)
+	c.addBinds()
 	return c.addInterfaces(choose)
-}
-
-// Within tells whether the clean path p is dir or lies in it.
-func Within(p, dir string) bool {
-	return p == dir || strings.HasPrefix(p, strings.TrimSuffix(dir, "/")+"/")
 }

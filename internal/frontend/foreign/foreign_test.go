@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"encoding/json"
+	"fmt"
 	"os"
 	"reflect"
 	"regexp"
@@ -20,7 +21,7 @@ func translate(text string) (*Container, error) {
 	if err != nil {
 		return nil, err
 	}
-	return c, c.Complete(0, func(n, _ NIC) (string, error) { return validName(n.Link()), nil })
+	return c, c.Complete(nil, func(n, _ NIC) (string, error) { return validName(n.Link()), nil })
 }
 
 func sample(t testing.TB, name string) string {
@@ -44,15 +45,16 @@ var samples = []struct{ file, name, spec, notes string }{
 	{"pct.conf", "shop", `{"template":"proxmox","hostname":"Shop.example.test","description":"Shop: café","onboot":true,"bootorder":9997,"nesting":true,
 		"resources":{"cpu_milli":2000,"memory_bytes":2147483648,"disk_bytes":4294967296},"swap_bytes":536870912,"cpuunits":2000,"cpulimit":150,
 		"net":{"network":"vmbr0","mac":"bc:24:11:00:00:01","addresses":["192.0.2.10/24","2001:db8::10/64"],"gateway":"192.0.2.1","rate":104857600,
+			"routes":["::/0,via=2001:db8::1"],
 			"nameserver":["192.0.2.53","192.0.2.54"],"search":["example.test"],
 			"interfaces":[{"name":"eth1","network":"vmbr1-20","mac":"bc:24:11:00:00:02","addresses":["dhcp"]}]},
-		"volumes":[{"name":"mp0","mp":"/srv/data","size":9663676416}],"binds":[{"source":"/tank/media","mp":"/media","read_only":true}],
+		"volumes":[{"name":"mp0","mp":"/srv/data","size":9663676416}],"binds":[{"source":"/tank/media","mp":"/media","read_only":true,"id_ranges":"100000"}],
 		"devices":["/dev/ttyUSB0","fuse","tun"]}`,
-		"dev0, dev0 mode, features keyctl, hostname, mp1, mp2, net0 firewall, net0 gateway, net1, section, startup up"},
+		"dev0, dev0 mode, features keyctl, hostname, mp1, mp2, net0 firewall, net1, section, startup up"},
 	{"lxc.conf", "web", `{"template":"lxc","hostname":"web","onboot":true,"nesting":true,"cpulimit":50,"unlimited":{"diskspace":true},
 		"resources":{"cpu_milli":3000,"memory_bytes":1073741824,"disk_bytes":2147483648},
 		"net":{"network":"lxcbr0","mac":"00:16:3e:00:00:01","addresses":["192.0.2.10/24"],"gateway":"192.0.2.1"},
-		"binds":[{"source":"/srv/my files","mp":"/srv/files"}]}`,
+		"binds":[{"source":"/srv/my files","mp":"/srv/files","id_ranges":"100000"}]}`,
 		"lxc.cgroup2.cpuset.cpus, lxc.include, lxc.mount.entry"},
 	{"backup.yaml", "shop", `{"template":"incus","hostname":"shop","description":"café","onboot":true,"nesting":true,"cpulimit":25,
 		"resources":{"cpu_milli":2000,"memory_bytes":2000000000,"disk_bytes":10737418240},
@@ -128,20 +130,10 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-func TestObserveCompletesInterfaces(t *testing.T) {
-	c := &Container{NICs: []NIC{{Name: "eth0"}, {Name: "eth1", Addresses: []string{"10.0.0.5"}}, {Name: "eth2", Addresses: []string{"dhcp"}}}}
-	c.Observe([]NIC{
-		{Name: "eth0", MAC: "a", Addresses: []string{"192.0.2.5/24"}, Gateways: []string{"192.0.2.1"}},
-		{Name: "eth1", MAC: "b", Addresses: []string{"10.0.0.5/8", "10.0.0.6/8"}},
-		{Name: "eth2", MAC: "c", Addresses: []string{"172.16.0.9/16"}, Gateways: []string{"172.16.0.1"}},
-		{Name: "docker0", MAC: "d", Addresses: []string{"172.17.0.1/16"}},
-	})
-	var got []string
-	for _, n := range c.NICs {
-		got = append(got, strings.Join(slices.Concat([]string{n.MAC}, n.Addresses, n.Gateways), " "))
-	}
-	if want := []string{"a 192.0.2.5/24 192.0.2.1", "b 10.0.0.5/8 10.0.0.6/8", "c dhcp"}; !slices.Equal(got, want) || noted(c) != "interface" {
-		t.Errorf("%q, notes: %s", got, noted(c))
+func TestWhatProxmoxTakes(t *testing.T) {
+	c, err := translate("rootfs: x\ncpulimit: 0.3333\nlxc.mount.entry: /a a none bind\nlxc.mount.entry:\nlxc.environment.runtime: PASSWORD=hunter2\nnet0: name=eth0,rate=0.1234\n")
+	if err != nil || c.Spec.CPULimit != 34 || c.Spec.Binds != nil || c.Spec.Net.Rate != 1035155 || strings.Contains(fmt.Sprint(c.Notes), "hunter2") {
+		t.Errorf("%+v, %v", c, err)
 	}
 }
 

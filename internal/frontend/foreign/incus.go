@@ -38,7 +38,7 @@ func (c *Container) parseIncus(text string) error {
 		return fmt.Errorf("%.300s; give the output of 'incus config show --expanded' with --conf", err)
 	}
 	in := cmp.Or(file.Container, file.Instance, &file.Shown)
-	if in.ExpandedConfig != nil {
+	if in.ExpandedConfig != nil || in.ExpandedDevices != nil {
 		in.Config, in.Devices = in.ExpandedConfig, in.ExpandedDevices
 	}
 	count := len(in.Config)
@@ -48,10 +48,8 @@ func (c *Container) parseIncus(text string) error {
 	switch {
 	case count > maxSettings:
 		return errTooManySettings
-	case in.Type == "virtual-machine" || in.Config["volatile.vsock_id"] != "":
+	case in.Type == "virtual-machine":
 		return errors.New("it is a virtual machine; only containers can be imported")
-	case in.Config["volatile.container.oci"] == "true":
-		return errors.New("it is an application container; only system containers can be imported")
 	case !slices.ContainsFunc(slices.Collect(maps.Values(in.Devices)), func(d map[string]string) bool { return d["path"] == "/" }):
 		return errors.New("it has no root disk, so its profiles are missing; give the output of 'incus config show --expanded' with --conf")
 	}
@@ -63,7 +61,8 @@ func (c *Container) parseIncus(text string) error {
 		c.SetName(Setting{Parameter: "name", Value: in.Name})
 		c.setHostname(Setting{Parameter: "name", Value: in.Name})
 	}
-	c.Ephemeral, c.Spec.OnBoot, c.Spec.Privileged = in.Ephemeral, true, isTrue(in.Config["security.privileged"])
+	c.setEphemeral(Setting{Parameter: "ephemeral", Value: strconv.FormatBool(in.Ephemeral)})
+	c.Spec.OnBoot, c.Spec.Privileged = true, isTrue(in.Config["security.privileged"])
 	c.set(Setting{Parameter: "description", Value: in.Description}, func(s *cluster.Spec) { s.Description = in.Description })
 	for _, key := range slices.Sorted(maps.Keys(in.Config)) {
 		if s := (Setting{Parameter: key, Value: strings.TrimSpace(in.Config[key])}); s.Value != "" {
@@ -104,9 +103,18 @@ func quantity(v string) (uint64, error) {
 
 var allowanceRE = regexp.MustCompile(`^([0-9]+)ms/([0-9]+)ms$`)
 
-func (c *Container) incusSetting(s Setting) error {
+var interfaceKeyRE = regexp.MustCompile(`^volatile\..+\.(hwaddr|name)$`)
+
+func (c *Container) incusSetting(s Setting) (err error) {
 	switch key := s.Parameter; {
-	case strings.HasPrefix(key, "volatile."), strings.HasPrefix(key, "image."), key == "security.privileged":
+	case key == "security.privileged", interfaceKeyRE.MatchString(key): // these are read elsewhere
+	case key == "volatile.idmap.current", key == "volatile.idmap.next": // in this order; one that has never run has only the second
+		if c.IDs == nil {
+			c.IDs, err = incusIDs(s.Value)
+		}
+		return err
+	case key == "volatile.apply_template":
+		c.templated = true
 	case key == "limits.memory" && strings.HasSuffix(s.Value, "%"):
 		c.Note(s, "a share of its host's memory; give --ram")
 	case key == "limits.memory":
@@ -132,11 +140,8 @@ func (c *Container) incusSetting(s Setting) error {
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.Nesting = on })
 	case key == "security.protection.delete":
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.Protect = on })
-	case strings.HasPrefix(key, "cloud-init."), strings.HasPrefix(key, "user."), strings.HasPrefix(key, "environment."):
-		s.Value = "..." // it may be long, or secret
-		c.Note(s, unknown)
 	default:
-		c.Note(s, unknown)
+		return c.byTable("incus", key, s)
 	}
 	return nil
 }
@@ -147,27 +152,29 @@ func (c *Container) incusDevice(name string, device, config map[string]string) (
 		delete(left, key)
 		return device[key]
 	}
-	switch take("type") {
-	case "none":
+	kind := take("type")
+	switch kind {
 	case "disk":
 		err = c.incusDisk(s, name, take)
 	case "nic":
 		err = c.incusInterface(s, name, take, config)
 	case "unix-char", "unix-block":
 		source, inGuest := take("source"), take("path")
-		c.addDevice(s, cmp.Or(source, inGuest), cmp.Or(inGuest, source))
+		c.addDevice(s, cmp.Or(source, inGuest), cmp.Or(inGuest, source), isOptional(take))
+		kind = "unix"
 	default:
-		c.Note(s, "devices of this type are not imported")
-		return nil
+		return c.byTable("incus device", kind, s)
 	}
 	for _, key := range slices.Sorted(maps.Keys(left)) {
-		c.Note(Setting{Parameter: s.Parameter + " " + key, Value: left[key]}, unknown)
+		err = cmp.Or(err, c.byTable("incus "+kind, key, Setting{Parameter: s.Parameter + " " + key, Value: left[key]}))
 	}
 	if err != nil {
 		return s.invalid(err)
 	}
 	return nil
 }
+
+func isOptional(take func(string) string) bool { return !isTrue(cmp.Or(take("required"), "true")) }
 
 func (c *Container) incusDisk(s Setting, name string, take func(string) string) (err error) {
 	d, pool, source := Disk{Setting: s, Name: name, MountPoint: path.Clean("/" + take("path"))}, take("pool"), take("source")
@@ -176,13 +183,21 @@ func (c *Container) incusDisk(s Setting, name string, take func(string) string) 
 			return err
 		}
 	}
+	m := hostMount{Setting: s, Bind: cluster.Bind{Source: path.Clean(source), MountPoint: d.MountPoint, ReadOnly: isTrue(take("readonly"))}, optional: isOptional(take)}
+	if isTrue(take("shift")) {
+		m.own = shiftedBy(0)
+	}
 	switch {
 	case d.MountPoint == "/":
 		c.set(s, func(spec *cluster.Spec) { setDisk(spec, d.Bytes) })
-	case pool != "" || strings.HasPrefix(source, "/dev/"):
+	case pool != "" || strings.HasPrefix(source, "/dev/") || strings.HasPrefix(source, "ceph:"):
 		c.Disks = append(c.Disks, d)
 	default:
-		c.addBind(s, cluster.Bind{Source: path.Clean(source), MountPoint: d.MountPoint, ReadOnly: isTrue(take("readonly"))})
+		c.addBind(m)
+		return nil
+	}
+	if m.ReadOnly {
+		c.Note(Setting{Parameter: s.Parameter + " readonly", Value: "true"}, "volumes are writable")
 	}
 	return nil
 }

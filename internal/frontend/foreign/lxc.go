@@ -15,7 +15,14 @@ import (
 )
 
 // oldKeys are the names before LXC 3.
-var oldKeys = map[string]string{"lxc.utsname": "lxc.uts.name", "lxc.id_map": "lxc.idmap", "lxc.rootfs": "lxc.rootfs.path", "lxc.init_cmd": "lxc.init.cmd"}
+var oldKeys = map[string]string{
+	"lxc.utsname": "lxc.uts.name", "lxc.id_map": "lxc.idmap", "lxc.rootfs": "lxc.rootfs.path", "lxc.mount": "lxc.mount.fstab",
+	"lxc.init_cmd": "lxc.init.cmd", "lxc.init_uid": "lxc.init.uid", "lxc.init_gid": "lxc.init.gid",
+	"lxc.aa_profile": "lxc.apparmor.profile", "lxc.aa_allow_incomplete": "lxc.apparmor.allow_incomplete", "lxc.se_context": "lxc.selinux.context",
+	"lxc.seccomp": "lxc.seccomp.profile", "lxc.console": "lxc.console.path", "lxc.devttydir": "lxc.tty.dir", "lxc.tty": "lxc.tty.max", "lxc.pts": "lxc.pty.max",
+	"lxc.haltsignal": "lxc.signal.halt", "lxc.rebootsignal": "lxc.signal.reboot", "lxc.stopsignal": "lxc.signal.stop",
+	"lxc.loglevel": "lxc.log.level", "lxc.logfile": "lxc.log.file", "ipv4": "ipv4.address", "ipv6": "ipv6.address",
+}
 
 var netKeyRE = regexp.MustCompile(`^lxc\.net(?:work)?(?:\.([0-9]+))?\.([a-z].*)$`)
 
@@ -33,6 +40,16 @@ func settingOf(key, value string, line int) Setting {
 	return Setting{key, value, line}
 }
 
+// withRaw adds a setting of LXC. One without a value clears the earlier ones.
+func withRaw(settings []Setting, s Setting) []Setting {
+	if s.Value != "" {
+		return append(settings, s)
+	}
+	return slices.DeleteFunc(settings, func(o Setting) bool {
+		return o.Parameter == s.Parameter || strings.HasPrefix(o.Parameter, s.Parameter+".")
+	})
+}
+
 // parseLXC reads the file that lxc.container.conf(5) describes.
 func (c *Container) parseLXC(text string) error {
 	var settings []Setting
@@ -45,17 +62,13 @@ func (c *Container) parseLXC(text string) error {
 		if !ok {
 			return fmt.Errorf("line %d: %.40q is not KEY = VALUE; remove it, or put # before it", number, line)
 		}
-		s := settingOf(key, value, number)
-		if s.Value == "" { // it clears the earlier ones
-			settings = slices.DeleteFunc(settings, func(o Setting) bool {
-				return o.Parameter == s.Parameter || strings.HasPrefix(o.Parameter, s.Parameter+".")
-			})
-		} else if settings = append(settings, s); len(settings) > maxSettings {
+		if settings = withRaw(settings, settingOf(key, value, number)); len(settings) > maxSettings {
 			return errTooManySettings
 		}
 	}
 	c.Spec.Privileged = true
-	slices.SortStableFunc(settings, func(a, b Setting) int { return rank(a, "lxc.idmap", "lxc.id_map") - rank(b, "lxc.idmap", "lxc.id_map") })
+	first := []string{"lxc.idmap", "lxc.id_map", "lxc.rootfs.path", "lxc.rootfs"} // others depend on these
+	slices.SortStableFunc(settings, func(a, b Setting) int { return rank(a, first...) - rank(b, first...) })
 	var numbers []string // of c.NICs
 	for _, s := range settings {
 		var err error
@@ -82,7 +95,7 @@ func (c *Container) parseLXC(text string) error {
 }
 
 func (c *Container) lxcInterface(n *NIC, key string, s Setting) error {
-	switch key {
+	switch key = cmp.Or(oldKeys[key], key); key {
 	case "type":
 		if n.Value = s.Value; s.Value != "veth" && s.Value != "empty" {
 			c.Note(s, "every interface is a veth here")
@@ -97,7 +110,7 @@ func (c *Container) lxcInterface(n *NIC, key string, s Setting) error {
 		}
 	case "vlan.id", "veth.vlan.id":
 		return n.setVLAN(s.Value)
-	case "ipv4", "ipv6", "ipv4.address", "ipv6.address":
+	case "ipv4.address", "ipv6.address":
 		fields := append(strings.Fields(s.Value), "", "") // the second is the broadcast address
 		if strings.HasPrefix(fields[1], "255.") && !strings.Contains(fields[0], "/") {
 			fields[0] += "/" + fields[1]
@@ -108,9 +121,8 @@ func (c *Container) lxcInterface(n *NIC, key string, s Setting) error {
 			return n.addGateway(s.Value)
 		}
 		c.Note(s, "it gets the gateway of its network")
-	case "flags":
 	default:
-		c.Note(s, unknown)
+		return c.byTable("lxc net", key, s)
 	}
 	return nil
 }
@@ -149,7 +161,7 @@ func (c *Container) lxcSetting(s Setting) error {
 		c.setHostname(s)
 	case "lxc.idmap":
 		c.Spec.Privileged = false
-		return c.IDs.add(s.Value)
+		return c.IDs.add(strings.Fields(s.Value)...)
 	case "lxc.include":
 		if m := stockIncludeRE.FindStringSubmatch(s.Value); m == nil {
 			c.Note(s, "included files are not read; give their settings as parameters")
@@ -162,7 +174,7 @@ func (c *Container) lxcSetting(s Setting) error {
 		c.Autostart = isTrue(s.Value)
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.OnBoot = on })
 	case "lxc.ephemeral":
-		c.Ephemeral = isTrue(s.Value)
+		c.setEphemeral(s)
 	case "lxc.mount.entry":
 		return c.lxcMount(s)
 	case "lxc.cgroup2.memory.max", "lxc.cgroup.memory.limit_in_bytes":
@@ -182,15 +194,22 @@ func (c *Container) lxcSetting(s Setting) error {
 		return c.setNumber(s, limit(cli.ParseCount), func(spec *cluster.Spec, n uint64) { spec.NumProc = cmp.Or(n, cluster.MaxNumProc) })
 	case "lxc.cgroup2.cpuset.cpus", "lxc.cgroup.cpuset.cpus":
 		return c.setCPUSet(s)
-	case "lxc.rootfs.path", "lxc.rootfs.backend", "lxc.mount.auto": // the node provides these
-	default:
-		if strings.HasPrefix(key, "lxc.hook.") {
-			c.Note(s, "hooks are not run")
-		} else {
-			c.Note(s, unknown)
+	case "lxc.rootfs.path":
+		c.Root = s
+	case "lxc.mount.auto":
+		if strings.Contains(s.Value, ":rw") || strings.Contains(s.Value, "-full") {
+			c.Note(s, "a container can write only to its own parts of /proc and /sys")
 		}
+	default:
+		return c.byTable("lxc", key, s)
 	}
 	return nil
+}
+
+func (c *Container) setEphemeral(s Setting) {
+	if c.Ephemeral = isTrue(s.Value); c.Ephemeral {
+		c.Note(s, "a container is kept when it stops")
+	}
 }
 
 func (c *Container) setInit(s Setting) {
@@ -229,19 +248,57 @@ func (c *Container) lxcMount(s Setting) error {
 		return errors.New("not SOURCE TARGET TYPE OPTIONS")
 	}
 	source, target, options := UnescapeMount(fields[0]), UnescapeMount(fields[1]), strings.Split(fields[3], ",")
-	if _, rest, ok := strings.Cut(target, "/rootfs/"); ok && path.IsAbs(target) {
+	has := func(any ...string) bool {
+		return slices.ContainsFunc(options, func(o string) bool { return slices.Contains(any, o) })
+	}
+	if path.IsAbs(target) {
+		root := strings.TrimSuffix(c.Root.Value[strings.LastIndex(c.Root.Value, ":")+1:], "/")
+		rest, inside := strings.CutPrefix(target, root+"/")
+		if root == "" || !inside {
+			_, rest, inside = strings.Cut(target, "/rootfs/")
+		}
+		if !inside {
+			c.Note(s, "LXC ignores a mount point that is not in the container's root, and so does the import")
+			return nil
+		}
 		target = rest
 	}
 	target = path.Clean("/" + target)
+	m := hostMount{Setting: s, Bind: cluster.Bind{Source: path.Clean(source), MountPoint: target}, optional: has("optional")}
+	var others []string
+	for _, o := range options {
+		switch key, value, _ := strings.Cut(o, "="); key {
+		case "ro", "rw":
+			m.ReadOnly = key == "ro"
+		case "idmap":
+			m.own, m.unknown = shiftedBy(0), value != "container"
+		case "bind", "optional", "create", "defaults", "nodev", "relatime", "private", "rprivate":
+		case "rbind":
+			others = append(others, "the mounts below it")
+		default:
+			others = append(others, o)
+		}
+	}
+	inDev := Within(target, "/dev")
 	switch {
 	case source == "/dev/net" && target == source: // the usual way to give it tun
-		c.addDevice(s, "/dev/net/tun", "/dev/net/tun")
-	case target == "/", Within(target, "/dev") && slices.Contains(options, "create=dir"):
-		c.Note(s, unknown)
-	case slices.Contains(options, "bind") || slices.Contains(options, "rbind"):
-		c.addBind(s, cluster.Bind{Source: path.Clean(source), MountPoint: target, ReadOnly: slices.Contains(options, "ro")})
+		c.addDevice(s, "/dev/net/tun", "/dev/net/tun", m.optional)
+	case target == "/", inDev && has("create=dir"):
+		c.Note(s, "the node provides the root and /dev; --device passes in single devices")
+	case has("relative"), has("create=file") && !inDev:
+		c.Foreign = append(c.Foreign, target)
+		c.Note(s, "only directories of the node can be mounted"+leftOut, target)
+	case has("bind", "rbind"):
+		if c.addBind(m); len(others) > 0 && !inDev {
+			c.Note(s, "it is mounted without %s", strings.Join(others, ", "))
+		}
+		if m.ReadOnly && inDev {
+			c.Note(s, "the guest can write to a device")
+		}
 	case strings.HasPrefix(source, "/dev/"):
-		c.Disks = append(c.Disks, Disk{Setting: s, Name: target, MountPoint: target})
+		if c.Disks = append(c.Disks, Disk{Setting: s, Name: target, MountPoint: target}); m.ReadOnly || len(others) > 0 {
+			c.Note(s, "volumes are writable, and the node chooses their options")
+		}
 	default:
 		c.Note(s, "only bind mounts and volumes are imported; put it into the guest's /etc/fstab")
 	}

@@ -1,7 +1,6 @@
 package foreign
 
 import (
-	"cmp"
 	"errors"
 	"net"
 	"net/netip"
@@ -21,6 +20,12 @@ type NIC struct {
 	Addresses []string // as [cluster.ParseAddress] returns them
 	Gateways  []string
 	Rate      uint64 // bits per second
+	Routes    []Route
+	// Own is what the guest goes on to set by itself, and OwnAddresses are the addresses among that.
+	Own          []Setting
+	OwnAddresses []string
+
+	running *NIC
 }
 
 // Link names what the interface is attached to: BRIDGE or BRIDGE.VLAN.
@@ -73,43 +78,6 @@ func (n *NIC) setVLAN(v string) (err error) {
 	return nil
 }
 
-// Observe completes the interfaces with those that the running container has. Configured addresses stay.
-func (c *Container) Observe(running []NIC) {
-	for i := range c.NICs {
-		n := &c.NICs[i]
-		at := slices.IndexFunc(running, func(r NIC) bool { return r.MAC == n.MAC })
-		if at < 0 {
-			at = slices.IndexFunc(running, func(r NIC) bool { return r.Name == n.Name })
-		}
-		if at < 0 {
-			continue
-		}
-		r, configured := running[at], len(n.Addresses) > 0
-		if n.MAC = r.MAC; !configured {
-			n.Addresses = r.Addresses
-		}
-		for _, a := range r.Addresses {
-			switch j := slices.IndexFunc(n.Addresses, func(b string) bool { return cluster.AddrOf(a) == cluster.AddrOf(b) }); {
-			case a == cluster.AddressDHCP:
-			case j >= 0 && n.Addresses[j] != cluster.AddressDHCP:
-				n.Addresses[j] = a // with its prefix length
-			case !slices.Contains(n.Addresses, cluster.AddressDHCP):
-				n.Addresses = append(n.Addresses, a)
-			}
-		}
-		if len(n.Gateways) == 0 {
-			n.Gateways = slices.DeleteFunc(slices.Clone(r.Gateways), func(g string) bool {
-				return !slices.ContainsFunc(cluster.StaticAddresses(n.Addresses), func(a string) bool { return cluster.AddrOf(a).Is4() == cluster.AddrOf(g).Is4() })
-			})
-		}
-	}
-	for _, r := range running {
-		if len(r.Addresses) > 0 && !slices.ContainsFunc(c.NICs, func(n NIC) bool { return n.MAC == r.MAC }) {
-			c.Note(Setting{Parameter: "interface", Value: r.Name}, "the configuration does not have it; it exists only if the guest creates it")
-		}
-	}
-}
-
 // nameInterfaces keeps the names that are valid here, and sorts eth0 to the front.
 func (c *Container) nameInterfaces() {
 	slices.SortStableFunc(c.NICs, func(a, b NIC) int { return strings.Compare(a.Name, b.Name) })
@@ -148,25 +116,13 @@ func (c *Container) addInterfaces(choose ChooseNetwork) error {
 		if n.MAC == "" {
 			c.Note(n.Setting, "it has no fixed MAC address; the cluster chooses one")
 		}
-		if len(n.Addresses) == 0 {
-			c.Note(n.Setting, "it has no address, so it is left to the guest; for the cluster to show and announce one, give it the address or dhcp")
-		}
 	}
 	c.Spec.Net = c.Spec.Net.WithAll(all)
 	if err := c.Spec.Net.Validate(); err != nil {
 		return c.NICs[0].invalid(err)
 	}
 	first := c.NICs[0]
-	for i, n := range c.NICs {
-		slices.SortStableFunc(n.Gateways, func(a, b string) int { return cmp.Compare(cluster.AddrOf(a).BitLen(), cluster.AddrOf(b).BitLen()) })
-		for j, gateway := range n.Gateways {
-			if i > 0 || j > 0 {
-				c.Note(Setting{Parameter: n.Parameter + " gateway", Value: gateway}, "a container has one gateway of its own, on eth0; others come from its networks")
-			} else {
-				c.set(n.Setting, func(s *cluster.Spec) { s.Net.Gateway = gateway })
-			}
-		}
-	}
+	c.addRoutes()
 	if i := slices.IndexFunc(c.NICs, func(n NIC) bool { return n.Rate != first.Rate }); i >= 0 {
 		c.Note(c.NICs[i].Setting, "--rate is one limit for all interfaces, and these have different ones; none is set")
 	} else {

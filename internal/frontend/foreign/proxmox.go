@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math"
+	"math/big"
 	"net/url"
 	"path"
 	"regexp"
@@ -16,6 +18,7 @@ import (
 
 var (
 	pctLineRE = regexp.MustCompile(`^(?:(lxc\.[A-Za-z0-9_.-]+)\s*[:=]|([a-z][a-z_]*[0-9]*)\s*:)(.*)$`)
+	decimalRE = regexp.MustCompile(`^\+?[0-9]{0,20}\.?[0-9]{0,40}([eE][-+]?[0-9]{1,2})?$`)
 	sectionRE = regexp.MustCompile(`^\[(.+)\]$`)
 )
 
@@ -37,7 +40,7 @@ func (c *Container) parseProxmox(text string) error {
 		case m == nil:
 			return fmt.Errorf("line %d: %.40q is not KEY: VALUE; remove it, or put # before it", number, line)
 		case m[1] != "":
-			raw = append(raw, settingOf(m[1], m[3], number))
+			raw = withRaw(raw, settingOf(m[1], m[3], number))
 		default: // the last one counts
 			settings = append(slices.DeleteFunc(settings, func(s Setting) bool { return s.Parameter == m[2] }), settingOf(m[2], m[3], number))
 		}
@@ -62,6 +65,9 @@ func (c *Container) parseProxmox(text string) error {
 			return s.invalid(err)
 		}
 	}
+	if !c.Spec.Privileged && c.IDs == nil {
+		c.IDs = shiftedBy(100000)
+	}
 	return nil
 }
 
@@ -79,8 +85,23 @@ func rank(s Setting, first ...string) int {
 
 func mebibytes(v string) (uint64, error) { return cluster.ParseSize(v, cli.MiB) }
 
+// scaled reads a number with any decimals, and rounds its product with factor up.
+func scaled(factor int64) func(string) (uint64, error) {
+	return func(v string) (uint64, error) {
+		n, ok := new(big.Rat), decimalRE.MatchString(v)
+		if ok {
+			_, ok = n.SetString(v)
+		}
+		if !ok {
+			return 0, errors.New("not a number such as 1.5")
+		}
+		product, _ := n.Mul(n, big.NewRat(factor, 1)).Float64()
+		return uint64(min(math.Ceil(product), 1<<60)), nil
+	}
+}
+
 func (c *Container) pctSetting(s Setting) error {
-	switch strings.TrimRight(s.Parameter, "0123456789") {
+	switch key := strings.TrimRight(s.Parameter, "0123456789"); key {
 	case "arch":
 		return c.setArchitecture(s)
 	case "hostname":
@@ -98,7 +119,7 @@ func (c *Container) pctSetting(s Setting) error {
 	case "cores":
 		return c.setNumber(s, cli.ParseThousandths, setCPUs)
 	case "cpulimit":
-		return c.setNumber(s, cli.ParseThousandths, func(spec *cluster.Spec, n uint64) { spec.CPULimit = (n + 9) / 10 })
+		return c.setNumber(s, scaled(100), func(spec *cluster.Spec, n uint64) { spec.CPULimit = n })
 	case "cpuunits":
 		return c.setNumber(s, cli.ParseCount, setWeight)
 	case "onboot":
@@ -127,20 +148,14 @@ func (c *Container) pctSetting(s Setting) error {
 		return c.pctInterface(s)
 	case "dev":
 		return eachOption(s, "path", func(key string, o Setting) error {
-			if key == "path" {
-				c.addDevice(s, o.Value, o.Value)
-			} else {
-				c.Note(o, unknown)
+			if key != "path" {
+				return c.byTable("pct dev", key, o)
 			}
+			c.addDevice(s, o.Value, o.Value, false)
 			return nil
 		})
-	case "unused":
-		c.Note(s, "a volume that is not mounted is not copied")
-	case "hookscript":
-		c.Note(s, "hooks are not run")
-	case "ostype", "parent", "snaptime", "lock", "digest": // these set nothing
 	default:
-		c.Note(s, unknown)
+		return c.byTable("pct", key, s)
 	}
 	return nil
 }
@@ -178,8 +193,7 @@ func eachOption(s Setting, bare string, visit func(key string, option Setting) e
 func (c *Container) pctStartup(key string, o Setting) error {
 	const last = 10000
 	if key != "order" {
-		c.Note(o, "there are no delays between starts")
-		return nil
+		return c.byTable("pct startup", key, o)
 	}
 	return c.setNumber(o, cli.ParseCount, func(spec *cluster.Spec, n uint64) { spec.BootOrder = last - min(n, last-1) })
 }
@@ -190,15 +204,15 @@ func (c *Container) pctFeature(key string, o Setting) error {
 	case key == "nesting":
 		return c.setSwitch(o, func(spec *cluster.Spec, on bool) { spec.Nesting = on })
 	case key == "fuse":
-		c.addDevice(o, "/dev/fuse", "/dev/fuse")
+		c.addDevice(o, "/dev/fuse", "/dev/fuse", false)
 	default:
-		c.Note(o, unknown)
+		return c.byTable("pct features", key, o)
 	}
 	return nil
 }
 
 func (c *Container) pctMount(s Setting) error {
-	d, b := Disk{Setting: s, Name: s.Parameter}, cluster.Bind{}
+	d, b := Disk{Setting: s, Name: s.Parameter}, hostMount{Setting: s}
 	err := eachOption(s, "volume", func(key string, o Setting) (err error) {
 		switch key {
 		case "volume":
@@ -213,9 +227,12 @@ func (c *Container) pctMount(s Setting) error {
 			b.ReadOnly, err = parseBool(o.Value)
 		case "shared":
 			b.Shared, err = parseBool(o.Value)
-		case "acl": // every file system has them
+		case "idmap":
+			b.own, err = pctMountIDs(o.Value)
 		default:
-			c.Note(o, unknown)
+			if key != "acl" || !isTrue(o.Value) {
+				return c.byTable("pct mount", key, o)
+			}
 		}
 		return err
 	})
@@ -229,7 +246,7 @@ func (c *Container) pctMount(s Setting) error {
 		return errors.New("it needs a volume and mp=DIR")
 	case isBind:
 		b.Source, b.MountPoint = path.Clean(b.Source), d.MountPoint
-		c.addBind(s, b)
+		c.addBind(b)
 	default:
 		d.Backup = d.Backup && !strings.HasPrefix(b.Source, "/") // vzdump holds no device's files
 		c.Disks = append(c.Disks, d)
@@ -237,7 +254,23 @@ func (c *Container) pctMount(s Setting) error {
 	if b.ReadOnly && !isBind {
 		c.Note(Setting{Parameter: s.Parameter + " ro", Value: "1"}, "volumes are writable")
 	}
+	if b.own != nil && !isBind {
+		c.Note(Setting{Parameter: s.Parameter + " idmap", Value: b.own.ranges()}, "a volume has no map here: its files have the owners that the source shows")
+	}
 	return nil
+}
+
+// pctMountIDs reads passthrough, or u|g:GUEST:DISK:COUNT joined by semicolons.
+func pctMountIDs(v string) (m IDMap, _ error) {
+	if v == "passthrough" {
+		return shiftedBy(0), nil
+	}
+	for part := range strings.SplitSeq(v, ";") {
+		if err := m.add(strings.Split(strings.TrimSpace(part), ":")...); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
 }
 
 func (c *Container) pctInterface(s Setting) error {
@@ -252,7 +285,7 @@ func (c *Container) pctInterface(s Setting) error {
 			return n.setMAC(o.Value)
 		case key == "tag":
 			return n.setVLAN(o.Value)
-		case key == "type", o.Value == "manual", o.Value == "0":
+		case o.Value == "manual", o.Value == "0":
 		case key == "ip6" && (o.Value == "auto" || o.Value == "dhcp"):
 			c.Note(o, "the cluster does not manage SLAAC or DHCPv6; give the address")
 		case key == "ip" || key == "ip6":
@@ -260,14 +293,9 @@ func (c *Container) pctInterface(s Setting) error {
 		case key == "gw" || key == "gw6":
 			return n.addGateway(o.Value)
 		case key == "rate": // in MiB per second
-			n.Rate, err = mebibytes(o.Value)
-			n.Rate = 8 * min(n.Rate, cluster.MaxRate)
-		case key == "firewall":
-			c.Note(o, "the host's firewall rules are not imported")
-		case key == "mtu":
-			c.Note(o, "an interface has the MTU of its network")
+			n.Rate, err = scaled(8 << 20)(o.Value)
 		default:
-			c.Note(o, unknown)
+			return c.byTable("pct net", key, o)
 		}
 		return err
 	})

@@ -75,6 +75,10 @@ func describeFiles(m *Options, root *rootfs.Root, source string, conf []byte) (_
 	if err != nil {
 		return nil, fmt.Errorf("its configuration: %w", err)
 	}
+	if err := checkRootPath(c, root, source, own); err != nil {
+		return nil, err
+	}
+	c.ObserveOwner(root.Owner())
 	if owner := root.Owner(); owner != 0 && c.IDs.Guest(owner, false) == 0 { // else they are as the container sees them, or shifted as a whole
 		root.MapIDs(c.IDs.Guest)
 	}
@@ -85,7 +89,7 @@ func describeFiles(m *Options, root *rootfs.Root, source string, conf []byte) (_
 	if err := checkVolumes(m, root, c, own); err != nil {
 		return nil, err
 	}
-	return &Source{Container: c, Size: uint64(root.Size()), Files: filesOf(root, root.Layout() == rootfs.Vzdump || namedAsDump(root, source, "vzdump-"), skip)}, nil
+	return &Source{Container: c, Files: filesOf(root, root.Layout() == rootfs.Vzdump || namedAsDump(root, source, "vzdump-"), skip)}, nil
 }
 
 // checkVolumes refuses a source that lacks the files of a volume. An empty directory may be a volume that is not mounted.

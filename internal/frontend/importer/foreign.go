@@ -3,6 +3,7 @@ package importer
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"time"
 
@@ -10,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
 	"github.com/vzcluster/vzcluster/internal/frontend/openvz"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
@@ -20,14 +22,16 @@ import (
 // Source is a container of Proxmox, Incus or LXC that can be read.
 type Source struct {
 	*foreign.Container
-	CTID     string // as its host calls it, if that is a number
-	Size     uint64 // of its files
+	CTID     string        // as its host calls it, if that is a number
+	Usage    foreign.Usage // only of an Original; other files are surveyed
 	Files    Files
 	Original Original // nil: it does not run
 }
 
 // Original is a container that runs on another host. [Source.Files] stops it.
 type Original interface {
+	// Read gives add all its files once, and leaves it running.
+	Read(ctx context.Context, add func(*fstree.Entry) error) error
 	// Retire keeps it from starting again. It is called when all files have arrived.
 	Retire(context.Context) error
 	// Replaced is called when the new container runs.
@@ -44,8 +48,12 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 	if err != nil {
 		return r, err
 	}
+	r.ContainerStatus, err = m.rehearseOptional(ctx, from, &p)
 	r.Format, r.NoEquivalent = from.Format, m.noted(from.Notes)
-	if r.ContainerStatus, err = m.rehearse(ctx, p.header); err != nil {
+	if err == nil {
+		err = m.vet(ctx, from, &p, r.Warnings)
+	}
+	if err != nil {
 		return r, err
 	}
 	if m.DryRun {
@@ -59,12 +67,55 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 	return r, err
 }
 
+// vet makes the checks that the cluster cannot, and completes the header. unchecked is what the rehearsal has left open.
+func (m *Importer) vet(ctx context.Context, from *Source, p *plan, unchecked []string) (err error) {
+	if err := m.requireGrants(p.spec); err != nil {
+		return err
+	}
+	if p.spec.Privileged && m.Privileged == nil {
+		m.Warn("the original is privileged, so its files will run as root of the node; --privileged=false gives it a user namespace")
+	}
+	if m.DryRun {
+		for _, text := range unchecked {
+			m.Warn("%s", text)
+		}
+	}
+	if from.Original != nil && m.DryRun {
+		err = from.Original.Read(ctx, func(e *fstree.Entry) error { p.files.add(e); return nil })
+	}
+	if err == nil && (from.Original == nil || m.DryRun) {
+		err = m.checkFiles(p.files, p.spec, !m.Stopped)
+	}
+	if err == nil {
+		p.header.SpecJson, err = json.Marshal(p.spec)
+	}
+	return err
+}
+
+// surveyed has the files of a running original checked before it is stopped.
+func (m *Importer) surveyed(files Files, p plan) Files {
+	return func(ctx context.Context, add func(*fstree.Entry) error, accepted func() error) error {
+		return files(ctx, func(e *fstree.Entry) error {
+			p.files.add(e)
+			return add(e)
+		}, func() error {
+			if err := p.files.checkStart(p.spec); err != nil && !m.Stopped {
+				return cli.Errorf(cli.Conflict, "%v", err)
+			}
+			return accepted()
+		})
+	}
+}
+
 func (m *Importer) bring(ctx context.Context, from *Source, p plan) (s client.ContainerStatus, err error) {
-	manifest := backup.ManifestOf(cluster.Container{})
-	if from.Original != nil || p.volumes {
+	manifest, files := backup.ManifestOf(cluster.Container{}), from.Files
+	if from.Original != nil {
+		files = m.surveyed(files, p)
+	}
+	if from.Original != nil || len(p.spec.Volumes) > 0 {
 		manifest.Format = backup.FormatMerged
 	}
-	if s, err = m.sendFiles(ctx, p.header, manifest, from.Files); err != nil {
+	if s, err = m.sendFiles(ctx, p.header, manifest, files); err != nil {
 		return s, m.undo(ctx, from, p.header, "", err)
 	}
 	ctid := s.CTID

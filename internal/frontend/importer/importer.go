@@ -28,6 +28,9 @@ type Options struct {
 	AllowEmpty []string          // mount points of volumes whose files the source may lack
 	Networks   map[string]string // by the original's BRIDGE[.VLAN]
 	ConfFile   string            // the name of a configuration that did not come with the root
+	Grants     []string          // the access to its node that the source may ask for
+
+	restores bool // the source is a backup
 }
 
 // Importer makes one container.

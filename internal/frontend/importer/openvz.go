@@ -56,7 +56,11 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 			return r, cli.Errorf(cli.Usage, "%s: %v", source, err)
 		}
 	}
-	saved, differences, err := m.translate(conf, uint64(root.Size()))
+	files, found := filesOf(root, dump, nil), newSurvey(nil, mountPoints(m.Own()))
+	if err := found.read(ctx, files); err != nil {
+		return r, err
+	}
+	saved, c, err := m.translate(conf, found.usage["/"])
 	if err != nil {
 		return r, err
 	}
@@ -64,27 +68,57 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 	if err != nil {
 		return r, err
 	}
-	r.Format, r.NoEquivalent = OpenVZ, m.noted(differences)
-	if m.DryRun {
-		if err := m.Client.RequireFormat(ctx, cluster.Format5, "a dry run"); err != nil {
-			m.Warn("it is not known whether the cluster would take it: %v", err)
-		} else if _, err := m.rehearse(ctx, h); err != nil {
-			return r, err
-		}
-		r.Summary = fmt.Sprintf("container %s would be imported; nothing was changed", cmp.Or(h.Ctid, h.Name))
-		err = json.Unmarshal(h.SpecJson, &r.Spec)
+	spec, err := m.applied(saved.Spec, h.Name)
+	if err != nil {
 		return r, err
 	}
-	made, err := m.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), filesOf(root, dump, nil))
+	m.Start = !m.Stopped && !conf.Disabled()
+	if unable := m.Client.RequireFormat(ctx, cluster.Format5, "a dry run"); unable == nil {
+		r.ContainerStatus, err = m.rehearseOpenVZ(ctx, c, h, &spec)
+	} else if m.DryRun {
+		m.Warn("it is not known whether the cluster would take it: %v", unable)
+	}
+	r.Format, r.NoEquivalent = OpenVZ, m.noted(c.Notes)
+	if err = cmp.Or(err, m.requireGrants(spec)); err == nil {
+		err = m.checkFiles(found, spec, m.Start)
+	}
+	if err != nil {
+		return r, err
+	}
+	if m.DryRun {
+		for _, text := range r.Warnings {
+			m.Warn("%s", text)
+		}
+		r.Spec, r.Summary = spec, fmt.Sprintf("container %s would be imported; nothing was changed", cmp.Or(h.Ctid, h.Name))
+		return r, nil
+	}
+	if h.SpecJson, err = json.Marshal(spec); err != nil {
+		return r, err
+	}
+	made, err := m.sendFiles(ctx, h, backup.ManifestOf(cluster.Container{}), files)
 	if err != nil {
 		return r, err
 	}
 	m.WarnOmitted(made)
-	m.Start = !m.Stopped && !conf.Disabled()
 	ready, err := m.SetUp(ctx, made)
 	r.ContainerStatus, r.Op = ready.ContainerStatus, ready.Op
 	r.Summary = fmt.Sprintf("container %s was imported and is %s on %s", cli.Title(&r.Container), r.State, r.Node)
 	return r, err
+}
+
+// rehearseOpenVZ fits the addresses of spec to the network that it joins, and asks the cluster.
+func (m *Importer) rehearseOpenVZ(ctx context.Context, c *foreign.Container, h *vzpb.RestoreBackupRequest_Header, spec *cluster.Spec) (s client.ContainerStatus, _ error) {
+	at, err := m.site(ctx)
+	if err != nil {
+		return s, err
+	}
+	if net := &spec.Net; net.Name == "" && net.Bridge == "" && at.unnamed != cluster.DefaultNetwork && !m.Given("network") {
+		net.Name = at.unnamed
+	}
+	if err := m.fitAddresses(c, spec, at); err != nil {
+		return s, err
+	}
+	return m.rehearse(ctx, h, *spec, m.Start)
 }
 
 func vzdumpConfig(root *rootfs.Root) (openvz.Config, error) {
@@ -98,13 +132,13 @@ func vzdumpConfig(root *rootfs.Root) (openvz.Config, error) {
 	return openvz.ParseConfig(bytes.NewReader(text))
 }
 
-// translate returns the parameters of a configuration that the command line does not override, and what has no equivalent.
-func (m *Options) translate(conf openvz.Config, size uint64) (*specflags.Flags, []foreign.Note, error) {
+// translate returns the parameters of a configuration that the command line does not override, and a container with its interface and notes.
+func (m *Options) translate(conf openvz.Config, size uint64) (*specflags.Flags, *foreign.Container, error) {
 	saved := &specflags.Flags{Spec: cluster.Spec{Template: "openvz", OnBoot: true, Privileged: m.Privileged != nil && *m.Privileged, Unlimited: cluster.Unlimited{CPU: true}}}
 	saved.Spec.Resources.DiskBytes = max(cluster.DefaultDisk, 2*size)
 	f := pflag.NewFlagSet("", pflag.ContinueOnError)
 	saved.Register(f)
-	differences := []foreign.Note{}
+	c := &foreign.Container{}
 	for _, s := range conf.Settings() {
 		for _, flag := range s.Flags {
 			name, value, _ := strings.Cut(flag[len("--"):], "=")
@@ -122,11 +156,16 @@ func (m *Options) translate(conf openvz.Config, size uint64) (*specflags.Flags, 
 			}
 		}
 		if s.Reason != "" {
-			differences = append(differences, foreign.Note{Setting: foreign.Setting{Parameter: s.Parameter, Value: s.Value}, Reason: s.Reason})
+			c.Note(foreign.Setting{Parameter: s.Parameter, Value: s.Value}, "%s", s.Reason)
 		}
 	}
-	saved.Spec.Net.Addresses = saved.Add
-	return saved, differences, nil
+	if limit := &saved.Spec.Resources.DiskBytes; !m.Given("diskspace") {
+		*limit = c.SizeOf(foreign.Setting{Parameter: "DISKSPACE", Value: conf["DISKSPACE"]}, size, *limit)
+	}
+	if saved.Spec.Net.Addresses = saved.Add; len(saved.Add) > 0 {
+		c.NICs = []foreign.NIC{{Setting: foreign.Setting{Parameter: "IP_ADDRESS", Value: conf["IP_ADDRESS"]}, Name: cluster.InterfaceName(0), Addresses: saved.Add}}
+	}
+	return saved, c, nil
 }
 
 func (m *Options) header(ctx context.Context, source string, saved *specflags.Flags) (*vzpb.RestoreBackupRequest_Header, error) {
@@ -140,9 +179,7 @@ func (m *Options) header(ctx context.Context, source string, saved *specflags.Fl
 	case cluster.AllDigits(id) && name != "":
 		h.Name, h.Ctid = name, id
 	}
-	var err error
-	h.SpecJson, err = m.Apply(saved.Spec, h.Name)
-	return h, err
+	return h, nil
 }
 
 // isOpenVZ tells whether conf, or else the root's own configuration, is one of OpenVZ.

@@ -3,7 +3,6 @@ package importer
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/json"
 	"maps"
 	"slices"
@@ -18,13 +17,14 @@ import (
 
 // plan is the container that an import is to make.
 type plan struct {
-	header  *vzpb.RestoreBackupRequest_Header
-	volumes bool
+	header  *vzpb.RestoreBackupRequest_Header // it gets the spec last
+	spec    cluster.Spec
+	files   *survey
 	protect bool // it is set last, so that a failed import can be removed
 }
 
 func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
-	networks, err := m.Client.Networks(ctx)
+	at, err := m.site(ctx)
 	if err != nil {
 		return p, err
 	}
@@ -33,30 +33,23 @@ func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
 			return p, cli.Errorf(cli.Usage, "--bridge-map %s: no interface of the container is on that bridge; leave it out, and the command names the bridges", link)
 		}
 	}
-	if err := from.Complete(from.Size, func(n, first foreign.NIC) (string, error) { return m.networkFor(from.Container, n, first, networks) }); err != nil {
+	own := m.Own()
+	volumes := mountPoints(cluster.Spec{Volumes: slices.DeleteFunc(own.Volumes, func(v cluster.Volume) bool { return v.MountPoint == "" })})
+	for _, d := range from.Disks {
+		volumes = append(volumes, d.MountPoint)
+	}
+	p.files = newSurvey(volumes, append(mountPoints(cluster.Spec{Binds: own.Binds}), from.Foreign...))
+	if from.Original == nil {
+		if err := p.files.read(ctx, from.Files); err != nil {
+			return p, err
+		}
+		from.Usage = p.files.usage
+		from.ObserveGuest(&p.files.guest)
+	}
+	if err := from.Complete(from.Usage, func(n, first foreign.NIC) (string, error) { return m.networkFor(from.Container, n, first, at) }); err != nil {
 		return p, cli.Errorf(cli.Usage, "%v", err)
 	}
 	if p.header, err = m.identify(ctx, from); err != nil {
-		return p, err
-	}
-	spec := from.Spec
-	if m.Privileged != nil {
-		spec.Privileged = *m.Privileged
-	} else if spec.Privileged {
-		m.Warn("the original is privileged, so its files will run as root of the node; --privileged=false gives it a user namespace")
-	}
-	if len(m.Add) > 0 && !m.Given("gateway") {
-		spec.Net.Gateway = ""
-	}
-	if m.NewMAC {
-		spec.Net = spec.Net.WithoutMACs()
-	}
-	body, err := m.Apply(spec, p.header.Name)
-	if err != nil {
-		return p, err
-	}
-	spec = cluster.Spec{}
-	if err := json.Unmarshal(body, &spec); err != nil {
 		return p, err
 	}
 	if from.Original != nil {
@@ -64,9 +57,50 @@ func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
 			p.header.Yielding = append(p.header.Yielding, n.MAC)
 		}
 	}
-	p.volumes, p.protect, spec.Protect = len(spec.Volumes) > 0, spec.Protect, false
-	p.header.SpecJson, err = json.Marshal(spec)
-	return p, err
+	if p.spec, err = m.specOf(ctx, from, p.header.Name, at); err != nil {
+		return p, err
+	}
+	p.protect, p.spec.Protect = p.spec.Protect, false
+	return p, nil
+}
+
+// specOf returns the original's parameters as the caller and the cluster change them.
+func (m *Importer) specOf(ctx context.Context, from *Source, name string, at site) (spec cluster.Spec, err error) {
+	if spec = from.Spec; m.Privileged != nil {
+		spec.Privileged = *m.Privileged
+	}
+	if gateway := spec.Net.Gateway; len(m.Add) > 0 && !m.Given("gateway") && gateway != "" {
+		spec.Net.Gateway = ""
+		from.Note(foreign.Setting{Parameter: "gateway", Value: gateway}, "with other addresses it gets that of its network, or of --gateway")
+	}
+	if m.NewMAC {
+		spec.Net = spec.Net.WithoutMACs()
+	}
+	if len(spec.Net.Routes) > 0 {
+		if err := m.Client.RequireFormat(ctx, cluster.Format6, "--route"); err != nil && !client.Is(err, cli.Conflict) {
+			return spec, err
+		} else if err != nil {
+			from.Note(foreign.Setting{Parameter: "routes", Value: strings.Join(spec.Net.Routes, " ")}, "%v", err)
+			spec.Net.Routes = nil
+		}
+	}
+	if spec, err = m.applied(spec, name); err != nil {
+		return spec, err
+	}
+	if err := keepOwners(from, &spec); err != nil {
+		return spec, err
+	}
+	err = m.fitAddresses(from.Container, &spec, at)
+	return spec, err
+}
+
+// applied returns a spec with the caller's parameters.
+func (m *Options) applied(spec cluster.Spec, name string) (out cluster.Spec, _ error) {
+	body, err := m.Apply(spec, name)
+	if err == nil {
+		err = json.Unmarshal(body, &out)
+	}
+	return out, err
 }
 
 // identify chooses the CTID and the name.
@@ -92,7 +126,7 @@ func (m *Options) identify(ctx context.Context, from *Source) (*vzpb.RestoreBack
 }
 
 // networkFor finds the network that an interface belongs into. It guesses only for the untagged bridge of eth0.
-func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, networks []cluster.NetworkStatus) (string, error) {
+func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, at site) (string, error) {
 	stored := func(name string) (string, error) {
 		if name == cluster.DefaultNetwork {
 			name = ""
@@ -118,7 +152,7 @@ func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, network
 		func(d cluster.NetworkDef) bool { return d.Name == n.Bridge && n.VLAN == 0 },
 		func(d cluster.NetworkDef) bool { return n.VLAN != 0 && d.VLAN == n.VLAN },
 	} {
-		for _, d := range networks {
+		for _, d := range at.networks {
 			if fits(d.NetworkDef) && (n.VLAN == 0 || d.Name != cluster.DefaultNetwork) {
 				found[d.Name] = true
 			}
@@ -131,7 +165,7 @@ func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, network
 	switch {
 	case len(names) == 1:
 	case len(names) == 0 && n.VLAN == 0 && n.Link() == first.Link() && !m.Given("bridge"):
-		names = []string{cluster.DefaultNetwork}
+		names = []string{at.unnamed}
 	default:
 		return "", cli.Errorf(cli.Usage, "interface %s is on %q, and no single network here is known to match it; give --bridge-map %[2]s=NETWORK ('network list' shows them)", n.Name, n.Link())
 	}
@@ -139,27 +173,4 @@ func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, network
 		c.Note(foreign.Setting{Parameter: n.Name + " bridge", Value: n.Link()}, "it joins the network %q; --bridge-map chooses another", names[0])
 	}
 	return stored(names[0])
-}
-
-// rehearse asks whether the cluster would take the container, before a file is sent.
-func (m *Importer) rehearse(ctx context.Context, h *vzpb.RestoreBackupRequest_Header) (client.ContainerStatus, error) {
-	req := &vzpb.CreateContainerRequest{OpKey: rand.Text(), Name: h.Name, On: h.On, SpecJson: h.SpecJson, DryRun: true, FromArchive: true, Yielding: h.Yielding}
-	if h.Ctid != "" {
-		req.Name, req.Alias = h.Ctid, h.Name
-	}
-	resp, err := client.Submit(ctx, m.Client, vzpb.ClusterClient.CreateContainer, req)
-	if err == nil {
-		return client.ContainerOf(resp)
-	}
-	e := *cli.AsError(err)
-	switch d := e.Diagnostic; {
-	case d.Code == cluster.CodeExists:
-		e.Message += " with --as"
-	case d.Field == "mac":
-		e.Message += " (--new-mac)"
-	case e.Code == cli.NotFound && d.Object.Kind == "template":
-		e = cli.Error{Code: cli.Conflict, Message: "the masters are of a release without import; upgrade them"}
-	}
-	e.Message, e.Op = e.Message+"; nothing was changed", ""
-	return client.ContainerStatus{}, &e
 }

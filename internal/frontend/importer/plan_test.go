@@ -48,7 +48,7 @@ func TestImportFindsNetworks(t *testing.T) {
 		if c.nic.Name == "eth0" {
 			eth0 = c.nic
 		}
-		got, err := m.networkFor(&foreign.Container{}, c.nic, eth0, networks)
+		got, err := m.networkFor(&foreign.Container{}, c.nic, eth0, site{networks, cluster.DefaultNetwork})
 		if err != nil && strings.Contains(err.Error(), "--bridge-map "+c.nic.Link()) {
 			got = refused
 		}

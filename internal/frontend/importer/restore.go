@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -16,7 +17,7 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// RestoredSpec returns the parameters of a container that is made from an archive, as JSON.
+// RestoredSpec returns the parameters of a container that is made from a backup in one of the cluster's repositories, as JSON.
 func (m *Importer) RestoredSpec(of backup.Manifest) ([]byte, error) {
 	if of.Spec.Privileged {
 		m.Warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
@@ -48,7 +49,15 @@ func (m *Importer) Restore(ctx context.Context, file string, in io.Reader, size 
 	if m.As == "" && of.Name != "" {
 		h.Ctid = of.CTID
 	}
-	if h.SpecJson, err = m.RestoredSpec(of); err != nil {
+	m.restores = true
+	spec, err := m.applied(of.RestoredSpec(m.As != ""), h.Name)
+	if err == nil {
+		err = m.requireGrants(spec)
+	}
+	if err == nil {
+		h.SpecJson, err = json.Marshal(spec)
+	}
+	if err != nil {
 		return r, err
 	}
 	made, err := m.send(ctx, h, io.MultiReader(&head, in), size)

@@ -73,3 +73,21 @@ func (c *Copy) RegisterCopy(f *pflag.FlagSet) {
 	f.StringVar(&c.On, "on", "", "the `NODE` to create it on (default: the cluster chooses)")
 	f.BoolVar(&c.Start, "start", false, "start it, too")
 }
+
+// Own returns the volumes, bind mounts and devices that the caller has given.
+func (c *Copy) Own() (own cluster.Spec) {
+	own = own.WithAttachments(c.Spec.Attachments().Clone())
+	for _, text := range c.Attach.Volumes.Add { // the flags have checked these texts
+		v, _ := cluster.ParseVolume(text, cluster.Volume{})
+		own.Volumes = append(own.Volumes, v)
+	}
+	for _, text := range c.Attach.binds.Add {
+		b, _ := cluster.ParseBind(text)
+		own.Binds = append(own.Binds, b)
+	}
+	for _, text := range c.Attach.devices.Add {
+		device, _ := cluster.ParseDevice(text)
+		own.Devices = append(own.Devices, device)
+	}
+	return own
+}

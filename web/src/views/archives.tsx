@@ -1,5 +1,6 @@
 // Containers that are made of an uploaded file.
-import { type Schema, upload } from "../api";
+import { useState } from "preact/hooks";
+import { diagnosticOf, type Schema, upload } from "../api";
 import { bytes, cpuCount, parseList, title } from "../format";
 import { Dialog } from "../ui/dialog";
 import { Check, Field, FileField, Lines, More } from "../ui/fields";
@@ -11,20 +12,29 @@ import { Table } from "../ui/table";
 import { NodeSelect } from "./choices";
 import { describeBlocker } from "./migrate";
 
-function send(
-  url: string,
-  v: Values,
-  options: Schema["ImportOptionsInput"] | Schema["RestoreOptionsInput"],
-  progress: (text: string) => void,
-) {
-  const addresses = v("addresses") === "none" ? [] : parseList(v("addresses"));
-  const form = new FormData();
-  form.append(
-    "options",
-    JSON.stringify({ as: v("name"), on: v("node"), ...options, ...(v("addresses") && { spec: { net: { addresses } } }) }),
-  );
-  form.append("file", v.file("file") ?? "");
-  return upload<Schema["Imported"]>("POST", url, form, progress);
+/** Sends archives, and offers a checkbox for each access to the node that the last one has asked for. */
+function useUpload(url: string) {
+  const [asked, setAsked] = useState<string[]>([]);
+  async function send(v: Values, options: Schema["ImportOptionsInput"] | Schema["RestoreOptionsInput"], progress: (text: string) => void) {
+    const addresses = v("addresses") === "none" ? [] : parseList(v("addresses"));
+    const grant = asked.filter((name) => v(`grant ${name}`));
+    const form = new FormData();
+    form.append(
+      "options",
+      JSON.stringify({ as: v("name"), on: v("node"), grant, ...options, ...(v("addresses") && { spec: { net: { addresses } } }) }),
+    );
+    form.append("file", v.file("file") ?? "");
+    try {
+      return await upload<Schema["Imported"]>("POST", url, form, progress);
+    } catch (e) {
+      const refusal = diagnosticOf(e);
+      if (!(e instanceof Error) || refusal?.code !== "not-granted") throw e;
+      setAsked([...grant, ...(refusal.value ?? "").split("\n")]);
+      throw new Error(e.message.replace(/`grant`: \[.*$/s, "each access above, and send it again."));
+    }
+  }
+  const grants = asked.map((name) => <Check key={name} label={`Grant ${name}`} name={`grant ${name}`} />);
+  return { send, grants, forget: () => setAsked([]) };
 }
 
 function Report({ result: { container: c, ...result }, dry }: { result: Schema["Imported"]; dry?: boolean }) {
@@ -89,43 +99,57 @@ function bridgeMap(text: string) {
   return Object.fromEntries(parseList(text).map(pair));
 }
 
-const importing =
-  (dry_run: boolean): Run =>
-  async (v, progress) => {
-    const options = {
-      dry_run,
-      no_start: !v("start"),
-      new_mac: !!v("mac"),
-      conf: v("conf"),
-      allow_empty: parseList(v("empty")),
-      bridge_map: bridgeMap(v("bridges")),
+export function ImportDialog() {
+  const { send, grants, forget } = useUpload("/v1/imports");
+  const importing =
+    (dry_run: boolean): Run =>
+    async (v, progress) => {
+      const options = {
+        dry_run,
+        no_start: !v("start"),
+        new_mac: !!v("mac"),
+        conf: v("conf"),
+        allow_empty: parseList(v("empty")),
+        bridge_map: bridgeMap(v("bridges")),
+      };
+      return <Report result={await send(v, options, progress)} dry={dry_run} />;
     };
-    return <Report result={await send("/v1/imports", v, options, progress)} dry={dry_run} />;
-  };
+  return (
+    <Dialog
+      label="Import"
+      title="Import a container"
+      opened={forget}
+      run={importing(false)}
+      trial={{ label: "Dry run", run: importing(true) }}
+    >
+      <FileField label="Archive" name="file" required hint="Of vzdump (Proxmox, OpenVZ) or incus export, or a tar of an LXC container" />
+      <Identity />
+      <More>
+        <Field label="Networks for bridges" name="bridges" hint="vmbr1=back" />
+        <Field label="Volumes that may be empty" name="empty" hint="Mount points that the archive lacks" />
+        <Lines label="Configuration file" name="conf" hint="Its text, if the archive has only a root file system" />
+        <Check label="New MAC addresses" name="mac" />
+      </More>
+      <Check label="Start it" name="start" checked />
+      {grants}
+    </Dialog>
+  );
+}
 
-export const ImportDialog = () => (
-  <Dialog label="Import" title="Import a container" run={importing(false)} trial={{ label: "Dry run", run: importing(true) }}>
-    <FileField label="Archive" name="file" required hint="Of vzdump (Proxmox, OpenVZ) or incus export, or a tar of an LXC container" />
-    <Identity />
-    <More>
-      <Field label="Networks for bridges" name="bridges" hint="vmbr1=back" />
-      <Field label="Volumes that may be empty" name="empty" hint="Mount points that the archive lacks" />
-      <Lines label="Configuration file" name="conf" hint="Its text, if the archive has only a root file system" />
-      <Check label="New MAC addresses" name="mac" />
-    </More>
-    <Check label="Start it" name="start" checked />
-  </Dialog>
-);
-
-export const RestoreFileDialog = () => (
-  <Dialog
-    label="Restore a file"
-    title="Restore a backup file"
-    submit="Restore"
-    run={async (v, progress) => <Report result={await send("/v1/restores", v, { start: !!v("start") }, progress)} />}
-  >
-    <FileField label="Backup file" name="file" required hint="It becomes a new container, and never replaces one" />
-    <Identity />
-    <Check label="Start it" name="start" />
-  </Dialog>
-);
+export function RestoreFileDialog() {
+  const { send, grants, forget } = useUpload("/v1/restores");
+  return (
+    <Dialog
+      label="Restore a file"
+      title="Restore a backup file"
+      submit="Restore"
+      opened={forget}
+      run={async (v, progress) => <Report result={await send(v, { start: !!v("start") }, progress)} />}
+    >
+      <FileField label="Backup file" name="file" required hint="It becomes a new container, and never replaces one" />
+      <Identity />
+      <Check label="Start it" name="start" />
+      {grants}
+    </Dialog>
+  );
+}

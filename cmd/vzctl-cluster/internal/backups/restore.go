@@ -19,6 +19,7 @@ func RestoreBackupCommand(a *app.Invocation) *cobra.Command {
 	var c specflags.Copy
 	var as string
 	var stored storedFlags
+	var grants []string
 	cmd := &cobra.Command{
 		Use:   "restore-backup FILE | --repository NAME CTID [--at TIME] [--replace | --as CTID|NAME] [parameters]",
 		Short: "create a container from a backup, of this cluster or another",
@@ -26,6 +27,7 @@ func RestoreBackupCommand(a *app.Invocation) *cobra.Command {
 had, except those that are given, and is stopped unless --start. Beside the original, give --as and --ipadd.
 Its backup schedule comes back too, and for an admin its forwarded ports, unless --as.
 If the archive turns out to be truncated or edited, nothing remains of the new container.
+Privileges, bind mounts and devices of the node that a file asks for are refused until --grant names them.
 
 With --repository a node reads the newest backup of CTID, which may be a name.
 --replace gives the files to the existing container instead, which keeps its parameters, snapshots and schedule. It runs on until the backup is
@@ -46,10 +48,11 @@ unpacked and verified, and then boots. On a terminal you are asked first, unless
 			if i := slices.IndexFunc(storedFlagNames, cmd.Flags().Changed); i >= 0 {
 				return app.Hinted(cmd, "--"+storedFlagNames[i]+" needs the name of a --repository")
 			}
-			return restoreBackup(cmd.Context(), a, &c, args[0], as)
+			return restoreBackup(cmd.Context(), a, importer.Options{Copy: c, As: as, Grants: grants}, args[0])
 		},
 	}
 	cmd.Flags().StringVar(&as, "as", "", "its new `CTID|NAME`")
+	importer.RegisterGrant(cmd.Flags(), &grants)
 	c.RegisterCopy(cmd.Flags())
 	stored.register(cmd.Flags())
 	return cmd
@@ -62,7 +65,7 @@ func setUpCopy(ctx context.Context, a *app.Invocation, c *specflags.Copy, d look
 	return imports.ImportedDoc(r), err
 }
 
-func restoreBackup(ctx context.Context, a *app.Invocation, c *specflags.Copy, file, as string) error {
+func restoreBackup(ctx context.Context, a *app.Invocation, o importer.Options, file string) error {
 	in, err := a.Open(file)
 	if err != nil {
 		return cli.Errorf(cli.Usage, "%v", err)
@@ -72,7 +75,7 @@ func restoreBackup(ctx context.Context, a *app.Invocation, c *specflags.Copy, fi
 	if fi, err := os.Stat(file); file != "-" && err == nil && fi.Mode().IsRegular() {
 		size = uint64(fi.Size())
 	}
-	m, done := imports.NewImporter(a, importer.Options{Copy: *c, As: as})
+	m, done := imports.NewImporter(a, o)
 	r, err := m.Restore(ctx, file, in, size)
 	done()
 	return a.Report(err, imports.ImportedDoc(r), "%s", r.Summary)

@@ -46,6 +46,7 @@ func ImportCommand(a *app.Invocation) *cobra.Command {
 		Long: `create a running container from a vzdump archive, an export of Incus or LXD (- is stdin), an LXC directory, or a root with --conf.
 It keeps its name, MAC and IP addresses, limits, owners and mount points. Each setting without an equivalent is listed, and parameters
 given here override the configuration, which is parsed and never executed. The command ends with the result of 'check'.
+Privileges, bind mounts and devices of the node that the configuration asks for are refused until --grant names them.
 --from copies a container while it runs, stops it there, copies the rest and boots it here. The original is kept, stopped.
 If an import fails, nothing remains here and the original is started again.`,
 		Example: "  vzctl-cluster import vzdump-lxc-101-2026_01_01-00_00_00.tar.zst --dry-run\n" +
@@ -71,7 +72,8 @@ If an import fails, nothing remains here and the original is started again.`,
 	f.Var(app.DurationFlag(&m.grace), "stop-timeout", "with --from: how long the original may take to shut down until it is killed (default 3m)")
 	f.BoolVar(&m.NewMAC, "new-mac", false, "have the cluster choose the MAC addresses, for a copy beside the original")
 	f.BoolVar(&m.Stopped, "no-start", false, "leave it stopped")
-	f.BoolVar(&m.DryRun, "dry-run", false, "read the source, ask the cluster, and list what has no equivalent; change nothing")
+	f.BoolVar(&m.DryRun, "dry-run", false, "read the source, make all checks of the import, and list what has no equivalent; change nothing")
+	importer.RegisterGrant(f, &m.Grants)
 	m.accounts.register(f)
 	m.Copy.RegisterCopy(cmd.Flags())
 	_ = f.MarkHidden("start") // fails only for a flag that does not exist

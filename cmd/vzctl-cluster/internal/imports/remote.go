@@ -33,10 +33,10 @@ func openRemote(ctx context.Context, a *app.Invocation, m *importFlags, conf []b
 		return nil, nil, cli.Errorf(cli.Usage, "--from: %v", err)
 	}
 	o, err := origin.Dial(ctx, address, conf)
-	var size uint64
+	var usage foreign.Usage
 	if err == nil {
 		o.Warn = a.Warn
-		if size, err = o.Open(ctx); err != nil {
+		if usage, err = o.Open(ctx); err != nil {
 			o.Close()
 		}
 	}
@@ -47,7 +47,7 @@ func openRemote(ctx context.Context, a *app.Invocation, m *importFlags, conf []b
 		return nil, nil, originError(address, fmt.Errorf("%w; nothing was changed", err))
 	}
 	live := &liveImport{Original: o}
-	from = &importer.Source{Container: o.Container, Size: size, Original: live}
+	from = &importer.Source{Container: o.Container, Usage: usage, Original: live}
 	if from.Format == foreign.Proxmox {
 		from.CTID = importer.CTIDOfFiles(address.Name)
 	}
@@ -70,6 +70,16 @@ func (l *liveImport) failed(err error) error {
 		return err
 	}
 	return originError(l.Address, err)
+}
+
+func (l *liveImport) Read(ctx context.Context, add func(*fstree.Entry) error) error {
+	_, err := l.Copy(ctx, add)
+	if err != nil && ctx.Err() != nil {
+		return cli.Errorf(cli.Interrupted, "interrupted; nothing was changed")
+	} else if err != nil {
+		return l.failed(fmt.Errorf("%w; nothing was changed", err))
+	}
+	return nil
 }
 
 func (l *liveImport) Retire(ctx context.Context) error { return l.failed(l.Original.Retire(ctx)) }

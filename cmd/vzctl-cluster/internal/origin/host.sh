@@ -34,17 +34,39 @@ on() {
 
 runs() { pid=$(on pid 2>/dev/null) && [[ $pid == [1-9]* ]]; }
 
+# prove makes sure that pid is the container's init on this host. Incus and LXD answer for any member of their cluster, and for a remote.
+prove() {
+	local parent title member
+	if [[ $platform == incus || $platform == lxc ]]; then
+		member=$("$platform" info "$name" </dev/null | sed -n 's/^Location: //p')
+		parent=$(sed -n 's/^PPid:\s*//p' "/proc/$pid/status" 2>/dev/null)
+		title=$(tr -d '\0' 2>/dev/null <"/proc/$parent/cmdline")
+		if [[ $title != '[lxc monitor] '*[\ _]"$name" ]]; then
+			[[ ${member:-none} == none ]] || fail "container $name runs on the member $member of its cluster; give ssh://root@$member/$name"
+			fail "process $pid of this host is not the init of container $name; log in to the host that runs it"
+		fi
+	fi
+	grep -qE '^NSpid:\s+[0-9]+(\s+[0-9]+)*\s+1$' "/proc/$pid/status" || fail "process $pid is not the init of a container; log in to the host that runs $name"
+}
+
 # locate finds the platform that runs the container.
 locate() {
-	local stopped=''
+	local stopped='' found='' init=''
 	for platform in pct incus lxc lxc-info; do
 		command -v "$platform" >/dev/null || continue
 		# Without LXD, Ubuntu's lxc would install it.
 		[[ $platform != lxc || -S /var/snap/lxd/common/lxd/unix.socket || -S /var/lib/lxd/unix.socket ]] || continue
 		on config >/dev/null 2>&1 || continue
-		runs && return
-		stopped=1
+		if ! runs; then
+			stopped=1
+		elif [[ -z $found ]]; then
+			found=$platform init=$pid
+		elif [[ $pid != "$init" ]]; then
+			fail "both $found and $platform run a container $name; stop the other one, or import an archive"
+		fi
 	done
+	platform=$found pid=$init
+	[[ -z $found ]] || { prove && return; }
 	[[ -z $stopped ]] || fail "container $name is not running; start it, or import an archive of it"
 	fail "neither Proxmox, Incus, LXD nor LXC has a container $name"
 }
@@ -58,16 +80,19 @@ describe() {
 	record printf %s "$platform"
 	record on config
 	record cat "/proc/$pid/uid_map"
+	record cat "/proc/$pid/gid_map"
 	record nsenter -t "$pid" -u uname -n
 	record nsenter -t "$pid" -n ip -j address
-	record nsenter -t "$pid" -n ip -j -4 route show default
-	record nsenter -t "$pid" -n ip -j -6 route show default
+	record nsenter -t "$pid" -n ip -j -4 route show table all
+	record nsenter -t "$pid" -n ip -j -6 route show table all
+	record nsenter -t "$pid" -n ip -4 rule
 	[[ /proc/$pid/ns/user -ef /proc/self/ns/user ]] || exec {userns}<"/proc/$pid/ns/user"
 	end
 }
 
 mounts() {
 	runs || fail "container $name has stopped"
+	prove
 	record cat "/proc/$pid/mountinfo"
 	end
 }
@@ -106,7 +131,7 @@ inside() {
 list() {
 	record date +%s
 	inside "$1" "$2" sync -f .
-	inside "$1" "$2" find . -ignore_readdir_race \( -path ./lost+found ! -readable "${@:3}" \) -prune -o -printf '%y %D:%i %n %s %C@ %T@ %P\0'
+	inside "$1" "$2" find . -ignore_readdir_race \( -path ./lost+found ! -readable "${@:3}" \) -prune -o -printf '%y %D:%i %n %s:%b %C@ %T@ %P\0'
 }
 
 # names takes so many bytes of names for the next pack.

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // mount is a line of mountinfo.
@@ -31,12 +32,12 @@ func (o *Original) mounts() (all []mount, _ error) {
 // virtual are the directories whose content the node provides.
 var virtual = []string{"/proc", "/sys", "/dev"}
 
-// Open takes hold of the container's root and volumes, and returns the size of their files. It notes the mounts that are not copied.
-func (o *Original) Open(ctx context.Context) (size uint64, _ error) {
+// Open takes hold of the container's root and volumes, and returns what their files take. It notes the mounts that are not copied.
+func (o *Original) Open(ctx context.Context) (foreign.Usage, error) {
 	defer o.session.interruptBy(ctx)()
 	mounts, err := o.mounts()
 	if err != nil {
-		return 0, err
+		return nil, err
 	}
 	c, points := o.Container, []string{"/"}
 	for _, d := range c.Disks {
@@ -48,12 +49,12 @@ func (o *Original) Open(ctx context.Context) (size uint64, _ error) {
 		if at >= 0 {
 			reply, err := o.session.call(1, "hold", point)
 			if err != nil {
-				return 0, err
+				return nil, err
 			}
 			at = slices.IndexFunc(mounts, func(m mount) bool { return m.point == point && m.id == strings.TrimSpace(reply[0]) })
 		}
 		if at < 0 {
-			return 0, fmt.Errorf("its configuration has a volume at %s, but nothing is mounted there; restart it, or correct the configuration", point)
+			return nil, fmt.Errorf("its configuration has a volume at %s, but nothing is mounted there; restart it, or correct the configuration", point)
 		}
 		o.trees = append(o.trees, &tree{number: i, mount: mounts[at], have: map[string]file{}})
 	}
@@ -64,16 +65,48 @@ func (o *Original) Open(ctx context.Context) (size uint64, _ error) {
 			c.Note(foreign.Setting{Parameter: "mount", Value: m.point}, "the configuration does not have this %s mount; its files are not copied", m.kind)
 		}
 	}
+	usage := foreign.Usage{}
 	for _, t := range o.trees {
 		files, err := o.list(t, mounts)
+		if err == nil && t.point == "/" {
+			err = o.readGuest(t, files)
+		}
 		if err != nil {
-			return 0, err
+			return nil, err
 		}
 		for _, f := range files {
-			size += f.size
+			usage[t.point] = min(usage[t.point]+t.room(f), cluster.MaxBytes)
 		}
 	}
-	return size, nil
+	return usage, nil
+}
+
+// room estimates what a file takes on a disk that does not compress it. A listing does not tell holes from compressed data.
+func (t *tree) room(f file) uint64 {
+	const block, bestRatio = 4 << 10, 64
+	bytes := f.stored
+	if slices.Contains([]string{"zfs", "btrfs", "bcachefs", "f2fs"}, t.kind) {
+		bytes = min(f.size, bestRatio*max(f.stored, block))
+	}
+	if f.kind == 'd' {
+		bytes = max(bytes, block)
+	}
+	return (bytes + block - 1) / block * block
+}
+
+// readGuest fetches the files of the root in which the guest configures its network.
+func (o *Original) readGuest(root *tree, files []file) error {
+	wanted := map[string]bool{"": true}
+	for _, f := range files {
+		for name := f.name; f.kind != 'd' && !wanted[name] && foreign.GuestReads(f.name); name = parentOf(name) {
+			wanted[name] = true
+		}
+	}
+	var guest foreign.Guest
+	apart := &tree{mount: root.mount, number: root.number, have: map[string]file{}}
+	err := o.fetch(apart, slices.DeleteFunc(slices.Clone(files), func(f file) bool { return !wanted[f.name] }), guest.Add)
+	o.Container.ObserveGuest(&guest)
+	return err
 }
 
 var escapePattern = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`).Replace

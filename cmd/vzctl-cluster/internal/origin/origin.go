@@ -7,18 +7,13 @@
 package origin
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"net/netip"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
-	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Original is a container on another host.
@@ -61,11 +56,11 @@ func Dial(ctx context.Context, to Address, conf []byte) (*Original, error) {
 func (o *Original) Close() { _ = o.session.close() } // the reason is this call
 
 func (o *Original) describe(conf []byte) error {
-	reply, err := o.session.call(7, "describe")
+	reply, err := o.session.call(9, "describe")
 	if err != nil {
 		return err
 	}
-	platform, own, idMap, hostname := reply[0], []byte(reply[1]), strings.Fields(reply[2]), strings.TrimSpace(reply[3])
+	platform, own := reply[0], []byte(reply[1])
 	c, ownErr := foreign.Parse(own)
 	if conf != nil {
 		onHost := c
@@ -84,62 +79,24 @@ func (o *Original) describe(conf []byte) error {
 	if c.Format != foreign.Proxmox {
 		c.SetName(foreign.Setting{Parameter: "name", Value: o.Name})
 	}
-	c.Spec.Privileged = slices.Equal(idMap, []string{"0", "0", "4294967295"}) // an included file may hold its map
-	if named := (cluster.Spec{Template: c.Spec.Template, Hostname: hostname}); c.Spec.Hostname == "" && named.WithDefaults().Validate() == nil {
-		c.Spec.Hostname = hostname
+	if err := c.ObserveIDs(reply[2], reply[3]); err != nil {
+		return fmt.Errorf("its IDs: %w", err)
 	}
-	nics, err := parseInterfaces(reply[4], reply[5], reply[6])
+	nics, others, err := parseInterfaces(reply[5], reply[6], reply[7])
 	if err != nil {
 		return fmt.Errorf("its interfaces: %w", err)
 	}
-	c.Observe(nics)
+	c.Observe(strings.TrimSpace(reply[4]), nics)
+	for _, rule := range strings.Split(strings.TrimSpace(reply[8]), "\n") {
+		if rule = strings.Join(strings.Fields(rule), " "); !plainRuleRE.MatchString(rule) {
+			others = append(others, foreign.Setting{Parameter: "rule", Value: rule})
+		}
+	}
+	for _, s := range others[:min(len(others), maxListed)] {
+		c.Note(s, "it is there only if the guest adds it")
+	}
 	o.platform, o.Container = platform, c
 	return nil
-}
-
-// parseInterfaces reads the JSON of 'ip address' and 'ip route'.
-func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, _ error) {
-	var links []struct {
-		Ifname, Address string
-		LinkType        string `json:"link_type"`
-		AddrInfo        []struct {
-			Local     netip.Addr
-			Prefixlen int
-			Scope     string
-			Dynamic   bool
-		} `json:"addr_info"`
-	}
-	if err := json.Unmarshal([]byte(addresses), &links); err != nil {
-		return nil, err
-	}
-	gateways := map[string][]string{}
-	for _, text := range routes {
-		var list []struct{ Gateway, Dev, Protocol string }
-		if err := json.Unmarshal([]byte(cmp.Or(strings.TrimSpace(text), "[]")), &list); err != nil {
-			return nil, err
-		}
-		for _, r := range list {
-			if r.Gateway != "" && r.Protocol != "ra" {
-				gateways[r.Dev] = append(gateways[r.Dev], r.Gateway)
-			}
-		}
-	}
-	for _, l := range links {
-		n := foreign.NIC{Name: l.Ifname, MAC: l.Address, Gateways: gateways[l.Ifname]}
-		for _, a := range l.AddrInfo {
-			switch {
-			case a.Scope != "global", a.Dynamic && a.Local.Is6():
-			case !a.Dynamic:
-				n.Addresses = append(n.Addresses, netip.PrefixFrom(a.Local, a.Prefixlen).String())
-			case !slices.Contains(n.Addresses, cluster.AddressDHCP):
-				n.Addresses = append(n.Addresses, cluster.AddressDHCP)
-			}
-		}
-		if l.LinkType == "ether" {
-			all = append(all, n)
-		}
-	}
-	return all, nil
 }
 
 // Halt stops the container. killed: its init had not done so in time.

@@ -2,6 +2,7 @@ package origin
 
 import (
 	"archive/tar"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,6 +35,7 @@ type file struct {
 	name    string // in the tree; empty for its top
 	kind    byte   // as find's %y
 	size    uint64 // of a regular file
+	stored  uint64 // what it takes on its disk
 	inode   string // if it has several names
 	version string // differs after any change; empty: it may change without that showing
 }
@@ -47,8 +49,10 @@ func parseFile(record string, since int64) (f file, err error) {
 	f = file{name: fields[6], kind: record[0], version: record[:len(record)-len(fields[6])]}
 	seconds, _, _ := strings.Cut(fields[4], ".")
 	changed, timeErr := strconv.ParseInt(seconds, 10, 64)
-	size, sizeErr := strconv.ParseUint(fields[3], 10, 63)
-	if timeErr != nil || sizeErr != nil || path.Clean("/"+f.name) != "/"+f.name {
+	length, blocks, _ := strings.Cut(fields[3], ":")
+	size, sizeErr := strconv.ParseUint(length, 10, 63)
+	sectors, blocksErr := strconv.ParseUint(blocks, 10, 48)
+	if f.stored = 512 * sectors; timeErr != nil || sizeErr != nil || blocksErr != nil || path.Clean("/"+f.name) != "/"+f.name {
 		return f, errUnexpected
 	}
 	if f.kind == 'f' {
@@ -61,6 +65,13 @@ func parseFile(record string, since int64) (f file, err error) {
 		f.version = ""
 	}
 	return f, nil
+}
+
+func (t *tree) checkCount(files int) error {
+	if files > maxFiles {
+		return fmt.Errorf("%s has more than %d files; move some to another volume", t.point, maxFiles)
+	}
+	return nil
 }
 
 // list returns the files of a tree, with each directory before its content.
@@ -76,10 +87,7 @@ func (o *Original) list(t *tree, mounts []mount) (files []file, _ error) {
 		if f.kind != 's' { // tar has no sockets, and a server makes its own anew
 			files = append(files, f)
 		}
-		if len(files) > maxFiles {
-			return fmt.Errorf("%s has more than %d files", t.point, maxFiles)
-		}
-		return err
+		return cmp.Or(err, t.checkCount(len(files)))
 	})
 	if err == nil && (len(files) == 0 || files[0].name != "") {
 		err = o.session.abort(errUnexpected)

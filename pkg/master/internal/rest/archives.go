@@ -3,6 +3,7 @@ package rest
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/danielgtaylor/huma/v2"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
 	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
@@ -27,6 +29,7 @@ type RestoreOptions struct {
 	As    string       `json:"as"`
 	On    string       `json:"on"`
 	Start bool         `json:"start"`
+	Grant []string     `json:"grant"`
 	Spec  cluster.Spec `json:"spec"`
 }
 
@@ -42,6 +45,7 @@ type ImportOptions struct {
 	Conf       string            `json:"conf"`
 	HostPasswd string            `json:"host_passwd"`
 	HostGroup  string            `json:"host_group"`
+	Grant      []string          `json:"grant"`
 	Spec       cluster.Spec      `json:"spec"`
 }
 
@@ -61,7 +65,7 @@ var restoreArchive = composite(describeForm[RestoreOptions], func(c *call) (any,
 	if err != nil {
 		return nil, err
 	}
-	options := importer.Options{As: o.As}
+	options := importer.Options{As: o.As, Grants: o.Grant}
 	options.On, options.Start = o.On, o.Start
 	if err := override(&options, o.Spec, given); err != nil {
 		return nil, err
@@ -80,7 +84,7 @@ var importArchive = composite(describeForm[ImportOptions], func(c *call) (any, e
 	if err != nil {
 		return nil, err
 	}
-	options := importer.Options{As: o.As, Stopped: o.NoStart, DryRun: o.DryRun, NewMAC: o.NewMAC, AllowEmpty: o.AllowEmpty, Networks: o.BridgeMap}
+	options := importer.Options{As: o.As, Stopped: o.NoStart, DryRun: o.DryRun, NewMAC: o.NewMAC, AllowEmpty: o.AllowEmpty, Networks: o.BridgeMap, Grants: o.Grant}
 	options.On = o.On
 	if err := override(&options, o.Spec, given); err != nil {
 		return nil, err
@@ -196,7 +200,8 @@ func override(o *importer.Options, spec cluster.Spec, given []string) error {
 
 // asOptions names the options where the importer's texts name the command line's flags.
 var asOptions = strings.NewReplacer("--as CTID or --as NAME", "`as`", "--as CTID", "`as`", "--as", "`as`", "--conf", "`conf`", "--new-mac", "`new_mac`",
-	"--host-passwd", "`host_passwd`", "--host-group", "`host_group`", "--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false")
+	"--host-passwd", "`host_passwd`", "--host-group", "`host_group`", "--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false",
+	"--ipadd auto", "the address `auto`", "--network lan", "`spec.net.network` lan")
 
 func (c *call) runImporter(o importer.Options, run func(context.Context, *importer.Importer) (importer.Result, error)) (any, error) {
 	out := Imported{Warnings: []string{}}
@@ -205,7 +210,13 @@ func (c *call) runImporter(o importer.Options, run func(context.Context, *import
 	}})
 	if err != nil {
 		p := problemOf(err)
-		p.Detail = asOptions.Replace(p.Detail)
+		if d := diag.Of(err); d.Code == cluster.CodeNotGranted {
+			grants, _ := json.Marshal(strings.Split(d.Value, "\n")) // they are strings
+			asked, _, _ := strings.Cut(p.Detail, importer.GrantAdvice+"--grant ")
+			p.Detail = asked + importer.GrantAdvice + "`grant`: " + string(grants)
+		} else {
+			p.Detail = asOptions.Replace(p.Detail)
+		}
 		return nil, p
 	}
 	for i, n := range r.NoEquivalent {

@@ -1,0 +1,204 @@
+package foreign
+
+import (
+	"io"
+	"maps"
+	"net/netip"
+	"path"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// Limits of what is read of a guest's own configuration.
+const (
+	maxGuestFile  = 64 << 10
+	maxGuestFiles = 256
+	maxGuestNotes = 100 // of one interface
+)
+
+var (
+	// managerRE matches the files of network managers, and scriptRE those that may run ip during the boot.
+	managerRE = regexp.MustCompile(`^etc/(hostname|network/interfaces(\.d/[^/]+)?|netplan/[^/]+\.yaml|systemd/network/[^/]+\.network(\.d/[^/]+\.conf)?|` +
+		`NetworkManager/system-connections/[^/]+|sysconfig/network-scripts/(ifcfg|route6?)-[^/]+)$`)
+	scriptRE = regexp.MustCompile(`^etc/((rc\.d/)?rc\.local|init\.d/rcS|inittab|local\.d/[^/]+|network/if-up\.d/[^/]+|systemd/system/[^/]+\.service)$`)
+	// markRE matches the files of which it only matters that they exist.
+	markRE = regexp.MustCompile(`^((usr/)?(s?bin/(ifup|netplan)|lib/systemd/systemd)|etc/init\.d/hostname(\.sh)?|etc/(.*/)?\.pve-ignore\.[^/]+|` +
+		`etc/(systemd/system/[^/]+\.wants|runlevels/[^/]+)/(systemd-networkd|[Nn]etwork[Mm]anager)(\.service)?)$`)
+)
+
+// Guest has the files in which a guest sets its own name, addresses and routes. The zero value has none.
+type Guest struct {
+	files  map[string]string
+	unread string // one that is beyond the limits
+}
+
+// GuestReads tells whether [Guest.Add] looks at the file with that name, which has no leading slash.
+func GuestReads(name string) bool {
+	return (strings.HasPrefix(name, "etc/") && (managerRE.MatchString(name) || scriptRE.MatchString(name))) || markRE.MatchString(name)
+}
+
+// Add takes an entry of the root, and may read its content.
+func (g *Guest) Add(e *fstree.Entry) (err error) {
+	if e.Path.Depth() > 5 || e.IsDir() || e.Removed || !GuestReads(e.Path.Text()) {
+		return nil
+	}
+	var text []byte
+	switch name := e.Path.Text(); {
+	case len(g.files) >= maxGuestFiles, e.Size > maxGuestFile && !markRE.MatchString(name):
+		g.unread = name
+		return nil
+	case markRE.MatchString(name):
+	case e.IsRegular():
+		text, err = io.ReadAll(e.Content())
+	case managerRE.MatchString(name) && e.Target != "/dev/null":
+		g.unread = name
+	}
+	if g.files == nil {
+		g.files = map[string]string{}
+	}
+	g.files[e.Path.Text()] = strings.ToValidUTF8(string(text), "?")
+	return err
+}
+
+// glob returns the names that match one of the patterns, in order.
+func (g *Guest) glob(patterns ...string) (names []string) {
+	for _, name := range slices.Sorted(maps.Keys(g.files)) {
+		if slices.ContainsFunc(patterns, func(p string) bool { return matches(p, name) }) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+func matches(pattern, name string) bool {
+	ok, _ := path.Match(pattern, name) // a malformed pattern matches nothing
+	return ok
+}
+
+func (g *Guest) has(patterns ...string) bool { return g.glob(patterns...) != nil }
+
+// scripted returns the addresses and destinations that the guest's commands add. Adding them first would make those commands fail.
+func (g *Guest) scripted() map[netip.Addr]bool {
+	all := map[netip.Addr]bool{}
+	for name, text := range g.files {
+		ifupdown, alias := strings.HasPrefix(name, "etc/network/interfaces"), false
+		if !ifupdown && !scriptRE.MatchString(name) {
+			continue
+		}
+		for line := range strings.Lines(text) {
+			words := strings.FieldsFunc(line, func(r rune) bool { return r <= ' ' || r == ';' || r == '"' || r == '\'' })
+			if len(words) < 2 || words[0][0] == '#' {
+				continue
+			}
+			if words[0] == "iface" {
+				alias = strings.Contains(words[1], ":")
+			}
+			wanted := ifupdown && alias && words[0] == "address"
+			for _, word := range words {
+				if wanted && cluster.AddrOf(word).IsValid() {
+					all[cluster.AddrOf(word)], wanted = true, false
+				}
+				wanted = word == "add" || wanted && word != "via" && word != "gw"
+			}
+		}
+	}
+	return all
+}
+
+// ObserveGuest takes over what the guest has set up by itself and the node would replace, or lists it. Call it after [Container.Observe].
+func (c *Container) ObserveGuest(g *Guest) {
+	if g.unread != "" {
+		c.Note(Setting{Parameter: "file", Value: "/" + g.unread}, "it is a link, too large or one of too many, so the addresses and routes in it are not imported")
+	}
+	c.guestName(g)
+	scripted := g.scripted()
+	for i := range min(len(c.NICs), cluster.MaxInterfaces) { // more are refused
+		n := &c.NICs[i]
+		c.adoptRunning(n, scripted)
+		c.adopt(n, g.facts(n, c.Format == Proxmox))
+	}
+}
+
+// guestName takes the name that the guest gives itself during its boot.
+func (c *Container) guestName(g *Guest) {
+	const file = "etc/hostname"
+	s := Setting{Parameter: "/" + file}
+	for line := range strings.Lines(g.files[file]) {
+		if line = strings.TrimSpace(line); s.Value == "" && !strings.HasPrefix(line, "#") {
+			s.Value = line
+		}
+	}
+	short, _, _ := strings.Cut(c.Spec.Hostname, ".")
+	switch {
+	case c.running, c.templated, slices.Contains([]string{"", "localhost", "LXC_NAME", c.Spec.Hostname}, s.Value):
+	case c.Format == Proxmox && s.Value != short && !g.has("etc/.pve-ignore.hostname"): // it is written anew at each start
+	case c.Spec.Init == nil && g.has("lib/systemd/systemd", "usr/lib/systemd/systemd", "etc/init.d/hostname*"):
+		c.setHostname(s)
+	case c.Spec.Hostname != "" && s.Value != short:
+		c.Note(s, "no init is known to read it, so it is replaced by %s; --hostname gives another", c.Spec.Hostname)
+	}
+}
+
+// adopt takes the facts about an interface that the node can provide, since it hides the guest's own configuration of one with fixed addresses.
+func (c *Container) adopt(n *NIC, facts []fact) {
+	if len(facts) > maxGuestNotes {
+		c.Note(facts[maxGuestNotes].Setting, "it and what follows for %s are beyond %d settings, and are not imported", n.Name, maxGuestNotes)
+		facts = facts[:maxGuestNotes]
+	}
+	leases := slices.ContainsFunc(facts, func(f fact) bool { return f.kind == factLease })
+	stays := len(n.Addresses) == 0 || leases && len(cluster.StaticAddresses(n.Addresses)) == 0
+	ownServers, ownSearch := c.Spec.Net.Nameserver == nil, c.Spec.Net.Search == nil
+	for _, f := range facts {
+		switch {
+		case f.kind == factLease:
+		case f.kind == factCommand, stays && (len(n.Addresses) == 0 || !f.replaced):
+			if n.Own = append(n.Own, f.Setting); f.kind == factAddress {
+				n.OwnAddresses = append(n.OwnAddresses, f.Value)
+			}
+		case c.running && (f.kind == factAddress || f.kind == factRoute): // what it has now counts
+		case f.kind == factAddress:
+			c.adoptAddress(n, f.Setting)
+		case f.kind == factRoute:
+			n.Routes = append(n.Routes, f.route)
+		case f.kind == factServer && ownServers:
+			c.set(f.Setting, func(s *cluster.Spec) { s.Net.Nameserver = appendNew(s.Net.Nameserver, f.Value) })
+		case f.kind == factSearch && ownSearch:
+			c.set(f.Setting, func(s *cluster.Spec) { s.Net.Search = appendNew(s.Net.Search, f.Value) })
+		case !slices.Contains(c.Spec.Net.Nameserver, f.Value) && !slices.Contains(c.Spec.Net.Search, f.Value):
+			c.Note(f.Setting, "the node configures %s; to have the guest do that, create /etc/vzcluster-own-network in it", n.Name)
+		}
+	}
+}
+
+func appendNew(list []string, v string) []string {
+	if slices.Contains(list, v) {
+		return list
+	}
+	return append(list, v)
+}
+
+func (c *Container) adoptAddress(n *NIC, s Setting) {
+	var read NIC
+	ip := cluster.AddrOf(s.Value)
+	switch at := slices.IndexFunc(n.Addresses, func(a string) bool { return cluster.AddrOf(a) == ip }); {
+	case read.addAddress(s.Value) != nil || !ip.IsGlobalUnicast():
+		c.Note(s, "not an address that an interface can be given here")
+	case at >= 0 && !strings.Contains(n.Addresses[at], "/"):
+		n.Addresses[at] = read.Addresses[0] // with its prefix length
+	case at >= 0:
+	case ip.Is4() && slices.Contains(n.Addresses, cluster.AddressDHCP):
+		c.Note(s, "%s has dhcp, and so no fixed IPv4 address", n.Name)
+	case len(n.Addresses) >= maxOwnAddresses:
+		c.Note(s, "%s has %d addresses already; give it with --ipadd", n.Name, maxOwnAddresses)
+	default:
+		n.Addresses = append(n.Addresses, read.Addresses[0])
+		c.Note(s, "the guest has set this address by itself; it becomes one of %s", n.Name)
+	}
+}
+
+// maxOwnAddresses leaves each interface its share of a container's addresses.
+const maxOwnAddresses = 8

@@ -1,0 +1,135 @@
+package importer
+
+import (
+	"context"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/client"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
+)
+
+// site is the cluster's networks.
+type site struct {
+	networks []cluster.NetworkStatus
+	// unnamed is the network of an interface that matches none: the nodes' bridge if they have one, and else that of new containers.
+	unnamed string
+}
+
+func (m *Importer) site(ctx context.Context) (s site, err error) {
+	s.unnamed = cluster.DefaultNetwork
+	if s.networks, err = m.Client.Networks(ctx); err != nil || len(s.networks) < 2 {
+		return s, err
+	}
+	def, err := client.Query(ctx, m.Client, vzpb.ClusterClient.GetDefaultNetwork, &vzpb.GetDefaultNetworkRequest{})
+	if err != nil || def.Network == "" {
+		return s, err
+	}
+	for n, err := range m.Client.Nodes(ctx) {
+		if err != nil || n.BootID != "" && n.Info.Net.Host.DefaultBridge != cluster.NoBridge && !slices.ContainsFunc(m.Add, cluster.IsAuto) {
+			return s, err
+		}
+	}
+	s.unnamed = def.Network
+	return s, nil
+}
+
+// replaces tells whether the caller gives an interface its addresses.
+func (m *Options) replaces(name string) bool {
+	if name == cluster.InterfaceName(0) && (len(m.Add) > 0 || slices.Contains(m.Fields, cluster.FieldAddresses)) {
+		return true
+	}
+	return slices.ContainsFunc(m.Netif.Add, func(text string) bool { return strings.HasPrefix(text+",", name+",") }) ||
+		name != cluster.InterfaceName(0) && slices.Contains(m.Fields, cluster.FieldInterfaces)
+}
+
+// fitAddresses sees to it that each interface of the original has an address that works in its network here, or refuses.
+func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site) error {
+	all := spec.Net.Clone().All()
+	for i := range all {
+		f := &all[i]
+		original := slices.IndexFunc(c.NICs, func(n foreign.NIC) bool { return n.Name == f.Name })
+		if original < 0 {
+			continue
+		}
+		n, def := c.NICs[original], cluster.NetworkDef{}
+		if j := slices.IndexFunc(at.networks, func(d cluster.NetworkStatus) bool { return d.Name == f.Network }); j >= 0 {
+			def = at.networks[j].NetworkDef
+		}
+		if !m.replaces(f.Name) {
+			if err := fitInterface(c, n, f, def); err != nil {
+				return err
+			}
+		}
+		if !slices.Equal(f.Addresses, n.Addresses) || len(def.Subnets) > 0 && !def.AllowSpoofing {
+			for _, s := range n.Own {
+				c.Note(s, "the guest sets this by itself, for the network that %s was in; check that it is still there, and works", f.Name)
+			}
+		}
+		if !m.Given("route") {
+			dropRoutes(c, &spec.Net, n, *f)
+		}
+	}
+	spec.Net = spec.Net.WithAll(all)
+	return nil
+}
+
+func fitInterface(c *foreign.Container, n foreign.NIC, f *cluster.Interface, def cluster.NetworkDef) error {
+	fixed := cluster.StaticAddresses(f.Addresses)
+	leases := def.AllowSpoofing && def.Driver == cluster.DriverBridged
+	if len(def.Subnets) == 0 || leases && len(fixed) == 0 {
+		if len(f.Addresses) == 0 {
+			c.Note(n.Setting, "it has no address, so it is left to the guest; for the cluster to show and announce one, give it the address or dhcp")
+		}
+		return nil
+	}
+	if len(f.Addresses) == 0 { // the network passes only addresses that it knows
+		fixed = n.OwnAddresses
+	}
+	give, join := "--ipadd ", "--network lan"
+	if f.Name != cluster.InterfaceName(0) {
+		join = "--bridge-map " + shellWord(n.Link()+"=lan")
+		give = "--netif " + f.Name + ",network=" + def.Name + ",ip="
+	}
+	for _, a := range fixed {
+		if _, inside := def.SubnetOf(cluster.AddrOf(a)); !inside {
+			return cli.Errorf(cli.Usage, "%s has the address %s, which is not in the network %s (%s); give %sauto for an address of that network. "+
+				"To keep it, make a bridge to its LAN on the nodes, run 'network create lan --driver bridged --bridge BRIDGE', and give %s. Nothing was changed",
+				f.Name, a, def.Name, def.Subnets[0].Prefix, give, join)
+		}
+	}
+	switch {
+	case len(f.Addresses) == 0 && len(fixed) > 0:
+		return cli.Errorf(cli.Usage, "the guest gives %s the address %s, and the network %s passes only those that the cluster knows; give %s%[2]s. Nothing was changed", f.Name, fixed[0], def.Name, give)
+	case leases || len(fixed) > 0 && !f.DHCP():
+		return nil
+	case len(fixed) > 0:
+		f.Addresses = append(fixed, cluster.AddressAuto4)
+	default:
+		f.Addresses = []string{cluster.AddressAuto}
+	}
+	c.Note(n.Setting, "the network %s has no DHCP, so %s gets an address from its pool", def.Name, f.Name)
+	if def.NAT {
+		c.Note(n.Setting, "it is behind NAT; 'network forward add %s PORT NAME' lets the LAN reach a port", def.Name)
+	}
+	return nil
+}
+
+// dropRoutes takes from an interface that has left its subnets the routes that it had there.
+func dropRoutes(c *foreign.Container, net *cluster.Network, was foreign.NIC, f cluster.Interface) {
+	net.Routes = slices.DeleteFunc(slices.Clone(net.Routes), func(text string) bool {
+		r, _ := cluster.ParseRoute(text) // it has been validated
+		stays := r.Interface != f.Name || slices.ContainsFunc(was.Addresses, func(old string) bool {
+			subnet, _ := netip.ParsePrefix(old) // a bare address contains none
+			return cluster.AddrOf(old).Is4() == r.Via.Is4() && slices.ContainsFunc(f.Addresses, func(a string) bool { return a == old || subnet.Contains(cluster.AddrOf(a)) })
+		})
+		if !stays {
+			c.NoteRoute(foreign.Route{To: r.To.String(), Via: r.Via.String()}, "%s has left the subnet of that gateway; --route gives another", f.Name)
+		}
+		return !stays
+	})
+}

@@ -1,0 +1,116 @@
+package importer
+
+import (
+	"errors"
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+func optionsOf(t *testing.T, args ...string) *Options {
+	m, flags := &Options{}, pflag.NewFlagSet("", pflag.ContinueOnError)
+	m.RegisterCopy(flags)
+	RegisterGrant(flags, &m.Grants)
+	if err := flags.Parse(args); err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// The flags of the refusal, as a shell reads them, are the grants; and they grant nothing else.
+func TestGrants(t *testing.T) {
+	spec := cluster.Spec{Privileged: true, Devices: []string{"tun", "/dev/kvm"},
+		Binds: []cluster.Bind{{Source: "/it's $(a b)", MountPoint: "/m", ReadOnly: true, IDRanges: "100000"}}}
+	refusal := optionsOf(t).requireGrants(spec)
+	_, advice, _ := strings.Cut(fmt.Sprint(refusal), GrantAdvice)
+	advice, _, _ = strings.Cut(advice, "; to go without")
+	words, err := exec.Command("sh", "-c", `printf '%s\n' `+advice).Output()
+	if err != nil || strings.Count(advice, "--grant") != 3 {
+		t.Fatalf("%v: %v", refusal, err)
+	}
+	granted := optionsOf(t, strings.Split(strings.TrimSpace(string(words)), "\n")...)
+	if err := granted.requireGrants(spec); err != nil {
+		t.Error(err)
+	}
+	for _, other := range []cluster.Bind{
+		{Source: spec.Binds[0].Source, MountPoint: "/m", IDRanges: "100000"}, {Source: spec.Binds[0].Source, MountPoint: "/m", ReadOnly: true},
+		{Source: "/", MountPoint: "/m", ReadOnly: true, IDRanges: "100000"},
+	} {
+		if granted.requireGrants(cluster.Spec{Binds: []cluster.Bind{other}}) == nil {
+			t.Errorf("%v is granted too", other)
+		}
+	}
+	own := optionsOf(t, "--bind=/a:/m", "--device=/dev/kvm")
+	own.Privileged = new(true)
+	if spec, err = own.Attach.Apply(spec); err != nil || own.requireGrants(spec) != nil {
+		t.Errorf("what the caller gives needs a grant: %v, %v", err, own.requireGrants(spec))
+	}
+}
+
+// surveyOf reads NAME for a program, NAME>TARGET for a link, and NAME= for another file.
+func surveyOf(names ...string) *survey {
+	s := newSurvey(nil, []string{"/srv/data"})
+	for _, name := range names {
+		e := &fstree.Entry{Mode: unix.S_IFREG | 0o755}
+		if name, e.Target, _ = strings.Cut(name, ">"); e.Target != "" {
+			e.Mode = unix.S_IFLNK | 0o777
+		} else if strings.HasSuffix(name, "=") {
+			e.Mode = unix.S_IFREG | 0o644
+		}
+		for part := range strings.SplitSeq(strings.TrimSuffix(name, "="), "/") {
+			e.Path = e.Path.Join(part)
+		}
+		s.add(e)
+	}
+	return s
+}
+
+func TestStartIsChecked(t *testing.T) {
+	spec := cluster.Spec{Binds: []cluster.Bind{{Source: "/a", MountPoint: "/srv/data"}}}
+	for files, want := range map[string]string{
+		"sbin/init": "<nil>",
+		"sbin>usr/sbin usr/sbin/init>../lib/systemd/systemd usr/lib/systemd/systemd": "<nil>",
+		"sbin/init>/../../bin/busybox bin/busybox":                                   "<nil>",
+		"sbin/init>/srv/data/init":                                                   "<nil>",
+		"sbin/init=":                                                                 "its init",
+		"sbin/init>/bin/busybox":                                                     "its init",
+		"sbin/init>init":                                                             "its init",
+		"sbin/init srv>var":                                                          "/srv is a symbolic link",
+		"sbin/init srv/data=":                                                        "/srv/data is not a directory",
+	} {
+		if err := surveyOf(strings.Fields(files)...).checkStart(spec); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("%s: %v, want %s", files, err, want)
+		}
+	}
+}
+
+func TestLimitOfRememberedNames(t *testing.T) {
+	limittest.Try(t, "names of links and programs that a dry run remembers", func(_ *testing.T, n int64) error {
+		const each = 1024
+		var names []string
+		for i := range n / each {
+			names = append(names, fmt.Sprintf("%07d>%s", i, strings.Repeat("x", each-8-nodeBytes)))
+		}
+		if names[0] += strings.Repeat("x", int(n%each)); surveyOf(names...).checkStart(cluster.Spec{}) == nil {
+			return errors.New("the missing init is not found")
+		}
+		return nil
+	})
+}
+
+func FuzzStartCheck(f *testing.F) {
+	f.Add("sbin>usr/sbin usr/sbin/init>../a a")
+	f.Fuzz(func(t *testing.T, files string) {
+		if err := surveyOf(append(strings.Fields(files), "sbin=", "sbin/init")...).checkStart(cluster.Spec{}); err != nil && len(files) < maxLookupBytes/100 {
+			t.Error(err)
+		}
+	})
+}

@@ -1,0 +1,100 @@
+package importer
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// RegisterGrant adds the flag for [Options.Grants].
+func RegisterGrant(f *pflag.FlagSet, grants *[]string) {
+	f.StringArrayVar(grants, "grant", nil, "allow the `ACCESS` to the node that the source asks for, as its refusal names it: privileged, bind=MOUNT or device=PATH; needs an admin; can be repeated")
+}
+
+// GrantAdvice separates, in the refusal for want of a grant, what is asked for from the flags to give.
+const GrantAdvice = ". If you trust the source, give "
+
+// requireGrants refuses a container with access to its node that the caller has neither given nor granted. The masters see to it that
+// only an admin can do either.
+func (m *Options) requireGrants(spec cluster.Spec) error {
+	var grants, shown, without []string
+	ask := func(grant, text, flag string) {
+		if !slices.Contains(m.Grants, grant) {
+			grants, shown, without = append(grants, grant), append(shown, text), append(without, flag)
+		}
+	}
+	own := m.Own()
+	if spec.Privileged && (m.Privileged == nil || !*m.Privileged) {
+		ask("privileged", "its root is the node's root", "--privileged=false")
+	}
+	for _, b := range spec.Binds {
+		if !slices.ContainsFunc(own.Binds, func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }) {
+			ask("bind="+b.String(), describeBind(b, spec.Privileged), "--bind-del "+shellWord(b.MountPoint))
+		}
+	}
+	for _, device := range spec.HostDevices() {
+		if !slices.Contains(own.Devices, device) {
+			ask("device="+device, "it reads and writes the device "+device, "--device-del "+shellWord(device))
+		}
+	}
+	if grants == nil {
+		return nil
+	}
+	var flags []string
+	for _, grant := range grants {
+		flags = append(flags, "--grant "+shellWord(grant))
+	}
+	advice := strings.Join(flags, " ")
+	if without = slices.DeleteFunc(without, func(flag string) bool { return m.restores && flag == "--privileged=false" }); len(without) > 0 {
+		advice += "; to go without, give " + strings.Join(without, " ")
+	}
+	return cli.Errorf(cli.Conflict, "the source asks for access to the node: %s. Nothing was changed%s%s", strings.Join(shown, "; "), GrantAdvice, advice).
+		Because(cluster.Diagnostic{Code: cluster.CodeNotGranted, Field: "grant", Value: strings.Join(grants, "\n")})
+}
+
+func describeBind(b cluster.Bind, privileged bool) string {
+	verb, as := "reads and writes", ""
+	if b.ReadOnly {
+		verb = "reads"
+	}
+	spans, _ := cluster.ParseIDRanges(b.IDRanges) // none are the default
+	if spans == nil && (privileged || !b.NoIDMap) || slices.ContainsFunc(spans, func(s cluster.IDSpan) bool { return s.Host == 0 }) {
+		as = " as the node's root"
+	}
+	return fmt.Sprintf("it %s the directory %s%s", verb, b.Source, as)
+}
+
+var plainWordRE = regexp.MustCompile(`^[\w/.,:=+@-]+$`)
+
+// shellWord quotes a text of the source for a command that the user may paste.
+func shellWord(text string) string {
+	if plainWordRE.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+// keepOwners has a bind mount that the caller gives in the place of the original's, and without a map, show the same owners.
+func keepOwners(from *Source, spec *cluster.Spec) error {
+	for i := range spec.Binds {
+		b := &spec.Binds[i]
+		same := func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }
+		if b.NoIDMap || b.IDRanges != "" {
+			continue
+		}
+		if slices.ContainsFunc(from.Unmapped, same) {
+			return cli.Errorf(cli.Usage, "bind mount %s: the configuration does not say which IDs of its host the container had there, so owners would change; "+
+				"import with --from, or give --bind %s with the host's ID of its root, or --bind-del %s", b.MountPoint, shellWord(b.String()+",idmap=ID"), shellWord(b.MountPoint))
+		}
+		if at := slices.IndexFunc(from.Spec.Binds, same); at >= 0 {
+			b.IDRanges = from.Spec.Binds[at].IDRanges
+		}
+	}
+	return nil
+}
