@@ -201,14 +201,14 @@ func (r *result) evacuate(ctx context.Context, c *harness.Cluster, node string) 
 	}
 	for _, mv := range job.Moves {
 		switch {
-		case mv.Name != "guest" && !mv.Committed:
-			return fmt.Errorf("the neighbour has not moved: %s", mv.Reason)
+		case !mv.Committed || mv.Name != "guest" && mv.Fallback != "":
+			return fmt.Errorf("%s has not moved as planned: %s", mv.Name, mv.Reason)
 		case mv.Name != "guest":
-		case !mv.Committed && strings.Contains(mv.Reason, "estimated downtime"):
+		case mv.Fallback != "" && strings.Contains(mv.Reason, "estimated downtime"):
 			r.refusal = "its estimated downtime is too long"
-		case len(mv.Tried) > 0 || !mv.Committed && r.refusal == "":
+		case len(mv.Tried) > 0 || mv.Fallback != "" && r.refusal == "":
 			r.failure = fmt.Sprintf("%d attempts: %s", len(mv.Tried), mv.Reason)
-		case mv.Committed:
+		case mv.Fallback == "":
 			api, err := c.API()
 			if err != nil {
 				return err

@@ -93,7 +93,7 @@ var table = [Kinds]struct {
 	Mounts:          {"mounts", 5000, 400 * µs},
 	OwnMounts:       {"mounts in one namespace", 2000, 0},
 	Tmpfs:           {"tmpfs file systems", 1000, 200 * µs},
-	TmpfsFiles:      {"files in tmpfs", 100000, 40 * µs},
+	TmpfsFiles:      {"files in tmpfs", 100000, 70 * µs},
 	Paths:           {"bytes in paths", 64 << 20, 0}, // it bounds the memory of a check
 	Cgroups:         {"cgroups", 1000, 300 * µs},
 	IPCObjects:      {"IPC objects", 4096, 100 * µs},

@@ -2,6 +2,7 @@ package fswatch
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"maps"
 	"os"
@@ -17,7 +18,7 @@ func (s *users) lookAtHost(u *use, visited bool) bool {
 	}
 	found := newUse()
 	pids, err := s.hostProcesses()
-	if err = errors.Join(err, s.inspectAll(pids, process{users: s, host: true, brief: true}, &found)); err != nil {
+	if err = errors.Join(err, s.inspectAll(context.Background(), pids, process{users: s, host: true, brief: true}, &found)); err != nil {
 		u.lost = cmp.Or(u.lost, "the host's processes: "+err.Error())
 	}
 	maps.Copy(u.open, found.open)

@@ -31,7 +31,7 @@ func (u *Unwatched) Changed(ctx context.Context) (rootsync.Dirty, error) {
 	if err := ctx.Err(); err != nil {
 		return rootsync.Dirty{}, err
 	}
-	used, err := u.users.look(nil)
+	used, err := u.users.look(ctx, nil)
 	if err != nil {
 		return rootsync.Dirty{}, fmt.Errorf("files in use: %w", err)
 	}

@@ -2,6 +2,7 @@ package fswatch
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
@@ -65,7 +66,7 @@ const mostLists = 16
 
 // look returns what the container's processes use now, or used at the last look: no event tells of the end of a mapping. Processes that end
 // meanwhile have closed their files. opened, if not nil, are all files that were opened since the last look.
-func (s *users) look(opened map[inode]struct{}) (use, error) {
+func (s *users) look(ctx context.Context, opened map[inode]struct{}) (use, error) {
 	now, how := newUse(), process{users: s, brief: opened != nil && s.last.lost == ""}
 	// A process can leave a mapping to a child that was not listed yet, and end before it is looked at: list until there are no new ones.
 	before := s.known
@@ -85,7 +86,7 @@ func (s *users) look(opened map[inode]struct{}) (use, error) {
 			now.lost = "processes are started faster than they can be inspected"
 			break
 		}
-		if err := errors.Join(s.findOverlay(all, before), s.inspectAll(all, how, &now)); err != nil {
+		if err := errors.Join(s.findOverlay(all, before), s.inspectAll(ctx, all, how, &now)); err != nil {
 			return now, err
 		}
 		for _, pid := range all {
@@ -122,7 +123,7 @@ func (s *users) findOverlay(pids []int, done map[int]bool) error {
 }
 
 // inspectAll adds what the processes use to u.
-func (s *users) inspectAll(pids []int, how process, u *use) error {
+func (s *users) inspectAll(ctx context.Context, pids []int, how process, u *use) error {
 	found := make([]use, min(len(pids), runtime.GOMAXPROCS(0)))
 	var g errgroup.Group
 	for i := range found {
@@ -131,6 +132,9 @@ func (s *users) inspectAll(pids []int, how process, u *use) error {
 			p := how
 			p.use, p.buf = &found[i], make([]byte, 4096)
 			for k := i; k < len(pids); k += len(found) {
+				if err := ctx.Err(); err != nil {
+					return err
+				}
 				p.pid = pids[k]
 				if err := p.inspect(); errors.Is(err, os.ErrPermission) {
 					p.lost = fmt.Sprintf("no permission to inspect process %d", p.pid)

@@ -113,7 +113,7 @@ func (w *Watcher) Changed(ctx context.Context) (rootsync.Dirty, error) {
 		w.opens.restart()
 	}
 	// Processes first: a file that one closes after this look raises an event, which is read below.
-	used, err := w.users.look(opened)
+	used, err := w.users.look(ctx, opened)
 	if err != nil {
 		w.opens.stop()
 		return rootsync.Dirty{}, fmt.Errorf("files in use: %w", err)

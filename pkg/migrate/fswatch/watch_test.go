@@ -3,6 +3,7 @@ package fswatch
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -154,5 +155,15 @@ func TestNothingIsMissed(t *testing.T) {
 	}
 	if m.lost != nil {
 		t.Errorf("the watcher gave up: %q", m.lost)
+	}
+}
+
+// The guest decides how long a look at its processes takes.
+func TestLookEndsWithItsContext(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	users := newUsers(tree{}, func() ([]int, error) { cancel(); return []int{os.Getpid()}, nil })
+	users.overlay = overlaid // no mounts are read
+	if _, err := users.look(ctx, nil); !errors.Is(err, context.Canceled) {
+		t.Error(err)
 	}
 }

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"bytes"
+	"context"
 	"encoding/gob"
 	"fmt"
 	"slices"
@@ -19,7 +20,7 @@ type preview struct{ Mounts []mounts.Table }
 const maxPreview = 512 << 10 // bytes
 
 // Preview describes a running container for [Restorer.Expect]. It is nil for one with too many mounts.
-func (e *Engine) Preview(c cluster.Container) ([]byte, error) {
+func (e *Engine) Preview(ctx context.Context, c cluster.Container) ([]byte, error) {
 	b, err := e.boxes.RunningBox(c)
 	if err != nil {
 		return nil, err
@@ -28,9 +29,11 @@ func (e *Engine) Preview(c cluster.Container) ([]byte, error) {
 	for _, m := range b.External() {
 		keys[m.Destination] = m.Key
 	}
-	g := e.guest(b, stableUnless(false))
-	defer g.Close()
-	tables, err := mounts.Preview(g, keys)
+	tables, err := look(ctx, e, b, func(context.Context) ([]mounts.Table, error) {
+		g := e.guest(b, stableUnless(false))
+		defer g.Close()
+		return mounts.Preview(g, keys)
+	})
 	if err != nil || !prepared.Fits(tables) {
 		return nil, err
 	}

@@ -68,8 +68,8 @@ func (e *Engine) UnlinkedBytes(ctx context.Context, a migrate.Attempt) (uint64, 
 }
 
 // Preview implements [migrate.Previewer].
-func (e *Engine) Preview(_ context.Context, a migrate.Attempt) ([]byte, error) {
-	return e.checkpoints.Preview(a.Container)
+func (e *Engine) Preview(ctx context.Context, a migrate.Attempt) ([]byte, error) {
+	return e.checkpoints.Preview(ctx, a.Container)
 }
 
 // CopyMemory implements [migrate.SourceEngine].

@@ -198,7 +198,8 @@ const (
 // descriptor counts what is behind one. The entries of an epoll set that several processes have are counted for each, as they are read.
 func (t *tally) descriptor(f carry.File) error {
 	var err error
-	if !t.first(census.Inherited, strconv.Itoa(f.FD)+f.Link) && !strings.HasPrefix(f.Link, "anon_inode:") {
+	// The standard three are part of a process's cost, and anonymous files all have the same name.
+	if f.FD > 2 && !strings.HasPrefix(f.Link, "anon_inode:") && !t.first(census.Inherited, strconv.Itoa(f.FD)+f.Link) {
 		err = t.Add(census.Inherited, 1)
 	}
 	kind, prefix := census.Locks, "lock:"
