@@ -79,7 +79,7 @@ var table = [Kinds]struct {
 	Inherited:       {"shared descriptors", 50000, 200 * µs},
 	Sockets:         {"sockets", 50000, 500 * µs},
 	Bound:           {"UDP and listening sockets", 4096, 0},
-	Queued:          {"bytes in sockets other than TCP", 128 << 20, 25 * time.Nanosecond},
+	Queued:          {"bytes in sockets other than TCP", 32 << 20, 25 * time.Nanosecond},
 	QueuedTCP:       {"bytes in TCP sockets", 0, 3 * time.Nanosecond},
 	Pipes:           {"pipes", 1024, 0}, // the size of a table in CRIU, like the next two
 	FIFOs:           {"open FIFOs", 1024, 0},
