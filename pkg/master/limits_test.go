@@ -253,7 +253,7 @@ func TestReportInPieces(t *testing.T) {
 		stream, err := vzpb.NewSessionClient(conn).Session(w.ctx)
 		w.succeeds(nil, err)
 		for _, part := range new(pieces.Sender).Split(whole) {
-			w.succeeds(nil, stream.Send(&vzpb.Report{Pieces: part}))
+			w.succeeds(nil, stream.Send(&vzpb.Report{Node: "n1", Pieces: part}))
 		}
 		if d, err := stream.Recv(); err != nil || d.Ack != 1 {
 			t.Errorf("report %d is acknowledged: %v", d.GetAck(), err)

@@ -200,7 +200,7 @@ func (l *link) send(send func(*vzpb.Report) error, r *vzpb.Report) error {
 	whole, err := proto.Marshal(r)
 	for _, part := range l.out.Split(whole) {
 		if err == nil {
-			err = send(&vzpb.Report{Pieces: part})
+			err = send(&vzpb.Report{Node: r.Node, Pieces: part})
 		}
 	}
 	return err

@@ -50,7 +50,7 @@ type Report struct {
 	Released      bool                   `protobuf:"varint,41,opt,name=released,proto3" json:"released,omitempty"`                                // its containers run on without a lease
 	Host          *HostUsage             `protobuf:"bytes,60,opt,name=host,proto3" json:"host,omitempty"`                                         // absent: other nodes run on the same machine, and its figures would say nothing of this one
 	TakesPieces   bool                   `protobuf:"varint,120,opt,name=takes_pieces,json=takesPieces,proto3" json:"takes_pieces,omitempty"`      // a large directive may come as Pieces
-	Pieces        *Pieces                `protobuf:"bytes,121,opt,name=pieces,proto3" json:"pieces,omitempty"`                                    // if set, nothing else is: a part of a report that is too large for one message
+	Pieces        *Pieces                `protobuf:"bytes,121,opt,name=pieces,proto3" json:"pieces,omitempty"`                                    // if set, only node is too: a part of a report that is too large for one message
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
