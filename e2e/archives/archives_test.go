@@ -74,7 +74,11 @@ func (r *rig) unharmed(t *testing.T) {
 		if err != nil {
 			t.Fatalf("the daemon of %s has ended: %v", host, err)
 		}
-		t.Logf("%s: %s", host, strings.Fields(string(status)))
+		if kib := must(strconv.Atoi(strings.Fields(string(status))[1])); kib > 1<<20 { // RLIMIT_DATA lets one large allocation of Go pass
+			t.Errorf("the daemon of %s has taken %d MiB", host, kib>>10)
+		} else {
+			t.Logf("the daemon of %s has taken %d MiB", host, kib>>10)
+		}
 		harness.Await(t, harness.Context(t, 20*time.Second), "the end of the readers on "+host, func() error { return r.reading(t.Context(), host) })
 	}
 }

@@ -40,7 +40,7 @@ func work(o order, stdin io.Reader, stdout io.Writer) (string, error) {
 		time.Sleep(200 * time.Millisecond)
 		runtime.KeepAlive(kept)
 	case "allocate":
-		return string(make([]byte, o.Bytes)), nil
+		runtime.KeepAlive(make([]byte, o.Bytes))
 	case "spin":
 		for {
 			runtime.Gosched()

@@ -47,6 +47,9 @@ func (j *Job[In, Out]) Serve() {
 		done <- result{out, err}
 	}()
 	end := <-done
+	if mapped, _ := memory(); mapped > r.Limits.Memory+untouched { // between two looks of watch
+		end = result{err: r.Limits.memoryError()}
+	}
 	a := answer[Out]{Out: end.out, Failed: end.err != nil}
 	if a.Failed {
 		a.Text = fmt.Sprintf("%.4000v", end.err)
@@ -87,7 +90,10 @@ func (e earning) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// impose has the kernel refuse one large allocation, which watch would see too late. Programs that the work runs inherit that.
+// untouched is what may be mapped beyond the limit on memory: the stacks of threads, and gaps in the heap.
+const untouched = 256 << 20
+
+// impose has the kernel refuse further memory, also to the programs that the work runs. It lets Go's first large allocation pass, which watch sees.
 func (l limits) impose() {
 	own = l
 	_ = os.WriteFile("/proc/self/oom_score_adj", []byte("1000"), 0) // on a host without memory this process goes first
@@ -95,7 +101,6 @@ func (l limits) impose() {
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
 		return // the race detector maps many times what a program uses
 	}
-	const untouched = 256 << 20 // for the stacks of threads, and gaps in the heap
 	lower(syscall.RLIMIT_DATA, l.Memory+untouched)
 }
 
@@ -114,15 +119,21 @@ func lower(resource int, to uint64) {
 	}
 }
 
+// memory returns the most that Go has had mapped, and what it has not given back of that.
+func memory() (mapped, held uint64) {
+	s := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
+	metrics.Read(s)
+	return s[0].Value.Uint64(), s[0].Value.Uint64() - s[1].Value.Uint64()
+}
+
 // watch returns when a limit is exceeded.
 func (l limits) watch() error {
-	memory := []metrics.Sample{{Name: "/memory/classes/total:bytes"}, {Name: "/memory/classes/heap/released:bytes"}}
 	for {
 		time.Sleep(20 * time.Millisecond)
 		var u syscall.Rusage
 		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &u) // cannot fail
-		metrics.Read(memory)
-		if err := l.check(memory[0].Value.Uint64()-memory[1].Value.Uint64(), time.Duration(u.Utime.Nano()+u.Stime.Nano()), Earned()); err != nil {
+		_, held := memory()
+		if err := l.check(held, time.Duration(u.Utime.Nano()+u.Stime.Nano()), Earned()); err != nil {
 			return err
 		}
 	}
