@@ -62,7 +62,7 @@ func Value(t testing.TB, name string) int64 {
 func Capped(t *testing.T, body func()) {
 	t.Helper()
 	if os.Getenv(childEnv) == t.Name() {
-		capMemory(t)
+		defer capMemory(t)()
 		body()
 		return
 	}
@@ -86,13 +86,22 @@ func Capped(t *testing.T, body func()) {
 	t.Logf("%.2000s", out)
 }
 
-func capMemory(t *testing.T) {
+// capMemory returns a check of the peak: the kernel's limit lets one large allocation of Go's pass, which is mapped over a reservation.
+func capMemory(t *testing.T) (check func()) {
 	// The race detector maps many times the memory that a program uses.
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}) {
-		return
+		return func() {}
 	}
 	if err := syscall.Setrlimit(syscall.RLIMIT_DATA, &syscall.Rlimit{Cur: memoryCap, Max: memoryCap}); err != nil {
 		t.Fatal(err)
+	}
+	return func() {
+		status, _ := os.ReadFile("/proc/self/status")
+		_, peak, _ := strings.Cut(string(status), "VmHWM:")
+		var kib int64
+		if _, err := fmt.Sscan(peak, &kib); err != nil || kib > memoryCap>>10 {
+			t.Errorf("its memory has reached %d MiB: %v", kib>>10, err)
+		}
 	}
 }
 
