@@ -216,7 +216,7 @@ suites:
     guards: [pkg/balance, pkg/scheduler, pkg/master/internal/control/rebalance]
   - name: switching
     groups: [test]
-    minutes: 2.6
+    minutes: 3.3
     load: waits
     packages: [./e2e/switching]
     needs: [lab, lxc, debian-12-systemd]
@@ -499,7 +499,7 @@ suites:
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: switching-long
     groups: [long]
-    minutes: 4
+    minutes: 6.5
     load: waits
     packages: [./e2e/switching]
     tests: [TestGuestOfLXCSeesTheSame, TestGuestOfIncusSeesTheSame, TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]

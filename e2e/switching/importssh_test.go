@@ -218,7 +218,7 @@ func TestImportFromRealIncus(t *testing.T) {
 			incus launch image shop -c limits.cpu=1 -c boot.autostart=true && incus snapshot create shop early &&
 			incus storage volume create default data && incus storage volume attach default data shop /srv/data &&
 			incus exec shop -- sh -c "touch /own; chown 12:34 /own; echo row >/srv/data/db; ip addr add 10.77.1.54/16 dev eth0"' </dev/null`, 0, ``},
-		{`old 'incus config get shop volatile.eth0.hwaddr' >mac && old 'incus export -q shop shop.tar.gz && cat shop.tar.gz' >shop.tar.gz`, 0, `^$`},
+		{`old 'incus config get shop volatile.eth0.hwaddr' >mac && old 'exported shop gzip' >shop.tar.gz`, 0, `^$`},
 		{`vzctl-cluster import shop.tar.gz`, 2, `lacks the files of the volume at /srv/data`},
 		{from + `shop`, 0, `shop.* is running on n1 after .*autostart is off\n.*no blockers$`},
 		{`{ ` + show + `; } | sed "s/$(cat mac)/MAC/"`, 0, `^shop\n12:34\nrow\n.*ether MAC .*10.77.1.54/16.* 32768 +1$`},

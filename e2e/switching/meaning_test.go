@@ -132,3 +132,14 @@ esac
 		{`old 'ls /vz/old/signals; mkct twin busybox 53 && lxc-start -d -n twin' && ` + from + `twin --dry-run`, 4, `^error[^\n]*both incus and lxc-info run a container twin`},
 	})
 }
+
+func TestRoutesOfARunningContainer(t *testing.T) {
+	const routes = ` >/dev/null 2>&1 && vzctl exec shop 'ip route | grep via | cut -d " " -f 1-3 | sort'`
+	play(t, []step{
+		{`vzctl-cluster create shop --ostemplate busybox --ipadd 10.77.1.62/16 --route 192.168.50.0/24,via=10.77.0.7 --on n1 --start` + routes, 0, `^192.168.50.0/24 via 10.77.0.7\ndefault via 10.77.0.1$`},
+		{`vzctl-cluster set shop --route 192.168.51.1,via=10.77.0.8 --route default,via=10.77.0.9` + routes, 0, `^192.168.51.1 via 10.77.0.8\ndefault via 10.77.0.9$`},
+		{`vzctl-cluster migrate shop --to n2` + routes, 0, `^192.168.51.1 via 10.77.0.8\ndefault via 10.77.0.9$`},
+		{`vzctl-cluster set shop --route none` + routes, 0, `^default via 10.77.0.1$`},
+		{destroyShop, 0, `gone`},
+	})
+}

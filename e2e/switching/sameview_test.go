@@ -54,5 +54,5 @@ func TestGuestOfIncusSeesTheSame(t *testing.T) {
 		{`old 'furnish 57 Address=10.77.1.57/16 Gateway=10.77.0.1 | incus exec shop sh && incus restart -f shop </dev/null'`, 0, `^$`},
 		{`... old 'incus exec shop sh' <$DATA/view.sh | tee before`, 0, wantView},
 	}
-	staysTheSame(t, steps, `old 'incus export -q shop shop.tar --compression none && cat shop.tar'`)
+	staysTheSame(t, steps, `old 'exported shop none'`)
 }
