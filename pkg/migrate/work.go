@@ -14,9 +14,11 @@ type Census struct {
 	Descriptors                  int
 	Sockets                      int // each once, however many descriptors it has
 	MountNamespaces, Mounts      int
+	//lint:ignore U1000 package census reaches it by its methods
 	allCounts
 }
 
+//lint:ignore U1000 it keeps the field unexported
 type allCounts = census.Carried
 
 // CensusTaker is an optional interface of a source's engine. Without it the masters' prediction of the fixed work stands.

@@ -28,7 +28,9 @@ func source(t *testing.T, name string, entries ...string) string {
 		tw.WriteHeader(h)
 		tw.Write([]byte(content))
 	}
-	err, at := tw.Close(), filepath.Join(t.TempDir(), name)
+	tw.Close()
+	at := filepath.Join(t.TempDir(), name)
+	var err error
 	if !strings.HasSuffix(name, "/") {
 		err = os.WriteFile(at, b.Bytes(), 0o600)
 	} else if err = os.Mkdir(at, 0o755); err == nil {

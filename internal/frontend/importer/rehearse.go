@@ -57,11 +57,12 @@ func (m *Importer) rehearseOptional(ctx context.Context, from *Source, p *plan) 
 	own := m.Own()
 	given := append(mountPoints(own), own.Devices...)
 	optional := slices.DeleteFunc(slices.Sorted(maps.Keys(from.Optional)), func(name string) bool { return slices.Contains(given, name) })
-	spec, s, err := try(nil)
+	_, s, err := try(nil)
 	if err == nil || len(optional) == 0 || !lacking(err) {
 		return s, err
 	}
-	if spec, s, err = try(optional); err != nil {
+	spec, s, err := try(optional)
+	if err != nil {
 		return s, err
 	}
 	without := optional
