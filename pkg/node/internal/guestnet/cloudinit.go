@@ -35,6 +35,9 @@ func Seed(dir string, owner uint32, hostname, userData string) error {
 		id, _, _ := strings.Cut(f.Read(seedDir+"/meta-data"), "\n")
 		ours := strings.HasPrefix(id, instanceLead)
 		if userData == "" {
+			if err := restCloudInit(f); err != nil { // before it may look for other sources
+				return err
+			}
 			if f.Remove(source); ours {
 				f.Remove(seedDir + "/user-data")
 				f.Remove(seedDir + "/meta-data")

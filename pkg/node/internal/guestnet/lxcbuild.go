@@ -2,6 +2,7 @@ package guestnet
 
 import (
 	"errors"
+	"path"
 	"strings"
 )
 
@@ -11,6 +12,8 @@ const (
 	cloudSwitch = "/etc/cloud/cloud-init.disabled"
 	// dormant is the text of a cloudSwitch that has come with the template, and not from the guest's administrator.
 	dormant = "# The template has cloud-init turned off. vzcluster turns it on when the container is given --user-data.\n"
+	// wokenFile says that a dormant cloud-init has been turned on, and lists the links that were made for that.
+	wokenFile = "/etc/cloud/vzcluster-woken"
 
 	namePlaceholder = "LXC_NAME"
 )
@@ -41,13 +44,39 @@ func wakeCloudInit(f *files) error {
 	if f.Read(cloudSwitch) != dormant {
 		return nil
 	}
+	var links []string
 	for service, runlevel := range cloudRunlevels {
 		if f.Exists("/etc/runlevels") && f.Exists("/etc/init.d/"+service) && len(f.Glob("/etc/runlevels/*/"+service)) == 0 {
-			if err := f.Symlink("/etc/init.d/"+service, "/etc/runlevels/"+runlevel+"/"+service); err != nil {
-				return err
-			}
+			links = append(links, "/etc/runlevels/"+runlevel+"/"+service)
+		}
+	}
+	if err := f.Put(wokenFile, f.Read(wokenFile)+strings.Join(links, "\n")+"\n", 0o644); err != nil { // an earlier attempt may have made some
+		return err
+	}
+	for _, link := range links {
+		if err := f.Symlink("/etc/init.d/"+path.Base(link), link); err != nil {
+			return err
 		}
 	}
 	f.Remove(cloudSwitch)
+	return nil
+}
+
+// restCloudInit undoes wakeCloudInit.
+func restCloudInit(f *files) error {
+	if !f.Exists(wokenFile) {
+		return nil
+	}
+	if !f.Exists(cloudSwitch) {
+		if err := f.Replace(cloudSwitch, dormant, 0o644); err != nil {
+			return err
+		}
+	}
+	for service, runlevel := range cloudRunlevels {
+		if link := "/etc/runlevels/" + runlevel + "/" + service; strings.Contains(f.Read(wokenFile), link+"\n") {
+			f.Remove(link)
+		}
+	}
+	f.Remove(wokenFile)
 	return nil
 }

@@ -21,7 +21,7 @@ func TestBuildForLXCTakesUserData(t *testing.T) {
 	if text, _ := os.ReadFile(dir + ifcfg); string(text) != "DHCP_HOSTNAME=web\n" {
 		t.Errorf("%s has %q", ifcfg, text)
 	}
-	for _, data := range []string{"", "#cloud-config\n"} {
+	for _, data := range []string{"", "#cloud-config\n", "#cloud-config\n", "", "", "#cloud-config\n"} {
 		check(t, CheckSeed(dir, owner, data))
 		check(t, Seed(dir, owner, "web", data))
 		_, missing := os.Stat(dir + cloudSwitch)
@@ -34,5 +34,15 @@ func TestBuildForLXCTakesUserData(t *testing.T) {
 	put(cloudSwitch, "")
 	if CheckSeed(dir, owner, "#cloud-config\n{}") == nil {
 		t.Error("the guest's administrator is overruled")
+	}
+	check(t, Seed(dir, owner, "web", ""))
+	if text, err := os.ReadFile(dir + cloudSwitch); err != nil || len(text) > 0 {
+		t.Errorf("the administrator's switch has %q, %v", text, err)
+	}
+	check(t, os.Remove(dir+cloudSwitch))
+	check(t, Seed(dir, owner, "web", "#cloud-config\n"))
+	check(t, Seed(dir, owner, "web", ""))
+	if _, err := os.Stat(dir + cloudSwitch); err == nil {
+		t.Error("a cloud-init that its administrator has turned on is turned off")
 	}
 }
