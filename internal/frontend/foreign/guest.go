@@ -25,6 +25,8 @@ var (
 	managerRE = regexp.MustCompile(`^etc/(hostname|network/interfaces(\.d/[^/]+)?|netplan/[^/]+\.yaml|systemd/network/[^/]+\.network(\.d/[^/]+\.conf)?|` +
 		`NetworkManager/system-connections/[^/]+|sysconfig/network-scripts/(ifcfg|route6?)-[^/]+)$`)
 	scriptRE = regexp.MustCompile(`^etc/((rc\.d/)?rc\.local|init\.d/rcS|inittab|local\.d/[^/]+|network/if-up\.d/[^/]+|systemd/system/[^/]+\.service)$`)
+	// includeRE matches further files that ifupdown may be told to read.
+	includeRE = regexp.MustCompile(`^etc/network/[^/]+(/[^/]+)?$`)
 	// markRE matches the files of which it only matters that they exist.
 	markRE = regexp.MustCompile(`^((usr/)?(s?bin/(ifup|netplan)|lib/systemd/systemd)|etc/init\.d/hostname(\.sh)?|etc/(.*/)?\.pve-ignore\.[^/]+|` +
 		`etc/(systemd/system/[^/]+\.wants|runlevels/[^/]+)/(systemd-networkd|[Nn]etwork[Mm]anager)(\.service)?)$`)
@@ -33,12 +35,18 @@ var (
 // Guest has the files in which a guest sets its own name, addresses and routes. The zero value has none.
 type Guest struct {
 	files  map[string]string
-	unread string // one that is beyond the limits
+	unread string   // one that is beyond the limits
+	opaque []string // links and large files, which are listed if ifupdown reads them
 }
 
 // GuestReads tells whether [Guest.Add] looks at the file with that name, which has no leading slash.
 func GuestReads(name string) bool {
-	return (strings.HasPrefix(name, "etc/") && (managerRE.MatchString(name) || scriptRE.MatchString(name))) || markRE.MatchString(name)
+	return (strings.HasPrefix(name, "etc/") && (managerRE.MatchString(name) || scriptRE.MatchString(name) || onlyIncluded(name))) || markRE.MatchString(name)
+}
+
+// onlyIncluded tells whether a file matters only if ifupdown is told to read it.
+func onlyIncluded(name string) bool {
+	return includeRE.MatchString(name) && !strings.HasPrefix(name, "etc/network/if-") && !managerRE.MatchString(name) && !markRE.MatchString(name)
 }
 
 // Add takes an entry of the root, and may read its content.
@@ -48,6 +56,8 @@ func (g *Guest) Add(e *fstree.Entry) (err error) {
 	}
 	var text []byte
 	switch name := e.Path.Text(); {
+	case len(g.files) < maxGuestFiles && onlyIncluded(name) && (e.Size > maxGuestFile || !e.IsRegular()):
+		g.opaque = append(g.opaque, name)
 	case len(g.files) >= maxGuestFiles, e.Size > maxGuestFile && !markRE.MatchString(name):
 		g.unread = name
 		return nil
@@ -81,38 +91,69 @@ func matches(pattern, name string) bool {
 
 func (g *Guest) has(patterns ...string) bool { return g.glob(patterns...) != nil }
 
-// scripted returns the addresses and destinations that the guest's commands add. Adding them first would make those commands fail.
-func (g *Guest) scripted() map[netip.Addr]bool {
-	all := map[netip.Addr]bool{}
+// addition is an address, or the destination of a route, that a command of the guest adds.
+type addition struct {
+	kind factKind
+	ip   netip.Addr
+}
+
+// scripted returns what the guest's commands add. Adding it first would make those commands fail.
+func (g *Guest) scripted() map[addition]bool {
+	all := map[addition]bool{}
+	sourced, _ := g.sources()
 	for name, text := range g.files {
-		ifupdown, alias := strings.HasPrefix(name, "etc/network/interfaces"), false
+		ifupdown, alias := slices.Contains(sourced, name), false
 		if !ifupdown && !scriptRE.MatchString(name) {
 			continue
 		}
 		for line := range strings.Lines(text) {
-			words := strings.FieldsFunc(line, func(r rune) bool { return r <= ' ' || r == ';' || r == '"' || r == '\'' })
-			if len(words) < 2 || words[0][0] == '#' {
-				continue
-			}
-			if words[0] == "iface" {
-				alias = strings.Contains(words[1], ":")
-			}
-			wanted := ifupdown && alias && words[0] == "address"
-			for _, word := range words {
-				if wanted && cluster.AddrOf(word).IsValid() {
-					all[cluster.AddrOf(word)], wanted = true, false
+			line, _, _ = strings.Cut(" "+strings.ReplaceAll(line, "\t", " "), " #")
+			for command := range strings.FieldsFuncSeq(line, func(r rune) bool { return r == ';' || r == '&' || r == '|' }) {
+				switch words := strings.FieldsFunc(command, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`"'=`, r) }); {
+				case len(words) < 2:
+				case words[0] == "iface":
+					alias = strings.Contains(words[1], ":")
+				case ifupdown && alias && words[0] == "address":
+					all[addition{factAddress, cluster.AddrOf(words[1])}] = true
+				default:
+					all[addedBy(words)] = true
 				}
-				wanted = word == "add" || wanted && word != "via" && word != "gw"
 			}
 		}
 	}
 	return all
 }
 
+// addedBy reads a command of ip, route or ifconfig. For any other the kind is factOther.
+func addedBy(words []string) addition {
+	kind, adds := factOther, false
+	for _, word := range words {
+		switch base := path.Base(word); {
+		case adds && (word == "via" || word == "gw"):
+			return addition{}
+		case adds && cluster.AddrOf(word).IsValid():
+			return addition{kind, cluster.AddrOf(word)}
+		case adds:
+		case word == "add":
+			adds = true
+		case base == "ifconfig", strings.HasPrefix("address", word):
+			kind = factAddress
+		case base == "route", strings.HasPrefix("route", word):
+			kind = factRoute
+		}
+	}
+	return addition{}
+}
+
 // ObserveGuest takes over what the guest has set up by itself and the node would replace, or lists it. Call it after [Container.Observe].
 func (c *Container) ObserveGuest(g *Guest) {
 	if g.unread != "" {
 		c.Note(Setting{Parameter: "file", Value: "/" + g.unread}, "it is a link, too large or one of too many, so the addresses and routes in it are not imported")
+	}
+	if _, unread := g.sources(); g.has("*bin/ifup", "usr/*bin/ifup") {
+		for _, s := range unread[:min(len(unread), maxGuestNotes)] {
+			c.Note(s, "it is not read, so any addresses and routes in it are not imported")
+		}
 	}
 	c.guestName(g)
 	scripted := g.scripted()
@@ -195,8 +236,7 @@ func (c *Container) adoptAddress(n *NIC, s Setting) {
 	case len(n.Addresses) >= maxOwnAddresses:
 		c.Note(s, "%s has %d addresses already; give it with --ipadd", n.Name, maxOwnAddresses)
 	default:
-		n.Addresses = append(n.Addresses, read.Addresses[0])
-		c.Note(s, "the guest has set this address by itself; it becomes one of %s", n.Name)
+		c.claim(n, s, read.Addresses[0])
 	}
 }
 

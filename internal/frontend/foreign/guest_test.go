@@ -57,6 +57,7 @@ const (
 	fixedPct = "rootfs: x\nnet0: name=eth0,hwaddr=02:00:00:00:00:01,ip=10.0.0.5/24,gw=10.0.0.1\n"
 	networkd = "etc/systemd/system/multi-user.target.wants/systemd-networkd.service"
 	nm       = "etc/systemd/system/multi-user.target.wants/NetworkManager.service"
+	stanza   = "iface eth0 inet static\n address 10.0.0.6/24\n gateway 10.0.0.1\n"
 	both     = "10.0.0.5/24 10.0.0.6/24 10.0.0.1 192.168.50.0/24,via=10.0.0.7"
 )
 
@@ -90,6 +91,23 @@ var guests = []struct {
 		"etc/network/interfaces.d/a", "iface eth0 inet static\n address 10.0.0.6\n netmask 255.255.255.0\niface eth0:1 inet static\n address 10.0.0.8/24\n"}},
 	{"a lease leaves the guest's file in force", strings.Replace(fixedPct, "10.0.0.5/24,gw=10.0.0.1", "dhcp", 1), "dhcp", []string{networkd, "",
 		"etc/systemd/network/eth0.network", "[Match]\nName = eth0\n[Network]\nDHCP = ipv4\n", "etc/systemd/network/eth0.network.d/a.conf", "[Network]\nAddress=10.0.0.6/24\n"}},
+	{"source is commented out", fixedLXC, "10.0.0.5/24", []string{"sbin/ifup", "", "etc/network/interfaces", "#source /etc/network/interfaces.d/*\n", "etc/network/interfaces.d/a", stanza}},
+	{"files that source does not match", fixedLXC, "10.0.0.5/24", []string{"sbin/ifup", "", "etc/network/interfaces", "source /etc/network/interfaces.d/*.cfg\n",
+		"etc/network/interfaces.d/a.cfg.old", stanza, "etc/network/interfaces.d/.a.cfg", stanza, "etc/network/large", strings.Repeat("#", maxGuestFile+1)}},
+	{"sources in a circle, in another directory", fixedPct, "10.0.0.5/24 10.0.0.6/24 10.0.0.1; 10.0.0.6/24", []string{"sbin/ifup", "", "etc/network/interfaces", "source-directory conf.d\n",
+		"etc/network/conf.d/a", "source ../interfaces ../more\n", "etc/network/more", stanza}},
+	{"sources that are not read", fixedPct, "10.0.0.5/24 10.0.0.1; /opt/net/*; /etc/network/conf.d/a.old; /etc/network/large", []string{"sbin/ifup", "",
+		"etc/network/interfaces", "source /opt/net/*\nsource-directory conf.d\nsource large\n", "etc/network/conf.d/a.old", stanza, "etc/network/large", strings.Repeat("#", maxGuestFile+1)}},
+	{"all names but another", fixedLXC, "10.0.0.5/24 10.0.0.6/24; 10.0.0.6/24", []string{networkd, "",
+		"etc/systemd/network/a.network", "[Match]\nName=!eth1 eth0\n[Network]\nAddress=10.0.0.7/24\n", "etc/systemd/network/b.network", "[Match]\nName=!eth1\n[Network]\nAddress=10.0.0.6/24\n"}},
+	{"names on two lines", fixedLXC, "10.0.0.5/24 10.0.0.6/24; 10.0.0.6/24", []string{networkd, "",
+		"etc/systemd/network/a.network", "[Match]\nName=eth0\nName=eth1\nKind=veth\n[Network]\nAddress=10.0.0.6/24\n"}},
+	{"a condition that is not understood", fixedLXC, "10.0.0.5/24; 10.0.0.6/24", []string{networkd, "",
+		"etc/systemd/network/a.network", "[Match]\nName=eth0\nHost=other\n[Network]\nAddress=10.0.0.6/24\n"}},
+	{"a drop-in clears the addresses", fixedLXC, "10.0.0.5/24; 10.0.0.6/24", []string{networkd, "",
+		"etc/systemd/network/a.network", "[Match]\nName=eth0\n[Network]\nAddress=10.0.0.6/24\n", "etc/systemd/network/a.network.d/b.conf", "[Network]\nAddress=\nAddress=10.0.0.5/24\n"}},
+	{"netplan's later gateway", fixedLXC, "10.0.0.5/24 10.0.0.1", []string{"usr/sbin/netplan", "",
+		"etc/netplan/10.yaml", "network: {ethernets: {eth0: {gateway4: 10.0.0.8}}}", "etc/netplan/90.yaml", "network: {ethernets: {eth0: {gateway4: 10.0.0.1}}}"}},
 	{"gateways of both versions, and on eth1", fixedPct + "net1: name=eth1,hwaddr=02:00:00:00:00:02,ip6=2001:db8::5/64,gw6=fe80::1\n",
 		"10.0.0.5/24 2001:db8::5/64 10.0.0.1 ::/0,via=fe80::1,dev=eth1", nil},
 }
@@ -110,9 +128,28 @@ func TestRunningNetwork(t *testing.T) {
 			Routes: []Route{{To: "10.6.0.1", Via: "10.1.0.1"}, {To: "10.7.0.0/16", Via: "10.1.0.6"}}},
 		NIC{Name: "eth2", MAC: "02:00:00:00:00:03", Addresses: []string{"dhcp"}, Routes: []Route{{To: "default", Via: "172.16.0.1"}, {To: "10.8.0.0/16", Via: "172.16.0.2"}}},
 		NIC{Name: "docker0", MAC: "d", Addresses: []string{"172.17.0.1/16"}})
-	const want = "192.0.2.5/24 10.1.0.5/16 10.1.0.6/16 dhcp 192.0.2.1 10.6.0.1/32,via=10.1.0.1,dev=eth1; docker0; 10.8.0.0/16 via 172.16.0.2; 10.5.0.0/16"
-	if got := networkOf(c); got != want || c.Spec.Hostname != "live" || len(c.NICs[1].Own) != 2 {
+	const want = "192.0.2.5/24 10.1.0.5/16 10.1.0.6/16 dhcp 192.0.2.1 10.6.0.1/32,via=10.1.0.1,dev=eth1; docker0; 192.0.2.5/24; 10.1.0.6/16; 10.1.0.7/16; 10.7.0.0/16 via 10.1.0.6; 10.8.0.0/16 via 172.16.0.2; 10.5.0.0/16"
+	if got := networkOf(c); got != want || c.Spec.Hostname != "live" || len(c.NICs[1].OwnAddresses) != 1 {
 		t.Errorf("%s\n%+v", got, c)
+	}
+}
+
+func TestOnlyCommandsThatAddAnAddressKeepItFromTheImport(t *testing.T) {
+	for command, adds := range map[string]bool{
+		"ip addr add 10.0.0.6/24 dev eth0":                  true,
+		"ExecStart=/sbin/ip -4 a add dev eth0 10.0.0.6/24":  true,
+		"ifconfig eth0 add 10.0.0.6":                        true,
+		"ip rule add from 10.0.0.6 table 5":                 false,
+		"ipset add own 10.0.0.6":                            false,
+		"ip neigh add proxy 10.0.0.6 dev eth0":              false,
+		"ip route add 10.0.0.6 dev eth0":                    false,
+		"ip addr add $OTHER dev eth0 && ping -c 1 10.0.0.6": false,
+		"true # ip addr add 10.0.0.6/24 dev eth0":           false,
+	} {
+		c := observed(t, fixedLXC, guestWith(t, "etc/rc.local", command), NIC{Name: "eth0", MAC: "02:00:00:00:00:01", Addresses: []string{"10.0.0.5/24", "10.0.0.6/24"}})
+		if got, want := networkOf(c), map[bool]string{true: "10.0.0.5/24; 10.0.0.6/24", false: "10.0.0.5/24 10.0.0.6/24; 10.0.0.6/24"}[adds]; got != want {
+			t.Errorf("%s: %s", command, got)
+		}
 	}
 }
 
@@ -176,7 +213,7 @@ func FuzzGuestFiles(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		files := []string{networkd, "", nm, "", "sbin/ifup", "", "sbin/netplan", "", "lib/systemd/systemd", ""}
-		for _, name := range []string{"hostname", "rc.local", "network/interfaces", "netplan/a.yaml", "systemd/network/a.network", "NetworkManager/system-connections/a", "sysconfig/network-scripts/route-eth0"} {
+		for _, name := range []string{"hostname", "rc.local", "network/interfaces", "network/more", "netplan/a.yaml", "systemd/network/a.network", "NetworkManager/system-connections/a", "sysconfig/network-scripts/route-eth0"} {
 			files = append(files, "etc/"+name, text)
 		}
 		c := observed(t, "lxc.idmap = u 0 100000 65536\n"+fixedLXC, guestWith(t, files...))

@@ -39,6 +39,7 @@ type reading struct {
 	proxmox bool
 	file    string
 	facts   []fact
+	first   int // of the facts of networkd's present file and its drop-ins
 }
 
 // facts reads the files of the managers that the guest starts.
@@ -57,9 +58,9 @@ func (g *Guest) facts(n *NIC, proxmox bool) []fact {
 		}
 	}
 	if g.has("*bin/ifup", "usr/*bin/ifup") {
-		r.each(r.ifupdown, "etc/network/interfaces")
-		if strings.Contains(g.files["etc/network/interfaces"], "interfaces.d") {
-			r.each(r.ifupdown, "etc/network/interfaces.d/*")
+		names, _ := g.sources()
+		for _, r.file = range names {
+			r.ifupdown(g.files[r.file])
 		}
 	}
 	return r.facts
@@ -125,25 +126,68 @@ func lookupIn(all ...section) func(name, key string) string {
 	return func(name, key string) string { return values[[2]string{name, key}] }
 }
 
-// isThis tells whether a manager's choice by name and MAC address is the interface.
-func (r *reading) isThis(names, macs string) bool {
-	return (names == "" || slices.ContainsFunc(strings.Fields(names), func(p string) bool { return matches(p, r.nic.Name) })) &&
-		(macs == "" || slices.Contains(strings.Fields(strings.ToLower(macs)), r.nic.MAC))
+// fits tells whether a list of patterns has a value. An empty list has all, and those from a ! on exclude.
+func fits(list, value string) bool {
+	found, wanted, inverted := false, false, false
+	for pattern := range strings.FieldsSeq(list) {
+		pattern, not := strings.CutPrefix(pattern, "!")
+		if inverted = inverted || not; inverted && matches(pattern, value) {
+			return false
+		}
+		wanted, found = wanted || !inverted, found || matches(pattern, value)
+	}
+	return found || !wanted
 }
 
-// networkd reads the first file that matches, and its drop-ins.
-func (r *reading) networkd() {
-	for _, name := range r.glob("etc/systemd/network/*.network") {
-		value := lookupIn(sectionsOf(r.files[name])...)
-		names, macs := value("Match", "Name"), value("Match", "MACAddress")
-		if r.isThis(names, macs) && (names+macs != "" || value("Match", "Type") == "ether") {
-			r.file = name
-			r.networkFile(r.files[name])
-			r.each(r.networkFile, name+".d/*")
-			return
+// isThis tells whether a manager's choice by name and MAC address is the interface.
+func (r *reading) isThis(names, macs string) bool {
+	return fits(names, r.nic.Name) && (macs == "" || slices.Contains(strings.Fields(strings.ToLower(macs)), r.nic.MAC))
+}
+
+// doubt has the facts of some kinds listed instead of imported, from an index on.
+func (r *reading) doubt(from int, kinds ...factKind) {
+	for i := from; i < len(r.facts); i++ {
+		if slices.Contains(kinds, r.facts[i].kind) {
+			r.facts[i].kind = factOther
 		}
 	}
 }
+
+// networkd reads the first file that matches, and its drop-ins. What only may match is listed.
+func (r *reading) networkd() {
+	for _, name := range r.glob("etc/systemd/network/*.network") {
+		match := map[string][]string{}
+		for _, file := range append([]string{name}, r.glob(name+".d/*")...) {
+			for _, s := range sectionsOf(r.files[file]) {
+				for _, kv := range s.settings {
+					if s.name == "Match" && kv[1] == "" {
+						delete(match, kv[0])
+					} else if s.name == "Match" {
+						match[kv[0]] = append(match[kv[0]], kv[1])
+					}
+				}
+			}
+		}
+		list := func(key string) string { return strings.Join(match[key], " ") }
+		if len(match) == 0 || !r.isThis(list("Name"), list("MACAddress")) || !fits(list("Type"), "ether") || !fits(list("Kind"), "veth") || !fits(list("Driver"), "veth") {
+			continue
+		}
+		r.file, r.first = name, len(r.facts)
+		r.networkFile(r.files[name])
+		r.each(r.networkFile, name+".d/*")
+		maps.DeleteFunc(match, func(key string, values []string) bool {
+			v := values[len(values)-1]
+			return slices.Contains([]string{"Name", "MACAddress", "Type", "Kind", "Driver"}, key) || key == "Virtualization" && (v == "container" || v == "lxc" || isTrue(v))
+		})
+		if len(match) == 0 {
+			return
+		}
+		r.doubt(r.first, factAddress, factRoute, factServer, factSearch)
+	}
+}
+
+// clearedBy has the kind of facts that an empty value clears. Older versions of networkd keep them.
+var clearedBy = map[string]factKind{"Network.Address": factAddress, "Network.DNS": factServer, "Network.Domains": factSearch}
 
 var plainNetworkdRE = regexp.MustCompile(`^(Match|DHCP|DHCPv4)\.|\.(Description|RequiredForOnline|KeepConfiguration|ConfigureWithoutCarrier|DuplicateAddressDetection)$`)
 
@@ -152,6 +196,8 @@ func (r *reading) networkFile(text string) {
 		var extra []string
 		for _, kv := range s.settings {
 			switch key, v := s.name+"."+kv[0], kv[1]; {
+			case v == "" && clearedBy[key] != factOther:
+				r.doubt(r.first, clearedBy[key])
 			case key == "Network.Address", key == "Address.Address":
 				r.add(factAddress, kv[0], strings.Fields(v)...)
 			case key == "Network.Gateway":
@@ -208,8 +254,11 @@ func (r *reading) netplan(text string) {
 		r.add(factAddress, "addresses", e.Addresses...)
 		r.add(factServer, "nameservers", e.Nameservers.Addresses...)
 		r.add(factSearch, "search", e.Nameservers.Search...)
-		for _, gateway := range strings.Fields(e.Gateway4 + " " + e.Gateway6) {
-			r.addRoute("gateway", "", gateway)
+		for _, kv := range [][2]string{{"gateway4", e.Gateway4}, {"gateway6", e.Gateway6}} {
+			if kv[1] != "" { // it replaces that of an earlier file
+				r.facts = slices.DeleteFunc(r.facts, func(f fact) bool { return strings.HasSuffix(f.Parameter, " "+kv[0]) })
+				r.addRoute(kv[0], "", kv[1])
+			}
 		}
 		for _, route := range e.Routes {
 			var extra []string

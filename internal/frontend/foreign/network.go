@@ -26,6 +26,16 @@ type NIC struct {
 	OwnAddresses []string
 
 	running *NIC
+	claimed []netip.Addr
+}
+
+// Claims tells whether the interface has an address only by the guest's word, and not by its configuration.
+func (n NIC) Claims(address string) bool { return slices.Contains(n.claimed, cluster.AddrOf(address)) }
+
+// claim gives an interface an address that the guest has set by itself.
+func (c *Container) claim(n *NIC, s Setting, address string) {
+	n.Addresses, n.claimed = append(n.Addresses, address), append(n.claimed, cluster.AddrOf(address))
+	c.Note(s, "the guest has set this address by itself; it becomes one of %s", n.Name)
 }
 
 // Link names what the interface is attached to: BRIDGE or BRIDGE.VLAN.

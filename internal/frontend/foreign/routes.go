@@ -3,11 +3,15 @@ package foreign
 import (
 	"cmp"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
+
+// tuningRE matches the settings without which a route still leads the same packets to the same gateway.
+var tuningRE = regexp.MustCompile(`^(metrics?|pref) `)
 
 // Route is one that the original has, as text.
 type Route struct {
@@ -45,6 +49,7 @@ func (c *Container) addRoutes() {
 }
 
 func (c *Container) addRoute(n NIC, r Route) {
+	const untuned = "it is imported with only its destination and gateway"
 	to := r.To
 	if a, err := cluster.ParseAddress(to); err == nil && strings.Contains(to[strings.Index(to, "/")+1:], ".") && strings.Contains(to, "/") {
 		to = a // it has a dotted netmask
@@ -53,22 +58,24 @@ func (c *Container) addRoute(n NIC, r Route) {
 		to = p.Masked().String()
 	}
 	route, err := cluster.ParseRoute(to + ",via=" + r.Via + ",dev=" + n.Name)
-	if err != nil || slices.ContainsFunc(r.Extra, func(e string) bool { return !strings.HasPrefix(e, "metric ") }) {
+	if err != nil || slices.ContainsFunc(r.Extra, func(e string) bool { return !tuningRE.MatchString(e) }) {
 		c.NoteRoute(r, "only routes of the main table with a gateway and no further settings are imported; have a script of the guest add it")
 		return
 	}
 	net, s := c.Spec.Net, Setting{Parameter: cmp.Or(r.from, "route"), Value: r.String()}
 	gateway := n.Name == cluster.InterfaceName(0) && route.To.Bits() == 0
-	switch {
-	case gateway && net.Gateway == route.Via.String(), slices.Contains(net.Routes, route.String()):
+	if gateway && net.Gateway == "" && !c.set(s, func(spec *cluster.Spec) { spec.Net.Gateway = route.Via.String() }) {
 		return
-	case gateway && net.Gateway == "":
-		c.set(s, func(spec *cluster.Spec) { spec.Net.Gateway = route.Via.String() })
+	}
+	if gateway && c.Spec.Net.Gateway == route.Via.String() || slices.Contains(net.Routes, route.String()) {
+		if slices.ContainsFunc(r.Extra, func(e string) bool { return !strings.HasPrefix(e, "metric ") }) {
+			c.NoteRoute(r, untuned)
+		}
 		return
 	}
 	if net.Routes = []string{route.String()}; net.RoutesInForce() == nil {
 		c.NoteRoute(r, "%s has no fixed address of this IP version; have a script of the guest add it", n.Name)
 	} else if c.set(s, func(spec *cluster.Spec) { spec.Net.Routes = append(spec.Net.Routes, route.String()) }) && len(r.Extra) > 0 {
-		c.NoteRoute(r, "it is imported without its metric")
+		c.NoteRoute(r, untuned)
 	}
 }

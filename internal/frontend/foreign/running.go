@@ -1,7 +1,6 @@
 package foreign
 
 import (
-	"net/netip"
 	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -28,8 +27,10 @@ func (c *Container) Observe(hostname string, running []NIC) {
 	}
 }
 
+const leftToCommand = "it is left to the command of the guest that adds it; check that it is still there, and works"
+
 // adoptRunning completes an interface with what it has now, but for what the guest's commands add again at each boot. Configured addresses stay.
-func (c *Container) adoptRunning(n *NIC, scripted map[netip.Addr]bool) {
+func (c *Container) adoptRunning(n *NIC, scripted map[addition]bool) {
 	r := n.running
 	if r == nil {
 		return
@@ -43,13 +44,14 @@ func (c *Container) adoptRunning(n *NIC, scripted map[netip.Addr]bool) {
 		switch at := slices.IndexFunc(n.Addresses, func(b string) bool { return ip == cluster.AddrOf(b) }); {
 		case at >= 0:
 			n.Addresses[at] = a // with its prefix length
-		case scripted[ip]:
-			n.Own, n.OwnAddresses = append(n.Own, s), append(n.OwnAddresses, a)
+		case scripted[addition{factAddress, ip}]:
+			n.OwnAddresses = append(n.OwnAddresses, a)
+			c.Note(s, leftToCommand)
 		case ip.Is4() && leased && !slices.Contains(r.Addresses, cluster.AddressDHCP): // some clients give a lease no lifetime
 		case ip.Is4() && slices.Contains(n.Addresses, cluster.AddressDHCP):
 			c.Note(s, "%s has dhcp, and so no fixed IPv4 address; it is there only if the guest adds it", n.Name)
 		default:
-			n.Addresses = append(n.Addresses, a)
+			c.claim(n, s, a)
 		}
 	}
 	for i, route := range r.Routes {
@@ -61,8 +63,8 @@ func (c *Container) adoptRunning(n *NIC, scripted map[netip.Addr]bool) {
 			c.NoteRoute(route, "it and the further routes of %s are beyond %d, and are not imported", n.Name, maxGuestNotes)
 			return
 		case route.To == "default" && !fixed: // it comes with the address
-		case route.To != "default" && scripted[cluster.AddrOf(route.To)]:
-			n.Own = append(n.Own, Setting{Parameter: "route", Value: route.String()})
+		case route.To != "default" && scripted[addition{factRoute, cluster.AddrOf(route.To)}]:
+			c.NoteRoute(route, leftToCommand)
 		case !fixed:
 			c.NoteRoute(route, "the guest configures %s, so it is there only if the guest adds it", n.Name)
 		default:

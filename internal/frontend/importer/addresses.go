@@ -1,6 +1,7 @@
 package importer
 
 import (
+	"cmp"
 	"context"
 	"net/netip"
 	"slices"
@@ -38,6 +39,14 @@ func (m *Importer) site(ctx context.Context) (s site, err error) {
 	return s, nil
 }
 
+// network returns the one with a name; it is empty if there is none.
+func (s site) network(name string) cluster.NetworkDef {
+	if i := slices.IndexFunc(s.networks, func(d cluster.NetworkStatus) bool { return d.Name == name }); i >= 0 {
+		return s.networks[i].NetworkDef
+	}
+	return cluster.NetworkDef{}
+}
+
 // replaces tells whether the caller gives an interface its addresses.
 func (m *Options) replaces(name string) bool {
 	if name == cluster.InterfaceName(0) && (len(m.Add) > 0 || slices.Contains(m.Fields, cluster.FieldAddresses)) {
@@ -56,14 +65,22 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 		if original < 0 {
 			continue
 		}
-		n, def := c.NICs[original], cluster.NetworkDef{}
-		if j := slices.IndexFunc(at.networks, func(d cluster.NetworkStatus) bool { return d.Name == f.Network }); j >= 0 {
-			def = at.networks[j].NetworkDef
+		// def is empty for the nodes' bridge, which takes addresses outside its subnets too.
+		n, def, joins := c.NICs[original], at.network(f.Network), at.network(cmp.Or(f.Network, cluster.DefaultNetwork))
+		claims := m.claims(n, *f)
+		if _, mapped := m.Networks[n.Link()]; !mapped && (n.Link() != c.NICs[0].Link() || !m.Given("network") && !m.Given("bridge")) {
+			if err := at.refuseElsewhere(n, claims, joins); err != nil {
+				return err
+			}
 		}
 		if !m.replaces(f.Name) {
 			if err := fitInterface(c, n, f, def); err != nil {
 				return err
 			}
+		}
+		if len(claims) > 0 && joins.Name != "" && (!joins.AllowSpoofing || joins.Driver == cluster.DriverRouted) {
+			return cli.Errorf(cli.Usage, "the guest has given %s the address %s by itself, and the network %s passes only those that the cluster knows; give %s, "+
+				"or only those of them that it may have. Nothing was changed", f.Name, claims[0], joins.Name, flagsFor(*f))
 		}
 		if !slices.Equal(f.Addresses, n.Addresses) || len(def.Subnets) > 0 && !def.AllowSpoofing {
 			for _, s := range n.Own {
@@ -76,6 +93,49 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 	}
 	spec.Net = spec.Net.WithAll(all)
 	return nil
+}
+
+// claims returns the addresses that an interface would get only by the guest's word.
+func (m *Options) claims(n foreign.NIC, f cluster.Interface) []string {
+	given := slices.Clone(m.Add)
+	for _, text := range m.Netif.Add {
+		given = append(given, strings.Split(strings.ReplaceAll(text, ",ip=", ","), ",")...)
+	}
+	return slices.DeleteFunc(slices.Clone(f.Addresses), func(a string) bool {
+		return !n.Claims(a) || slices.ContainsFunc(given, func(g string) bool { return cluster.AddrOf(g) == cluster.AddrOf(a) })
+	})
+}
+
+// refuseElsewhere refuses the guest's claim of an address in another network than the one that it joins.
+func (s site) refuseElsewhere(n foreign.NIC, claims []string, joins cluster.NetworkDef) error {
+	for _, a := range claims {
+		for _, d := range s.networks {
+			if inSubnet(d.NetworkDef, a) && !inSubnet(joins, a) {
+				return cli.Errorf(cli.Usage, "the guest has given %s the address %s of the network %s by itself, but its configuration puts it into %s; "+
+					"choose with --bridge-map %s=NETWORK, or give its addresses with --ipadd or --netif. Nothing was changed", n.Name, a, d.Name, joins.Name, n.Link())
+			}
+		}
+	}
+	return nil
+}
+
+func inSubnet(d cluster.NetworkDef, address string) bool {
+	_, ok := d.SubnetOf(cluster.AddrOf(address))
+	return ok
+}
+
+// flagsFor returns the flags that give an interface its addresses.
+func flagsFor(f cluster.Interface) string {
+	if f.Name == cluster.InterfaceName(0) {
+		return "--ipadd " + strings.Join(f.Addresses, " --ipadd ")
+	}
+	text := "--netif " + f.Name
+	for _, kv := range [][2]string{{"network", f.Network}, {"mac", f.MAC}} {
+		if kv[1] != "" {
+			text += "," + kv[0] + "=" + kv[1]
+		}
+	}
+	return text + ",ip=" + strings.Join(f.Addresses, ",ip=")
 }
 
 func fitInterface(c *foreign.Container, n foreign.NIC, f *cluster.Interface, def cluster.NetworkDef) error {
@@ -96,7 +156,7 @@ func fitInterface(c *foreign.Container, n foreign.NIC, f *cluster.Interface, def
 		give = "--netif " + f.Name + ",network=" + def.Name + ",ip="
 	}
 	for _, a := range fixed {
-		if _, inside := def.SubnetOf(cluster.AddrOf(a)); !inside {
+		if !inSubnet(def, a) {
 			return cli.Errorf(cli.Usage, "%s has the address %s, which is not in the network %s (%s); give %sauto for an address of that network. "+
 				"To keep it, make a bridge to its LAN on the nodes, run 'network create lan --driver bridged --bridge BRIDGE', and give %s. Nothing was changed",
 				f.Name, a, def.Name, def.Subnets[0].Prefix, give, join)

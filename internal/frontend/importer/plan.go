@@ -125,7 +125,7 @@ func (m *Options) identify(ctx context.Context, from *Source) (*vzpb.RestoreBack
 	return h, nil
 }
 
-// networkFor finds the network that an interface belongs into. It guesses only for the untagged bridge of eth0.
+// networkFor finds the network that an interface belongs into. It guesses only for the untagged bridge of eth0. The guest has no say.
 func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, at site) (string, error) {
 	stored := func(name string) (string, error) {
 		if name == cluster.DefaultNetwork {
@@ -147,7 +147,7 @@ func (m *Options) networkFor(c *foreign.Container, n, first foreign.NIC, at site
 	found := map[string]bool{}
 	for _, fits := range []func(cluster.NetworkDef) bool{
 		func(d cluster.NetworkDef) bool {
-			return slices.ContainsFunc(n.Addresses, func(a string) bool { _, ok := d.SubnetOf(cluster.AddrOf(a)); return ok })
+			return slices.ContainsFunc(n.Addresses, func(a string) bool { return !n.Claims(a) && inSubnet(d, a) })
 		},
 		func(d cluster.NetworkDef) bool { return d.Name == n.Bridge && n.VLAN == 0 },
 		func(d cluster.NetworkDef) bool { return n.VLAN != 0 && d.VLAN == n.VLAN },

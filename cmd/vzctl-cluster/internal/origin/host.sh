@@ -71,6 +71,14 @@ locate() {
 	fail "neither Proxmox, Incus, LXD nor LXC has a container $name"
 }
 
+# network prints the addresses, routes and rules of the container.
+network() {
+	record nsenter -t "$pid" -n ip -j address
+	record nsenter -t "$pid" -n ip -j -4 route show table all
+	record nsenter -t "$pid" -n ip -j -6 route show table all
+	record nsenter -t "$pid" -n sh -c 'ip -4 rule && { ip -6 rule 2>/dev/null || :; }' # a kernel may lack those of IPv6
+}
+
 describe() {
 	locate
 	local tool
@@ -82,10 +90,7 @@ describe() {
 	record cat "/proc/$pid/uid_map"
 	record cat "/proc/$pid/gid_map"
 	record nsenter -t "$pid" -u uname -n
-	record nsenter -t "$pid" -n ip -j address
-	record nsenter -t "$pid" -n ip -j -4 route show table all
-	record nsenter -t "$pid" -n ip -j -6 route show table all
-	record nsenter -t "$pid" -n ip -4 rule
+	network
 	[[ /proc/$pid/ns/user -ef /proc/self/ns/user ]] || exec {userns}<"/proc/$pid/ns/user"
 	end
 }

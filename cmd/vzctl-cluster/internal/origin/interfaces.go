@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -13,19 +14,41 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
-// maxListed bounds the notes on rules, and on routes without an interface.
+// maxListed bounds the notes on rules, and on what no interface can be given.
 const maxListed = 100
 
 // plainRuleRE matches the rules that every network namespace has.
 var plainRuleRE = regexp.MustCompile(`^([0-9]+: from all lookup (local|main|default|25[345]))?$`)
 
-// parseInterfaces reads the JSON of 'ip address' and 'ip route'. others are the routes that have no single interface.
+// plainFieldRE matches the fields of a route that are read, or that change nothing.
+var plainFieldRE = regexp.MustCompile(`^((type|dst|gateway|dev|protocol|table|prefsrc|metric|flags|scope|nhid) |pref medium$)`)
+
+// observeNetwork takes the reply of the script's function network.
+func observeNetwork(c *foreign.Container, hostname string, reply []string) error {
+	nics, others, err := parseInterfaces(reply[0], reply[1], reply[2])
+	if err != nil {
+		return err
+	}
+	c.Observe(hostname, nics)
+	for _, rule := range strings.Split(strings.TrimSpace(reply[3]), "\n") {
+		if rule = strings.Join(strings.Fields(rule), " "); !plainRuleRE.MatchString(rule) {
+			others = append(others, foreign.Setting{Parameter: "rule", Value: rule})
+		}
+	}
+	for _, s := range others[:min(len(others), maxListed)] {
+		c.Note(s, "it is there only if the guest adds it")
+	}
+	return nil
+}
+
+// parseInterfaces reads the JSON of 'ip address' and 'ip route'. others are the addresses and routes that no interface can be given.
 func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, others []foreign.Setting, _ error) {
 	var links []struct {
 		Ifname, Address string
 		LinkType        string `json:"link_type"`
 		AddrInfo        []struct {
 			Local     netip.Addr
+			Peer      string `json:"address"`
 			Prefixlen int
 			Scope     string
 			Dynamic   bool
@@ -40,10 +63,12 @@ func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, oth
 			Type, Dst, Gateway, Dev, Protocol, Table, Prefsrc string
 			Metric                                            uint32
 		}
-		if err := json.Unmarshal([]byte(cmp.Or(strings.TrimSpace(text), "[]")), &list); err != nil {
+		var fields []map[string]json.RawMessage
+		data := []byte(cmp.Or(strings.TrimSpace(text), "[]"))
+		if err := cmp.Or(json.Unmarshal(data, &list), json.Unmarshal(data, &fields)); err != nil {
 			return nil, nil, err
 		}
-		for _, r := range list {
+		for i, r := range list {
 			if !slices.Contains([]string{"", "boot", "static", "3", "4"}, r.Protocol) || r.Table == "local" || r.Table == "255" {
 				continue // the kernel, a lease or a daemon makes it again
 			}
@@ -56,6 +81,11 @@ func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, oth
 					route.Extra = append(route.Extra, extra[0]+extra[1])
 				}
 			}
+			for _, key := range slices.Sorted(maps.Keys(fields[i])) {
+				if extra := key + " " + strings.ReplaceAll(string(fields[i][key]), `"`, ""); !plainFieldRE.MatchString(extra) {
+					route.Extra = append(route.Extra, extra)
+				}
+			}
 			if byDevice[r.Dev] = append(byDevice[r.Dev], route); r.Dev == "" || r.Dev == "lo" {
 				others = append(others, foreign.Setting{Parameter: "route", Value: route.String()})
 			}
@@ -64,10 +94,16 @@ func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, oth
 	for _, l := range links {
 		n := foreign.NIC{Name: l.Ifname, MAC: l.Address, Routes: byDevice[l.Ifname]}
 		for _, a := range l.AddrInfo {
+			s := foreign.Setting{Parameter: l.Ifname + " address", Value: netip.PrefixFrom(a.Local, a.Prefixlen).String()}
+			if a.Peer != "" {
+				others = append(others, foreign.Setting{Parameter: s.Parameter, Value: "peer " + a.Peer})
+			}
 			switch {
-			case a.Scope != "global", a.Dynamic && a.Local.Is6():
+			case a.Local.IsLoopback(), a.Local.Is6() && (a.Dynamic || a.Local.IsLinkLocalUnicast()):
+			case a.Scope != "global", l.LinkType != "ether":
+				others = append(others, s)
 			case !a.Dynamic:
-				n.Addresses = append(n.Addresses, netip.PrefixFrom(a.Local, a.Prefixlen).String())
+				n.Addresses = append(n.Addresses, s.Value)
 			case !slices.Contains(n.Addresses, cluster.AddressDHCP):
 				n.Addresses = append(n.Addresses, cluster.AddressDHCP)
 			}

@@ -82,18 +82,8 @@ func (o *Original) describe(conf []byte) error {
 	if err := c.ObserveIDs(reply[2], reply[3]); err != nil {
 		return fmt.Errorf("its IDs: %w", err)
 	}
-	nics, others, err := parseInterfaces(reply[5], reply[6], reply[7])
-	if err != nil {
+	if err := observeNetwork(c, strings.TrimSpace(reply[4]), reply[5:]); err != nil {
 		return fmt.Errorf("its interfaces: %w", err)
-	}
-	c.Observe(strings.TrimSpace(reply[4]), nics)
-	for _, rule := range strings.Split(strings.TrimSpace(reply[8]), "\n") {
-		if rule = strings.Join(strings.Fields(rule), " "); !plainRuleRE.MatchString(rule) {
-			others = append(others, foreign.Setting{Parameter: "rule", Value: rule})
-		}
-	}
-	for _, s := range others[:min(len(others), maxListed)] {
-		c.Note(s, "it is there only if the guest adds it")
 	}
 	o.platform, o.Container = platform, c
 	return nil
