@@ -113,11 +113,14 @@ func greeting(conn net.Conn) string {
 	return "[" + ip.String() + "]"
 }
 
-// errSomeRefused marks a message that all recipients have got who ever will.
-var errSomeRefused = errors.New("the others got the message")
+// partial is the error of a message that some recipients have got.
+type partial struct {
+	error
+	later []string // those whom the server has refused for now
+}
 
-// transmit sends to the recipients whom the server takes, and adds them to served. The library would send to none if one is refused.
-func transmit(session *smtp.Client, out *mail.Msg, served map[string]bool) error {
+// transmit sends to the recipients whom the server takes. The library would send to none if one is refused.
+func transmit(session *smtp.Client, out *mail.Msg) error {
 	from, err := out.GetSender(false)
 	if err == nil {
 		err = session.Mail(from)
@@ -129,44 +132,32 @@ func transmit(session *smtp.Client, out *mail.Msg, served map[string]bool) error
 	if err != nil {
 		return err
 	}
-	var taken, refused []string
-	final := true
+	var refused, later []string
 	for _, to := range all {
-		if served[to] {
-			continue
-		}
 		err := session.Rcpt(to)
 		if reply, ok := errors.AsType[*textproto.Error](err); ok {
-			refused, final = append(refused, fmt.Sprintf("%s with %d", to, reply.Code)), final && reply.Code >= 500
+			if refused = append(refused, fmt.Sprintf("%s with %d", to, reply.Code)); reply.Code < 500 {
+				later = append(later, to)
+			}
 		} else if err != nil {
 			return err
-		} else {
-			taken = append(taken, to)
 		}
 	}
-	if len(taken) > 0 {
-		body, err := session.Data()
-		if err == nil {
-			_, err = out.WriteTo(body)
-		}
-		if err == nil {
-			err = body.Close()
-		}
-		if err != nil {
-			return err
-		}
+	why := errors.New("the server refused " + strings.Join(refused, ", "))
+	if len(refused) == len(all) {
+		return why
 	}
-	for _, to := range taken {
-		served[to] = true
+	body, err := session.Data()
+	if err == nil {
+		_, err = out.WriteTo(body)
 	}
-	switch why := "the server refused " + strings.Join(refused, ", "); {
-	case len(refused) == 0:
-		return nil
-	case final && len(served) > 0:
-		return fmt.Errorf("%s; %w", why, errSomeRefused)
-	default:
-		return errors.New(why)
+	if err == nil {
+		err = body.Close()
 	}
+	if err != nil || len(refused) == 0 {
+		return err
+	}
+	return partial{fmt.Errorf("%w; the others got the message", why), later}
 }
 
 func sendMail(ctx context.Context, s cluster.MailSettings, password string, m message) error {
@@ -192,7 +183,7 @@ func sendMail(ctx context.Context, s cluster.MailSettings, password string, m me
 	}
 	session, err := client.DialToSMTPClientWithContext(ctx)
 	if err == nil {
-		err = transmit(session, out, m.served)
+		err = transmit(session, out)
 		_ = session.Quit() // what was accepted stays so
 	}
 	if err == nil {

@@ -18,6 +18,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/emersion/go-sasl"
 	"github.com/emersion/go-smtp"
@@ -192,14 +193,24 @@ func TestOneRecipientSilencesNoOther(t *testing.T) {
 	go srv.Serve(l)
 	defer srv.Close()
 	settings := cluster.MailSettings{TLS: noTLS, Server: l.Addr().String(), From: "vz@example.org", To: []string{"gone@example.org", "ops@example.org", "late@example.org"}}
-	m := messageOf("c1", []cluster.Delivery{{}})
-	for _, want := range []string{"ops@example.org", "late@example.org"} {
-		err := sendMail(t.Context(), settings, "", m)
-		if len(s.inbox) != 1 || len(s.to) != 1 || <-s.to != want || errors.Is(err, errSomeRefused) != (want == "late@example.org") {
-			t.Fatalf("%d messages, want one to %s: %v", len(s.inbox), want, err)
+	var some partial
+	err = sendMail(t.Context(), settings, "", messageOf("c1", []cluster.Delivery{{}}))
+	if !errors.As(err, &some) || len(some.later) != 1 || len(s.inbox) != 1 || len(s.to) != 1 || <-s.to != "ops@example.org" {
+		t.Fatalf("%d messages: %v", len(s.inbox), err)
+	}
+	wantError(t, err, "<gone@example.org> with 550")
+
+	now, owed := time.Now(), backlogs{}
+	owed.add(now, some.later, []cluster.Delivery{{Queued: now}})
+	for i, want := range []int{0, 1, 0} {
+		now = now.Add(lastRetry)
+		owed.retry(now, func(to string, batch []cluster.Delivery) error {
+			settings.To = []string{to}
+			return sendMail(t.Context(), settings, "", messageOf("c1", batch))
+		})
+		if len(s.to) != want || want > 0 && <-s.to != "late@example.org" {
+			t.Errorf("attempt %d: %d messages, want %d", i, len(s.to), want)
 		}
-		wantError(t, err, "<gone@example.org> with 550")
-		<-s.inbox
 		s.refuse.Delete("late@example.org")
 	}
 }

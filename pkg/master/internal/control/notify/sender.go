@@ -56,8 +56,7 @@ func (s Sender) Run(ctx context.Context) error {
 func (s Sender) serve(ctx context.Context, name string) {
 	var pause time.Duration
 	var failed time.Time
-	var last []cluster.Delivery
-	var served map[string]bool
+	owed, recipients := backlogs{}, []string(nil)
 	for wait.Sleep(ctx, gather) == nil {
 		st := s.Store.View()
 		t, ok := st.NotifyTargets().Get(name)
@@ -67,15 +66,22 @@ func (s Sender) serve(ctx context.Context, name string) {
 		if t.LastError == "" { // it was set anew, or has passed a test
 			pause = 0
 		}
+		if !slices.Equal(recipients, t.Mail.To) { // one may have been taken off
+			owed, recipients = backlogs{}, t.Mail.To
+		}
+		owed.retry(time.Now(), func(to string, batch []cluster.Delivery) error {
+			one, m := t, s.message(batch)
+			one.Mail.To = []string{to}
+			return s.send(ctx, one, m)
+		})
 		due := Pending(st, name)
 		if len(due) == 0 || time.Since(failed) < pause {
 			continue
 		}
 		batch := due[:min(len(due), maxBatch)]
-		if !slices.Equal(batch, last) {
-			last, served = batch, map[string]bool{}
-		}
-		if err := s.deliver(ctx, t, batch, served); errors.Is(err, errSomeRefused) {
+		var some partial
+		if err := s.deliver(ctx, t, batch); errors.As(err, &some) {
+			owed.add(time.Now(), some.later, batch)
 			slog.Warn("a recipient of notifications was refused", "target", name, "err", err)
 		} else if err != nil && ctx.Err() == nil {
 			failed, pause = time.Now(), min(max(2*pause, firstRetry), lastRetry)
@@ -87,18 +93,15 @@ func (s Sender) serve(ctx context.Context, name string) {
 // Test sends one message, once.
 func (s Sender) Test(ctx context.Context, t cluster.NotifyTarget) error {
 	n := cluster.Notification{Topic: cluster.TopicTest, Object: "target/" + t.Name, Time: time.Now().UTC(), Title: "Test of the target " + t.Name}
-	return s.deliver(ctx, t, []cluster.Delivery{{Target: t.Name, Notification: n}}, map[string]bool{})
+	return s.deliver(ctx, t, []cluster.Delivery{{Target: t.Name, Notification: n}})
 }
 
 // deliver sends one message and records the outcome.
-func (s Sender) deliver(ctx context.Context, t cluster.NotifyTarget, batch []cluster.Delivery, served map[string]bool) error {
-	meta, _ := s.Store.View().Meta()
-	m := messageOf(meta.ClusterID, batch)
-	m.served = served
-	failure := s.send(ctx, t, m)
+func (s Sender) deliver(ctx context.Context, t cluster.NotifyTarget, batch []cluster.Delivery) error {
+	failure := s.send(ctx, t, s.message(batch))
 	_, err := s.Store.Update(ctx, func(tx *store.Tx) error {
 		for _, d := range batch {
-			if is, ok := tx.Deliveries().Get(d.ID()); ok && is.Time.Equal(d.Time) && (failure == nil || errors.Is(failure, errSomeRefused) || time.Since(d.Queued) > giveUp) {
+			if is, ok := tx.Deliveries().Get(d.ID()); ok && is.Time.Equal(d.Time) && (failure == nil || errors.As(failure, new(partial)) || time.Since(d.Queued) > giveUp) {
 				is.Done = true
 				tx.Deliveries().Put(is)
 			}
@@ -129,7 +132,7 @@ func (s Sender) send(ctx context.Context, t cluster.NotifyTarget, m message) err
 	default:
 		err = sendMail(ctx, t.Mail, hidden.Password, m)
 	}
-	if err != nil && !errors.Is(err, errSomeRefused) {
+	if err != nil && !errors.As(err, new(partial)) {
 		return errors.New(record.ClipText(err.Error()))
 	}
 	return err
@@ -141,12 +144,15 @@ type message struct {
 	// Text has the titles, one on a line. Chat servers read markup in it, so details stay out.
 	Text          string                 `json:"text"`
 	Notifications []cluster.Notification `json:"notifications"`
+}
 
-	served map[string]bool // the recipients who have got it as mail
+func (s Sender) message(batch []cluster.Delivery) message {
+	meta, _ := s.Store.View().Meta()
+	return messageOf(meta.ClusterID, batch)
 }
 
 func messageOf(clusterID string, batch []cluster.Delivery) message {
-	m := message{Cluster: clusterID, served: map[string]bool{}}
+	m := message{Cluster: clusterID}
 	var titles []string
 	for _, d := range batch {
 		m.Notifications, titles = append(m.Notifications, d.Notification), append(titles, d.Title)
