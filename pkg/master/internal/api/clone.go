@@ -47,7 +47,7 @@ func (s *Server) Clone(r *vzpb.CloneRequest, stream grpc.ServerStreamingServer[v
 	if call.Requests[0].Spec.Privileged && !original.Spec.Privileged {
 		return rpcerr.Refuse("container %s is unprivileged, so operators can change its files; its clones cannot be privileged", record.Label(original))
 	}
-	if err := call.Requests[0].Spec.ValidateNew(original.Spec); err != nil {
+	if err := cmp.Or(call.Requests[0].Spec.ValidateNew(original.Spec), refuseLosses(ctx, original.Spec, call.Requests[0].Spec)); err != nil {
 		return rpcerr.ToStatus(err)
 	}
 	for i := range call.Requests {

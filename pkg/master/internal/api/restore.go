@@ -99,7 +99,7 @@ func (s *Server) restoreNew(ctx context.Context, st *store.State, r *vzpb.Restor
 		return nil, err
 	}
 	w := &call.Requests[0]
-	if err := w.Spec.ValidateNew(*b.Spec); err != nil {
+	if err := cmp.Or(w.Spec.ValidateNew(*b.Spec), refuseLosses(ctx, *b.Spec, w.Spec)); err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
 	if r.As == "" && b.Name != "" {

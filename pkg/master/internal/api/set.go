@@ -49,7 +49,8 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err != nil {
 			return "", err
 		}
-		if err := cmp.Or(hostRoot(ctx, record.Label(c), c.Spec.Privileged || spec.Privileged), mayAttach(ctx, record.Label(c), c.Spec, spec)); err != nil {
+		if err := cmp.Or(hostRoot(ctx, record.Label(c), c.Spec.Privileged || spec.Privileged), mayAttach(ctx, record.Label(c), c.Spec, spec),
+			refuseLostMaps(ctx, c.Spec, spec)); err != nil {
 			return "", err
 		}
 		spec = spec.WithStoredLayouts()
