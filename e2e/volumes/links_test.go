@@ -22,15 +22,20 @@ func TestGuestCannotRedirectABindMount(t *testing.T) {
 	do(t, "start", "pub")
 }
 
-func TestGuestCannotMoveAMountOntoABindMount(t *testing.T) {
-	onHost(t, "n1", "mkdir -p /vz/tank/pub /vz/tank/secret; mount -t tmpfs none /vz/tank/secret")
-	defer onHost(t, "n1", "umount -l /vz/tank/pub || umount -l /vz/tank/secret; rm -r /vz/tank")
-	create(t, "pub", "--bind=/vz/tank/pub:/pub")
-	create(t, "up", "--bind=/vz/tank:/share")
-	do(t, "exec", "up", "--", "sh", "-c", "rmdir /share/pub; mv /share/secret /share/pub")
-	do(t, "stop", "up", "--force")
-	do(t, "stop", "pub", "--force")
-	refused(t, `was mounted on "/vz/tank/secret"`, "start", "pub")
-	onHost(t, "n1", "rm /run/vzcluster/exposed-mounts/*")
-	do(t, "start", "pub")
+func TestGuestCannotMoveADirectoryOntoABindMount(t *testing.T) {
+	for name, secret := range map[string]string{"mount": "mount -t tmpfs none", "unreadable": "chmod 700"} {
+		t.Run(name, func(t *testing.T) {
+			onHost(t, "n1", "mkdir -p /vz/tank/pub /vz/tank/secret; chmod 777 /vz/tank; "+secret+" /vz/tank/secret")
+			defer onHost(t, "n1", "umount -l /vz/tank/pub || true; rm -r /vz/tank")
+			create(t, "pub", "--bind=/vz/tank/pub:/pub")
+			create(t, "up", "--bind=/vz/tank:/share:idmap=no")
+			do(t, "restart", "pub", "--fast")
+			do(t, "exec", "up", "--", "sh", "-c", "mv /share/pub /share/old; mv /share/secret /share/pub")
+			do(t, "stop", "up", "--force")
+			do(t, "stop", "pub", "--force")
+			refused(t, "another directory than before", "start", "pub")
+			onHost(t, "n1", "rm /vz/lib/binds/"+do(t, "list", "-aH", "-o", "ctid", "pub")+".json")
+			do(t, "start", "pub")
+		})
+	}
 }

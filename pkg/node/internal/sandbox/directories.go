@@ -29,7 +29,7 @@ type directory struct {
 	mount
 	volume storage.Volume // unless it is a bind mount
 	bind   cluster.Bind
-	host   *Host // nil: it is only looked for
+	box    *Box // nil: it is only looked for
 }
 
 func (b *Box) directories() (all []directory) {
@@ -43,7 +43,7 @@ func (b *Box) directories() (all []directory) {
 		}
 	}
 	for _, bind := range b.Spec.Binds {
-		add(fmt.Sprintf("vz-bind-%x", sha256.Sum256([]byte(bind.MountPoint))), bind.MountPoint, directory{bind: bind, host: b.host}) // CRIU splits keys at colons
+		add(fmt.Sprintf("vz-bind-%x", sha256.Sum256([]byte(bind.MountPoint))), bind.MountPoint, directory{bind: bind, box: b}) // CRIU splits keys at colons
 	}
 	return all
 }
@@ -68,8 +68,8 @@ func (d directory) open(ctx context.Context, idBase uint32) (_ *os.File, err err
 			return nil, fmt.Errorf("bind mount %s: this node has no directory %s; create it, or correct the path", d.Destination, from)
 		}
 		defer source.Close()
-		if d.host != nil {
-			if err := d.host.admitSource(source, !d.bind.ReadOnly); err != nil {
+		if d.box != nil {
+			if err := d.box.admitSource(d.bind, source); err != nil {
 				return nil, fmt.Errorf("bind mount %s of %s: %w", d.Destination, from, err)
 			}
 		}
