@@ -28,7 +28,7 @@ func TestGuestCannotMoveADirectoryOntoABindMount(t *testing.T) {
 			onHost(t, "n1", "mkdir -p /vz/tank/pub /vz/tank/secret; chmod 777 /vz/tank; "+secret+" /vz/tank/secret")
 			defer onHost(t, "n1", "umount -l /vz/tank/pub || true; rm -r /vz/tank")
 			create(t, "pub", "--bind=/vz/tank/pub:/pub")
-			create(t, "up", "--bind=/vz/tank:/share:idmap=no")
+			create(t, "up", "--bind=/vz/tank:/share,idmap=no")
 			do(t, "restart", "pub", "--fast")
 			do(t, "exec", "up", "--", "sh", "-c", "mv /share/pub /share/old; mv /share/secret /share/pub")
 			do(t, "stop", "up", "--force")
