@@ -35,7 +35,8 @@ type Container struct {
 	Spec      cluster.Spec
 	NICs      []NIC
 	Disks     []Disk
-	Foreign   []string // mount points whose files belong to the host
+	Foreign   []string // mount points whose files belong to the host, while they are mounted
+	PctBinds  []string // those of them that 'pct mount' mounts
 	IDs       IDMap
 	Root      Setting // lxc.rootfs.path
 	Autostart bool    // its host is told to start it at boot

@@ -247,6 +247,7 @@ func (c *Container) pctMount(s Setting) error {
 	case isBind:
 		b.Source, b.MountPoint = path.Clean(b.Source), d.MountPoint
 		c.addBind(b)
+		c.PctBinds = append(c.PctBinds, b.MountPoint)
 	default:
 		d.Backup = d.Backup && !strings.HasPrefix(b.Source, "/") // vzdump holds no device's files
 		c.Disks = append(c.Disks, d)

@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cli"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // vzdumpDir is where a vzdump archive has the container's configuration.
@@ -79,17 +80,49 @@ func describeFiles(m *Options, root *rootfs.Root, source string, conf []byte) (_
 		return nil, err
 	}
 	c.ObserveOwner(root.Owner())
-	if owner := root.Owner(); owner != 0 && c.IDs.Guest(owner, false) == 0 { // else they are as the container sees them, or shifted as a whole
-		root.MapIDs(c.IDs.Guest)
-	}
-	var skip []string
-	if c.Format == foreign.Proxmox {
-		skip = c.Foreign // 'pct mount' mounts them
+	if err := mapOwners(root, c.IDs); err != nil {
+		return nil, err
 	}
 	if err := checkVolumes(m, root, c, own); err != nil {
 		return nil, err
 	}
-	return &Source{Container: c, Files: filesOf(root, root.Layout() == rootfs.Vzdump || namedAsDump(root, source, "vzdump-"), skip)}, nil
+	dump := root.Layout() == rootfs.Vzdump || namedAsDump(root, source, "vzdump-")
+	files := filesOf(root, dump)
+	if !dump && len(c.PctBinds) > 0 { // vzdump packs no bind mount
+		files = withoutBinds(files, c)
+	}
+	return &Source{Container: c, Files: files}, nil
+}
+
+// mapOwners has a root translate its owners by the container's map if they are its host's. Else they are as the container sees them, or
+// shifted as a whole. The guest can give any file away, so in doubt all of them count.
+func mapOwners(root *rootfs.Root, ids foreign.IDMap) error {
+	owner := root.Owner()
+	if owner == 0 || len(ids) == 0 {
+		return nil
+	}
+	root.MapIDs(ids.Guest)
+	if owner >= cluster.IDRange && ids.Guest(owner, false) == 0 {
+		return nil
+	}
+	var lead int // of the files that fit the map over those that fit the guest's view
+	var rootOwns bool
+	root.MapIDs(func(id uint32, _ bool) uint32 { return id })
+	err := root.List(func(e *fstree.Entry) error {
+		id := ids.Guest(e.UID, false)
+		if id != fstree.Nobody {
+			lead++
+		}
+		if e.UID < cluster.IDRange {
+			lead--
+		}
+		rootOwns = rootOwns || id == 0
+		return nil
+	})
+	if root.MapIDs(nil); rootOwns && lead >= 0 {
+		root.MapIDs(ids.Guest)
+	}
+	return err
 }
 
 // checkVolumes refuses a source that lacks the files of a volume. An empty directory may be a volume that is not mounted.
@@ -120,23 +153,45 @@ func checkVolumes(m *Options, root *rootfs.Root, c *foreign.Container, own bool)
 	return nil
 }
 
-// filesOf yields the entries of a root, but for what is in the directories skip and, of a dump, vzdump's own.
-func filesOf(root *rootfs.Root, dump bool, skip []string) Files {
-	var skipped []func(*fstree.Path, bool) (*fstree.Path, bool)
-	for _, dir := range skip {
-		skipped = append(skipped, fstree.Below(dir[1:]))
-	}
+// filesOf yields the entries of a root, but for vzdump's own if it is a dump.
+func filesOf(root *rootfs.Root, dump bool) Files {
 	return func(_ context.Context, add func(*fstree.Entry) error, _ func() error) error {
 		return root.Walk(func(e *fstree.Entry) error {
 			if dump && e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
 				return nil
 			}
-			for _, below := range skipped {
-				if p, inside := below(e.Path, e.IsDir()); inside && p != nil {
-					return nil
-				}
-			}
 			return add(e)
 		})
+	}
+}
+
+// withoutBinds leaves out what 'pct mount' shows of the host's directories. Volumes inside them stay, with the directories that lead there.
+func withoutBinds(files Files, c *foreign.Container) Files {
+	points := slices.Clone(c.PctBinds)
+	for _, d := range c.Disks {
+		points = append(points, d.MountPoint)
+	}
+	deepest := 0
+	for _, point := range points {
+		deepest = max(deepest, strings.Count(point, "/"))
+	}
+	hosts := func(e *fstree.Entry) bool {
+		name, bind := "/"+e.Path.Ancestor(deepest+1).Text(), ""
+		for _, point := range c.PctBinds {
+			if name != point && foreign.Within(name, point) && len(point) > len(bind) {
+				bind = point
+			}
+		}
+		return bind != "" && !slices.ContainsFunc(c.Disks, func(d foreign.Disk) bool {
+			return foreign.Within(d.MountPoint, bind) && (foreign.Within(name, d.MountPoint) || e.IsDir() && foreign.Within(d.MountPoint, name))
+		})
+	}
+	return func(ctx context.Context, add func(*fstree.Entry) error, accepted func() error) error {
+		return files(ctx, func(e *fstree.Entry) error {
+			if hosts(e) {
+				return nil
+			}
+			return add(e)
+		}, accepted)
 	}
 }

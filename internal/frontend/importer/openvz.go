@@ -56,7 +56,7 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 			return r, cli.Errorf(cli.Usage, "%s: %v", source, err)
 		}
 	}
-	files, found := filesOf(root, dump, nil), newSurvey(nil, mountPoints(m.Own()))
+	files, found := filesOf(root, dump), newSurvey(nil, mountPoints(m.Own()))
 	if err := found.read(ctx, files); err != nil {
 		return r, err
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Layout says what a source has besides its root. Only what lies outside of the root decides that, since a guest writes all that is inside.
@@ -54,6 +55,7 @@ type place struct {
 	filled bool   // it is not empty
 	marked bool   // it has a marker
 	owner  uint32 // of its first marker, or else of its first entry
+	etc    uint32 // the owner of that directory
 	init   bool
 }
 
@@ -89,9 +91,20 @@ func (p *place) add(e *fstree.Entry) {
 		if len(inside) > 0 && !p.filled || marker && !p.marked {
 			p.filled, p.marked, p.owner = true, marker, e.UID
 		}
+		if whole && len(inside) == 1 && inside[0] == "etc" {
+			p.etc = e.UID
+		}
 		p.init = p.init || marker && inside[len(inside)-1] == "init"
 		return
 	}
+}
+
+// rootUser is the likely ID of the guest's root, who may have given the marker to another user of the same shifted range.
+func (p *place) rootUser() uint32 {
+	if p.etc >= cluster.IDRange && p.etc < p.owner && p.owner-p.etc < cluster.IDRange {
+		return p.etc
+	}
+	return p.owner
 }
 
 // leading returns the first n names of a path.

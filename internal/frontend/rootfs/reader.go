@@ -98,7 +98,7 @@ func (r *reader) unwrap(source string) (inner string, err error) {
 // conclude notes what the survey has found of the root.
 func (r *reader) conclude(isDir bool) error {
 	s := r.survey
-	r.Prefix, r.Config, r.Owner, r.Init, r.Bytes = s.root.dir, s.config(), s.root.owner, s.root.init, s.bytes
+	r.Prefix, r.Config, r.Owner, r.Init, r.Bytes = s.root.dir, s.config(), s.root.rootUser(), s.root.init, s.bytes
 	switch {
 	case s.vzdump:
 		r.Layout = Vzdump

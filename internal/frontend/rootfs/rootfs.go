@@ -105,7 +105,7 @@ func (r *Root) ReadFile(name string, limit int64) ([]byte, error) {
 	return readJob.Run(r.ctx, pass{State: r.state, Name: r.state.Prefix + name, Limit: limit}, child.Streams{})
 }
 
-// Owner is the user who owns the root's programs, as the source has it.
+// Owner is the guest's root as the source has it, judged by who owns its programs and /etc.
 func (r *Root) Owner() uint32 { return r.state.Owner }
 
 // MapIDs has [Root.Walk] translate IDs with f, and not guess how they were shifted.

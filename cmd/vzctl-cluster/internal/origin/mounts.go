@@ -26,6 +26,7 @@ func (o *Original) mounts() (all []mount, _ error) {
 			all = append(all, mount{f[0], f[2], foreign.UnescapeMount(f[3]), foreign.UnescapeMount(f[4]), kind})
 		}
 	}
+	o.mounted = all
 	return all, nil
 }
 
@@ -123,7 +124,9 @@ func (o *Original) excluded(t *tree, mounts []mount) (tests []string) {
 		exclude(dir, "/*")
 	}
 	for _, dir := range o.Container.Foreign {
-		exclude(dir, "")
+		if slices.ContainsFunc(o.mounted, func(m mount) bool { return m.point == dir }) { // else the files there are the guest's
+			exclude(dir, "")
+		}
 	}
 	for _, other := range o.trees {
 		exclude(other.point, "")

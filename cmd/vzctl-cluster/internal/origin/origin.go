@@ -27,6 +27,7 @@ type Original struct {
 	session  *session
 	platform string
 	trees    []*tree
+	mounted  []mount // when it was last seen running
 	stage    stage
 }
 

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
 	"github.com/vzcluster/vzcluster/internal/limittest"
 )
 
@@ -85,4 +86,16 @@ func FuzzListing(f *testing.F) {
 			t.Errorf("%q leaves its tree", got.name)
 		}
 	})
+}
+
+// The last round has no mounts to go by.
+func TestOnlyWhatIsMountedIsExcluded(t *testing.T) {
+	root := &tree{mount: mount{device: "8:1", root: "/", point: "/"}}
+	o := &Original{Container: &foreign.Container{Foreign: []string{"/media", "/data"}}, trees: []*tree{root}}
+	o.mounted = []mount{root.mount, {device: "8:2", root: "/", point: "/media"}}
+	for _, mounts := range [][]mount{o.mounted, nil} {
+		if tests := o.excluded(root, mounts); !slices.Contains(tests, "./media") || slices.Contains(tests, "./data") {
+			t.Errorf("with %v: %q", mounts, tests)
+		}
+	}
 }

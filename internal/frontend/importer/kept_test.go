@@ -1,0 +1,101 @@
+package importer
+
+import (
+	"archive/tar"
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
+	"github.com/vzcluster/vzcluster/internal/fstree"
+)
+
+// described reads an archive with a configuration, or with its own if conf is empty.
+func described(t *testing.T, name, conf string) *Source {
+	t.Helper()
+	root, err := rootfs.Open(t.Context(), name, nil, 1<<20)
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(root.Close)
+	var text []byte
+	if conf != "" {
+		text = []byte(conf)
+	}
+	from, err := (&Options{}).Describe(root, name, text)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return from
+}
+
+func ownersOf(t *testing.T, from *Source) map[string]uint32 {
+	t.Helper()
+	owners := map[string]uint32{}
+	if err := from.Files(t.Context(), func(e *fstree.Entry) error { owners[e.Path.Text()] = e.UID; return nil }, nil); err != nil {
+		t.Error(err)
+	}
+	return owners
+}
+
+func TestOnlyTheHostsFilesAreLeftOut(t *testing.T) {
+	const conf = "rootfs: x\nmp0: /host,mp=/srv\nmp1: y,mp=/srv/a/db,backup=1\nmp2: /host,mp=/srv/a/db/in\n" +
+		"lxc.mount.entry: /mnt/usb data none bind,optional,create=dir 0 0\n"
+	files := strings.Fields("./ bin/ bin/sh= data/ data/f= srv/ srv/f= srv/b/ srv/a/ srv/a/f= srv/a/db/ srv/a/db/f= srv/a/db/in/ srv/a/db/in/f=")
+	mounted := ownersOf(t, described(t, source(t, "root.tar", files...), conf))
+	dumped := ownersOf(t, described(t, source(t, "d.tar", append([]string{"./etc/vzdump/pct.conf=" + conf}, files...)...), ""))
+	for name, want := range map[string]bool{
+		"data/f": true, "srv": true, "srv/a": true, "srv/a/db": true, "srv/a/db/f": true, "srv/a/db/in": true,
+		"srv/f": false, "srv/b": false, "srv/a/f": false, "srv/a/db/in/f": false,
+	} {
+		if _, got := mounted[name]; got != want {
+			t.Errorf("a root of 'pct mount': %s is kept: %v", name, got)
+		}
+		if _, got := dumped[name]; !got {
+			t.Errorf("a dump: %s is lost", name)
+		}
+	}
+}
+
+func TestNoSingleFileDecidesTheOwners(t *testing.T) {
+	const (
+		plain   = "lxc.idmap = u 0 100000 65536\nlxc.idmap = g 0 100000 65536\n"
+		through = "lxc.idmap = u 0 100000 1000\nlxc.idmap = u 1000 1000 1\nlxc.idmap = g 0 100000 65536\n"
+		user    = "lxc.idmap = u 0 1000 1\nlxc.idmap = u 1 100001 65535\nlxc.idmap = g 0 100000 65536\n"
+	)
+	for _, c := range []struct {
+		conf           string
+		root, etc, its uint32 // its has the shell, and is the guest's 1000
+	}{
+		{plain, 100000, 100000, 101000}, {plain, 100000, 101000, 101000}, {plain, 0, 0, 1000}, {plain, 200000, 200000, 201000},
+		{through, 100000, 100000, 1000}, {through, 0, 0, 1000},
+		{user, 1000, 1000, 101000}, {user, 0, 0, 1000},
+		{"lxc.include = /ids.conf\n", 100000, 100000, 101000},
+	} {
+		t.Run(fmt.Sprint(c), func(t *testing.T) {
+			var b bytes.Buffer
+			tw := tar.NewWriter(&b)
+			for _, name := range strings.Fields("./ bin/ bin/sh etc/ etc/shadow") {
+				h := &tar.Header{Name: name, Mode: 0o755, Uid: int(c.root), Gid: int(c.root)}
+				switch name {
+				case "bin/sh":
+					h.Uid = int(c.its)
+				case "etc/":
+					h.Uid = int(c.etc)
+				}
+				tw.WriteHeader(h)
+			}
+			tw.Close()
+			name := filepath.Join(t.TempDir(), "root.tar")
+			if err := os.WriteFile(name, b.Bytes(), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			if got := ownersOf(t, described(t, name, c.conf)); len(got) != 5 || got["etc/shadow"] != 0 || got["bin/sh"] != 1000 {
+				t.Error(got)
+			}
+		})
+	}
+}
