@@ -67,7 +67,8 @@ func TestBindMountKeepsItsOwners(t *testing.T) {
 		{`vzctl-cluster restart shop >/dev/null && ` + try, 0, saw},
 		{`vzctl exec shop 'setsid sleep 1000 </dev/null >/m/open/log 2>&1 &' && vzctl-cluster migrate shop --to n2 --mode precopy >/dev/null 2>&1 && ` + try, 0, saw},
 		{`stat -c %u:%g $NAS/open/log && vzctl exec shop 'pidof sleep' && ` + destroyShop, 0, `^100000:100000\n[0-9]+\n.*gone`},
-		{`mv $NAS $NAS.2 && ` + importDump + `--bind $NAS.2:/m >/dev/null 2>&1 && ` + try + ` && ` + destroyShop + ` >/dev/null`, 0, saw},
+		{`mv $NAS $NAS.2 && ` + importDump + `--bind $NAS.2:/m`, 4, `its own ID map, 100000.*--grant bind=`},
+		{importDump + `--bind $NAS.2:/m --grant bind=$NAS.2:/m,idmap=100000 >/dev/null 2>&1 && ` + try + ` && ` + destroyShop + ` >/dev/null`, 0, saw},
 
 		{`mkdir web && mv root web/rootfs && chown -hR 100000:100000 web/rootfs && printf '%s\n' 'lxc.include = /etc/lxc/ids.conf' "lxc.mount.entry = $NAS.2 m none bind" >web/config`, 0, `^$`},
 		{`vzctl-cluster import web`, 2, `owners would change.*--bind /[^ ]*:/m,idmap=ID`},

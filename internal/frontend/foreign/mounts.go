@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -27,6 +28,18 @@ type hostMount struct {
 
 // leftOut ends the note about a mount that the container does not get.
 const leftOut = "; at %s the guest finds what its own root has there"
+
+// notCopied is the note about a bind mount that it gets.
+const notCopied = "its files are not copied: the node's own %s is mounted; --bind-del %s leaves it out"
+
+// Redirect has the note about the bind mount at the mount point of b name the directory of b.
+func (c *Container) Redirect(b cluster.Bind) {
+	for _, m := range c.binds {
+		if i := slices.Index(c.Notes, Note{m.Setting, fmt.Sprintf(notCopied, m.Source, b.MountPoint)}); i >= 0 {
+			c.Notes[i].Reason = fmt.Sprintf(notCopied, b.Source, b.MountPoint)
+		}
+	}
+}
 
 // addBind mounts the directory of the same name on the node.
 func (c *Container) addBind(m hostMount) {
@@ -59,7 +72,7 @@ func (c *Container) addBinds() {
 			c.amend(leftOut, b.MountPoint)
 			continue
 		}
-		c.Note(m.Setting, "its files are not copied: the node's own %s is mounted; --bind-del %s leaves it out", b.Source, b.MountPoint)
+		c.Note(m.Setting, notCopied, b.Source, b.MountPoint)
 		if m.optional {
 			c.Optional[b.MountPoint] = m.Setting
 		}

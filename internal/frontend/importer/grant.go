@@ -34,8 +34,11 @@ func (m *Options) requireGrants(spec cluster.Spec) error {
 		ask("privileged", "its root is the node's root", "--privileged=false")
 	}
 	for _, b := range spec.Binds {
-		if !slices.ContainsFunc(own.Binds, func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }) {
+		switch at := slices.IndexFunc(own.Binds, func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }); {
+		case at < 0:
 			ask("bind="+b.String(), describeBind(b, spec.Privileged), "--bind-del "+shellWord(b.MountPoint))
+		case own.Binds[at].IDRanges == "" && b.IDRanges != "": // see keepOwners
+			ask("bind="+b.String(), describeBind(b, spec.Privileged)+" with its own ID map, "+b.IDRanges, "--bind "+shellWord(own.Binds[at].String()+",idmap=yes"))
 		}
 	}
 	for _, device := range spec.HostDevices() {
@@ -81,11 +84,11 @@ func shellWord(text string) string {
 }
 
 // keepOwners has a bind mount that the caller gives in the place of the original's, and without a map, show the same owners.
-func keepOwners(from *Source, spec *cluster.Spec) error {
+func (m *Options) keepOwners(from *Source, spec *cluster.Spec) error {
 	for i := range spec.Binds {
 		b := &spec.Binds[i]
 		same := func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }
-		if b.NoIDMap || b.IDRanges != "" {
+		if from.Redirect(*b); b.NoIDMap || b.IDRanges != "" || m.GivesIDMap(b.MountPoint) {
 			continue
 		}
 		if slices.ContainsFunc(from.Unmapped, same) {

@@ -99,3 +99,30 @@ func TestNoSingleFileDecidesTheOwners(t *testing.T) {
 		})
 	}
 }
+
+func TestSourceNeedsAGrantForTheMapOfAGivenBind(t *testing.T) {
+	const conf = "rootfs: x\nunprivileged: 1\nmp0: /whatever,mp=/mnt\nlxc.idmap: u 0 300000 65536\nlxc.idmap: g 0 300000 65536\n"
+	for flags, want := range map[string]string{
+		"--bind=/mine:/mnt": "--grant bind=/mine:/mnt,idmap=300000",
+		"--bind=/mine:/mnt --grant=bind=/mine:/mnt,idmap=300000": "[/mine:/mnt,idmap=300000]",
+		"--bind=/mine:/mnt/,idmap=yes":                           "[/mine:/mnt]",
+		"--bind=/mine:/mnt,idmap=no":                             "[/mine:/mnt,idmap=no]",
+		"--bind=/mine:/mnt,idmap=100000":                         "[/mine:/mnt,idmap=100000]",
+	} {
+		m, from := &Importer{Options: *optionsOf(t, strings.Fields(flags)...)}, described(t, source(t, "root.tar", "bin/sh="), conf)
+		if err := from.Complete(nil, nil); err != nil {
+			t.Fatal(err)
+		}
+		spec, err := m.specOf(t.Context(), from, "a", site{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprint(spec.Binds)
+		if err := m.requireGrants(spec); err != nil {
+			got = err.Error()
+		}
+		if notes := fmt.Sprint(from.Notes); !strings.Contains(got, want) || !strings.Contains(notes, "own /mine is mounted") {
+			t.Errorf("%s: %s\n%s", flags, got, notes)
+		}
+	}
+}

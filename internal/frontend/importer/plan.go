@@ -87,7 +87,7 @@ func (m *Importer) specOf(ctx context.Context, from *Source, name string, at sit
 	if spec, err = m.applied(spec, name); err != nil {
 		return spec, err
 	}
-	if err := keepOwners(from, &spec); err != nil {
+	if err := m.keepOwners(from, &spec); err != nil {
 		return spec, err
 	}
 	err = m.fitAddresses(from.Container, &spec, at)

@@ -3,6 +3,8 @@ package specflags
 import (
 	"cmp"
 	"encoding/json"
+	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 
@@ -72,6 +74,14 @@ func (c *Copy) RegisterCopy(f *pflag.FlagSet) {
 	f.StringVar(&c.Storage, "storage", "", "the shared storage `NAME` to create it on; none: its node's own disk")
 	f.StringVar(&c.On, "on", "", "the `NODE` to create it on (default: the cluster chooses)")
 	f.BoolVar(&c.Start, "start", false, "start it, too")
+}
+
+// GivesIDMap tells whether the caller has written an idmap for the bind mount at a mount point, if only the default.
+func (c *Copy) GivesIDMap(mountPoint string) bool {
+	return slices.ContainsFunc(c.Attach.binds.Add, func(text string) bool {
+		b, _ := cluster.ParseBind(text) // the flag has checked it
+		return b.MountPoint == mountPoint && strings.Contains(text, ",idmap=")
+	})
 }
 
 // Own returns the volumes, bind mounts and devices that the caller has given.
