@@ -83,11 +83,59 @@ func TestStartIsChecked(t *testing.T) {
 		"sbin/init=":                                                                 "its init",
 		"sbin/init>/bin/busybox":                                                     "its init",
 		"sbin/init>init":                                                             "its init",
+		"sbin/init proc=":                                                            "/proc is not a directory",
+		"sbin/init sys>tmp":                                                          "/sys is not a directory",
 		"sbin/init srv>var":                                                          "/srv is a symbolic link",
 		"sbin/init srv/data=":                                                        "/srv/data is not a directory",
 	} {
 		if err := surveyOf(strings.Fields(files)...).checkStart(spec); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", files, err, want)
+		}
+	}
+}
+
+func TestUnpackingIsChecked(t *testing.T) {
+	var root *fstree.Path
+	image := cluster.Spec{Layout: cluster.LayoutImage, Resources: cluster.Resources{DiskBytes: 64 << 20}}
+	roomy := image
+	roomy.DiskInodes = 10000
+	many := newSurvey(nil, nil)
+	for i := range image.Disk().Geometry().Inodes() {
+		many.add(&fstree.Entry{Path: root.Join(fmt.Sprint(i)), Mode: unix.S_IFREG})
+	}
+	linked := func(name, first *fstree.Path) *survey {
+		s := newSurvey([]string{"/data", "/data/in"}, nil)
+		s.add(&fstree.Entry{Path: name.Join("b"), Link: first.Join("a")})
+		return s
+	}
+	data, volume := root.Join("data"), cluster.Spec{Volumes: []cluster.Volume{{Name: "v", MountPoint: "/data"}}}
+	for i, c := range []struct {
+		files *survey
+		spec  cluster.Spec
+		want  string
+	}{
+		{many, image, "--diskinodes"}, {many, roomy, "<nil>"}, {many, cluster.Spec{}, "<nil>"},
+		{linked(root, data), volume, "hard link"}, {linked(data, root), volume, "hard link"},
+		{linked(data, data.Join("in")), volume, "<nil>"}, {linked(root, data), cluster.Spec{}, "<nil>"},
+	} {
+		if err := c.files.checkRoom(c.spec); !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%d: %v, want %s", i, err, c.want)
+		}
+	}
+}
+
+func TestDirectoriesInThePlaceOfNames(t *testing.T) {
+	var root *fstree.Path
+	var served cluster.Spec
+	served.Net.Nameserver = []string{"192.0.2.1"}
+	for name, always := range map[string]bool{"hostname": true, "hosts": true, "resolv.conf": false} {
+		s := surveyOf("etc/" + name + "=")
+		if err := s.checkNames(served); err != nil {
+			t.Error(err)
+		}
+		s.add(&fstree.Entry{Path: root.Join("etc").Join(name), Mode: unix.S_IFDIR})
+		if with, without := s.checkNames(served), s.checkNames(cluster.Spec{}); with == nil || (without != nil) != always {
+			t.Errorf("%s: %v; without name servers: %v", name, with, without)
 		}
 	}
 }
@@ -109,7 +157,7 @@ func TestLimitOfRememberedNames(t *testing.T) {
 func FuzzStartCheck(f *testing.F) {
 	f.Add("sbin>usr/sbin usr/sbin/init>../a a")
 	f.Fuzz(func(t *testing.T, files string) {
-		if err := surveyOf(append(strings.Fields(files), "sbin=", "sbin/init")...).checkStart(cluster.Spec{}); err != nil && len(files) < maxLookupBytes/100 {
+		if err := surveyOf(append(strings.Fields(files), "sbin=", "sbin/init")...).checkStart(cluster.Spec{}); strings.HasPrefix(fmt.Sprint(err), "its init") && len(files) < maxLookupBytes/100 {
 			t.Error(err)
 		}
 	})

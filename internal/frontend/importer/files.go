@@ -153,12 +153,33 @@ func checkVolumes(m *Options, root *rootfs.Root, c *foreign.Container, own bool)
 	return nil
 }
 
+// isVzdumps tells whether vzdump writes a file of that name.
+func isVzdumps(p *fstree.Path) bool {
+	return p.Depth() == 3 && (strings.HasPrefix(p.Name(), "pct.") || strings.HasPrefix(p.Name(), "vps.")) && p.Parent().Text() == vzdumpDir
+}
+
 // filesOf yields the entries of a root, but for vzdump's own if it is a dump.
 func filesOf(root *rootfs.Root, dump bool) Files {
 	return func(_ context.Context, add func(*fstree.Entry) error, _ func() error) error {
+		if !dump {
+			return root.Walk(add)
+		}
+		var dir *fstree.Entry // vzdumpDir, until the guest is seen to have a file in it
 		return root.Walk(func(e *fstree.Entry) error {
-			if dump && e.Path.Depth() <= 3 && slices.Contains([]string{e.Path.Text(), e.Path.Parent().Text()}, vzdumpDir) {
+			switch {
+			case isVzdumps(e.Path) && !e.IsDir():
 				return nil
+			case isVzdumps(e.Link):
+				return fmt.Errorf("%v is a hard link to %v, which vzdump replaces; make it a copy", e.Path, e.Link)
+			case e.Path.Ancestor(2).Text() != vzdumpDir:
+			case e.Path.Depth() == 2 && e.IsDir():
+				dir = new(*e)
+				return nil
+			case dir != nil:
+				if err := add(dir); err != nil {
+					return err
+				}
+				dir = nil
 			}
 			return add(e)
 		})

@@ -51,7 +51,7 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 	r.ContainerStatus, err = m.rehearseOptional(ctx, from, &p)
 	r.Format, r.NoEquivalent = from.Format, m.noted(from.Notes)
 	if err == nil {
-		err = m.vet(ctx, from, &p, r.Warnings)
+		err = m.vet(ctx, from, &p, r.ContainerStatus)
 	}
 	if err != nil {
 		return r, err
@@ -67,8 +67,8 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 	return r, err
 }
 
-// vet makes the checks that the cluster cannot, and completes the header. unchecked is what the rehearsal has left open.
-func (m *Importer) vet(ctx context.Context, from *Source, p *plan, unchecked []string) (err error) {
+// vet makes the checks that the cluster cannot, and completes the header. The warnings of the rehearsal say what it has left open.
+func (m *Importer) vet(ctx context.Context, from *Source, p *plan, rehearsed client.ContainerStatus) (err error) {
 	if err := m.requireGrants(p.spec); err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func (m *Importer) vet(ctx context.Context, from *Source, p *plan, unchecked []s
 		m.Warn("the original is privileged, so its files will run as root of the node; --privileged=false gives it a user namespace")
 	}
 	if m.DryRun {
-		for _, text := range unchecked {
+		for _, text := range rehearsed.Warnings {
 			m.Warn("%s", text)
 		}
 	}
@@ -84,7 +84,9 @@ func (m *Importer) vet(ctx context.Context, from *Source, p *plan, unchecked []s
 		err = from.Original.Read(ctx, func(e *fstree.Entry) error { p.files.add(e); return nil })
 	}
 	if err == nil && (from.Original == nil || m.DryRun) {
-		err = m.checkFiles(p.files, p.spec, !m.Stopped)
+		spec := p.spec
+		spec.Layout = cmp.Or(spec.Layout, rehearsed.Spec.Layout) // the cluster's default
+		err = cmp.Or(p.files.checkNames(spec), m.checkFiles(p.files, spec, !m.Stopped))
 	}
 	if err == nil {
 		p.header.SpecJson, err = json.Marshal(p.spec)

@@ -4,8 +4,10 @@ import (
 	"archive/tar"
 	"bytes"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -123,6 +125,19 @@ func TestSourceNeedsAGrantForTheMapOfAGivenBind(t *testing.T) {
 		}
 		if notes := fmt.Sprint(from.Notes); !strings.Contains(got, want) || !strings.Contains(notes, "own /mine is mounted") {
 			t.Errorf("%s: %s\n%s", flags, got, notes)
+		}
+	}
+}
+
+func TestGuestsFilesBesideThoseOfVzdumpAreKept(t *testing.T) {
+	for files, want := range map[string]string{
+		"etc/vzdump/ etc/vzdump/pct.fw= etc/vzdump/vps.mount=":        "[]",
+		"etc/vzdump/ etc/vzdump/notes= etc/vzdump/a/ etc/vzdump/a/b=": "[etc/vzdump etc/vzdump/a etc/vzdump/a/b etc/vzdump/notes]",
+	} {
+		name := source(t, "d.tar", append([]string{"./etc/vzdump/pct.conf=rootfs: x\n", "bin/sh=", "etc/"}, strings.Fields(files)...)...)
+		kept := slices.Sorted(maps.Keys(ownersOf(t, described(t, name, ""))))
+		if got := fmt.Sprint(slices.DeleteFunc(kept, func(n string) bool { return !strings.HasPrefix(n, vzdumpDir) })); got != want {
+			t.Errorf("%s: %s", files, got)
 		}
 	}
 }

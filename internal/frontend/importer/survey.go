@@ -23,7 +23,14 @@ const (
 	maxLookupDepth = 16
 	maxLookupBytes = 16 << 20
 	nodeBytes      = 64 // that each takes beside its name
+	imageInodes    = 11 // that ext4 takes for itself
 )
+
+// kernelDirs are the mount points of the kernel's file systems.
+var kernelDirs = []string{"/proc", "/sys"}
+
+// nameFiles are written by the node; the last only if the container has name servers or search domains.
+var nameFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
 
 // survey is what a node would find out about a container's files while it unpacks and starts them.
 type survey struct {
@@ -31,6 +38,9 @@ type survey struct {
 	entries map[string]uint64
 	guest   foreign.Guest
 	beyond  error // the first owner that only a privileged container can have
+
+	crossing map[[2]string]*fstree.Path // a hard link, by its mount point and the other one of its first name
+	nameDirs map[string]bool            // those of nameFiles that are directories
 
 	points   map[*fstree.Path]string // of directories: the mount point above
 	deepest  int                     // of the mount points
@@ -49,10 +59,11 @@ type node struct {
 // newSurvey counts the files below each of volumes apart. mounts are further mount points.
 func newSurvey(volumes, mounts []string) *survey {
 	s := &survey{usage: foreign.Usage{"/": 0}, entries: map[string]uint64{}, points: map[*fstree.Path]string{nil: "/"}, watched: map[string]bool{}, nodes: map[string]node{}}
+	s.crossing, s.nameDirs = map[[2]string]*fstree.Path{}, map[string]bool{}
 	for _, dir := range volumes {
 		s.usage[dir], s.deepest = 0, max(s.deepest, strings.Count(dir, "/"))
 	}
-	for _, dir := range slices.Concat(volumes, mounts) {
+	for _, dir := range slices.Concat(volumes, mounts, kernelDirs) {
 		for ; len(dir) > 1 && !s.watched[dir]; dir = path.Dir(dir) {
 			s.watched[dir] = true
 		}
@@ -88,10 +99,18 @@ func (s *survey) add(e *fstree.Entry) {
 			s.beyond = fmt.Errorf("%v: owner %d is outside of the container's ids, which end at %d; change it in the original, or give --privileged", e.Path, id, cluster.IDRange-1)
 		}
 	}
+	if e.Link != nil {
+		if points := [2]string{s.pointOf(e.Path.Parent()), s.pointOf(e.Link.Parent())}; points[0] != points[1] {
+			s.crossing[points] = e.Path
+		}
+	}
 	if e.Path.Depth() > maxLookupDepth {
 		return
 	}
 	name, n := "/"+e.Path.Text(), node{target: e.Target, program: e.Type() == unix.S_IFREG && e.Mode&0o111 != 0}
+	if slices.Contains(nameFiles, name) {
+		s.nameDirs[name] = e.IsDir()
+	}
 	if e.Link != nil && e.Link.Depth() <= maxLookupDepth {
 		n = s.nodes["/"+e.Link.Text()]
 	}
@@ -152,9 +171,17 @@ func (s *survey) checkRoom(spec cluster.Spec) error {
 	if s.beyond != nil && !spec.Privileged {
 		return s.beyond
 	}
+	volumeOf := func(point string) int {
+		return slices.IndexFunc(spec.Volumes, func(v cluster.Volume) bool { return v.MountPoint != "" && foreign.Within(point, v.MountPoint) })
+	}
+	for points, link := range s.crossing {
+		if volumeOf(points[0]) != volumeOf(points[1]) {
+			return fmt.Errorf("%v is a hard link from the file system at %s into that at %s; make it a copy", link, points[0], points[1])
+		}
+	}
 	inVolume, inRoot, entries := make([]uint64, len(spec.Volumes)), uint64(0), uint64(0)
 	for _, point := range slices.Sorted(maps.Keys(s.usage)) {
-		if i := slices.IndexFunc(spec.Volumes, func(v cluster.Volume) bool { return v.MountPoint != "" && foreign.Within(point, v.MountPoint) }); i >= 0 {
+		if i := volumeOf(point); i >= 0 {
 			inVolume[i] += s.usage[point]
 		} else {
 			inRoot, entries = inRoot+s.usage[point], entries+s.entries[point]
@@ -172,6 +199,19 @@ func (s *survey) checkRoom(spec cluster.Spec) error {
 	if spec.DiskInodes > 0 && entries > spec.DiskInodes {
 		return fmt.Errorf("its %d files do not fit into its --diskinodes of %d; give it more", entries, spec.DiskInodes)
 	}
+	if inodes := spec.WithDefaults().Disk().Geometry().Inodes(); spec.Layout == cluster.LayoutImage && entries+imageInodes > inodes {
+		return fmt.Errorf("its %d files do not fit into an image with %d inodes; give --diskinodes, or more --diskspace", entries, inodes)
+	}
+	return nil
+}
+
+// checkNames finds what keeps the node from writing the names of a container that comes from another program.
+func (s *survey) checkNames(spec cluster.Spec) error {
+	for i, name := range nameFiles {
+		if s.nameDirs[name] && (i < len(nameFiles)-1 || len(spec.Net.Nameserver)+len(spec.Net.Search) > 0) {
+			return cli.Errorf(cli.Conflict, "%s is a directory in the container, and its node writes that file; remove it%s", name, unchanged)
+		}
+	}
 	return nil
 }
 
@@ -179,6 +219,11 @@ func (s *survey) checkRoom(spec cluster.Spec) error {
 func (s *survey) checkStart(spec cluster.Spec) error {
 	if init := append(slices.Clone(spec.Init), "/sbin/init")[0]; s.lacks(init, spec.Binds) {
 		return fmt.Errorf("its init, %s, is missing or not executable; correct that or --init", init)
+	}
+	for _, dir := range kernelDirs {
+		if _, found := s.nodes[dir]; found {
+			return fmt.Errorf("%s is not a directory in the container; make it one", dir)
+		}
 	}
 	for _, point := range mountPoints(spec) {
 		for dir := point; len(dir) > 1; dir = path.Dir(dir) {
