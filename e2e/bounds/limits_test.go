@@ -26,6 +26,7 @@ func TestCountsOfRealGuests(t *testing.T) {
 		{"cgroups", "cgroups"}, {"queues", "IPC objects"}, {"messages", "System V messages"},
 		{"tun_devices", "network devices"}, {"addresses", "addresses"}, {"routes", "routes and neighbours"}, {"routing_rules", "routing rules"},
 		{"nft_chains", "firewall tables, chains and sets"}, {"nft_rules", "firewall rules"}, {"legacy_rules", "firewall rules"},
+		{"thread_filters", "seccomp filters"}, {"peer_groups", "groups of unix sockets' peers"}, {"tmpfs_attributes", "extended attributes in tmpfs"},
 		{"nft_elements", "elements of nftables sets"}, {"ipset_elements", "elements of ipsets"},
 	} {
 		most := int(limittest.Value(t, tc.limit))

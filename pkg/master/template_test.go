@@ -1,6 +1,7 @@
 package master
 
 import (
+	"errors"
 	"slices"
 	"testing"
 	"time"
@@ -92,5 +93,17 @@ func TestNames(t *testing.T) {
 		if a, b := w.container(web).Name, w.container("200").Name; a != "www" || b != "db" {
 			t.Errorf("names %q and %q", a, b)
 		}
+	})
+}
+
+func TestTemplateGoesToANodeWithRoom(t *testing.T) {
+	withClient(t, 1, []string{"n1", "n2"}, func(w *world, c vzpb.ClusterClient) {
+		w.running(c, "web", "n1")
+		reserved := w.agents["n1"]
+		reserved.do(func() { // so it reports last
+			reserved.putTemplate = func(uint64, string) (*vzpb.PutTemplateResponse, error) { return nil, errors.New("no room") }
+		})
+		w.settle(time.Millisecond)
+		w.importAs(c, "new", "content")
 	})
 }

@@ -2,6 +2,7 @@
 #define _GNU_SOURCE
 #include <errno.h>
 #include <fcntl.h>
+#include <grp.h>
 #include <linux/filter.h>
 #include <linux/seccomp.h>
 #include <netinet/in.h>
@@ -25,6 +26,7 @@
 #include <sys/stat.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -202,6 +204,39 @@ static void filters(int i) {
 	TRY(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){1, &(struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)}));
 }
 
+// The main thread has none.
+static int made;
+
+static void *filtered_thread(void *count) {
+	TRY(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
+	for (long i = 0; i < (long)count; i++)
+		filters(i);
+	__atomic_store_n(&made, 1, __ATOMIC_SEQ_CST);
+	return rest(0);
+}
+
+static void thread_filters(int i) {
+	pthread_t thread;
+	if (i % 250)
+		return;
+	made = 0;
+	TRY((errno = pthread_create(&thread, 0, filtered_thread, (void *)250)) ? -1 : 0);
+	while (!__atomic_load_n(&made, __ATOMIC_SEQ_CST))
+		usleep(1000);
+}
+
+static void peer_groups(int i) {
+	static gid_t groups[1000];
+	ONCE(setgroups(1000, groups));
+	TRY(i % 2000 ? 0 : socketpair(AF_UNIX, SOCK_STREAM, 0, (int[2]){}));
+}
+
+static void tmpfs_attributes(int i) {
+	int fd = TRY(open(path("/dev/shm/many", i / 100), O_CREAT | O_RDWR, 0600));
+	TRY(fsetxattr(fd, path("user.a", i), "", 0, 0));
+	close(fd);
+}
+
 // A kind is spread over processes that hold at most so many each.
 #define KIND(name, most) {#name, name, most}
 #define ALL (1 << 30)
@@ -217,6 +252,7 @@ static const struct {
 	KIND(unread_datagrams, 100000), KIND(terminals, ALL), KIND(mappings, 50000), KIND(shared_mappings, 50000), KIND(mapped_files, 50000), KIND(mounts, ALL),
 	KIND(tmpfs_mounts, ALL), KIND(watches, ALL), KIND(epoll_entries, 100000), KIND(timers, ALL), KIND(locks, ALL), KIND(segments, ALL),
 	KIND(semaphores, ALL), KIND(queues, ALL), KIND(messages, ALL), KIND(signals, ALL), KIND(filters, 500), KIND(flows, ALL), KIND(cgroups, ALL),
+	KIND(thread_filters, ALL), KIND(peer_groups, ALL), KIND(tmpfs_attributes, ALL),
 };
 
 // hold makes the objects from first to end in a process that stays.

@@ -25,6 +25,7 @@ const (
 	Inherited
 	Sockets
 	Bound
+	PeerGroups
 	Queued
 	QueuedTCP
 	Pipes
@@ -40,6 +41,7 @@ const (
 	OwnMounts
 	Tmpfs
 	TmpfsFiles
+	TmpfsAttributes
 	Paths
 	Cgroups
 	IPCObjects
@@ -79,6 +81,7 @@ var table = [Kinds]struct {
 	Inherited:       {"shared descriptors", 50000, 200 * µs},
 	Sockets:         {"sockets", 50000, 500 * µs},
 	Bound:           {"UDP and listening sockets", 4096, 0},
+	PeerGroups:      {"groups of unix sockets' peers", 2000000, 400 * time.Nanosecond}, // the kernel shares a list that is saved for each socket
 	Queued:          {"bytes in sockets other than TCP", 32 << 20, 25 * time.Nanosecond},
 	QueuedTCP:       {"bytes in TCP sockets", 0, 3 * time.Nanosecond},
 	Pipes:           {"pipes", 1024, 0}, // the size of a table in CRIU, like the next two
@@ -94,6 +97,7 @@ var table = [Kinds]struct {
 	OwnMounts:       {"mounts in one namespace", 2000, 0},
 	Tmpfs:           {"tmpfs file systems", 1000, 200 * µs},
 	TmpfsFiles:      {"files in tmpfs", 100000, 70 * µs},
+	TmpfsAttributes: {"extended attributes in tmpfs", 50000, 30 * µs},
 	Paths:           {"bytes in paths", 64 << 20, 0}, // it bounds the memory of a check
 	Cgroups:         {"cgroups", 1000, 300 * µs},
 	IPCObjects:      {"IPC objects", 4096, 100 * µs},

@@ -10,10 +10,10 @@ import (
 
 var stated = []string{
 	"processes", "threads", "zombies", "queued signals", "POSIX timers", "seccomp filters",
-	"mappings", "objects of shared memory", "descriptors", "shared descriptors", "sockets", "UDP and listening sockets",
+	"mappings", "objects of shared memory", "descriptors", "shared descriptors", "sockets", "UDP and listening sockets", "groups of unix sockets' peers",
 	"bytes in sockets other than TCP", "pipes", "open FIFOs", "pseudo-terminals", "deleted files",
 	"epoll entries", "inotify watches", "file locks", "mount namespaces", "UTS and IPC namespaces", "mounts",
-	"mounts in one namespace", "tmpfs file systems", "files in tmpfs", "bytes in paths", "cgroups", "IPC objects",
+	"mounts in one namespace", "tmpfs file systems", "files in tmpfs", "extended attributes in tmpfs", "bytes in paths", "cgroups", "IPC objects",
 	"System V messages", "network devices", "addresses", "routes and neighbours", "routing rules", "firewall tables, chains and sets",
 	"firewall rules", "elements of nftables sets", "elements of ipsets", "tracked connections",
 }

@@ -93,7 +93,7 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 	return stream.SendAndClose(&vzpb.TemplateResponse{Json: b})
 }
 
-// templateNode chooses the online node that was heard last: any will do, but it must answer.
+// templateNode chooses among the nodes that were heard last, since it must answer, the one with the most room beside its reservations.
 func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 	st, seen, err := s.fresh(ctx)
 	if err != nil {
@@ -105,7 +105,19 @@ func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 	if len(online) == 0 {
 		return cluster.Node{}, status.Error(codes.Unavailable, "no node is online that could keep the template; 'node list' shows the nodes")
 	}
-	return slices.MaxFunc(online, func(a, b cluster.Node) int { return seen.Nodes[a.Name].At.Compare(seen.Nodes[b.Name].At) }), nil
+	last := slices.MaxFunc(online, func(a, b cluster.Node) int { return seen.Nodes[a.Name].At.Compare(seen.Nodes[b.Name].At) })
+	sums := summarizeNodes(st)
+	spare := func(n cluster.Node) int64 {
+		return int64(seen.Nodes[n.Name].Host.DiskFree) - int64(sums[n.Name].Reserved.DiskBytes)
+	}
+	const ample = 4 * 16 << 30 // for the largest template and its trial
+	best := last
+	for _, n := range online {
+		if seen.Nodes[last.Name].At.Sub(seen.Nodes[n.Name].At) <= s.cfg.Leases.Period && spare(best) < ample && spare(n) > spare(best) {
+			best = n
+		}
+	}
+	return best, nil
 }
 
 // relayTemplate sends the content on to a node and returns the digest that both sides found.

@@ -64,6 +64,15 @@ func (s *Store) roomOn(st unix.Statfs_t, except string) fstree.Room {
 	return fstree.Room{Disk: s.PrivateDir(), Bytes: uint64(max(0, bytes)) + fstree.LeastBytes, Inodes: uint64(inodes) + fstree.LeastInodes}
 }
 
+// withOwn lets a container that exists use what it could write itself, although snapshots or backups have taken the rest of the disk.
+func (s *Store) withOwn(room fstree.Room, st unix.Statfs_t, ctid string) fstree.Room {
+	s.ledger.mu.Lock()
+	defer s.ledger.mu.Unlock()
+	free := st.Bavail * uint64(st.Bsize)
+	room.Bytes = max(fstree.LeastBytes, min(room.Bytes, free-min(free, s.ledger.owed[ctid].bytes)))
+	return room
+}
+
 // survey looks at the live copies, and at those that are being made.
 func (s *Store) survey() map[string]owed {
 	all := map[string]owed{}
@@ -106,6 +115,10 @@ func (s *Store) owedTo(rec Record, volumes []storage.Volume) (o owed) {
 // Filling returns the context in which files are unpacked for a container. dirs has the volume that each directory is for, and under "" that of all others.
 func (s *Store) Filling(ctx context.Context, c cluster.Container, dirs map[string]storage.Volume) (context.Context, error) {
 	local, err := s.Room(c.CTID)
+	var st unix.Statfs_t
+	if _, exists, _ := s.Held(c.CTID); exists && unix.Statfs(s.PrivateDir(), &st) == nil {
+		local = s.withOwn(local, st, c.CTID)
+	}
 	rooms := fstree.Rooms{}
 	for dir, v := range dirs {
 		if rooms[dir] = local; v.Shared() { // nobody reserves room there

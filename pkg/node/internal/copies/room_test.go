@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
@@ -37,6 +38,17 @@ func TestRoomOfReservations(t *testing.T) {
 		s.ledger.owed = s.survey()
 		if got := s.roomOn(disk, c.except); got.Bytes != c.bytes+least || got.Inodes != c.inodes+1024 {
 			t.Errorf("%s: %+v", name, got)
+		}
+	}
+}
+
+func TestRollbackMayUseItsOwnReservation(t *testing.T) {
+	const gib = 1 << 30
+	s := &Store{}
+	s.ledger.owed = map[string]owed{"101": {bytes: 2 * gib}}
+	for free, want := range map[uint64]uint64{20: 10 * gib, 10: 8 * gib, 1: fstree.LeastBytes} {
+		if got := s.withOwn(fstree.Room{Bytes: 10 * gib}, unix.Statfs_t{Bsize: gib, Bavail: free}, "101"); got.Bytes != want {
+			t.Errorf("with %d GiB free it must leave %d bytes, want %d", free, got.Bytes, want)
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"unsafe"
 
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
@@ -87,15 +88,15 @@ func (t *tally) process(pid int) error {
 	if err != nil {
 		return t.g.Err()
 	}
-	number := func(field string) int {
-		text, _, _ := strings.Cut(proc.Field(status, field), "/")
-		n, _ := strconv.Atoi(text) // 0 where the kernel lacks the field
-		return n
-	}
-	threads := number("Threads")
-	err = cmp.Or(t.g.Err(), t.Add(census.Threads, threads), t.Add(census.Filters, threads*max(number("Seccomp_filters")-1, 0)))
-	if user, _, _ := strings.Cut(proc.Field(status, "Uid"), "\t"); t.first(census.Signals, user) {
-		t.signals += number("SigQ") // of all that user's processes
+	err = cmp.Or(t.g.Err(), t.Add(census.Threads, number(status, "Threads")), t.thread(status))
+	if err == nil && number(status, "Threads") > 1 {
+		threads, _ := os.ReadDir(dir + "task") // it may have exited, like each of them
+		for _, thread := range threads {
+			if err == nil && thread.Name() != strconv.Itoa(pid) {
+				status, _ := proc.ReadFile(dir + "task/" + thread.Name() + "/status")
+				err = cmp.Or(t.g.Err(), t.thread(status))
+			}
+		}
 	}
 	for _, step := range []func(dir string) error{t.namespaces, t.descriptors, t.timers, t.mappings} {
 		if err == nil {
@@ -103,6 +104,21 @@ func (t *tally) process(pid int) error {
 		}
 	}
 	return err
+}
+
+// number is 0 where the kernel lacks the field.
+func number(status, field string) int {
+	text, _, _ := strings.Cut(proc.Field(status, field), "/")
+	n, _ := strconv.Atoi(text)
+	return n
+}
+
+// thread counts what each thread has of its own.
+func (t *tally) thread(status string) error {
+	if user, _, _ := strings.Cut(proc.Field(status, "Uid"), "\t"); t.first(census.Signals, user) {
+		t.signals += number(status, "SigQ") // of all that user's processes
+	}
+	return t.Add(census.Filters, max(number(status, "Seccomp_filters")-1, 0))
 }
 
 func (t *tally) namespaces(dir string) error {
@@ -273,7 +289,14 @@ func (t *tally) socket(s *carry.Socket, fd int) error {
 	if s.TCP() {
 		return cmp.Or(err, t.Add(census.QueuedTCP, memory(received)+memory(unacknowledged)))
 	}
-	return cmp.Or(err, t.Add(census.Queued, memory(received)+memory(sent)))
+	return cmp.Or(err, t.Add(census.Queued, memory(received)+memory(sent)), t.Add(census.PeerGroups, peerGroups(fd)))
+}
+
+// peerGroups asks without a buffer, for which the kernel names the size.
+func peerGroups(fd int) int {
+	var size uint32
+	_, _, _ = unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_PEERGROUPS, 0, uintptr(unsafe.Pointer(&size)), 0)
+	return int(size / 4)
 }
 
 // lines visits those of a file whose size the guest decides. One that cannot be read belongs to a process that has exited.

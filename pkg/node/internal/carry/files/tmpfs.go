@@ -41,10 +41,18 @@ const maxTmpfsPath = 4000
 
 // Count implements [carry.Counter]. It walks, since a tmpfs without a limit on inodes does not count them.
 func (*Tmpfs) Count(g *carry.Guest, c *census.Counts) error {
+	names := make([]byte, 64<<10)
 	return eachTmpfs(g, func(m *tmpfsMount, device uint64) (visited bool, err error) {
-		err = m.walk(g, device, func(_ int, name string, _ *unix.Stat_t) error {
+		err = m.walk(g, device, func(fd int, name string, _ *unix.Stat_t) error {
 			visited = true
-			return cmp.Or(c.Add(census.TmpfsFiles, 1), c.Add(census.Paths, len(name)))
+			n, _ := unix.Listxattr(carry.OwnPath(fd), names) // Save says what is wrong
+			attributes := 0
+			for attribute := range strings.SplitSeq(string(names[:max(n, 0)]), "\x00") {
+				if guestXattr(attribute) {
+					attributes++
+				}
+			}
+			return cmp.Or(c.Add(census.TmpfsFiles, 1), c.Add(census.Paths, len(name)), c.Add(census.TmpfsAttributes, attributes))
 		})
 		if _, many := errors.AsType[census.TooMany](err); !many {
 			err = nil // Detect says what is wrong with it
