@@ -226,9 +226,9 @@ static void thread_filters(int i) {
 }
 
 static void peer_groups(int i) {
-	static gid_t groups[1000];
-	ONCE(setgroups(1000, groups));
-	TRY(i % 2000 ? 0 : socketpair(AF_UNIX, SOCK_STREAM, 0, (int[2]){}));
+	static gid_t groups[500];
+	ONCE(setgroups(500, groups));
+	TRY(i % 1000 ? 0 : socketpair(AF_UNIX, SOCK_STREAM, 0, (int[2]){}));
 }
 
 static void tmpfs_attributes(int i) {
