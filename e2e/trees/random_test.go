@@ -139,7 +139,7 @@ func TestRandomTrees(t *testing.T) {
 
 			file := filepath.Join(t.TempDir(), "backup")
 			cli(t, "backup", ct, "--output", file)
-			cli(t, "restore-backup", file, "--as", restored, "--on", second)
+			cli(t, "restore-backup", file, "--as", restored, "--on", second, "--grant", "privileged")
 			tr.same(t, restored, "the backup of a running container")
 			cli(t, "clone", restored, clone, "--on", third)
 			tr.same(t, clone, "the clone of a stopped one")
