@@ -38,7 +38,7 @@ var kinds = []kind{
 	{"descriptors", 1000}, {"files", 100}, {"eventfds", 100}, {"timerfds", 100}, {"epolls", 100}, {"pipes", 10}, {"fifos", 10}, {"terminals", 5},
 	{"unix_sockets", 100}, {"tcp_sockets", 100}, {"udp_sockets", 100}, {"unread_datagrams", 500},
 	{"deleted_files", 100}, {"epoll_entries", 1000}, {"watches", 200}, {"locks", 100},
-	{"mounts", 100}, {"tmpfs_mounts", 5}, {"mount_namespaces", 10}, {"uts_namespaces", 10}, {"ipc_namespaces", 10}, {"tmpfs_files", 500}, {"cgroups", 50},
+	{"mounts", 100}, {"tmpfs_mounts", 5}, {"mount_namespaces", 10}, {"uts_namespaces", 10}, {"ipc_namespaces", 10}, {"tmpfs_files", 500}, {"cgroups", 20},
 	{"tmpfs_attributes", 400}, {"peer_groups", 10000},
 	{"segments", 40}, {"semaphores", 10}, {"queues", 100}, {"messages", 100},
 	{"tun_devices", 5}, {"addresses", 100}, {"routes", 500}, {"routing_rules", 100},

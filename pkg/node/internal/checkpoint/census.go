@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
@@ -59,28 +60,41 @@ const (
 type growth struct {
 	ctx context.Context // its cause is ErrNotRunning, or the blocker of a count that is a tenth beyond its limit
 	end context.CancelCauseFunc
+
+	counting sync.Mutex
+	next     time.Time // no count is due before
+}
+
+// count runs one, with g.counting held, and sets when the next is due.
+func (g *growth) count(f func() error) error {
+	begin := time.Now()
+	err := f()
+	g.next = time.Now().Add(max(recountAfter, recountRest*time.Since(begin)))
+	return err
 }
 
 func (e *Engine) watchGrowth(b *sandbox.Box) *growth {
 	ctx, end := context.WithCancelCause(context.Background())
+	g := &growth{ctx: ctx, end: end}
 	go func() {
 		var start uint64
-		var next time.Time
 		for range wait.Ticks(ctx, recountAfter) {
 			if s, _ := proc.ReadStat(b.Init); start == 0 {
 				start = s.Start
 			}
 			if !sys.Alive(b.Init, start) {
 				end(sandbox.ErrNotRunning)
-			} else if begin := time.Now(); begin.After(next) {
-				if _, err := e.count(ctx, b, true); errors.As(err, new(cluster.Blockers)) { // any other is the watched work's to find
-					end(err)
+			} else if g.counting.TryLock() {
+				if time.Now().After(g.next) {
+					if err := g.count(func() error { _, err := e.count(ctx, b, true); return err }); errors.As(err, new(cluster.Blockers)) {
+						end(err) // any other is the watched work's to find
+					}
 				}
-				next = time.Now().Add(max(time.Second, recountRest*time.Since(begin)))
+				g.counting.Unlock()
 			}
 		}
 	}()
-	return &growth{ctx, end}
+	return g
 }
 
 func (g *growth) stop() {
@@ -132,7 +146,9 @@ func look[T any](ctx context.Context, e *Engine, b *sandbox.Box, f func(context.
 	defer end()
 	result, err := wait.OrLeave(ctx, func() (T, error) {
 		defer mine.Unlock()
-		if _, err := e.count(ctx, b, false); err != nil {
+		growth.counting.Lock()
+		err := growth.count(func() error { _, err := e.count(ctx, b, false); return err })
+		if growth.counting.Unlock(); err != nil {
 			return none, err
 		}
 		return f(ctx)
