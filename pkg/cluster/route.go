@@ -94,7 +94,16 @@ func checkRoutes(p Param, s *Spec) error {
 		if taken[r.To] {
 			return &InvalidError{p.Flag, text, "another route, or --gateway, leads to " + r.To.String(), "give one of them"}
 		}
-		taken[r.To] = true
+		if taken[r.To] = true; slices.ContainsFunc(s.Net.All(), func(f Interface) bool { return f.answersTo(r.Via) }) {
+			return &InvalidError{p.Flag, text, "its gateway is an address of the container itself, or its broadcast address", "name a router, or have a script of the guest add the route"}
+		}
 	}
 	return nil
+}
+
+func (f Interface) answersTo(addr netip.Addr) bool {
+	return slices.ContainsFunc(f.Addresses, func(a string) bool {
+		subnet, _ := netip.ParsePrefix(a) // a bare address contains none
+		return AddrOf(a) == addr || addr.Is4() && subnet.Bits() < 31 && subnet.Contains(addr) && !subnet.Contains(addr.Next())
+	})
 }

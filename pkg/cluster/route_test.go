@@ -20,6 +20,8 @@ func TestRoutesAreRefused(t *testing.T) {
 		"10.1.0.0/16,via=fe80::1":                        "different IP versions",
 		"10.1.0.0/16,via=0.0.0.0":                        "is not via=ADDR",
 		"10.1.0.0/16,via=10.0.0.7,dev=wg0":               "is not via=ADDR",
+		"10.1.0.0/16,via=10.0.0.5":                       "of the container itself",
+		"10.1.0.0/16,via=10.0.0.255":                     "broadcast",
 		"default,via=10.0.0.7":                           "--gateway",
 		"10.1.0.1,via=10.0.0.7 10.1.0.1/32,via=10.0.0.8": "another route",
 	} {
