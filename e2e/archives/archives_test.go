@@ -197,7 +197,7 @@ func TestUnpackingLeavesWhatIsReserved(t *testing.T) {
 		{"a restore's blocks", backupOf(func(p packer) { p.spaces("x", 600) }), "restore bomb"},
 		{"a restore's inodes", backupOf(many), "restore bomb"},
 		{"an import", dump(func(p packer) { p.spaces("x", 300) }), "vzctl-cluster import bomb --diskspace 310M --layout image --no-start || true"},
-		{"a creation", nil, "vzctl-cluster create bomb --ostemplate large --ram 64M --diskspace 310M || vzctl-cluster destroy bomb"},
+		{"a creation", nil, "vzctl-cluster create bomb --ostemplate large --ram 64M --diskspace 310M --on n1 || true"},
 		{"a clone", nil, `vzctl-cluster exec original -- sh -c 'yes | head -c 150000000 >/x'; vzctl-cluster clone original bomb || true`},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -29,6 +29,8 @@ type StartChecker interface {
 // RoomKeeper is a [Keeper] that knows what the containers have reserved of the node's disk.
 type RoomKeeper interface {
 	Room() (fstree.Room, error)
+	// Usable is [cluster.HostNow.DiskUsable].
+	Usable() (uint64, error)
 }
 
 // Provider gives the runtime that embeds it a [Keeper], and adds nothing to its exported methods.

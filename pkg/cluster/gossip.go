@@ -44,6 +44,9 @@ type HostNow struct {
 	Keyring uint64 `json:"keyring"`
 	// DiskFree is how many bytes are free where it keeps roots, at least 1; 0: not reported.
 	DiskFree uint64 `json:"disk_free,omitempty"`
+	// DiskUsable is how many bytes of that disk are left for containers by templates, snapshots and other files, in the terms of its
+	// capacity. What they have not reserved of it can be unpacked into. At least 1; 0: not reported.
+	DiskUsable uint64 `json:"disk_usable,omitempty"`
 }
 
 // KeyringID is the id of the one [Keyring].

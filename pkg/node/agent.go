@@ -90,6 +90,7 @@ type Agent struct {
 	gossip   *member.List    // nil: it takes no part
 	drift    atomic.Int64    // of the wall clock, from the leader's: a time.Duration
 	diskFree atomic.Uint64
+	usable   atomic.Uint64 // of the disk
 
 	tasks *errgroup.Group
 	ctx   context.Context // of Run

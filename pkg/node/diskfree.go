@@ -5,15 +5,19 @@ type DiskMeter interface {
 	DiskFree() (uint64, error)
 }
 
-// measureDisk updates [cluster.HostNow.DiskFree]. A report does not ask the disk itself, since that may hang.
+// measureDisk updates what [cluster.HostNow] says of the disk. A report does not ask the disk itself, since that may hang.
 func (a *Agent) measureDisk() {
-	if a.rt.diskMeter == nil {
-		return
+	reported := func(bytes uint64, err error) uint64 {
+		if err != nil {
+			a.log.Debug("measure the disk", "err", err)
+			return 0
+		}
+		return max(bytes, 1)
 	}
-	free, err := a.rt.diskMeter.DiskFree()
-	if free = max(free, 1); err != nil {
-		a.log.Debug("measure the disk", "err", err)
-		free = 0
+	if a.rt.diskMeter != nil {
+		a.diskFree.Store(reported(a.rt.diskMeter.DiskFree()))
 	}
-	a.diskFree.Store(free)
+	if a.rt.room != nil {
+		a.usable.Store(reported(a.rt.room.Usable()))
+	}
 }

@@ -67,7 +67,7 @@ func (a *Agent) measure(d *vzpb.Directive, ago time.Duration) {
 
 // hostNow is what each report says of the host.
 func (a *Agent) hostNow() ([]byte, error) {
-	h := cluster.HostNow{Load: a.cfg.Load(), Drift: time.Duration(a.drift.Load()), DiskFree: a.diskFree.Load()}
+	h := cluster.HostNow{Load: a.cfg.Load(), Drift: time.Duration(a.drift.Load()), DiskFree: a.diskFree.Load(), DiskUsable: a.usable.Load()}
 	if a.gossip != nil {
 		h.Keyring = a.gossip.Generation()
 	}

@@ -1255,6 +1255,7 @@ type RestoreBackupRequest_Header struct {
 	Yielding       []string               `protobuf:"bytes,6,rep,name=yielding,proto3" json:"yielding,omitempty"`                                   // MAC addresses of its original, which may still answer for its IP addresses
 	BelongingsJson []byte                 `protobuf:"bytes,7,opt,name=belongings_json,json=belongingsJson,proto3" json:"belongings_json,omitempty"` // cluster.Belongings of a backup's original; empty for an import
 	Renamed        bool                   `protobuf:"varint,8,opt,name=renamed,proto3" json:"renamed,omitempty"`                                    // it is a copy under another name or CTID, and gets no forwards
+	FileBytes      uint64                 `protobuf:"varint,9,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`               // what its files take on the node's own disk, for placement; 0: not known
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1343,6 +1344,13 @@ func (x *RestoreBackupRequest_Header) GetRenamed() bool {
 		return x.Renamed
 	}
 	return false
+}
+
+func (x *RestoreBackupRequest_Header) GetFileBytes() uint64 {
+	if x != nil {
+		return x.FileBytes
+	}
+	return 0
 }
 
 type PutSnapshotRequest_Header struct {
@@ -1457,10 +1465,10 @@ const file_backup_proto_rawDesc = "" +
 	"TaskStatus\x12+\n" +
 	"\bprogress\x18\x01 \x01(\v2\x0f.vz.v1.ProgressR\bprogress\x12\x12\n" +
 	"\x04data\x18\x02 \x01(\fR\x04data\x12'\n" +
-	"\x0fcontainers_json\x18\x03 \x03(\fR\x0econtainersJson\"\xc8\x02\n" +
+	"\x0fcontainers_json\x18\x03 \x03(\fR\x0econtainersJson\"\xe7\x02\n" +
 	"\x14RestoreBackupRequest\x12<\n" +
 	"\x06header\x18\x01 \x01(\v2\".vz.v1.RestoreBackupRequest.HeaderH\x00R\x06header\x12\x14\n" +
-	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1a\xd3\x01\n" +
+	"\x04data\x18\x02 \x01(\fH\x00R\x04data\x1a\xf2\x01\n" +
 	"\x06Header\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -1469,7 +1477,9 @@ const file_backup_proto_rawDesc = "" +
 	"\x04ctid\x18\x05 \x01(\tR\x04ctid\x12\x1a\n" +
 	"\byielding\x18\x06 \x03(\tR\byielding\x12'\n" +
 	"\x0fbelongings_json\x18\a \x01(\fR\x0ebelongingsJson\x12\x18\n" +
-	"\arenamed\x18\b \x01(\bR\arenamedB\x06\n" +
+	"\arenamed\x18\b \x01(\bR\arenamed\x12\x1d\n" +
+	"\n" +
+	"file_bytes\x18\t \x01(\x04R\tfileBytesB\x06\n" +
 	"\x04part\"\x98\x01\n" +
 	"\fCloneRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +

@@ -1791,8 +1791,9 @@ type CreateContainerRequest struct {
 	Yielding    []string               `protobuf:"bytes,63,rep,name=yielding,proto3" json:"yielding,omitempty"`                           // with from_archive: as in RestoreBackupRequest
 	// CreateContainer: also store the StartContainer of its CTID with the key op_key + ".start". An older master ignores it: then `want` is stopped.
 	// CreateContainers takes it only with dry_run.
-	Start          bool `protobuf:"varint,64,opt,name=start,proto3" json:"start,omitempty"`
-	AssumeTemplate bool `protobuf:"varint,65,opt,name=assume_template,json=assumeTemplate,proto3" json:"assume_template,omitempty"` // with dry_run: take the template to exist
+	Start          bool   `protobuf:"varint,64,opt,name=start,proto3" json:"start,omitempty"`
+	AssumeTemplate bool   `protobuf:"varint,65,opt,name=assume_template,json=assumeTemplate,proto3" json:"assume_template,omitempty"` // with dry_run: take the template to exist
+	FileBytes      uint64 `protobuf:"varint,66,opt,name=file_bytes,json=fileBytes,proto3" json:"file_bytes,omitempty"`                // with from_archive: as in RestoreBackupRequest
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1902,6 +1903,13 @@ func (x *CreateContainerRequest) GetAssumeTemplate() bool {
 		return x.AssumeTemplate
 	}
 	return false
+}
+
+func (x *CreateContainerRequest) GetFileBytes() uint64 {
+	if x != nil {
+		return x.FileBytes
+	}
+	return 0
 }
 
 type ContainerResponse struct {
@@ -5949,7 +5957,7 @@ const file_cluster_proto_rawDesc = "" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
 	"\x04size\x18\x03 \x01(\x04R\x04sizeB\x06\n" +
-	"\x04part\"\xb3\x02\n" +
+	"\x04part\"\xd2\x02\n" +
 	"\x16CreateContainerRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +
@@ -5961,7 +5969,9 @@ const file_cluster_proto_rawDesc = "" +
 	"\ffrom_archive\x18> \x01(\bR\vfromArchive\x12\x1a\n" +
 	"\byielding\x18? \x03(\tR\byielding\x12\x14\n" +
 	"\x05start\x18@ \x01(\bR\x05start\x12'\n" +
-	"\x0fassume_template\x18A \x01(\bR\x0eassumeTemplate\"\x81\x03\n" +
+	"\x0fassume_template\x18A \x01(\bR\x0eassumeTemplate\x12\x1d\n" +
+	"\n" +
+	"file_bytes\x18B \x01(\x04R\tfileBytes\"\x81\x03\n" +
 	"\x11ContainerResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1d\n" +
 	"\n" +

@@ -72,6 +72,7 @@ func (m *Importer) ImportOpenVZ(ctx context.Context, root *rootfs.Root, source s
 	if err != nil {
 		return r, err
 	}
+	h.FileBytes = localBytes(found.usage, spec)
 	m.Start = !m.Stopped && !conf.Disabled()
 	if unable := m.Client.RequireFormat(ctx, cluster.Format5, "a dry run"); unable == nil {
 		r.ContainerStatus, err = m.rehearseOpenVZ(ctx, c, h, &spec)

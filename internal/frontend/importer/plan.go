@@ -60,6 +60,7 @@ func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
 	if p.spec, err = m.specOf(ctx, from, p.header.Name, at); err != nil {
 		return p, err
 	}
+	p.header.FileBytes = localBytes(from.Usage, p.spec)
 	p.protect, p.spec.Protect = p.spec.Protect, false
 	return p, nil
 }

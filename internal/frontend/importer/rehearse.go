@@ -16,7 +16,7 @@ import (
 
 // rehearse asks whether the cluster would take the container, and its node start it, before a file is sent.
 func (m *Importer) rehearse(ctx context.Context, h *vzpb.RestoreBackupRequest_Header, spec cluster.Spec, starts bool) (s client.ContainerStatus, err error) {
-	req := &vzpb.CreateContainerRequest{OpKey: rand.Text(), Name: h.Name, On: h.On, DryRun: true, FromArchive: true, Yielding: h.Yielding, Start: starts}
+	req := &vzpb.CreateContainerRequest{OpKey: rand.Text(), Name: h.Name, On: h.On, DryRun: true, FromArchive: true, Yielding: h.Yielding, FileBytes: h.FileBytes, Start: starts}
 	if req.SpecJson, err = json.Marshal(spec); err != nil {
 		return s, err
 	}

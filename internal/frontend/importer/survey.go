@@ -166,22 +166,34 @@ func (s *survey) lacks(name string, binds []cluster.Bind) bool {
 	return !s.nodes[at].program && !s.overflow
 }
 
+// volumeOf returns the index of the volume that gets the files of a mount point; -1: the root does.
+func volumeOf(spec cluster.Spec, point string) int {
+	return slices.IndexFunc(spec.Volumes, func(v cluster.Volume) bool { return v.MountPoint != "" && foreign.Within(point, v.MountPoint) })
+}
+
+// localBytes is what the files take of the node's own disk.
+func localBytes(used foreign.Usage, spec cluster.Spec) (sum uint64) {
+	for point, bytes := range used {
+		if i := volumeOf(spec, point); i < 0 && spec.Storage == "" || i >= 0 && spec.Volumes[i].Storage == "" {
+			sum += bytes
+		}
+	}
+	return sum
+}
+
 // checkRoom finds what keeps the files from being unpacked.
 func (s *survey) checkRoom(spec cluster.Spec) error {
 	if s.beyond != nil && !spec.Privileged {
 		return s.beyond
 	}
-	volumeOf := func(point string) int {
-		return slices.IndexFunc(spec.Volumes, func(v cluster.Volume) bool { return v.MountPoint != "" && foreign.Within(point, v.MountPoint) })
-	}
 	for points, link := range s.crossing {
-		if volumeOf(points[0]) != volumeOf(points[1]) {
+		if volumeOf(spec, points[0]) != volumeOf(spec, points[1]) {
 			return fmt.Errorf("%v is a hard link from the file system at %s into that at %s; make it a copy", link, points[0], points[1])
 		}
 	}
 	inVolume, inRoot, entries := make([]uint64, len(spec.Volumes)), uint64(0), uint64(0)
 	for _, point := range slices.Sorted(maps.Keys(s.usage)) {
-		if i := volumeOf(point); i >= 0 {
+		if i := volumeOf(spec, point); i >= 0 {
 			inVolume[i] += s.usage[point]
 		} else {
 			inRoot, entries = inRoot+s.usage[point], entries+s.entries[point]

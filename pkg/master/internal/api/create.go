@@ -97,7 +97,7 @@ func (s *Server) createCall(ctx context.Context, r *vzpb.CreateContainerRequest)
 	w.AssumeTemplate = r.AssumeTemplate && r.DryRun
 	c := &provision.Call{Method: "CreateContainer", Key: r.OpKey, Hash: requestHash(same), DryRun: r.DryRun, Caller: callerOf(ctx)}
 	if r.FromArchive {
-		w.Task.Kind, c.Yielding = cluster.TaskImport, r.Yielding
+		w.Task.Kind, w.FileBytes, c.Yielding = cluster.TaskImport, r.FileBytes, r.Yielding
 	}
 	c.Requests = []provision.Request{w}
 	if err := cluster.ValidateOpKey(r.OpKey + ".start"); r.Start && err != nil {

@@ -32,7 +32,7 @@ func (s *Server) explain(ctx context.Context, c cluster.Container, isNew bool) (
 	}
 	r := placement.Request{Container: c}
 	if isNew {
-		r.Container = cluster.Container{Name: c.Name, Spec: c.Spec}
+		r.Container = cluster.Container{Name: c.Name, Spec: c.Spec, Task: c.Task}
 	}
 	err = t.Allocator.Preview(ctx, func(tx *placement.Txn) (err error) {
 		p := tx.Explain(r)

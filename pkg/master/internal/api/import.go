@@ -34,7 +34,7 @@ func (s *Server) RestoreBackup(stream grpc.ClientStreamingServer[vzpb.RestoreBac
 	if err != nil {
 		return err
 	}
-	call.Yielding = h.Yielding
+	call.Yielding, call.Requests[0].FileBytes = h.Yielding, h.FileBytes
 	if call.Requests[0].CTID = h.Ctid; h.Ctid != "" {
 		if err := cmp.Or(cluster.ValidateCTID(h.Ctid), cluster.ValidateName(h.Name)); err != nil {
 			return rpcerr.ToStatus(err)

@@ -107,8 +107,11 @@ func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 	}
 	last := slices.MaxFunc(online, func(a, b cluster.Node) int { return seen.Nodes[a.Name].At.Compare(seen.Nodes[b.Name].At) })
 	sums := summarizeNodes(st)
-	spare := func(n cluster.Node) int64 {
-		return int64(seen.Nodes[n.Name].Host.DiskFree) - int64(sums[n.Name].Reserved.DiskBytes)
+	spare := func(n cluster.Node) uint64 {
+		if bytes, known := placement.Spare(seen.Nodes[n.Name], sums[n.Name].Reserved.DiskBytes); known {
+			return bytes
+		}
+		return seen.Nodes[n.Name].Host.DiskFree // an earlier agent uses all of it
 	}
 	const ample = 4 * 16 << 30 // for the largest template and its trial
 	best := last

@@ -42,6 +42,8 @@ type Request struct {
 	Exclude   map[string]string // nodes that the caller rules out, each with a reason of a few words
 	// NewStorage: Container has the spec that a migration is to give it, with a storage that its present node need not reach.
 	NewStorage bool
+	// FileBytes is what the files of a new container take that come from an archive; 0: not known.
+	FileBytes uint64
 
 	anyPaths bool // the node need not have its directories and devices
 }
@@ -97,7 +99,7 @@ func (tx *Txn) precheck(r Request) error {
 		}
 	}
 	if r.Arrival == Fresh {
-		return nil
+		return tx.checkUnpacking(r)
 	}
 	if err := record.DiskSettled(r.Container); err != nil {
 		return err
@@ -159,6 +161,7 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	}
 	if r.Arrival == Fresh {
 		if _, placed := tx.a.taken.by[c.CTID]; !placed {
+			q.Refuse = tx.withoutRoomToUnpack(r)
 			return q, func() {}
 		}
 		q.Requires.Tasks = false // a start from shared storage takes no snapshots along

@@ -16,7 +16,8 @@ type taken struct {
 	names map[string]string // -> CTID
 	addrs map[netip.Addr]string
 	macs  map[string]string
-	by    map[string]claim // CTID -> what it has
+	disk  map[string]uint64 // by node: what its own containers have reserved
+	by    map[string]claim  // CTID -> what it has
 
 	poolNext map[netip.Addr]netip.Addr // by the first address of a pool: no free one is below
 	foreign  map[netip.Addr]time.Time  // in use outside the cluster, until then
@@ -25,6 +26,8 @@ type taken struct {
 // claim is what one container has of all that.
 type claim struct {
 	name  string
+	node  string
+	disk  uint64
 	slot  int // -1: none
 	macs  []string
 	addrs []netip.Addr
@@ -94,7 +97,7 @@ func (a *Allocator) enter(c cluster.Container) {
 	a.release(c.CTID)
 	a.model.SetContainer(a.container(c))
 
-	cl := claim{name: c.Name, slot: -1, macs: macsOf(c.Spec.Net), addrs: addressesOf(c.Spec.Net)}
+	cl := claim{name: c.Name, node: c.Node, disk: c.Spec.LocalBytes(c.Spec.Resources.DiskBytes), slot: -1, macs: macsOf(c.Spec.Net), addrs: addressesOf(c.Spec.Net)}
 	if s, ok := slotOf(c); ok {
 		cl.slot = s
 		a.taken.slots.used[s]++
@@ -109,6 +112,7 @@ func (a *Allocator) enter(c cluster.Container) {
 		a.taken.addrs[addr] = c.CTID
 	}
 	a.taken.ctids.take(ctidNumber(c.CTID))
+	a.taken.disk[cl.node] += cl.disk
 	a.taken.by[c.CTID] = cl
 }
 
@@ -126,6 +130,7 @@ func (a *Allocator) release(ctid string) {
 		return
 	}
 	delete(a.taken.by, ctid)
+	a.taken.disk[cl.node] -= cl.disk
 	if cl.slot >= 0 {
 		a.taken.slots.free(cl.slot)
 	}

@@ -34,7 +34,8 @@ type Request struct {
 	CTID     string                 // for one that has a name; empty: a free one
 	Backups  cluster.BackupSchedule // of an import
 
-	AssumeTemplate bool // of a dry run
+	AssumeTemplate bool   // of a dry run
+	FileBytes      uint64 // of an import; 0: not known
 
 	Ports         []cluster.Port // to forward to an import, unless PortsWithheld says why not
 	PortsWithheld string

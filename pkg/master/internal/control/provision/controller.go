@@ -123,7 +123,7 @@ func (ctl *Controller) newContainer(tx *placement.Txn, r Request, voters int, no
 	unfit := record.WithoutRepository(tx.State(), r.Task.Source.Repository)
 	maps.Copy(unfit, tx.WithoutPaths(c, r.Survey))
 	maps.Copy(unfit, replicaNode(r))
-	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: unfit})
+	n, err := tx.Choose(placement.Request{Container: c, Node: r.On, Exclude: unfit, FileBytes: r.FileBytes})
 	if err != nil {
 		return c, err
 	}
