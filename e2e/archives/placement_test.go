@@ -7,7 +7,7 @@ func TestPlacementKnowsTheRoomForUnpacking(t *testing.T) {
 	r := start(t)
 	r.write(root(func(p packer) { p.spaces("x", 150) }))
 	r.want(t, `digest`, `call /templates/large --upload-file bomb
-		vzctl-cluster create big --ostemplate busybox --ram 64M --diskspace 640M; sleep 2`)
+		vzctl-cluster create big --ostemplate busybox --ram 64M --diskspace 720M; sleep 2`)
 	r.write(packed(func(p packer) {
 		p.file("etc/vzdump/pct.conf", "hostname: c\nmemory: 64\nrootfs: local:x,size=200M\nunprivileged: 1\n")
 		p.file("bin/sh", "")
