@@ -7,14 +7,11 @@ package rootfs
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/child"
 	"github.com/vzcluster/vzcluster/internal/fstree"
@@ -31,9 +28,10 @@ type Options struct {
 
 // Root is an opened root file system.
 type Root struct {
-	ctx   context.Context
-	state state
-	ids   func(id uint32, group bool) uint32
+	ctx    context.Context
+	source *os.File // nil for stdin
+	state  state
+	ids    func(id uint32, group bool) uint32
 }
 
 // Open is [Options.Open] with only a limit.
@@ -52,42 +50,18 @@ func (o Options) Open(ctx context.Context, source string, stdin io.Reader) (_ *R
 		r.state, err = openJob.Run(ctx, r.state, child.Streams{})
 	}
 	if err != nil {
+		r.source.Close()
 		_ = os.RemoveAll(o.TempDir)
 		return nil, err
 	}
 	return r, nil
 }
 
-// locate finds a name by which another process can read the source, and read it repeatedly. What has none is copied.
-func (r *Root) locate(source string, stdin io.Reader) (err error) {
-	if source != "-" {
-		st, err := os.Stat(source)
-		if err != nil {
-			return err
-		}
-		if !st.IsDir() && !st.Mode().IsRegular() && st.Mode()&fs.ModeNamedPipe == 0 {
-			return errors.New("not a regular file, a directory or a pipe")
-		}
-		abs, _ := filepath.Abs(source)
-		real, err := filepath.EvalSymlinks(abs)
-		if err == nil && st.Mode()&fs.ModeNamedPipe == 0 && !strings.HasPrefix(real, "/dev/fd/") {
-			r.state.Source = real
-			r.state.IsRoot = st.IsDir() && slices.Contains([]string{filepath.Base(abs), filepath.Base(real)}, rootDir)
-			return nil
-		}
-		f, err := os.Open(source)
-		if err != nil {
-			return err
-		}
-		defer f.Close()
-		stdin = f
-	}
-	r.state.Source, err = r.state.spool(contextReader{r.ctx, stdin})
-	return err
-}
-
 // Close removes the temporary files.
-func (r *Root) Close() { _ = os.RemoveAll(r.state.TempDir) }
+func (r *Root) Close() {
+	r.source.Close()
+	_ = os.RemoveAll(r.state.TempDir)
+}
 
 // Layout says what the source has besides its root.
 func (r *Root) Layout() Layout { return r.state.Layout }
