@@ -3,7 +3,6 @@ package foreign
 import (
 	"io"
 	"maps"
-	"net/netip"
 	"path"
 	"regexp"
 	"slices"
@@ -91,60 +90,6 @@ func matches(pattern, name string) bool {
 
 func (g *Guest) has(patterns ...string) bool { return g.glob(patterns...) != nil }
 
-// addition is an address, or the destination of a route, that a command of the guest adds.
-type addition struct {
-	kind factKind
-	ip   netip.Addr
-}
-
-// scripted returns what the guest's commands add. Adding it first would make those commands fail.
-func (g *Guest) scripted() map[addition]bool {
-	all := map[addition]bool{}
-	sourced, _ := g.sources()
-	for name, text := range g.files {
-		ifupdown, alias := slices.Contains(sourced, name), false
-		if !ifupdown && !scriptRE.MatchString(name) {
-			continue
-		}
-		for line := range strings.Lines(text) {
-			line, _, _ = strings.Cut(" "+strings.ReplaceAll(line, "\t", " "), " #")
-			for command := range strings.FieldsFuncSeq(line, func(r rune) bool { return r == ';' || r == '&' || r == '|' }) {
-				switch words := strings.FieldsFunc(command, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`"'=`, r) }); {
-				case len(words) < 2:
-				case words[0] == "iface":
-					alias = strings.Contains(words[1], ":")
-				case ifupdown && alias && words[0] == "address":
-					all[addition{factAddress, cluster.AddrOf(words[1])}] = true
-				default:
-					all[addedBy(words)] = true
-				}
-			}
-		}
-	}
-	return all
-}
-
-// addedBy reads a command of ip, route or ifconfig. For any other the kind is factOther.
-func addedBy(words []string) addition {
-	kind, adds := factOther, false
-	for _, word := range words {
-		switch base := path.Base(word); {
-		case adds && (word == "via" || word == "gw"):
-			return addition{}
-		case adds && cluster.AddrOf(word).IsValid():
-			return addition{kind, cluster.AddrOf(word)}
-		case adds:
-		case word == "add":
-			adds = true
-		case base == "ifconfig", strings.HasPrefix("address", word):
-			kind = factAddress
-		case base == "route", strings.HasPrefix("route", word):
-			kind = factRoute
-		}
-	}
-	return addition{}
-}
-
 // ObserveGuest takes over what the guest has set up by itself and the node would replace, or lists it. Call it after [Container.Observe].
 func (c *Container) ObserveGuest(g *Guest) {
 	if g.unread != "" {
@@ -156,12 +101,14 @@ func (c *Container) ObserveGuest(g *Guest) {
 		}
 	}
 	c.guestName(g)
-	scripted := g.scripted()
+	scripted := g.commands()
 	for i := range min(len(c.NICs), cluster.MaxInterfaces) { // more are refused
 		n := &c.NICs[i]
-		c.adoptRunning(n, scripted)
-		c.adopt(n, g.facts(n, c.Format == Proxmox))
+		facts := g.facts(n, c.Format == Proxmox)
+		c.adoptRunning(n, facts, scripted)
+		c.adopt(n, facts)
 	}
+	c.noteDefaults(scripted)
 }
 
 // guestName takes the name that the guest gives itself during its boot.
@@ -190,8 +137,8 @@ func (c *Container) adopt(n *NIC, facts []fact) {
 		c.Note(facts[maxGuestNotes].Setting, "it and what follows for %s are beyond %d settings, and are not imported", n.Name, maxGuestNotes)
 		facts = facts[:maxGuestNotes]
 	}
-	leases := slices.ContainsFunc(facts, func(f fact) bool { return f.kind == factLease })
-	stays := len(n.Addresses) == 0 || leases && len(cluster.StaticAddresses(n.Addresses)) == 0
+	n.leases = slices.ContainsFunc(facts, func(f fact) bool { return f.kind == factLease })
+	stays := n.staysWithGuest(facts)
 	ownServers, ownSearch := c.Spec.Net.Nameserver == nil, c.Spec.Net.Search == nil
 	for _, f := range facts {
 		switch {
@@ -199,6 +146,8 @@ func (c *Container) adopt(n *NIC, facts []fact) {
 		case f.kind == factCommand, stays && (len(n.Addresses) == 0 || !f.replaced):
 			if n.Own = append(n.Own, f.Setting); f.kind == factAddress {
 				n.OwnAddresses = append(n.OwnAddresses, f.Value)
+			} else if f.kind == factRoute && !c.running {
+				n.Learned = append(n.Learned, f.route)
 			}
 		case c.running && (f.kind == factAddress || f.kind == factRoute): // what it has now counts
 		case f.kind == factAddress:
@@ -213,6 +162,17 @@ func (c *Container) adopt(n *NIC, facts []fact) {
 			c.Note(f.Setting, "the node configures %s; to have the guest do that, create /etc/vzcluster-own-network in it", n.Name)
 		}
 	}
+	for _, f := range facts {
+		if f.kind == factCommand && !c.running {
+			n.adoptGateway(f.Setting)
+		}
+	}
+}
+
+// staysWithGuest tells whether the node leaves the guest's configuration of an interface in force.
+func (n *NIC) staysWithGuest(facts []fact) bool {
+	return len(n.Addresses) == 0 ||
+		len(cluster.StaticAddresses(n.Addresses)) == 0 && slices.ContainsFunc(facts, func(f fact) bool { return f.kind == factLease && !f.replaced })
 }
 
 func appendNew(list []string, v string) []string {

@@ -128,7 +128,8 @@ func TestRunningNetwork(t *testing.T) {
 			Routes: []Route{{To: "10.6.0.1", Via: "10.1.0.1"}, {To: "10.7.0.0/16", Via: "10.1.0.6"}}},
 		NIC{Name: "eth2", MAC: "02:00:00:00:00:03", Addresses: []string{"dhcp"}, Routes: []Route{{To: "default", Via: "172.16.0.1"}, {To: "10.8.0.0/16", Via: "172.16.0.2"}}},
 		NIC{Name: "docker0", MAC: "d", Addresses: []string{"172.17.0.1/16"}})
-	const want = "192.0.2.5/24 10.1.0.5/16 10.1.0.6/16 dhcp 192.0.2.1 10.6.0.1/32,via=10.1.0.1,dev=eth1; docker0; 192.0.2.5/24; 10.1.0.6/16; 10.1.0.7/16; 10.7.0.0/16 via 10.1.0.6; 10.8.0.0/16 via 172.16.0.2; 10.5.0.0/16"
+	const want = "192.0.2.5/24 10.1.0.5/16 10.1.0.6/16 dhcp 192.0.2.1 10.6.0.1/32,via=10.1.0.1,dev=eth1; docker0; 192.0.2.5/24; 10.1.0.6/16; 10.1.0.7/16; 10.7.0.0/16 via 10.1.0.6; 10.8.0.0/16 via 172.16.0.2; " +
+		"default via 192.0.2.1; 10.5.0.0/16; 10.6.0.1 via 10.1.0.1"
 	if got := networkOf(c); got != want || c.Spec.Hostname != "live" || len(c.NICs[1].OwnAddresses) != 1 {
 		t.Errorf("%s\n%+v", got, c)
 	}

@@ -39,8 +39,21 @@ type reading struct {
 	proxmox bool
 	file    string
 	facts   []fact
-	first   int // of the facts of networkd's present file and its drop-ins
+	// named: the node sees that the present file is the interface's, and leaves it in force if it asks for a lease.
+	named bool
+	// tuning is what the present part of a file says of all its routes.
+	tuning tuning
+	first  int // of the facts of networkd's present file and its drop-ins
 }
+
+type tuning struct {
+	usual     uint64 // see [Route]
+	metric    string
+	noDefault bool
+}
+
+// managerMetric is the one that NetworkManager gives to the routes of its first wired interface.
+const managerMetric = 100
 
 // facts reads the files of the managers that the guest starts.
 func (g *Guest) facts(n *NIC, proxmox bool) []fact {
@@ -53,11 +66,13 @@ func (g *Guest) facts(n *NIC, proxmox bool) []fact {
 	}
 	if g.has("etc/systemd/system/*/NetworkManager.service", "etc/runlevels/*/[Nn]etwork[Mm]anager") {
 		r.each(r.keyfile, "etc/NetworkManager/system-connections/*")
+		r.named = false
 		for _, name := range []string{"ifcfg-", "route-", "route6-"} {
 			r.each(r.ifcfg, "etc/sysconfig/network-scripts/"+name+n.Name)
 		}
 	}
 	if g.has("*bin/ifup", "usr/*bin/ifup") {
+		r.named = false // the node rewrites its stanzas
 		names, _ := g.sources()
 		for _, r.file = range names {
 			r.ifupdown(g.files[r.file])
@@ -81,7 +96,7 @@ func (r *reading) add(kind factKind, key string, values ...string) {
 	written := slices.Contains([]string{"interfaces", r.nic.Name + ".network", r.nic.Name + ".nmconnection", "ifcfg-" + r.nic.Name}, base)
 	for _, v := range values {
 		if len(r.facts) <= maxGuestNotes && (!r.proxmox || !written || ignored || kind == factLease || kind == factCommand) {
-			r.facts = append(r.facts, fact{Setting: Setting{Parameter: "/" + r.file + " " + key, Value: v}, kind: kind, replaced: strings.HasPrefix(r.file, "etc/network/")})
+			r.facts = append(r.facts, fact{Setting: Setting{Parameter: "/" + r.file + " " + key, Value: v}, kind: kind, replaced: !r.named})
 		}
 	}
 }
@@ -89,7 +104,13 @@ func (r *reading) add(kind factKind, key string, values ...string) {
 // addRoute takes a route; extra names its further settings.
 func (r *reading) addRoute(key, to, via string, extra ...string) {
 	before := len(r.facts)
-	route := Route{To: cmp.Or(to, "default"), Via: via, Extra: extra}
+	route := Route{To: cmp.Or(to, "default"), Via: via, Extra: extra, usual: r.tuning.usual}
+	if to == "" && r.tuning.noDefault {
+		return
+	}
+	if !slices.ContainsFunc(extra, func(e string) bool { return strings.HasPrefix(e, "metric ") }) {
+		route.Extra = append(extra, metric(r.tuning.metric)...)
+	}
 	if r.add(factRoute, key, route.String()); len(r.facts) > before {
 		route.from = r.facts[before].Parameter
 		r.facts[before].route = route
@@ -173,6 +194,7 @@ func (r *reading) networkd() {
 			continue
 		}
 		r.file, r.first = name, len(r.facts)
+		r.named = slices.ContainsFunc(strings.Fields(list("Name")), func(p string) bool { return matches(p, r.nic.Name) }) || list("Name") == "" && list("Type") == "ether"
 		r.networkFile(r.files[name])
 		r.each(r.networkFile, name+".d/*")
 		maps.DeleteFunc(match, func(key string, values []string) bool {
@@ -248,7 +270,7 @@ func (r *reading) netplan(text string) {
 		if e.Match.Name+e.Match.MACAddress == "" && id != r.nic.Name || !r.isThis(e.Match.Name, e.Match.MACAddress) {
 			continue
 		}
-		if e.DHCP4 {
+		if r.named = e.Match.MACAddress == ""; e.DHCP4 {
 			r.add(factLease, "dhcp4", "true")
 		}
 		r.add(factAddress, "addresses", e.Addresses...)
@@ -290,7 +312,9 @@ func (r *reading) keyfile(text string) {
 		!r.isThis(value("connection", "interface-name"), value("ethernet", "mac-address")) {
 		return
 	}
+	r.named = value("connection", "interface-name") == r.nic.Name
 	for _, s := range all {
+		r.tuning = tuning{managerMetric, strings.TrimPrefix(value(s.name, "route-metric"), "-1"), isTrue(value(s.name, "never-default"))}
 		for _, kv := range s.settings {
 			parts := append(strings.Split(strings.TrimSuffix(kv[1], ";"), ","), "", "")
 			switch key := strings.TrimRight(kv[0], "0123456789"); {
@@ -326,7 +350,11 @@ func (r *reading) keyfile(text string) {
 func (r *reading) ifcfg(text string) {
 	all := sectionsOf(text)
 	value := lookupIn(all...)
+	device := lookupIn(sectionsOf(r.files[path.Dir(r.file)+"/ifcfg-"+r.nic.Name])...)
 	for _, kv := range all[0].settings {
+		if r.tuning = (tuning{managerMetric, device("", "IPV4_ROUTE_METRIC"), device("", "DEFROUTE") == "no"}); strings.HasPrefix(kv[0], "IPV6") {
+			r.tuning = tuning{managerMetric, device("", "IPV6_ROUTE_METRIC"), device("", "IPV6_DEFROUTE") == "no"}
+		}
 		key := strings.TrimRight(kv[0], "0123456789")
 		beside := func(key string) string {
 			return value("", key+kv[0][len(strings.TrimRight(kv[0], "0123456789")):])
@@ -337,7 +365,7 @@ func (r *reading) ifcfg(text string) {
 		case "IPV6ADDR", "IPV6ADDR_SECONDARIES":
 			r.add(factAddress, kv[0], strings.Fields(kv[1])...)
 		case "ADDRESS":
-			r.addRoute(kv[0], kv[1]+"/"+beside("NETMASK"), beside("GATEWAY"))
+			r.addRoute(kv[0], kv[1]+"/"+beside("NETMASK"), beside("GATEWAY"), metric(beside("METRIC"))...)
 		case "GATEWAY", "IPV6_DEFAULTGW":
 			if beside("ADDRESS") == "" {
 				r.addRoute(kv[0], "", kv[1])
@@ -352,14 +380,17 @@ func (r *reading) ifcfg(text string) {
 			r.add(factOther, key, kv[1])
 		}
 	}
+	r.tuning = tuning{usual: managerMetric}
 	for line := range strings.Lines(text) { // as the arguments of 'ip route add'
 		words := slices.DeleteFunc(strings.Fields(line), func(w string) bool { return w == "dev" || w == "onlink" || w == r.nic.Name })
 		switch {
 		case len(words) == 0 || words[0][0] == '#' || strings.Contains(line, "="):
-		case len(words) > 3 && words[1] == "via":
-			r.addRoute("route", words[0], words[2], strings.Join(words[3:], " "))
-		case len(words) == 3 && words[1] == "via":
-			r.addRoute("route", words[0], words[2])
+		case len(words) >= 3 && words[1] == "via":
+			var extra []string
+			for pair := range slices.Chunk(words[3:], 2) {
+				extra = append(extra, strings.Join(pair, " "))
+			}
+			r.addRoute("route", words[0], words[2], extra...)
 		default:
 			r.addRoute("route", words[0], "")
 		}
@@ -382,6 +413,10 @@ func (r *reading) ifupdown(text string) {
 		}
 	}
 	for _, lines := range stanzas {
+		r.tuning = tuning{}
+		if i := slices.IndexFunc(lines, func(words []string) bool { return words[0] == "metric" }); i >= 0 {
+			r.tuning.metric = lines[i][1]
+		}
 		mask := ""
 		if i := slices.IndexFunc(lines, func(words []string) bool { return words[0] == "netmask" }); i >= 0 {
 			mask = "/" + lines[i][1]

@@ -21,16 +21,23 @@ type NIC struct {
 	Gateways  []string
 	Rate      uint64 // bits per second
 	Routes    []Route
+	Learned   []Route // those that it gets again here without the node: by the kernel, a lease or the guest
 	// Own is what the guest goes on to set by itself, and OwnAddresses are the addresses among that.
 	Own          []Setting
 	OwnAddresses []string
 
 	running *NIC
+	leases  bool // by the guest's files
 	claimed []netip.Addr
 }
 
 // Claims tells whether the interface has an address only by the guest's word, and not by its configuration.
 func (n NIC) Claims(address string) bool { return slices.Contains(n.claimed, cluster.AddrOf(address)) }
+
+// fixedFor tells whether the interface has a fixed address of a destination's IP version.
+func (n NIC) fixedFor(to netip.Prefix) bool {
+	return slices.ContainsFunc(n.Addresses, func(a string) bool { return to.IsValid() && cluster.AddrOf(a).BitLen() == to.Addr().BitLen() })
+}
 
 // claim gives an interface an address that the guest has set by itself.
 func (c *Container) claim(n *NIC, s Setting, address string) {

@@ -57,7 +57,7 @@ func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, oth
 	if err := json.Unmarshal([]byte(addresses), &links); err != nil {
 		return nil, nil, err
 	}
-	byDevice := map[string][]foreign.Route{}
+	byDevice, learned := map[string][]foreign.Route{}, map[string][]foreign.Route{}
 	for _, text := range routes {
 		var list []struct {
 			Type, Dst, Gateway, Dev, Protocol, Table, Prefsrc string
@@ -69,12 +69,18 @@ func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, oth
 			return nil, nil, err
 		}
 		for i, r := range list {
-			if !slices.Contains([]string{"", "boot", "static", "3", "4"}, r.Protocol) || r.Table == "local" || r.Table == "255" {
-				continue // the kernel, a lease or a daemon makes it again
+			if r.Table == "local" || r.Table == "255" {
+				continue
 			}
 			route := foreign.Route{To: r.Dst, Via: r.Gateway}
 			if r.Metric != 0 && (r.Metric != 1024 || !strings.Contains(r.Gateway, ":")) { // the default of IPv6
 				route.Extra = append(route.Extra, fmt.Sprint("metric ", r.Metric))
+			}
+			if !slices.Contains([]string{"", "boot", "static", "3", "4"}, r.Protocol) { // the kernel, a lease or a daemon makes it again
+				if r.Table == "" {
+					learned[r.Dev] = append(learned[r.Dev], route)
+				}
+				continue
 			}
 			for _, extra := range [][2]string{{"type ", r.Type}, {"table ", r.Table}, {"src ", r.Prefsrc}} {
 				if extra[1] != "" {
@@ -92,7 +98,7 @@ func parseInterfaces(addresses string, routes ...string) (all []foreign.NIC, oth
 		}
 	}
 	for _, l := range links {
-		n := foreign.NIC{Name: l.Ifname, MAC: l.Address, Routes: byDevice[l.Ifname]}
+		n := foreign.NIC{Name: l.Ifname, MAC: l.Address, Routes: byDevice[l.Ifname], Learned: learned[l.Ifname]}
 		for _, a := range l.AddrInfo {
 			s := foreign.Setting{Parameter: l.Ifname + " address", Value: netip.PrefixFrom(a.Local, a.Prefixlen).String()}
 			if a.Peer != "" {

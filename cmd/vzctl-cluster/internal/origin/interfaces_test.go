@@ -29,6 +29,8 @@ func TestRunningNetworkStaysOrIsListed(t *testing.T) {
 			route add 10.6.0.0/16 tos 0x10 via 10.0.0.7
 			route add fd00:8::/64 via fd00::1
 			route add fd00:9::/64 from fd00::5 via fd00::1
+			route add 10.7.0.0/16 via 10.0.0.7 proto dhcp metric 100 src 10.0.0.5
+			route add 10.7.0.0/16 via 10.0.0.8 metric 200
 			rule add from 10.0.0.5 table 5
 		END
 		ip -6 rule add from fd00::5 table 7 || exit
@@ -58,7 +60,7 @@ func TestRunningNetworkStaysOrIsListed(t *testing.T) {
 	}
 	for text, want := range map[string]bool{
 		"peer 10.1.0.2": true, "10.2.0.1/32": true, "advmss": true, "1300": true, "tos 0x10": true, "fd00::1 from fd00::5": true, "lookup 5": true, "lookup 7": true,
-		"fd00:8::": false, "127.0.0.1": false, "::1/128": false, "fe80": false, "from all": false,
+		"10.0.0.8 metric 200": true, "10.7.0.0/16 via 10.0.0.7": false, "127.0.0.1": false, "::1/128": false, "fe80": false, "from all": false,
 	} {
 		if strings.Contains(listed, text) != want {
 			t.Errorf("%q: want %t in:\n%s", text, want, listed)

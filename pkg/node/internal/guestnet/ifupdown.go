@@ -103,7 +103,7 @@ func (m ifupdown) configure(f *files, p Plan) (err error) {
 	}
 	for _, name := range m.sources(f) {
 		err = errors.Join(err, f.edit(name, func(text string) string {
-			if text = editStanzas(text, p.Links); name == interfacesFile {
+			if text = editCommands(editStanzas(text, p.Links), p.Links); name == interfacesFile {
 				text = appendBlock(text, additions)
 			}
 			return text
