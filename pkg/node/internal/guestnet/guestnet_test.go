@@ -155,3 +155,14 @@ func FuzzSettings(f *testing.F) {
 		}
 	})
 }
+
+func TestEveryWordOfASourceIsFollowed(t *testing.T) {
+	const stanza = "iface eth0 inet dhcp\n"
+	r := newRoot(t, map[string]string{interfacesFile: "source a \"b\" # c\n", "/etc/network/a": stanza, "/etc/network/b": stanza, "/etc/network/c": stanza})
+	r.configure(t, fixedPlan)
+	for name, want := range map[string]bool{"a": true, "b": true, "c": false} {
+		if edited := r.read("/etc/network/"+name) != stanza; edited != want {
+			t.Errorf("%s is edited: %v", name, edited)
+		}
+	}
+}

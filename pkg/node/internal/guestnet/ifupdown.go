@@ -31,19 +31,21 @@ func (ifupdown) sources(f *files) []string {
 			if len(words) < 2 || !strings.HasPrefix(words[0], "source") {
 				continue
 			}
-			if patterns++; patterns > 16 {
-				break
-			}
-			pattern := words[1]
-			if !path.IsAbs(pattern) {
-				pattern = path.Join(path.Dir(all[i]), pattern)
-			}
-			if words[0] != "source" {
-				pattern += "/*"
-			}
-			for _, name := range f.Glob(pattern) {
-				if !slices.Contains(all, name) {
-					all = append(all, name)
+			for _, word := range words[1:] {
+				if patterns++; patterns > 16 || word[0] == '#' {
+					break
+				}
+				pattern := strings.Trim(word, `"'`)
+				if !path.IsAbs(pattern) {
+					pattern = path.Join(path.Dir(all[i]), pattern)
+				}
+				if words[0] != "source" {
+					pattern += "/*"
+				}
+				for _, name := range f.Glob(pattern) {
+					if !slices.Contains(all, name) {
+						all = append(all, name)
+					}
 				}
 			}
 		}
