@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/multiply"
 	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
@@ -64,6 +65,7 @@ func TestAbortThaws(t *testing.T) {
 		}
 	}
 	const migrate, cancelMigration, cancelTask = "migrate guest --to n2", "migrate guest --cancel --detach", "cancel guest"
+	const neverSafe = "CRIU beside a thread that seems to run its call" // only the last step ends it
 	for _, tc := range []struct {
 		name, order, abort string
 		stick              stick
@@ -77,12 +79,16 @@ func TestAbortThaws(t *testing.T) {
 		{"last files of a snapshot with memory", "snapshot create guest s --memory", cancelTask, file("/file")},
 		{"CRIU outside the processes", "suspend guest", cancelTask, proc("smaps")},
 		{"CRIU in a process", "suspend guest", cancelTask, proc("loginuid")},
+		{neverSafe, "suspend guest", cancelTask, proc("smaps")},
 		{"reading of a suspension", "suspend guest", cancelTask, file("/dev/shm/directory/")},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			ctx, ct := guest(t)
 			harness.Check(t, c.Memcheck(ctx, "guest", 8))
 			c.Run(t, ctx, "exec", "guest", "--", "sh", "-c", "mkdir /dev/shm/directory; echo >/file")
+			if tc.name == neverSafe {
+				harness.Check(t, multiply.Make(ctx, c, "guest", "blocked_signals", 1))
+			}
 			reached := holdBeforeFreeze(t, ctx)
 			result := begin(ctx, strings.Fields(tc.order)...)
 			goOn := reached()
@@ -113,4 +119,31 @@ func TestAbortThaws(t *testing.T) {
 			harness.Check(t, err)
 		})
 	}
+}
+
+// The container has not been frozen. Nothing dumps it or tracks its memory anew while the tracker may go on.
+func TestAbortLeavesAStuckTrackerBehind(t *testing.T) {
+	ctx, ct := guest(t)
+	harness.Check(t, c.Memcheck(ctx, "guest", 8))
+	s := stickProc(t, ctx, ct, "pagemap")
+	result := begin(ctx, "migrate", "guest", "--to", "n2")
+	s.await(t, ctx)
+	c.Run(t, ctx, "migrate", "guest", "--cancel", "--detach")
+	harness.Check(t, harness.Poll(ctx, "the end of the migration", 20*time.Second, func() error {
+		now, err := c.Container(ctx, "guest")
+		if err == nil && now.Migration != "" {
+			err = fmt.Errorf("migration %s has the container", now.Migration)
+		}
+		return err
+	}))
+	if r := <-result; r.Code == 0 {
+		t.Errorf("the migration has succeeded: %s", r.Stdout)
+	}
+	if found := blockers(t, ctx); len(found) != 1 || found[0].Code != "slow-check" {
+		t.Errorf("blockers: %+v", found)
+	}
+	s.release()
+	c.Run(t, ctx, "migrate", "guest", "--to", "n2")
+	_, err := c.AskMemcheck(ctx, "guest")
+	harness.Check(t, err)
 }

@@ -24,6 +24,7 @@
 #include <sys/shm.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/timerfd.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -237,9 +238,72 @@ static void tmpfs_attributes(int i) {
 	close(fd);
 }
 
+// Of these kinds there is one object, and N is its size.
+static int size;
+
+static void groups(int i) { TRY(setgroups(size, calloc(size, sizeof(gid_t)))); }
+static void set_size(int i) { TRY(semget(IPC_PRIVATE, size, 0600)); }
+
+// descend enters new directories until their path has so many more bytes.
+static void descend(int bytes) {
+	for (char name[202]; bytes > 0; bytes -= strlen(name) + 1) {
+		sprintf(name, "%0*d", bytes > 201 ? 100 : bytes - 1, 0);
+		TRY(mkdir(name, 0755)), TRY(chdir(name));
+	}
+}
+
+static void path_bytes(int i) { TRY(chdir("/")), descend(size); }
+static void tmpfs_path_bytes(int i) { TRY(chdir("/dev/shm")), descend(size + 1), TRY(chdir("/")); }
+
+static void deleted_name_bytes(int i) {
+	char name[300];
+	sprintf(name, "/%0*d", size, 0);
+	TRY(open(name, O_RDWR | O_CREAT, 0644)), TRY(unlink(name));
+}
+
+static void deleted_mib(int i) {
+	TRY(fallocate(file("/many", i), 0, 0, (off_t)size << 20));
+	TRY(unlink(path("/many", i)));
+}
+
+static void nested_segment_bytes(int i) { TRY(unshare(CLONE_NEWIPC)), TRY(shmget(IPC_PRIVATE, size, 0600)); }
+
+static void message_bytes(int i) {
+	long *message = calloc(1, sizeof(long) + size);
+	TRY(write(TRY(open("/proc/sys/kernel/msgmax", O_WRONLY)), "16384", 5));
+	*message = 1;
+	TRY(msgsnd(TRY(msgget(IPC_PRIVATE, 0600)), message, size, IPC_NOWAIT));
+}
+
+// unaccepted_with sends so many bytes over a connection that nobody accepts.
+static void unaccepted_with(int bytes) {
+	static struct sockaddr_in to;
+	static int made;
+	static char data[64 << 10];
+	if (made++ % 100 == 0) {
+		int listener = bound(SOCK_STREAM, made);
+		TRY(listen(listener, 128));
+		TRY(getsockname(listener, (void *)&to, &(socklen_t){sizeof to}));
+	}
+	int fd = TRY(socket(AF_INET, SOCK_STREAM, 0));
+	TRY(connect(fd, (void *)&to, sizeof to));
+	TRY(write(fd, data, bytes));
+}
+
+static void unaccepted(int i) { unaccepted_with(0); }
+
+static void unaccepted_kib(int i) {
+	if (i % 40 == 0)
+		unaccepted_with((size - i < 40 ? size - i : 40) << 10);
+}
+
+// CRIU blocks all signals of a thread while it injects a call. The C library would leave out two.
+static void blocked_signals(int i) { TRY(syscall(SYS_rt_sigprocmask, SIG_BLOCK, &(long){-1}, 0, sizeof(long))); }
+
 // A kind is spread over processes that hold at most so many each.
 #define KIND(name, most) {#name, name, most}
 #define ALL (1 << 30)
+#define ONE 0
 
 static const struct {
 	const char *name;
@@ -252,7 +316,9 @@ static const struct {
 	KIND(unread_datagrams, 100000), KIND(terminals, ALL), KIND(mappings, 50000), KIND(shared_mappings, 50000), KIND(mapped_files, 50000), KIND(mounts, ALL),
 	KIND(tmpfs_mounts, ALL), KIND(watches, ALL), KIND(epoll_entries, 100000), KIND(timers, ALL), KIND(locks, ALL), KIND(segments, ALL),
 	KIND(semaphores, ALL), KIND(queues, ALL), KIND(messages, ALL), KIND(signals, ALL), KIND(filters, 500), KIND(flows, ALL), KIND(cgroups, ALL),
-	KIND(thread_filters, ALL), KIND(peer_groups, ALL), KIND(tmpfs_attributes, ALL),
+	KIND(thread_filters, ALL), KIND(peer_groups, ALL), KIND(tmpfs_attributes, ALL), KIND(unaccepted, ALL), KIND(unaccepted_kib, ALL), KIND(blocked_signals, 1),
+	KIND(groups, ONE), KIND(set_size, ONE), KIND(path_bytes, ONE), KIND(tmpfs_path_bytes, ONE), KIND(deleted_name_bytes, ONE), KIND(deleted_mib, ONE),
+	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
 };
 
 // hold makes the objects from first to end in a process that stays.
@@ -285,7 +351,8 @@ int main(int argc, char **argv) {
 	for (size_t k = 0; argc == 3 && k < sizeof kinds / sizeof *kinds; k++) {
 		if (strcmp(argv[1], kinds[k].name))
 			continue;
-		for (int first = 0, n = atoi(argv[2]), most = kinds[k].most; first < n; first += most)
+		size = atoi(argv[2]);
+		for (int first = 0, n = kinds[k].most == ONE ? 1 : size, most = kinds[k].most ?: 1; first < n; first += most)
 			hold(kinds[k].make, first, n - first < most ? n : first + most);
 		return 0;
 	}

@@ -135,8 +135,7 @@ const lookLimit = 25 * time.Second
 func look[T any](ctx context.Context, e *Engine, b *sandbox.Box, f func(context.Context) (T, error)) (none T, _ error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lookLimit, census.Late(lookLimit))
 	defer cancel()
-	stored, _ := e.looks.LoadOrStore(b.CTID, new(turn.Turn))
-	mine := stored.(*turn.Turn)
+	mine := e.turnToLook(b.CTID)
 	if mine.LockContext(ctx) != nil {
 		return none, context.Cause(ctx)
 	}
@@ -154,4 +153,9 @@ func look[T any](ctx context.Context, e *Engine, b *sandbox.Box, f func(context.
 		return f(ctx)
 	})
 	return result, outgrown(ctx, err)
+}
+
+func (e *Engine) turnToLook(ctid string) *turn.Turn {
+	stored, _ := e.looks.LoadOrStore(ctid, new(turn.Turn))
+	return stored.(*turn.Turn)
 }
