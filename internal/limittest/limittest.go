@@ -27,7 +27,7 @@ const childEnv = "LIMITTEST_CAPPED"
 
 var units = map[string]int64{
 	"": 1, "bytes": 1, "KiB": 1 << 10, "MiB": 1 << 20, "GiB": 1 << 30, "TiB": 1 << 40, "PiB": 1 << 50, "Mi": 1 << 20,
-	"ms": int64(time.Millisecond), "s": int64(time.Second), "min": int64(time.Minute), "h": int64(time.Hour),
+	"ms": int64(time.Millisecond), "s": int64(time.Second), "min": int64(time.Minute), "h": int64(time.Hour), "days": int64(24 * time.Hour),
 }
 
 // Try calls try with the value of the named limit, which must succeed, and with one more, which must be refused. Both run under Capped.
@@ -46,6 +46,14 @@ func Try(t *testing.T, name string, try func(t *testing.T, n int64) error) {
 			t.Logf("beyond the limit: %.300v", err)
 		})
 	})
+}
+
+// Measured compares the named limit with what the product was seen to allow.
+func Measured[N ~int | ~int64](t testing.TB, name string, allowed N) {
+	t.Helper()
+	if limit := N(Value(t, name)); allowed != limit {
+		t.Errorf("%s: %v are allowed, and the manual says %v", name, allowed, limit)
+	}
 }
 
 // Value returns the named limit as the manual states it: a count, bytes or nanoseconds.

@@ -19,7 +19,7 @@ const (
 	largeWait   = time.Minute
 )
 
-var errBusy = errors.New("it needs much memory, and another such archive is being read; try again later")
+var errBusy = errors.New("it needs much memory, and another such archive is being read; try again later, or decompress it first")
 
 // share is a reader's claim on that.
 type share struct{ held bool }

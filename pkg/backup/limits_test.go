@@ -4,8 +4,11 @@ import (
 	"archive/tar"
 	"bytes"
 	"errors"
+	"io"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/vzcluster/vzcluster/internal/limittest"
 )
@@ -58,6 +61,33 @@ func FuzzWindow(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if _, err := read(bytes.NewReader(data)); errors.Is(err, errBusy) || len(large) > 0 {
 			t.Errorf("it keeps its share: %v", err)
+		}
+	})
+}
+
+// A reader keeps its memory for as long as its source takes.
+func TestSlowSourceOfALargeWindow(t *testing.T) {
+	defer func(own chan struct{}) { large = own }(large)
+	data := sample(t, false, nil)
+	synctest.Test(t, func(t *testing.T) {
+		large = make(chan struct{}, cap(large)) // of this bubble
+		wide := framed(usualWindow+1, data)
+		slow, client := io.Pipe()
+		defer client.Close()
+		go read(slow)
+		client.Write(wide[:100])
+		synctest.Wait()
+		begun := time.Now()
+		if _, err := read(bytes.NewReader(wide)); !errors.Is(err, errBusy) {
+			t.Errorf("another of its kind: %v", err)
+		}
+		limittest.Measured(t, "time that the next one waits", time.Since(begun))
+		if _, err := read(bytes.NewReader(data)); err != nil {
+			t.Errorf("the same without compression: %v", err)
+		}
+		time.AfterFunc(largeWait-1, func() { client.Close() })
+		if _, err := read(bytes.NewReader(wide)); err != nil {
+			t.Errorf("when the client has left: %v", err)
 		}
 	})
 }

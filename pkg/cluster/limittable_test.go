@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,6 +23,7 @@ func TestLimitsOfParameters(t *testing.T) {
 		"size of such a word":            func(s *Spec, n int64) { s.Init = []string{"/init", strings.Repeat("x", int(n))} },
 		"devices of a container":         func(s *Spec, n int64) { s.Devices = numbered(n, "/dev/ttyUSB%d") },
 		"tags of a container":            func(s *Spec, n int64) { s.Tags = numbered(n, "t%02d") },
+		"size of a tag":                  func(s *Spec, n int64) { s.Tags = []string{strings.Repeat("x", int(n))} },
 		"addresses given to a container": func(s *Spec, n int64) { s.Net.Addresses = numbered(n, "192.0.2.%d/24") },
 		"name servers":                   func(s *Spec, n int64) { s.Net.Nameserver = numbered(n, "192.0.2.%d") },
 		"search domains":                 func(s *Spec, n int64) { s.Net.Search = numbered(n, "d%d.example") },
@@ -54,6 +56,29 @@ func TestLimitsOfLists(t *testing.T) {
 	limittest.Try(t, "patterns that a backup excludes", func(_ *testing.T, n int64) error {
 		_, err := ParseExclusions(numbered(n, "/var/%d"))
 		return err
+	})
+	limittest.Try(t, "size of such a pattern", func(_ *testing.T, n int64) error {
+		_, err := ParseExclusions([]string{"/" + strings.Repeat("x", int(n)-1)})
+		return err
+	})
+	limittest.Try(t, "description of a snapshot", func(_ *testing.T, n int64) error { return ValidateSnapshot("s", strings.Repeat("x", int(n))) })
+	limittest.Try(t, "values in one change of a list", func(_ *testing.T, n int64) error {
+		_, err := Spec{}.Edit(ListEdit{Field: FieldTags, Add: slices.Repeat([]string{"a"}, int(n))})
+		return err
+	})
+	limittest.Try(t, "labels of a node", func(_ *testing.T, n int64) error {
+		labels := map[string]string{}
+		for _, key := range numbered(n, "l%d") {
+			labels[key] = "x"
+		}
+		_, err := Relabel(nil, labels, nil)
+		return err
+	})
+	limittest.Try(t, "files of a container that moves, in percent of its `--diskspace`", func(_ *testing.T, n int64) error {
+		if found := (Container{Spec: Spec{Resources: Resources{DiskBytes: 100 << 30}}}).Outgrown(uint64(n) << 30); len(found) > 0 {
+			return found
+		}
+		return nil
 	})
 	limittest.Try(t, "protected addresses of a host", func(_ *testing.T, n int64) error {
 		if kept := NewAddressSet(numbered(n, "192.0.2.%d")...).Bounded().List(); len(kept) < int(n) {

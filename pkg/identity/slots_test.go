@@ -2,6 +2,7 @@ package identity_test
 
 import (
 	"context"
+	"io"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -9,9 +10,12 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
+	"github.com/vzcluster/vzcluster/pkg/internal/slots/slotstest"
+	"github.com/vzcluster/vzcluster/pkg/rpc"
 )
 
 // wire is a network in memory, with source addresses.
@@ -155,4 +159,40 @@ func TestRevocationCutsOutgoingConnections(t *testing.T) {
 			t.Error("the connection to the removed node is open")
 		}
 	})
+}
+
+func TestLimitsForStrangers(t *testing.T) {
+	api := slotstest.Server(func(ctx context.Context, lis net.Listener) error {
+		return rpc.Serve(ctx, rpc.NewServer(identitytest.Server()), lis)
+	})
+	raft := slotstest.Server(func(_ context.Context, lis net.Listener) error {
+		_, err := identitytest.Master("m1").Listen(lis, identity.Master).Accept()
+		return err
+	})
+	for name, s := range map[string]slotstest.Server{"API": api, "Raft": raft} {
+		t.Run(name, func(t *testing.T) {
+			limittest.Try(t, "unknown connections from one address", func(t *testing.T, n int64) error { return s.Keeps(t, n, 1, nil) })
+			limittest.Try(t, "unknown connections", func(t *testing.T, n int64) error { return s.Keeps(t, n, n, nil) })
+			limittest.Measured(t, "time for a TLS handshake", s.Lasts(t, nil))
+		})
+	}
+	creds, err := identity.Anonymous([]byte(identitytest.Authority().Certificate))
+	if err != nil {
+		t.Fatal(err)
+	}
+	join := func(raw net.Conn) {
+		if c, _, err := creds.ClientHandshake(context.Background(), identity.AnyMaster, raw); err == nil {
+			_, _ = io.WriteString(c, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\x00\x00\x00\x04\x00\x00\x00\x00\x00") // and no settings
+		}
+	}
+	limittest.Try(t, "connections without a certificate from one address", func(t *testing.T, n int64) error { return api.Keeps(t, n, 1, join) })
+	limittest.Try(t, "connections without a certificate", func(t *testing.T, n int64) error { return api.Keeps(t, n, n, join) })
+	greeter := slotstest.Server(func(_ context.Context, lis net.Listener) error { // gRPC would end a silent one by itself
+		raw, err := lis.Accept()
+		if err == nil {
+			_, _, err = identitytest.Server().ServerHandshake(raw)
+		}
+		return err
+	})
+	limittest.Measured(t, "time of such a connection", greeter.Lasts(t, join))
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -86,6 +87,15 @@ func names(n int64) (all []string) {
 	return all
 }
 
+// stopped stores n containers on n1, and returns their names.
+func (w *world) stopped(n int64) []string {
+	all := names(n)
+	w.store(n, func(tx *store.Tx, i int64) {
+		tx.Containers().Put(cluster.Container{CTID: fmt.Sprint(1000 + i), Name: all[i], Node: "n1", Epoch: 1, State: cluster.ContainerStopped, Want: cluster.WantStopped})
+	})
+	return all
+}
+
 // only keeps an error that is about a limit.
 func only(code codes.Code, err error) error {
 	if status.Code(err) != code {
@@ -154,16 +164,34 @@ func TestLimits(t *testing.T) {
 			w.settle(3 * time.Second)
 			return errOf(c.Evacuate(w.ctx, &vzpb.EvacuateRequest{OpKey: w.opKey(), Nodes: nodes, DryRun: true}))
 		},
+		"moves of an evacuation": func(w *world, c vzpb.ClusterClient, n int64) error {
+			w.stopped(n)
+			return errOf(c.Evacuate(w.ctx, &vzpb.EvacuateRequest{OpKey: w.opKey(), Nodes: []string{"n1"}, DryRun: true}))
+		},
+		"records on a page of a list": func(w *world, c vzpb.ClusterClient, n int64) error {
+			w.stopped(n)
+			r, err := c.ListContainers(w.ctx, &vzpb.ListContainersRequest{Page: &vzpb.Page{Size: uint32(n)}})
+			if r.GetNextPageToken() != "" {
+				return errors.New("there is a further page")
+			}
+			return err
+		},
+		"life of an API token": func(w *world, c vzpb.ClusterClient, n int64) error {
+			return errOf(c.CreateAPIToken(w.ctx, &vzpb.CreateAPITokenRequest{OpKey: w.opKey(), Hash: identity.NewBearer("admin").Hash(), TtlNs: n}))
+		},
+		"life of a join token": func(w *world, c vzpb.ClusterClient, n int64) error {
+			t := identity.NewToken(identity.Node)
+			return errOf(c.CreateToken(w.ctx, &vzpb.CreateTokenRequest{OpKey: w.opKey(), Id: t.ID, Hash: identity.HashSecret(t.Secret()), Kind: string(identity.Node), TtlNs: n}))
+		},
+		"`--timeout` of a stop": func(w *world, c vzpb.ClusterClient, n int64) error {
+			return errOf(c.StopContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: w.running(c, "web", "n1"), TimeoutNs: n}))
+		},
 		"clones made by one command": func(w *world, c vzpb.ClusterClient, n int64) error { // these agents make none
 			w.running(c, "web", "n1")
 			return only(codes.InvalidArgument, firstOf(c.Clone(w.ctx, &vzpb.CloneRequest{OpKey: w.opKey(), Name: "web", Clones: names(n), SpecJson: spec()})))
 		},
 		"containers of a batch": func(w *world, c vzpb.ClusterClient, n int64) error {
-			all := names(n)
-			w.store(n, func(tx *store.Tx, i int64) {
-				tx.Containers().Put(cluster.Container{CTID: fmt.Sprint(1000 + i), Name: all[i], Node: "n1", Epoch: 1, State: cluster.ContainerStopped, Want: cluster.WantStopped})
-			})
-			return errOf(c.RunBatch(w.ctx, &vzpb.RunBatchRequest{OpKey: w.opKey(), Action: "stop", Names: all}))
+			return errOf(c.RunBatch(w.ctx, &vzpb.RunBatchRequest{OpKey: w.opKey(), Action: "stop", Names: w.stopped(n)}))
 		},
 		"nodes of a rolling job": func(w *world, c vzpb.ClusterClient, n int64) error { // they are not known
 			return only(codes.InvalidArgument, errOf(c.StartRolling(w.ctx, &vzpb.StartRollingRequest{OpKey: w.opKey(), Nodes: names(n)})))

@@ -2,10 +2,13 @@ package member
 
 import (
 	"fmt"
+	"io"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/identity"
-	"github.com/vzcluster/vzcluster/pkg/internal/slots"
 	"github.com/vzcluster/vzcluster/pkg/internal/slots/slotstest"
 )
 
@@ -29,5 +32,23 @@ func TestStreamsOfOneSourceAreLimited(t *testing.T) {
 			}
 		}
 	}()
-	slotstest.Crowd(t, fmt.Sprint("127.0.0.1:", tr.(transport).GetAutoBindPort()), 300, slots.Strangers.PerSource)
+	slotstest.Crowd(t, fmt.Sprint("127.0.0.1:", tr.(transport).GetAutoBindPort()), 300, int(limittest.Value(t, "unknown connections from one address")))
+}
+
+func TestSilentStreamEnds(t *testing.T) {
+	inRig(t, func(r *rig) {
+		r.start(identity.Node, "n1", setup(1, key(1)))
+		synctest.Wait()
+		stranger, err := r.net.Host("10.9.0.1:7700")()
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		c, err := stranger.DialTimeout("10.0.0.2:7700", time.Second)
+		if err != nil {
+			r.t.Fatal(err)
+		}
+		begun := time.Now()
+		_, _ = io.Copy(io.Discard, c)
+		limittest.Measured(r.t, "time of a gossip connection", time.Since(begun))
+	})
 }

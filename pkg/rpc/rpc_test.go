@@ -3,14 +3,22 @@ package rpc
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"net"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -97,10 +105,48 @@ func TestLimits(t *testing.T) {
 	if _, err := c.ConsoleLog(ctx, &vzpb.ConsoleLogRequest{MaxBytes: MaxReceive + 1}); err != nil {
 		t.Fatalf("a large answer: %v", err)
 	}
-	name := string(bytes.Repeat([]byte{'x'}, MaxReceive+1))
-	if _, err := c.ConsoleLog(ctx, &vzpb.ConsoleLogRequest{Name: name}); status.Code(err) != codes.ResourceExhausted {
-		t.Fatalf("a request beyond MaxReceive: got %v, want RESOURCE_EXHAUSTED", err)
+	limittest.Try(t, "gRPC message", func(t *testing.T, n int64) error {
+		r := &vzpb.ConsoleLogRequest{Name: strings.Repeat("x", int(n))}
+		r.Name = r.Name[proto.Size(r)-int(n):]
+		_, err := serve(t, &node{}).ConsoleLog(t.Context(), r)
+		if err != nil && status.Code(err) != codes.ResourceExhausted {
+			t.Errorf("%v, want RESOURCE_EXHAUSTED", err)
+		}
+		return err
+	})
+	for name, unit := range map[string]string{"text of an error": "x ", "word of an error": "xx"} {
+		limittest.Try(t, name, func(_ *testing.T, n int64) error {
+			if kept := len(ClipError(strings.Repeat(unit, int(n))[:n])); kept < int(n) {
+				return fmt.Errorf("%d bytes are kept", kept)
+			}
+			return nil
+		})
 	}
+}
+
+func TestLimitOfOpenCalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lis, srv := bufconn.Listen(1<<20), NewServer(insecure.NewCredentials())
+		vzpb.RegisterNodeServer(srv, &node{})
+		go srv.Serve(lis)
+		defer srv.Stop()
+		conn, err := grpc.NewClient("passthrough:///x", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return lis.DialContext(ctx) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		var open atomic.Int64
+		for range 1000 {
+			go func() { // its request never comes
+				if _, err := conn.NewStream(t.Context(), &grpc.StreamDesc{ClientStreams: true}, vzpb.Node_ConsoleLog_FullMethodName); err == nil {
+					open.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		limittest.Measured(t, "open gRPC calls on one connection", open.Load())
+	})
 }
 
 func TestDialRefusesNonsense(t *testing.T) {

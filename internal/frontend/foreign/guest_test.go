@@ -200,6 +200,16 @@ func TestLimits(t *testing.T) {
 		}
 		return unread(guestWith(t, files...))
 	})
+	limittest.Try(t, "addresses of an interface, with a guest's own", func(t *testing.T, n int64) error {
+		text := ""
+		for i := range n - 1 {
+			text += fmt.Sprintf("iface eth0 inet static\naddress 10.0.0.%d/24\n", 10+i)
+		}
+		if kept := observed(t, fixedLXC, guestWith(t, "sbin/ifup", "", "etc/network/interfaces", text)).Spec.Net.Addresses; len(kept) < int(n) {
+			return fmt.Errorf("it has %v", kept)
+		}
+		return nil
+	})
 	limittest.Try(t, "a guest's own settings of an interface", func(t *testing.T, n int64) error {
 		return unread(guestWith(t, "sbin/ifup", "", "etc/network/interfaces", "iface eth0 inet static\n"+strings.Repeat("address 10.0.0.5/24\n", int(n))))
 	})

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf16"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
 )
 
 const sampleConfig = `# Configuration file
@@ -101,4 +103,11 @@ func TestLatin1Description(t *testing.T) {
 			t.Errorf("%q: %q, %v", value, c, err)
 		}
 	}
+}
+
+func TestLimitOfConfigs(t *testing.T) {
+	limittest.Try(t, "size of a configuration of OpenVZ", func(_ *testing.T, n int64) error {
+		_, err := ParseConfig(strings.NewReader("A=1\n" + strings.Repeat("#", int(n)-4)))
+		return err
+	})
 }

@@ -95,6 +95,14 @@ func (c *fileCopy) run(ctx context.Context, transfer func(context.Context) error
 // maxPipe is how much of a pipe is pushed, in bytes: its size must be known beforehand.
 const maxPipe = 256 << 20
 
+func readPipe(in io.Reader) ([]byte, error) {
+	data, err := io.ReadAll(io.LimitReader(in, maxPipe+1))
+	if len(data) > maxPipe {
+		return nil, fmt.Errorf("a pipe may hold %d MiB", maxPipe>>20)
+	}
+	return data, err
+}
+
 func (c *fileCopy) push(ctx context.Context) error {
 	in, size, mode := c.a.In, int64(-1), os.FileMode(0o644)
 	if c.local != "-" {
@@ -118,9 +126,9 @@ func (c *fileCopy) push(ctx context.Context) error {
 		}
 	}
 	if size < 0 {
-		data, err := io.ReadAll(io.LimitReader(in, maxPipe+1))
-		if err != nil || len(data) > maxPipe {
-			return cli.Errorf(cli.Usage, "%s: %v; save it to a file first", c.local, cmp.Or(err, errors.New("a pipe may hold 256 MiB")))
+		data, err := readPipe(in)
+		if err != nil {
+			return cli.Errorf(cli.Usage, "%s: %v; save it to a file first", c.local, err)
 		}
 		in, size = bytes.NewReader(data), int64(len(data))
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/store/memlog"
 )
 
-// State makes a state of records.
-func State(t *testing.T, f func(tx *store.Tx)) *store.State {
+// State makes a state of records, with a transaction for each function.
+func State(t *testing.T, fill ...func(tx *store.Tx)) *store.State {
 	t.Helper()
 	c := memlog.New(1)
 	s := store.New(c.Member(0))
@@ -23,7 +23,11 @@ func State(t *testing.T, f func(tx *store.Tx)) *store.State {
 		done <- struct{}{}
 	}()
 	<-led
-	st, err := s.Update(ctx, func(tx *store.Tx) error { f(tx); return nil })
+	var st *store.State
+	var err error
+	for i := 0; i < len(fill) && err == nil; i++ {
+		st, err = s.Update(ctx, func(tx *store.Tx) error { fill[i](tx); return nil })
+	}
 	cancel()
 	<-done
 	<-done

@@ -1,7 +1,10 @@
 package rest_test
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -19,10 +22,14 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	vzclient "github.com/vzcluster/vzcluster/pkg/client"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rest"
+	"github.com/vzcluster/vzcluster/pkg/scheduler"
+	"github.com/vzcluster/vzcluster/pkg/scheduler/textfmt"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -30,6 +37,7 @@ import (
 type echo struct {
 	vzpb.UnimplementedClusterServer
 	hungUp chan struct{}
+	flood  int // bytes
 }
 
 func (echo) GetCaller(context.Context, *vzpb.GetCallerRequest) (*vzpb.GetCallerResponse, error) {
@@ -38,6 +46,13 @@ func (echo) GetCaller(context.Context, *vzpb.GetCallerRequest) (*vzpb.GetCallerR
 
 func (echo) Status(context.Context, *vzpb.StatusRequest) (*vzpb.StatusResponse, error) {
 	return &vzpb.StatusResponse{}, nil
+}
+
+// Dump has a node with room for a million containers.
+func (echo) Dump(_ *vzpb.DumpRequest, s vzpb.Cluster_DumpServer) error {
+	var text bytes.Buffer
+	node := scheduler.Node{Name: "n1", State: cluster.NodeOnline, Capacity: cluster.Resources{CPUMilli: 1 << 30, MemoryBytes: 1 << 50, DiskBytes: 1 << 50}}
+	return errors.Join(textfmt.Write(&text, scheduler.Snapshot{Nodes: []scheduler.Node{node}}), s.Send(&vzpb.DumpResponse{Data: text.Bytes()}))
 }
 
 func (e echo) Exec(s vzpb.Cluster_ExecServer) error {
@@ -57,7 +72,7 @@ func (e echo) Exec(s vzpb.Cluster_ExecServer) error {
 		case r.GetResize() != nil:
 			out = fmt.Append(nil, r.GetResize().Rows, r.GetResize().Cols)
 		case string(out) == "flood":
-			out = []byte(strings.Repeat("x", 1<<20) + "y")
+			out = bytes.Repeat([]byte("x"), e.flood)
 		}
 		if s.Send(&vzpb.ExecResponse{Part: &vzpb.ExecResponse_Stdout{Stdout: out}}) != nil || string(out) == "crash" {
 			return status.Error(codes.Unavailable, "the node is gone")
@@ -105,7 +120,6 @@ func TestCommandsAndTemplates(t *testing.T) {
 		want          string
 	}{
 		{"POST /v1/containers/a/exec", `{"stdin": "hello"}`, false, 200, `"exit_code":3,"stdout":"hello","stderr":"","truncated":false`},
-		{"POST /v1/containers/a/exec", `{"stdin": "flood"}`, false, 200, `x","stderr":"","truncated":true`},
 		{"POST /v1/containers/a/exec", `{"stdin": "crash"}`, false, 504, "UNKNOWN_OUTCOME"}, // a 503 would invite running it again
 		{"POST /v1/containers/none/exec", "", false, 404, "NOT_FOUND"},
 		{"PUT /v1/templates/a", strings.Repeat("x", 600_000), false, 200, `"size":600000`},
@@ -152,4 +166,44 @@ func TestTerminal(t *testing.T) {
 	case <-ctx.Done():
 		t.Error("the shell outlives its client")
 	}
+}
+
+func TestLimitsOfAnswers(t *testing.T) {
+	post := func(t *testing.T, e echo, path, body string, out any) {
+		api, header := serveEcho(t, e)
+		req, answer := httptest.NewRequest("POST", path, strings.NewReader(body)), httptest.NewRecorder()
+		req.Header = header
+		if api.ServeHTTP(answer, req); answer.Code != 200 || json.Unmarshal(answer.Body.Bytes(), out) != nil {
+			t.Fatalf("%d %.300s", answer.Code, answer.Body)
+		}
+	}
+	limittest.Try(t, "each output of `exec` over REST", func(t *testing.T, n int64) error {
+		var r rest.CommandResult
+		if post(t, echo{flood: int(n)}, "/v1/containers/a/exec", `{"stdin": "flood"}`, &r); r.Truncated != (len(r.Stdout) < int(n)) {
+			t.Errorf("%d of %d bytes, truncated: %v", len(r.Stdout), n, r.Truncated)
+		}
+		if r.Truncated {
+			return errors.New("truncated")
+		}
+		return nil
+	})
+	t.Run("capacity", func(t *testing.T) {
+		var room struct{ Count int }
+		post(t, echo{}, "/v1/capacity", `{"spec": {"resources": {"cpu_milli": 100, "memory_bytes": 134217728, "disk_bytes": 134217728}}}`, &room)
+		limittest.Measured(t, "containers that `POST /v1/capacity` counts", room.Count)
+	})
+	limittest.Try(t, "message to a terminal", func(t *testing.T, n int64) error {
+		api, header := serveEcho(t, echo{hungUp: make(chan struct{}, 9)})
+		web := httptest.NewServer(api)
+		defer web.Close()
+		ws, _, err := websocket.Dial(t.Context(), web.URL+"/v1/containers/a/terminal", &websocket.DialOptions{HTTPHeader: header})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer ws.CloseNow()
+		const resize = `{"rows": 1, "cols": 1}`
+		_ = ws.Write(t.Context(), websocket.MessageText, []byte(strings.Repeat(" ", int(n)-len(resize))+resize)) // see the answer
+		_, _, err = ws.Read(t.Context())
+		return err
+	})
 }

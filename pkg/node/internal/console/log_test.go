@@ -2,12 +2,17 @@ package console
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
 )
 
 // flood is a console that has another chunk ready at each read, until its time is over.
@@ -63,4 +68,54 @@ func TestConsoleFloodIsLimited(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var atOnce, later, last int
+		begun := time.Now()
+		l := newThrottledLog(func(b []byte) {
+			if last = bytes.Count(b, []byte{0}); time.Since(begun) == 0 {
+				atOnce += last
+			} else {
+				later += len(b)
+			}
+		})
+		for i := 0; i < 4<<10 && l.pause == nil; i++ {
+			l.write(make([]byte, 1<<10))
+		}
+		limittest.Measured(t, "console output that is logged at once", atOnce-1<<10) // the last write was one too many
+		const seconds = 300
+		chunk := make([]byte, 256<<10)
+		for range seconds {
+			l.write(chunk)
+			time.Sleep(time.Second)
+		}
+		l.write(chunk)
+		l.close()
+		limittest.Measured(t, "further output in each second", later/seconds&^1023)
+		limittest.Measured(t, "output that waits to be logged", last)
+	})
+	synctest.Test(t, func(t *testing.T) {
+		reads := func(d time.Duration) int {
+			f := &flood{chunk: 1, end: time.Now().Add(d)}
+			newThrottledLog(func([]byte) {}).readFrom(f)
+			return f.reads
+		}
+		limittest.Measured(t, "reads of a console at once", reads(1))
+		limittest.Measured(t, "further reads in each second", reads(time.Second+time.Millisecond)-reads(1))
+	})
+}
+
+func TestLimitOfLogs(t *testing.T) {
+	limittest.Try(t, "size of each of a console's two logs", func(t *testing.T, n int64) error {
+		file := filepath.Join(t.TempDir(), "log")
+		if err := errors.Join(appendLog(file, make([]byte, n-1)), appendLog(file, []byte{0})); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := os.Stat(file + rotated); err == nil {
+			return errors.New("the next has begun")
+		}
+		return nil
+	})
 }

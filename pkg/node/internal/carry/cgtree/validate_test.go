@@ -1,6 +1,11 @@
 package cgtree
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/internal/limittest"
+)
 
 func TestValidate(t *testing.T) {
 	root, own := Cgroup{Path: "."}, Owner{1000, 1005}
@@ -20,4 +25,10 @@ func TestValidate(t *testing.T) {
 			t.Errorf("%s is accepted", name)
 		}
 	}
+}
+
+func TestLimitOfCgroups(t *testing.T) {
+	limittest.Try(t, "cgroups that a guest makes", func(_ *testing.T, n int64) error {
+		return append(Tree{{Path: "."}}, slices.Repeat(Tree{{Path: "a"}}, int(n))...).Validate(1000, 1999)
+	})
 }
