@@ -2,12 +2,15 @@ package bounds
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/multiply"
 	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/internal/takeover"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // Real objects are counted as what they are: the check has no objection to a few less than the limit, and names it for one more.
@@ -40,6 +43,43 @@ func TestCountsOfRealGuests(t *testing.T) {
 				}
 				if n > most && (len(found) != 1 || found[0].Code != "too-many" || !strings.HasSuffix(found[0].Reason, fmt.Sprint(most, " ", tc.limit))) {
 					t.Errorf("blockers: %v", found)
+				}
+			})
+		}
+	}
+}
+
+// What is within its limit moves, and what is beyond it has a blocker.
+func TestSizesOfRealGuests(t *testing.T) {
+	for _, tc := range []struct {
+		kind, limit, ram, says string
+		unit, margin           int
+	}{
+		{"groups", "their IDs on the host, as text", "2G", "groups", len(fmt.Sprint(takeover.FirstID, " ")), 0},
+		{"path_bytes", "path of a directory, program or file in use", "2G", "path", 1, 0},
+		{"tmpfs_path_bytes", "path in a tmpfs", "2G", "tmpfs", 1, 0},
+		{"deleted_name_bytes", "name of a deleted file", "2G", "name is too long", 1, 0},
+		{"deleted_mib", "deleted files together, if that is more than the container's RAM", "64M", "together exceed", 1 << 20, 1}, // extents take blocks too
+		{"deleted_mib", "size of a deleted file", "2G", "CRIU's limit", 1 << 20, 1},
+		{"nested_segment_bytes", "segments in a nested IPC namespace", "2G", "segments", 1, 0},
+		{"message_bytes", "size of a System V message", "2G", "message queue", 1, 0},
+		{"semaphores", "sets of semaphores", "2G", "sets of", 1, 0},
+		{"set_size", "semaphores in a set", "2G", "sets of", 1, 0},
+		{"unaccepted", "TCP connections without a descriptor", "2G", "TCP connection", 1, 0},
+		{"unaccepted_kib", "bytes in those", "2G", "TCP connection", 1 << 10, 0},
+	} {
+		most := int(limittest.Value(t, tc.limit)) / tc.unit
+		for _, n := range []int{most - tc.margin, most + 1} {
+			t.Run(fmt.Sprint(n, " ", tc.kind), func(t *testing.T) {
+				ctx, _ := guest(t)
+				c.Run(t, ctx, "set", "guest", "--ram", tc.ram)
+				harness.Check(t, multiply.Make(ctx, c, "guest", tc.kind, n))
+				found := blockers(t, ctx)
+				if said := slices.ContainsFunc(found, func(b cluster.Blocker) bool { return strings.Contains(b.Reason, tc.says) }); said != (n > most) {
+					t.Fatalf("blockers: %.1000v", found)
+				}
+				if n <= most && n*tc.unit < 2<<30 { // a larger file exceeds the RAM
+					c.Run(t, ctx, "migrate", "guest", "--to", "n2", "--mode", "stopcopy")
 				}
 			})
 		}

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/apparmor"
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -108,5 +109,11 @@ func FuzzParse(f *testing.F) {
 		parseTimers(text)
 		parseStat(text)
 		parseCPUs(text)
+	})
+}
+
+func TestLimitOfGroups(t *testing.T) {
+	limittest.Try(t, "groups of a process", func(_ *testing.T, n int64) error {
+		return checkGroups("Name:\tx\nGroups:\t" + strings.Repeat("7 ", int(n)) + "\n")
 	})
 }

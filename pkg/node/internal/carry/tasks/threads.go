@@ -45,8 +45,19 @@ func idOf(p *carry.Process, tid int) int {
 	return ids[len(ids)-1]
 }
 
-// maxGroups is how many supplementary groups fit into the page that CRIU reads them with.
-const maxGroups = 900
+// CRIU reads the supplementary groups of a thread into a page, and their line of its status into another. That has the IDs of the host.
+const (
+	maxGroups    = 900
+	maxGroupText = 4000
+)
+
+func checkGroups(status string) error {
+	line := strings.TrimSpace(proc.Field(status, "Groups"))
+	if n := len(strings.Fields(line)); n > maxGroups || len(line) > maxGroupText {
+		return fmt.Errorf("is in %d groups; the limit is %d, with IDs of %d bytes together", n, maxGroups, maxGroupText)
+	}
+	return nil
+}
 
 // carriedPolicies are the scheduling policies that CRIU restores.
 var carriedPolicies = []uint32{unix.SCHED_NORMAL, unix.SCHED_FIFO, unix.SCHED_RR, unix.SCHED_BATCH, unix.SCHED_IDLE}
@@ -65,8 +76,8 @@ func checkThread(g *carry.Guest, p *carry.Process, tid int) (found []cluster.Blo
 	if (proc.Mask(status, "SigPnd")|proc.Mask(status, "ShdPnd"))&(1<<(unix.SIGTRAP-1)) != 0 {
 		found = append(found, passing(p.Blocker("process", "has SIGTRAP pending, which CRIU needs for itself", endIt)))
 	}
-	if len(strings.Fields(proc.Field(status, "Groups"))) > maxGroups {
-		found = append(found, p.Blocker("process", fmt.Sprintf("is in more than %d groups", maxGroups), endIt))
+	if err := checkGroups(status); err != nil {
+		found = append(found, p.Blocker("process", err.Error(), endIt))
 	}
 	if attr, err := unix.SchedGetAttr(tid, 0); err == nil && !slices.Contains(carriedPolicies, attr.Policy) {
 		found = append(found, p.Blocker("thread", fmt.Sprintf("has a thread with scheduling policy %d, which cannot be restored", attr.Policy), endIt))
