@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
 	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/share"
 )
 
 // How long an archive that has arrived may keep the others waiting.
@@ -28,11 +28,16 @@ const (
 
 // converter takes the archives that a master has to read itself. Many may be arriving, and one at a time is read.
 type converter struct {
-	dir  string // see [Config.UploadDir]. It may be a mount point or a symbolic link
-	turn chan struct{}
+	dir   string // see [Config.UploadDir]. It may be a mount point or a symbolic link
+	turn  chan struct{}
+	queue share.Places // of those that have arrived, with the one whose turn it is
 
 	mu    sync.Mutex
 	users int // of dir
+}
+
+func newConverter(dir string) *converter {
+	return &converter{dir: dir, turn: make(chan struct{}, 1), queue: share.Places{What: "conversions of archives", Total: maxConversions, Each: maxUserConversions}}
 }
 
 // clear removes what an earlier master has left.
@@ -70,11 +75,14 @@ func (v *converter) use() (dir string, done func(), err error) {
 // arrival is an archive that waits for its turn at its end, so that a slow client holds up nobody.
 type arrival struct {
 	io.Reader
-	ctx    context.Context
-	cancel context.CancelCauseFunc
-	turn   chan struct{}
-	bytes  int64
-	timer  *time.Timer // nil: it has not had its turn
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	to      *converter
+	user    string
+	role    cluster.Role
+	bytes   int64
+	release func()      // its place in the queue; nil: it has none
+	timer   *time.Timer // nil: it has not had its turn
 }
 
 func (a *arrival) Read(p []byte) (int, error) {
@@ -82,9 +90,16 @@ func (a *arrival) Read(p []byte) (int, error) {
 	if a.bytes += int64(n); err != io.EOF || a.timer != nil {
 		return n, err
 	}
+	release, err := a.to.queue.Take(a.user, a.role)
+	if err != nil {
+		a.cancel(problemOf(err))
+		return n, err
+	}
 	select {
-	case a.turn <- struct{}{}:
+	case a.to.turn <- struct{}{}:
+		a.release = release
 	case <-a.ctx.Done():
+		release()
 		return n, a.ctx.Err()
 	}
 	limit := turnTime + time.Duration(a.bytes>>20)*turnTimePerMiB
@@ -97,7 +112,8 @@ func (a *arrival) Read(p []byte) (int, error) {
 func (a *arrival) leave() {
 	if a.cancel(nil); a.timer != nil {
 		a.timer.Stop()
-		<-a.turn
+		<-a.to.turn
+		a.release()
 	}
 }
 
@@ -105,16 +121,23 @@ func (a *arrival) leave() {
 // since the masters' log may be on it.
 func (c *call) withRoot(archive io.Reader, o rootfs.Options, use func(*rootfs.Root) (any, error)) (answer any, err error) {
 	v := c.server.converter
-	if len(v.turn) > 0 {
-		return nil, status.Error(codes.ResourceExhausted, "this master is converting another archive; try again later, or use another master")
+	who, err := c.caller()
+	if err != nil {
+		return nil, err
 	}
+	role := cluster.Role(who.Role)
+	release, err := v.queue.Take(c.peer.Name, role) // so that it is not sent in vain
+	if err != nil {
+		return nil, err
+	}
+	release()
 	dir, done, err := v.use()
 	defer done()
 	if err != nil {
 		return nil, err
 	}
 	ctx, cancel := keepFree(c.ctx, dir, max(c.req.ContentLength, 0))
-	in := &arrival{Reader: archive, ctx: ctx, cancel: cancel, turn: v.turn}
+	in := &arrival{Reader: archive, ctx: ctx, cancel: cancel, to: v, user: c.peer.Name, role: role}
 	defer in.leave()
 	o.TempDir, o.NoPrograms = dir, true
 	root, err := o.Open(ctx, "-", in)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 func mounted(t *testing.T, dir string, bytes int64) {
@@ -51,7 +53,7 @@ func TestLimitsOfUploads(t *testing.T) {
 	held := func(t *testing.T, bytes int, d time.Duration) (err error) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithCancelCause(t.Context())
-			a := &arrival{Reader: strings.NewReader(strings.Repeat("x", bytes)), ctx: ctx, cancel: cancel, turn: make(chan struct{}, 1)}
+			a := &arrival{Reader: strings.NewReader(strings.Repeat("x", bytes)), ctx: ctx, cancel: cancel, to: newConverter("")}
 			defer a.leave()
 			_, _ = io.Copy(io.Discard, a)
 			time.Sleep(d - 1)
@@ -62,6 +64,26 @@ func TestLimitsOfUploads(t *testing.T) {
 	}
 	limittest.Try(t, "time for an upload that a master converts", func(t *testing.T, n int64) error { return held(t, 1, time.Duration(n)) })
 	limittest.Try(t, "further time for each MiB of it", func(t *testing.T, n int64) error { return held(t, 1<<20, turnTime+time.Duration(n)) })
+
+	// admitted counts the archives that wait or are read, of ten that so many users have sent.
+	admitted := func(role cluster.Role, users int) (n int) {
+		synctest.Test(t, func(t *testing.T) {
+			v := newConverter("")
+			var all []context.Context
+			for i := range 10 {
+				ctx, cancel := context.WithCancelCause(t.Context())
+				a := &arrival{Reader: strings.NewReader("x"), ctx: ctx, cancel: cancel, to: v, user: strconv.Itoa(i % users), role: role}
+				go func() { _, _ = io.Copy(io.Discard, a); <-ctx.Done(); a.leave() }()
+				all = append(all, ctx)
+			}
+			synctest.Wait()
+			n = len(slices.DeleteFunc(all, func(ctx context.Context) bool { return ctx.Err() != nil }))
+		})
+		return n
+	}
+	limittest.Measured(t, "uploads that wait for their conversion or have it", admitted(cluster.RoleAdmin, 10))
+	limittest.Measured(t, "such uploads of users other than admins", admitted(cluster.RoleOperator, 10))
+	limittest.Measured(t, "such uploads of one user", admitted(cluster.RoleAdmin, 1))
 
 	dir := t.TempDir()
 	mounted(t, dir, limittest.Value(t, "room that a master leaves on the disk of its uploads")+1<<20)

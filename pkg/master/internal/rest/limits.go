@@ -25,6 +25,9 @@ const (
 	// maxStreams leaves half of a follower's one connection to the leader for other calls.
 	maxStreams     = 64
 	maxUserStreams = 16
+	// maxConversions counts the archives that have arrived: one is read, and the others wait.
+	maxConversions     = 4
+	maxUserConversions = 1
 	// diskReserve is what the conversion of an archive leaves free, in bytes.
 	diskReserve = 2 << 30
 	// maxCount bounds the work of counting how many containers fit.

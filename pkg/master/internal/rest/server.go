@@ -55,7 +55,7 @@ func New(cfg Config) (*Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("REST routes: %w", err)
 	}
-	s := &Server{cfg: cfg, def: def, converter: &converter{dir: cfg.UploadDir, turn: make(chan struct{}, 1)}}
+	s := &Server{cfg: cfg, def: def, converter: newConverter(cfg.UploadDir)}
 	if err := s.converter.clear(); err != nil {
 		return nil, err
 	}
