@@ -147,16 +147,24 @@ func TestArchivesHarmNoDaemon(t *testing.T) {
 	t.Run("a slow client holds up nobody", func(t *testing.T) {
 		r.want(t, `would be imported`, `(head -c 1000 good; until [ -e over ]; do sleep 0.1; done) | import - >/dev/null & sleep 1; import good; touch over; wait`)
 	})
+	t.Run("one user keeps no other out", func(t *testing.T) {
+		r.write(spin)
+		r.want(t, `user operator has 1.*would be imported`, `vzctl-cluster user add operator --role operator --file operator.context >/dev/null
+			mkdir other; cp -r pki other; vzctl-cluster api-token create archives --user operator >other/token
+			(cd other; PATIENCE=10 import ../bomb || true) & until (cd other; sleep 1; import ../good | grep RESOURCE_EXHAUSTED) || ! kill -0 $!; do :; done
+			import good; wait`)
+		r.unharmed(t)
+	})
 	r.want(t, `was imported and is running`, "call /imports -F file=@good")
 }
 
-// watchDisk returns the least that was free on the node's disk, in bytes and inodes, while f ran.
-func (r *rig) watchDisk(f func()) (bytes, inodes uint64) {
+// watchDisk returns the least that was free on a disk, in bytes and inodes, while f ran.
+func watchDisk(dir string, f func()) (bytes, inodes uint64) {
 	done := make(chan struct{})
 	go func() { defer close(done); f() }()
 	for bytes, inodes = 1<<62, 1<<62; ; {
 		var st unix.Statfs_t
-		check(unix.Statfs(r.Lab.DiskPath("n1", "/"), &st))
+		check(unix.Statfs(dir, &st))
 		bytes, inodes = min(bytes, st.Bfree*uint64(st.Bsize)), min(inodes, st.Ffree)
 		select {
 		case <-done:
@@ -202,7 +210,7 @@ func TestUnpackingLeavesWhatIsReserved(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			r.write(c.data)
-			bytes, inodes := r.watchDisk(func() { r.want(t, `disk is full.*reserved`, c.script) })
+			bytes, inodes := watchDisk(r.Lab.DiskPath("n1", "/"), func() { r.want(t, `disk is full.*reserved`, c.script) })
 			if t.Logf("at least %d MiB and %d inodes were free", bytes>>20, inodes); bytes < 630<<20 || inodes < 20_000 {
 				t.Error("that is less than the containers have reserved")
 			}

@@ -236,16 +236,20 @@ func (p *process) end() {
 // death explains why a process has given no answer.
 func (p *process) death(l limits) error {
 	text := p.stderr.text.String()
-	starved := slices.ContainsFunc([]string{"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed"},
-		func(words string) bool { return strings.Contains(text, words) })
 	if status := p.cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() == syscall.SIGKILL {
 		return fmt.Errorf("%w: its process was killed, probably since the host lacks memory; try again", ErrMemory)
 	}
-	if starved {
+	if starved(text) {
 		return l.memoryError()
 	}
 	first, _, _ := strings.Cut(text, "\n")
 	return fmt.Errorf("it cannot be read: its process has ended with %v: %.200s", p.cmd.ProcessState, first)
+}
+
+// starved tells by what a process has printed whether it was refused memory.
+func starved(stderr string) bool {
+	return slices.ContainsFunc([]string{"out of memory", "cannot allocate memory", "stack overflow", "pthread_create failed"},
+		func(words string) bool { return strings.Contains(strings.ToLower(stderr), words) })
 }
 
 func (l limits) memoryError() error {

@@ -139,3 +139,12 @@ func TestProcessEnds(t *testing.T) {
 		}
 	}
 }
+
+func TestProgramBeyondItsTime(t *testing.T) {
+	for script, want := range map[string]error{"ulimit -c 0; ulimit -St 1; while :; do :; done": ErrTime, "exit 1": nil} {
+		cmd := exec.Command("sh", "-c", script)
+		if _ = cmd.Run(); !errors.Is(Exceeded(cmd.ProcessState, ""), want) {
+			t.Errorf("%s: %v", script, cmd.ProcessState)
+		}
+	}
+}

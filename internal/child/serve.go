@@ -111,6 +111,19 @@ func LimitPrograms() {
 	}
 }
 
+// Exceeded returns the limit that has ended such a program, if any.
+func Exceeded(ended *os.ProcessState, stderr string) error {
+	switch signal := ended.Sys().(syscall.WaitStatus).Signal(); {
+	case signal == syscall.SIGXCPU:
+		return timeError(own.allowed(Earned()))
+	case signal == syscall.SIGSEGV:
+		return errors.New("the program that reads it has crashed; it is damaged, or its directories are too deep")
+	case starved(stderr):
+		return own.memoryError()
+	}
+	return nil
+}
+
 func lower(resource int, to uint64) {
 	var limit syscall.Rlimit
 	if syscall.Getrlimit(resource, &limit) == nil {
@@ -144,7 +157,11 @@ func (l limits) check(memory uint64, cpu time.Duration, earned int64) error {
 	case memory > l.Memory:
 		return l.memoryError()
 	case cpu > allowed:
-		return fmt.Errorf("%w (%v); if it is no mistake, give it as a tar without compression", ErrTime, allowed.Round(time.Second))
+		return timeError(allowed)
 	}
 	return nil
+}
+
+func timeError(allowed time.Duration) error {
+	return fmt.Errorf("%w (%v); if it is no mistake, give it as a tar without compression", ErrTime, allowed.Round(time.Second))
 }

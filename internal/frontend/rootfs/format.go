@@ -3,6 +3,7 @@ package rootfs
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -152,7 +153,7 @@ func (r *reader) convert(s signature, source string) (string, error) {
 		cancel()
 	}
 	if failed := cmd.Wait(); err == nil && failed != nil {
-		err = damaged(fmt.Errorf("%s: %w: %.300s", s.convert[0], failed, stderr.String()))
+		err = cmp.Or(child.Exceeded(cmd.ProcessState, stderr.String()), damaged(fmt.Errorf("%s: %w: %.300s", s.convert[0], failed, stderr.String())))
 	}
 	return file, err
 }

@@ -6,6 +6,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 
 	"github.com/klauspost/compress/zstd"
 
@@ -70,9 +71,14 @@ func (s *state) spool(in io.Reader) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	n, err := io.Copy(f, io.LimitReader(in, s.Limit+1))
-	if err == nil && n > s.Limit {
+	room := roomIn(s.TempDir)
+	n, err := io.Copy(f, io.LimitReader(in, min(s.Limit, room)+1))
+	switch {
+	case err != nil:
+	case n > s.Limit:
 		err = s.tooLarge()
+	case n > room:
+		err = fmt.Errorf("it needs more room than %s has (%d MiB); set TMPDIR to a larger disk, or give it as a tar without compression", filepath.Dir(s.TempDir), room>>20)
 	}
 	return f.Name(), errors.Join(err, f.Close())
 }

@@ -2,6 +2,9 @@ package rootfs
 
 import (
 	"fmt"
+	"math"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 )
@@ -14,6 +17,7 @@ const (
 	maxNesting  = 6       // archives and compressions inside each other
 	maxNamed    = 1 << 16 // accounts in ACLs without an ID
 	maxWarnings = 100
+	maxRoom     = 90 // percent of the free room, for one temporary file
 
 	maxDocument  = 4 << 20 // an index, a manifest or a configuration of an image
 	maxManifests = 1000    // that the indexes of an image list
@@ -36,6 +40,15 @@ func (c *dirCount) admit(name string) error {
 		return fmt.Errorf("the names of its directories have more than %d MiB together", maxDirNames>>20)
 	}
 	return nil
+}
+
+// roomIn is how large a temporary file may become, in bytes. Others use that disk too.
+func roomIn(dir string) int64 {
+	var st unix.Statfs_t
+	if unix.Statfs(dir, &st) != nil || st.Blocks == 0 { // it does not count
+		return math.MaxInt64
+	}
+	return int64(st.Bavail) * int64(st.Bsize) / 100 * maxRoom
 }
 
 func checkDocument(name string, size int64) error {
