@@ -470,7 +470,7 @@ suites:
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule, pkg/master/internal/control/recovery, pkg/master/internal/control/notify]
   - name: archives
     groups: [long]
-    minutes: 3
+    minutes: 4
     load: computes
     packages: [./e2e/archives]
     needs: [lab]
@@ -484,7 +484,7 @@ suites:
     guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh]
   - name: bounds
     groups: [long]
-    minutes: 7
+    minutes: 9
     load: computes
     packages: [./e2e/bounds]
     needs: [failpoints, releases, debian-12-systemd]

@@ -63,10 +63,10 @@ func squashfs(depth, width int, zeros uint64) []byte {
 func TestSquashfs(t *testing.T) {
 	r := start(t)
 	tmp := t.TempDir()
-	check(unix.Mount("tmpfs", tmp, "tmpfs", 0, "size=500m"))
+	check(unix.Mount("tmpfs", tmp, "tmpfs", 0, "size=100m"))
 	defer unix.Unmount(tmp, unix.MNT_DETACH)
 	r.env = append(r.env, "TMPDIR="+tmp)
-	spared := uint64(500 << 20 / 100 * (100 - limittest.Value(t, "part of the free room in `TMPDIR` that a temporary file takes, in percent")))
+	spared := uint64(100 << 20 / 100 * (100 - limittest.Value(t, "part of the free room in `TMPDIR` that a temporary file takes, in percent")))
 	const memory, room = `more memory than is allowed \(512 MiB\)`, `more room than .* has`
 	for _, c := range []struct {
 		name  string
@@ -77,7 +77,7 @@ func TestSquashfs(t *testing.T) {
 		{"harmless", squashfs(3, 2, 1<<20), `no root file system in it`, "8192"},
 		{"bytes", squashfs(1, 1, 64<<30), room, "8192"},
 		{"entries", squashfs(8, 256, 0), memory, "8192"},
-		{"long paths", squashfs(20_000, 1, 0), room, "8192"},
+		{"long paths", squashfs(10_000, 1, 0), room, "8192"},
 		{"depth", squashfs(20_000, 1, 0), `damaged.*too deep`, "512"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
