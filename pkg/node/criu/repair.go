@@ -14,7 +14,8 @@ import (
 const tcpRepairOffNoProbe = -1
 
 // EndTCPRepair takes every TCP socket of the processes out of repair mode, in which a killed dump leaves them: they
-// would never send again. It returns how many it found. The processes may be frozen.
+// would never send again. It returns how many it found. The processes may be frozen. Repair mode overwrites SO_REUSEADDR, so
+// these sockets get that option: without it they would keep a restarted server from its port.
 func EndTCPRepair(pids []int) (int, error) {
 	var n int
 	var errs []error
@@ -62,7 +63,8 @@ func endTCPRepair(pid int) (int, error) {
 		on, err := unix.GetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR)
 		if err == nil && on == 1 {
 			n++
-			err = unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, tcpRepairOffNoProbe)
+			err = errors.Join(unix.SetsockoptInt(fd, unix.IPPROTO_TCP, unix.TCP_REPAIR, tcpRepairOffNoProbe),
+				unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1))
 			if err != nil {
 				unix.Close(fd)
 				return n, err

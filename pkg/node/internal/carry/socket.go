@@ -14,6 +14,8 @@ type Socket struct {
 	Inode    uint64
 	UID, GID uint32 // of its creator, on the host
 	Events   int16  // what poll reports when asked for POLLIN and POLLPRI
+	// Borrowed is the value of the option that CRIU changes while it dumps: SO_REUSEADDR for TCP, else SO_PEEK_OFF, which is -1 if there is none.
+	Borrowed int
 }
 
 // Kind is the arguments that a socket was created with.
@@ -56,7 +58,34 @@ func (s *Socket) read(fd int) error {
 	s.Protocol, errs[2] = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
 	errs[3] = unix.Fstat(fd, &st)
 	s.Inode, s.UID, s.GID, s.Events = st.Ino, st.Uid, st.Gid, Poll(fd, 0)
+	var err error
+	if s.Borrowed, err = unix.GetsockoptInt(fd, unix.SOL_SOCKET, s.borrowedOption()); err != nil {
+		s.Borrowed = -1
+	}
 	return errors.Join(errs[:]...)
+}
+
+func (k Kind) borrowedOption() int {
+	if k.TCP() {
+		return unix.SO_REUSEADDR
+	}
+	return unix.SO_PEEK_OFF
+}
+
+// putBack gives the option of Borrowed its value again. It needs nothing of the snapshot to be open.
+func (s *Socket) putBack() error {
+	pidfd, err := unix.PidfdOpen(s.Process.Host, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(pidfd)
+	return File{Process: &Process{PID: s.Process.PID, pidfd: pidfd}, FD: s.FD}.With(func(fd int) error {
+		var st unix.Stat_t
+		if err := unix.Fstat(fd, &st); err != nil || st.Ino != s.Inode { // the number was reused
+			return err
+		}
+		return unix.SetsockoptInt(fd, unix.SOL_SOCKET, s.borrowedOption(), s.Borrowed)
+	})
 }
 
 // EachSocket lends visit a duplicate of each socket that match selects, and skips those that are closed meanwhile.

@@ -9,7 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -31,6 +34,7 @@ type Source struct {
 	guest       *Guest
 	units, sent []Unit
 	inventory   []string
+	sockets     atomic.Pointer[[]*Socket] // as they were before CRIU came
 }
 
 // Arm prepares for the freeze, and looks for blockers once more: the copy may have taken hours. peer names the target's units.
@@ -136,8 +140,30 @@ func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 // Frozen follows Quiet.
 func (s *Source) Frozen(ctx context.Context) error {
 	return wait.DoOrLeave(ctx, func() error {
-		return s.do(ctx, func() error { return each(s.guest, s.units, func(u Freezer) error { return u.Frozen(s.guest) }) })
+		return s.do(ctx, func() error {
+			if err := each(s.guest, s.units, func(u Freezer) error { return u.Frozen(s.guest) }); err != nil {
+				return err
+			}
+			sockets, err := s.guest.Sockets() // the units have listed them
+			s.sockets.Store(&sockets)
+			return err
+		})
 	})
+}
+
+// PutBackOptions undoes what a killed CRIU has left of its changes to [Socket.Borrowed]. It waits for no other step. s may be nil.
+func (s *Source) PutBackOptions() (failed error) {
+	if s == nil || s.sockets.Load() == nil {
+		return nil
+	}
+	for _, socket := range *s.sockets.Load() {
+		if socket.TCP() || socket.Family == unix.AF_UNIX {
+			if err := socket.putBack(); failed == nil && !Gone(err) {
+				failed = err
+			}
+		}
+	}
+	return failed
 }
 
 // Seized is called when CRIU holds all threads.

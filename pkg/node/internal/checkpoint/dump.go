@@ -37,6 +37,7 @@ import (
 type dump struct {
 	worker      *criu.Worker
 	workerStart uint64          // its start time
+	mounts      string          // its mount namespace
 	memory      *memcopy.Copier // nil: all memory is in the images
 	carry       *carry.Source
 	devices     devicePacker
@@ -109,7 +110,7 @@ func (s *Dumper) prepareDump(ctx context.Context, b *sandbox.Box) (_ *dump, err 
 	if err != nil {
 		return nil, err
 	}
-	d.workerStart = worker.StartTime
+	d.workerStart, d.mounts = worker.StartTime, mountNamespace(d.worker.Pid())
 	if err := unix.Setpriority(unix.PRIO_PROCESS, d.worker.Pid(), dumpNice); err != nil {
 		s.log.Debug("on a busy host the freeze takes longer", "err", err)
 	}
@@ -406,6 +407,7 @@ func (s *Dumper) EndDump(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("dump %s: %w", s.c.CTID, errors.Join(err, s.fence(ctx)))
 	}
+	s.sound = true
 	return nil
 }
 
@@ -419,7 +421,7 @@ func (s *Dumper) fence(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(fr.Freeze(context.WithoutCancel(ctx)), s.endRepair())
+	return errors.Join(fr.Freeze(context.WithoutCancel(ctx)), s.mend())
 }
 
 // Attaching to a stopped thread waits until the thread has changed from stopped to traced, which the v1 freezer does not let it do. So

@@ -44,7 +44,7 @@ type Dumper struct {
 	cpuUse int64         // before it was slowed down, in microseconds per period; 0: it was not
 	carry  *carry.Source // nil: not armed
 	growth *growth       // nil: it is not frozen for a dump
-	sound  bool          // none of its sockets is in repair mode
+	sound  bool          // it has nothing left of a CRIU
 }
 
 // Dumper does nothing yet.
@@ -223,26 +223,6 @@ func (s *Dumper) thawTasks(fr cgroup.Freezer, m cgroups.Manager) error {
 	return errors.Join(fr.Recall(tids), calls.Thaw(fr.Thaw))
 }
 
-// endRepair heals the sockets that a killed dump left unable to send.
-func (s *Dumper) endRepair() error {
-	if s.sound {
-		return nil
-	}
-	m, err := s.boxes.Cgroups().Manager(s.c)
-	if err != nil {
-		return err
-	}
-	all, err := cgroup.Pids(m)
-	if err != nil {
-		return err
-	}
-	n, err := criu.EndTCPRepair(all)
-	if s.sound = err == nil; n > 0 {
-		s.log.Info("took sockets out of repair mode", "sockets", n)
-	}
-	return err
-}
-
 // ReadMemory opens the memory of the frozen processes.
 func (s *Dumper) ReadMemory() (func(id, first uint64, buf []byte) error, error) {
 	m, err := s.boxes.Cgroups().Manager(s.c)
@@ -281,7 +261,7 @@ func (s *Dumper) Thaw(ctx context.Context) error {
 		s.Abandon()
 		return errors.Join(errs...)
 	}
-	errs = append(errs, s.endRepair())
+	errs = append(errs, s.mend())
 	if err := s.carry.Abort(); err != nil { // that must not keep it frozen
 		s.log.Error("some state was lost in the aborted dump", "err", err)
 	}

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"context"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -21,7 +22,7 @@ import (
 
 // Times from the decision to end a dump.
 const (
-	killOutside  = time.Second     // CRIU is killed if it is in no process
+	killOutside  = time.Second     // CRIU is killed if it is in no process, terminal or mount namespace
 	killInParked = 4 * time.Second // also if it is in one, and injects no call: the parasite then returns the process to its program
 	killAnyway   = 5 * time.Second
 )
@@ -80,10 +81,13 @@ func (d *dump) stopCRIU() bool {
 	return true
 }
 
-// harms tells whether the death of the stopped CRIU would harm a process. strictly: a parasite counts, whose memory would stay behind.
+// harms tells whether the death of the stopped CRIU would harm a process. strictly: what would stay behind counts too. That is a
+// parasite's memory, a temporary mount in the guest's namespace, and a terminal that is empty and has CRIU's settings.
 func (d *dump) harms(strictly bool) bool {
-	if maps, _ := proc.Read(d.worker.Pid(), "maps"); strictly && strings.Contains(maps, "CRIUMFD") {
-		return true
+	if pid := d.worker.Pid(); strictly {
+		if maps, _ := proc.Read(pid, "maps"); strings.Contains(maps, "CRIUMFD") || mountNamespace(pid) != d.mounts || inTerminal(pid) {
+			return true
+		}
 	}
 	var call int
 	line, _ := proc.Read(d.worker.Pid(), "syscall")
@@ -94,6 +98,24 @@ func (d *dump) harms(strictly bool) bool {
 		status, _ := proc.Read(tid, "status")
 		return injected(status)
 	}), true)
+}
+
+func mountNamespace(pid int) string {
+	id, _ := os.Readlink(fmt.Sprintf("/proc/%d/ns/mnt", pid)) // it has ended
+	return id
+}
+
+// inTerminal tells whether CRIU has the slave that it opens to read a terminal. That comes from TIOCGPTPEER, and so lacks the O_LARGEFILE of an
+// ordinary opening. If one of the guest's own looks the same, the kill only comes later.
+func inTerminal(pid int) bool {
+	names, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid)) // it has ended
+	return slices.ContainsFunc(names, func(fd os.DirEntry) bool {
+		if link, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd.Name())); !strings.HasPrefix(link, "/dev/pts/") {
+			return false
+		}
+		info, _ := proc.Read(pid, "fdinfo/"+fd.Name())
+		return proc.Field(info, "flags") == fmt.Sprintf("0%o", unix.O_RDWR|unix.O_NONBLOCK)
+	})
 }
 
 // injected tells by a thread's status whether it may have CRIU's registers, and nobody but CRIU to give it back its own. For that time CRIU blocks

@@ -109,15 +109,16 @@ func (u *Options) defaultsOf(g *carry.Guest, k carry.Kind) (all []option, err er
 	return all, nil
 }
 
-// Frozen reads SO_PEEK_OFF, which CRIU changes while it dumps.
+// Frozen notes SO_PEEK_OFF, which CRIU changes while it dumps.
 func (u *Options) Frozen(g *carry.Guest) error {
 	u.peekOffsets = map[uint64][]byte{}
-	return g.EachSocket(func(s *carry.Socket) bool { return isUnix(s) || isUDP(s) }, func(s *carry.Socket, fd int) error {
-		if offset, err := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PEEK_OFF); err == nil && offset >= 0 {
-			u.peekOffsets[s.Inode] = native.AppendUint32(nil, uint32(offset))
+	all, err := g.Sockets()
+	for _, s := range all {
+		if (isUnix(s) || isUDP(s)) && s.Borrowed >= 0 {
+			u.peekOffsets[s.Inode] = native.AppendUint32(nil, uint32(s.Borrowed))
 		}
-		return nil
-	})
+	}
+	return err
 }
 
 // Save implements [carry.Saver].

@@ -1,0 +1,120 @@
+package bounds
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
+	"github.com/vzcluster/vzcluster/e2e/multiply"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+// eachSocket lends visit the sockets of the guest, with the option that CRIU changes for their kind.
+func eachSocket(t *testing.T, ct cluster.Container, visit func(name string, fd, option int)) {
+	pids, err := c.Processes("n1", ct.CTID)
+	harness.Check(t, err)
+	for _, text := range pids {
+		pid, _ := strconv.Atoi(text)
+		links, _ := filepath.Glob("/proc/" + text + "/fd/*")
+		for _, link := range links {
+			name, _ := os.Readlink(link) // it was closed
+			if !strings.HasPrefix(name, "socket:") {
+				continue
+			}
+			pidfd, err := unix.PidfdOpen(pid, 0)
+			harness.Check(t, err)
+			number, _ := strconv.Atoi(filepath.Base(link))
+			fd, err := unix.PidfdGetfd(pidfd, number, 0)
+			harness.Check(t, err)
+			if family, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN); family == unix.AF_UNIX {
+				visit(name, fd, unix.SO_PEEK_OFF)
+			} else {
+				visit(name, fd, unix.SO_REUSEADDR)
+			}
+			harness.Check(t, errors.Join(unix.Close(fd), unix.Close(pidfd)))
+		}
+	}
+}
+
+// suspendUntil begins a suspension in which the opening of a file hangs.
+func suspendUntil(t *testing.T, ctx context.Context, ct cluster.Container, file string) (stuck, <-chan harness.Result) {
+	reached := holdBeforeFreeze(t, ctx)
+	result := begin(ctx, "suspend", "guest")
+	goOn := reached()
+	s := stickFile(t, ct, file)
+	goOn()
+	s.await(t, ctx)
+	return s, result
+}
+
+// CRIU packs a tmpfs after it has dumped all processes, and is killed there.
+func TestKilledCRIULeavesNothingChanged(t *testing.T) {
+	ctx, ct := guest(t)
+	harness.Check(t, errors.Join(multiply.Make(ctx, c, "guest", "tcp_sockets", 20), multiply.Make(ctx, c, "guest", "unix_sockets", 10)))
+	c.Run(t, ctx, "exec", "guest", "--", "sh", "-ec", `mkdir /t /d /d/gone; mount -t tmpfs t /t; echo >/t/file
+		echo >/d/kept; ln /d/kept /d/lost; ln /d/kept /d/gone/lost; echo >/d/link_remap.1
+		setsid sleep 1000 </d/lost 3</d/gone/lost >/dev/null 2>&1 &
+		until [ -e /proc/$!/fd/3 ]; do usleep 1000; done; rm -r /d/lost /d/gone`)
+	n := 0
+	eachSocket(t, ct, func(_ string, fd, option int) {
+		if n++; n%3 > 0 {
+			harness.Check(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, option, 1))
+		}
+	})
+	state := func() map[string]string {
+		all := map[string]string{"files": c.Run(t, ctx, "exec", "guest", "--", "ls", "/d")}
+		eachSocket(t, ct, func(name string, fd, option int) {
+			value, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, option)
+			repair, _ := unix.GetsockoptInt(fd, unix.SOL_TCP, unix.TCP_REPAIR)
+			all[name] = fmt.Sprint(option, value, repair)
+		})
+		return all
+	}
+	before := state()
+	s, result := suspendUntil(t, ctx, ct, "/t/file")
+	eachSocket(t, ct, func(_ string, fd, option int) {
+		if option == unix.SO_PEEK_OFF { // as while CRIU reads a queue, where nothing can make it wait
+			harness.Check(t, unix.SetsockoptInt(fd, unix.SOL_SOCKET, option, 7))
+		}
+	})
+	c.Run(t, ctx, "cancel", "guest")
+	<-result
+	s.release()
+	if after := state(); len(before) < 30 || !maps.Equal(before, after) {
+		t.Errorf("before: %q\nafter: %q", before, after)
+	}
+	c.Run(t, ctx, "migrate", "guest", "--to", "n2")
+}
+
+// To read a tmpfs that has mounts below it, CRIU mounts it once more in the guest.
+func TestCRIUIsNotKilledAmongTheGuestsMounts(t *testing.T) {
+	ctx, ct := guest(t)
+	c.Run(t, ctx, "exec", "guest", "--", "sh", "-ec", "mkdir /t; mount -t tmpfs t /t; mkdir /t/below; mount -t tmpfs t /t/below")
+	pids, err := c.Processes("n1", ct.CTID)
+	harness.Check(t, err)
+	mounted := func() bool {
+		mounts, err := os.ReadFile("/proc/" + pids[0] + "/mountinfo")
+		harness.Check(t, err)
+		return strings.Contains(string(mounts), "/cr-tmpfs.")
+	}
+	s, result := suspendUntil(t, ctx, ct, "/t/")
+	stuck{waiting: mounted}.await(t, ctx)
+	aborted := begin(ctx, "cancel", "guest")
+	harness.Check(t, harness.Pause(ctx, 2*time.Second))
+	s.release()
+	<-aborted
+	<-result
+	if mounted() {
+		t.Error("CRIU's mount is left")
+	}
+}
