@@ -28,8 +28,9 @@ type StartChecker interface {
 
 // RoomKeeper is a [Keeper] that knows what the containers have reserved of the node's disk.
 type RoomKeeper interface {
-	Room() (fstree.Room, error)
-	// Usable is [cluster.HostNow.DiskUsable].
+	// Room is what has to stay free when about want bytes are written. With 0 it takes no time to measure.
+	Room(ctx context.Context, want uint64) (fstree.Room, error)
+	// Usable is [cluster.HostNow.DiskUsable], or 0.
 	Usable() (uint64, error)
 }
 

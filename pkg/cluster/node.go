@@ -106,6 +106,8 @@ type Template struct {
 	Created time.Time `json:"created"`
 	// Importer is the highest role that has imported it; empty if that was before [Format5]. No privileged container is made from an operator's.
 	Importer Role `json:"importer,omitempty"`
+	// FileBytes is what its files take when they are unpacked; 0 if it was imported before [Format6].
+	FileBytes uint64 `json:"file_bytes,omitempty"`
 }
 
 // Operation remembers how the mutation with a key ended.

@@ -7,17 +7,17 @@ type DiskMeter interface {
 
 // measureDisk updates what [cluster.HostNow] says of the disk. A report does not ask the disk itself, since that may hang.
 func (a *Agent) measureDisk() {
-	reported := func(bytes uint64, err error) uint64 {
-		if err != nil {
-			a.log.Debug("measure the disk", "err", err)
-			return 0
-		}
-		return max(bytes, 1)
-	}
-	if a.rt.diskMeter != nil {
-		a.diskFree.Store(reported(a.rt.diskMeter.DiskFree()))
-	}
 	if a.rt.room != nil {
-		a.usable.Store(reported(a.rt.room.Usable()))
+		usable, _ := a.rt.room.Usable() // the error is the one below
+		a.usable.Store(usable)
 	}
+	if a.rt.diskMeter == nil {
+		return
+	}
+	free, err := a.rt.diskMeter.DiskFree()
+	if free = max(free, 1); err != nil {
+		a.log.Debug("measure the disk", "err", err)
+		free = 0
+	}
+	a.diskFree.Store(free)
 }

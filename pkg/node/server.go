@@ -102,13 +102,14 @@ func (s *server) PutTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTempla
 	if in.size != header.Size {
 		return status.Errorf(codes.InvalidArgument, "%d bytes were announced, %d came", header.Size, in.size)
 	}
-	if err := s.tryTemplate(stream.Context(), in); err != nil {
+	files, err := s.tryTemplate(stream.Context(), in)
+	if err != nil {
 		return s.refuseTemplate(codes.InvalidArgument, "the template can't be unpacked", err)
 	}
 	if err := in.keep(header.Name); err != nil {
 		return status.Errorf(codes.Internal, "template: %v", err)
 	}
-	return stream.SendAndClose(&vzpb.PutTemplateResponse{Digest: in.digest(), Size: in.size})
+	return stream.SendAndClose(&vzpb.PutTemplateResponse{Digest: in.digest(), Size: in.size, FileBytes: files})
 }
 
 func (s *server) refuseTemplate(code codes.Code, what string, err error) error {
@@ -118,24 +119,28 @@ func (s *server) refuseTemplate(code codes.Code, what string, err error) error {
 	return status.Errorf(code, "%s: %v", what, err)
 }
 
-// tryTemplate unpacks the template once, for nothing: what a create would refuse is refused now.
-func (s *server) tryTemplate(ctx context.Context, in *incoming) error {
+// tryTemplate unpacks the template once, for nothing: what a create would refuse is refused now. It returns what the files take.
+func (s *server) tryTemplate(ctx context.Context, in *incoming) (uint64, error) {
 	select { // one at a time, since no container pays for its memory
 	case s.a.trial <- struct{}{}:
 		defer func() { <-s.a.trial }()
 	case <-ctx.Done():
-		return ctx.Err()
+		return 0, ctx.Err()
 	}
-	ctx, err := s.a.keepingRoom(ctx)
+	ctx, err := s.a.keepingRoom(ctx, MaxTemplate)
 	if err != nil {
-		return err
+		return 0, err
 	}
 	dir, err := os.MkdirTemp(s.a.templateDir(), ".incoming-")
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer fstree.RemoveAll(dir)
-	return unpack.File(ctx, in.f.Name(), dir, unpack.Options{MaxBytes: MaxTemplate, IDRange: cluster.IDRange, Omitted: &unpack.Omissions{}})
+	if err := unpack.File(ctx, in.f.Name(), dir, unpack.Options{MaxBytes: MaxTemplate, IDRange: cluster.IDRange, Omitted: &unpack.Omissions{}}); err != nil {
+		return 0, err
+	}
+	used, err := fstree.MeasureDir(ctx, dir)
+	return used.Bytes, err
 }
 
 // GetTemplate implements the Node service.

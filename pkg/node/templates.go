@@ -12,6 +12,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/zeebo/blake3"
+
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/identity"
@@ -19,7 +21,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/basis"
 	"github.com/vzcluster/vzcluster/pkg/node/unpack"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
-	"github.com/zeebo/blake3"
 )
 
 // MaxTemplate is how large a template may be, in bytes.
@@ -28,7 +29,10 @@ const MaxTemplate = 16 << 30
 var digestRE = regexp.MustCompile(`^[0-9a-f]{64}$`)
 
 // fetch is a template that is being brought here.
-type fetch struct{ peers []string }
+type fetch struct {
+	peers  []string
+	noRoom error // why it has failed, if no peer would do
+}
 
 func (a *Agent) templatePath(digest string) string {
 	return filepath.Join(a.templateDir(), digest+".tar")
@@ -67,7 +71,7 @@ func (a *Agent) wantTemplates(list []*vzpb.TemplateWant) {
 			f.peers = w.Peers
 			continue
 		}
-		f := &fetch{w.Peers}
+		f := &fetch{peers: w.Peers}
 		a.fetching[w.Digest] = f
 		a.tasks.Go(func() error {
 			a.fetchTemplate(w.Digest, w.Size, f)
@@ -91,6 +95,13 @@ func (a *Agent) fetchTemplate(digest string, size uint64, f *fetch) {
 		errs = append(errs, fmt.Errorf("%s: %w", peer, err))
 		if a.ctx.Err() != nil {
 			return
+		}
+		if errors.Is(err, fstree.ErrNoRoom) { // creations do not wait for that to change
+			a.mu.Lock()
+			f.noRoom = err
+			a.mu.Unlock()
+			a.reconcile()
+			break
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -153,17 +164,17 @@ type incoming struct {
 }
 
 // keepingRoom returns the context for what is written among the templates. That takes nothing that containers have reserved.
-func (a *Agent) keepingRoom(ctx context.Context) (context.Context, error) {
+func (a *Agent) keepingRoom(ctx context.Context, want uint64) (context.Context, error) {
 	if a.rt.room == nil {
 		return ctx, nil
 	}
-	room, err := a.rt.room.Room()
+	room, err := a.rt.room.Room(ctx, want)
 	return fstree.WithRooms(ctx, fstree.Rooms{"": room.For(a.templateDir())}), err
 }
 
 // newIncoming refuses a template of that size if it would not fit.
 func (a *Agent) newIncoming(size uint64) (*incoming, error) {
-	ctx, err := a.keepingRoom(a.ctx)
+	ctx, err := a.keepingRoom(a.ctx, size)
 	if err == nil {
 		err = fstree.NewMeter(ctx, a.templateDir()).Take(size, 1)
 	}
@@ -233,7 +244,7 @@ func (a *Agent) addTemplate(ctx context.Context, at migrate.Attempt, l *basis.Li
 	if !here {
 		return nil
 	}
-	ctx, err := a.keepingRoom(ctx)
+	ctx, err := a.keepingRoom(ctx, 0)
 	if err != nil {
 		return err
 	}

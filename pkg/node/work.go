@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/vzcluster/vzcluster/internal/diag"
+	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -101,7 +103,14 @@ func (a *Agent) nextAttach(c cluster.Container) *action {
 
 // nextCreate makes a container that was placed here, once its template has arrived.
 func (a *Agent) nextCreate(c cluster.Container) *action {
-	if c.State != cluster.ContainerCreating || a.failed(c.CTID, orderSpec, c.SpecGen) || a.templates[c.Digest] == nil {
+	if c.State != cluster.ContainerCreating || a.failed(c.CTID, orderSpec, c.SpecGen) {
+		return nil
+	}
+	if a.templates[c.Digest] == nil {
+		if f := a.fetching[c.Digest]; f != nil && f.noRoom != nil {
+			err := fmt.Errorf("fetch its template: %w", f.noRoom)
+			return &action{"create", orderSpec, c.SpecGen, func(context.Context) error { return err }}
+		}
 		return nil
 	}
 	tar := a.templatePath(c.Digest)
@@ -215,6 +224,8 @@ func (a *Agent) work(ctid string, act *action, j *job) {
 		code := diag.Of(err).Code
 		if act.what == "apply" {
 			code = cluster.CodeChangeFailed
+		} else if errors.Is(err, fstree.ErrNoRoom) {
+			code = cluster.CodeNoRoom
 		}
 		a.failures[ctid] = failure{act.kind, act.gen, fmt.Sprintf("%s: %v", act.what, err), code}
 	case err == nil && f.kind == act.kind:

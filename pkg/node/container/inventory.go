@@ -88,6 +88,8 @@ func (k records) Halt(_ context.Context, c cluster.Container) error {
 }
 
 // Room is what the agent has to leave on the disk when it stores and unpacks templates.
-func (k records) Room() (fstree.Room, error) { return k.r.copies.Room("") }
+func (k records) Room(ctx context.Context, want uint64) (fstree.Room, error) {
+	return k.r.copies.Room(ctx, "", want)
+}
 
 func (k records) Usable() (uint64, error) { return k.r.copies.Usable() }

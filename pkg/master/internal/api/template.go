@@ -56,10 +56,11 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 	if err != nil {
 		return err
 	}
-	digest, err := s.relayTemplate(ctx, node, h, stream)
+	kept, err := s.relayTemplate(ctx, node, h, stream)
 	if err != nil {
 		return err
 	}
+	digest := kept.Digest
 	hash := requestHash(h) + digest
 	st, name, _, err := s.mutateHash(ctx, s.store.Update, "ImportTemplate", h.OpKey, hash, func(tx *store.Tx, now time.Time) (string, error) {
 		old, ok := tx.Templates().Get(h.Name)
@@ -75,7 +76,11 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		case !ok && tx.State().Templates().Len() >= maxTemplates:
 			return "", rpcerr.Refuse("the cluster has %d templates, which is the limit; remove one with 'template remove'", maxTemplates)
 		case !ok:
-			tx.Templates().Put(cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now, Importer: role})
+			t := cluster.Template{Name: h.Name, Digest: digest, Size: h.Size, Created: now, Importer: role}
+			if tx.State().FormatInForce() >= cluster.Format6 {
+				t.FileBytes = kept.FileBytes
+			}
+			tx.Templates().Put(t)
 		case role == cluster.RoleAdmin:
 			old.Importer = role
 			tx.Templates().Put(old)
@@ -123,17 +128,17 @@ func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 	return best, nil
 }
 
-// relayTemplate sends the content on to a node and returns the digest that both sides found.
-func (s *Server) relayTemplate(ctx context.Context, n cluster.Node, h *vzpb.ImportTemplateRequest_Header, in grpc.ClientStreamingServer[vzpb.ImportTemplateRequest, vzpb.TemplateResponse]) (string, error) {
+// relayTemplate sends the content on to a node and returns its answer, whose digest both sides have found.
+func (s *Server) relayTemplate(ctx context.Context, n cluster.Node, h *vzpb.ImportTemplateRequest_Header, in grpc.ClientStreamingServer[vzpb.ImportTemplateRequest, vzpb.TemplateResponse]) (*vzpb.PutTemplateResponse, error) {
 	conn, err := s.peers.Conns.Get(peers.NodeAt(n))
 	if err != nil {
-		return "", unreachable(n, err)
+		return nil, unreachable(n, err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, err := vzpb.NewNodeClient(conn).PutTemplate(ctx)
 	if err != nil {
-		return "", unreachable(n, err)
+		return nil, unreachable(n, err)
 	}
 	// A node that refuses has closed its side: what it says comes with CloseAndRecv, a failed Send says nothing.
 	answer := func() error {
@@ -143,7 +148,7 @@ func (s *Server) relayTemplate(ctx context.Context, n cluster.Node, h *vzpb.Impo
 		return status.Errorf(codes.Internal, "node %s stopped taking the template without a reason", n.Name)
 	}
 	if err := out.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: h}}); err != nil {
-		return "", answer()
+		return nil, answer()
 	}
 	sum, size := blake3.New(), uint64(0)
 	err = drain(in.Recv, rpcerr.ToStatus, func(part *vzpb.ImportTemplateRequest) error {
@@ -158,19 +163,19 @@ func (s *Server) relayTemplate(ctx context.Context, n cluster.Node, h *vzpb.Impo
 		return nil
 	})
 	if err != nil {
-		return "", err
+		return nil, err
 	}
 	if size != h.Size {
-		return "", rpcerr.Invalid("template", h.Name, fmt.Sprintf("%d bytes instead of the %d in its header", size, h.Size), "import it again")
+		return nil, rpcerr.Invalid("template", h.Name, fmt.Sprintf("%d bytes instead of the %d in its header", size, h.Size), "import it again")
 	}
 	got, err := out.CloseAndRecv()
 	if err != nil {
-		return "", unreachable(n, err)
+		return nil, unreachable(n, err)
 	}
 	if digest := hex.EncodeToString(sum.Sum(nil)); got.Digest != digest || got.Size != size {
-		return "", status.Errorf(codes.DataLoss, "node %s stored other content (%.12s) than was sent (%.12s); import it again", n.Name, got.Digest, digest)
+		return nil, status.Errorf(codes.DataLoss, "node %s stored other content (%.12s) than was sent (%.12s); import it again", n.Name, got.Digest, digest)
 	}
-	return got.Digest, nil
+	return got, nil
 }
 
 // unreachable turns the failure of a call to a node into what the client gets: the node's own answer, or that there was none.

@@ -1,6 +1,7 @@
 package placement
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/vzcluster/vzcluster/internal/diag"
@@ -28,7 +29,7 @@ type unpacking struct {
 func (tx *Txn) unpackingOf(r Request) unpacking {
 	u, spec := unpacking{files: max(r.FileBytes, 1)}, r.Container.Spec
 	if t, ok := tx.State().Templates().Get(spec.Template); ok && r.Container.Task.Kind == "" {
-		u = unpacking{t.Size, t}
+		u = unpacking{cmp.Or(t.FileBytes, t.Size), t}
 	}
 	if spec.Storage != "" {
 		u.files = r.FileBytes // of its volumes

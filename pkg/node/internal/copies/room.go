@@ -1,11 +1,9 @@
 package copies
 
 import (
+	"cmp"
 	"context"
 	"math"
-	"os"
-	"path/filepath"
-	"sync"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -16,44 +14,17 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 )
 
-// owed is what a container has reserved of the node's disk, and does not use yet.
-type owed struct {
-	of     uint64 // the whole reservation
-	bytes  uint64
-	inodes uint64 // of its --diskinodes
-	loose  uint64 // the part of bytes for which it needs inodes of the disk, and has named no number
-}
-
-// ample is so much spare room that the ledger need not be exact.
-const ample = 32 << 30
-
-// ledger remembers that by CTID, so that many creations do not each look at all containers.
-type ledger struct {
-	mu   sync.Mutex
-	at   time.Time
-	owed map[string]owed
-	free uint64 // on the disk then
-}
-
-func (l *ledger) renew(s *Store, st unix.Statfs_t) {
-	l.owed, l.at, l.free = s.survey(), time.Now(), st.Bfree*uint64(st.Bsize)
-}
-
-func (s *Store) statDisk() (st unix.Statfs_t, _ error) {
-	if err := unix.Statfs(s.PrivateDir(), &st); err != nil {
-		return st, &os.PathError{Op: "statfs", Path: s.PrivateDir(), Err: err}
-	}
-	return st, nil
-}
-
 // share is the part of a reservation that counts, where more may be reserved than the disk has.
 func (s *Store) share(st unix.Statfs_t) (share, size float64) {
 	size = float64(max(1, st.Blocks*uint64(st.Bsize)))
 	return size / max(size, float64(s.cfg.Capacity.DiskBytes)), size
 }
 
-// Usable returns the sum of reservations at which [Store.Room] leaves nothing for unpacking. Unlike that room, it does not change when
-// containers come and go, so the masters can tell from it what is left after each of many placements.
+// ample is so much spare room that no account need be exact.
+const ample = 32 << 30
+
+// Usable returns the sum of reservations at which [Store.Room] leaves nothing for unpacking, or 0 while that is not known. Unlike that room it
+// does not change when containers come, write and go, so an old figure serves, and the masters can tell what is left after each placement.
 func (s *Store) Usable() (uint64, error) {
 	st, err := s.statDisk()
 	if err != nil {
@@ -63,45 +34,58 @@ func (s *Store) Usable() (uint64, error) {
 	l := &s.ledger
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	sum := func() (reserved, spare float64) {
-		spare = (float64(l.free) - fstree.LeastBytes) / share
-		for _, o := range l.owed {
-			reserved, spare = reserved+float64(o.of), spare-float64(o.bytes)
-		}
-		return reserved, spare
+	var reserved float64
+	spare := (float64(l.exact.free) - fstree.LeastBytes) / share
+	for _, o := range l.exact.owed {
+		reserved, spare = reserved+float64(o.of), spare-float64(o.bytes)
 	}
-	// The containers are looked at again when that can matter: the less is spare, the sooner.
-	const least, stale = 4 << 20, 10 * time.Second
-	_, spare := sum()
-	changed := math.Abs(float64(st.Bfree*uint64(st.Bsize)) - float64(l.free))
-	if changed > max(least, spare/16) || spare < ample && time.Since(l.at) > stale {
-		l.renew(s, st)
+	// It is measured again when that can matter: the less is spare, the sooner. Like other walks, this takes little of a CPU.
+	const least, rest = 4 << 20, 100
+	freed := float64(st.Bfree*uint64(st.Bsize)) - float64(l.exact.free)
+	if (math.Abs(freed) > max(least, spare/16) || spare < ample && time.Since(l.exact.at) > time.Minute) && l.exact.rested(rest) {
+		s.walk()
 	}
-	reserved, spare := sum()
-	return uint64(max(0, reserved+spare)), nil
+	if l.exact.at.IsZero() {
+		return 0, nil
+	}
+	return uint64(max(1, reserved+spare+max(0, freed)/share)), nil // in doubt the node decides
 }
 
 // Room says what unpacking has to leave on the node's disk: what the containers other than except have reserved and do not use yet, and
-// [fstree.LeastBytes]. Where more may be reserved than the disk has, the reservations count in that proportion.
-func (s *Store) Room(except string) (fstree.Room, error) {
-	st, err := s.statDisk()
-	if err != nil {
-		return fstree.Room{}, err
+// [fstree.LeastBytes]. Where more may be reserved than the disk has, the reservations count in that proportion. If that leaves less than
+// want bytes, the volumes without a quota are measured first.
+func (s *Store) Room(ctx context.Context, except string, want uint64) (fstree.Room, error) {
+	const fresh, rest, patience = time.Second, 3, 20 * time.Second
+	l := &s.ledger
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for walked := false; ; walked = true {
+		st, err := s.statDisk()
+		if err != nil {
+			return fstree.Room{}, err
+		}
+		free := st.Bavail * uint64(st.Bsize)
+		if time.Since(l.quick.at) > fresh || free < s.roomOn(st, except).Bytes+ample {
+			s.glance()
+		}
+		room := s.roomOn(st, except)
+		if walked || want == 0 || free >= room.Bytes+want || !l.quick.guessed || !l.exact.rested(rest) {
+			return room, nil
+		}
+		done := s.walk()
+		l.mu.Unlock()
+		select {
+		case <-done:
+		case <-ctx.Done():
+		case <-time.After(patience):
+		}
+		l.mu.Lock()
 	}
-	const fresh = time.Second
-	s.ledger.mu.Lock()
-	defer s.ledger.mu.Unlock()
-	room := s.roomOn(st, except)
-	if time.Since(s.ledger.at) > fresh || st.Bavail*uint64(st.Bsize) < room.Bytes+ample {
-		s.ledger.renew(s, st)
-		room = s.roomOn(st, except)
-	}
-	return room, nil
 }
 
 func (s *Store) roomOn(st unix.Statfs_t, except string) fstree.Room {
 	var bytes, inodes, loose float64
-	for ctid, o := range s.ledger.owed {
+	for ctid, o := range s.ledger.quick.owed {
 		if ctid != except {
 			bytes, inodes, loose = bytes+float64(o.bytes), inodes+float64(o.inodes), loose+float64(o.loose)
 		}
@@ -119,56 +103,18 @@ func (s *Store) withOwn(room fstree.Room, st unix.Statfs_t, ctid string) fstree.
 	s.ledger.mu.Lock()
 	defer s.ledger.mu.Unlock()
 	free := st.Bavail * uint64(st.Bsize)
-	room.Bytes = max(fstree.LeastBytes, min(room.Bytes, free-min(free, s.ledger.owed[ctid].bytes)))
+	room.Bytes = max(fstree.LeastBytes, min(room.Bytes, free-min(free, s.ledger.quick.owed[ctid].bytes)))
+	room.Inodes = fstree.LeastInodes // only its --diskinodes bound those
 	return room
-}
-
-// survey looks at the live copies, and at those that are being made.
-func (s *Store) survey() map[string]owed {
-	all := map[string]owed{}
-	stages, _ := filepath.Glob(filepath.Join(s.StagingBase(), "*")) // first, since they become live ones
-	for _, stage := range stages {
-		if rec, err := ReadRecord(StageRecord(stage)); err == nil {
-			all[rec.CTID] = s.owedTo(rec, s.Staged(rec.Spec, stage))
-		}
-	}
-	roots, _ := os.ReadDir(s.PrivateDir()) // a disk that cannot be read cannot be written either
-	for _, root := range roots {
-		if rec, ok, _ := s.Held(root.Name()); ok {
-			rec.Spec.CTID = rec.CTID
-			all[rec.CTID] = s.owedTo(rec, s.Volumes(rec.Spec))
-		}
-	}
-	return all
-}
-
-func (s *Store) owedTo(rec Record, volumes []storage.Volume) (o owed) {
-	for _, v := range volumes {
-		if v.Shared() {
-			continue
-		}
-		used, counted := v.Allocated()
-		if v.IsRoot() && used.Inodes == 0 && !v.IsImage() {
-			bytes, inodes := s.Walked(rec.CTID)
-			if used.Inodes = inodes; !counted {
-				used.Bytes = bytes
-			}
-		}
-		bytes := v.Bytes - min(v.Bytes, used.Bytes)
-		o.of += v.Bytes
-		if o.bytes += bytes; v.Layout != cluster.LayoutImage {
-			o.loose, o.inodes = o.loose+bytes, o.inodes+v.Disk.Inodes-min(v.Disk.Inodes, used.Inodes)
-		}
-	}
-	return o
 }
 
 // Filling returns the context in which files are unpacked for a container. dirs has the volume that each directory is for, and under "" that of all others.
 func (s *Store) Filling(ctx context.Context, c cluster.Container, dirs map[string]storage.Volume) (context.Context, error) {
-	local, err := s.Room(c.CTID)
-	var st unix.Statfs_t
-	if _, exists, _ := s.Held(c.CTID); exists && unix.Statfs(s.PrivateDir(), &st) == nil {
-		local = s.withOwn(local, st, c.CTID)
+	local, err := s.Room(ctx, c.CTID, c.Spec.LocalBytes(cmp.Or(c.Spec.Limits().DiskBytes, ample)))
+	if _, exists, _ := s.Held(c.CTID); exists {
+		if st, err := s.statDisk(); err == nil {
+			local = s.withOwn(local, st, c.CTID)
+		}
 	}
 	rooms := fstree.Rooms{}
 	for dir, v := range dirs {

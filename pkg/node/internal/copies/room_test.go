@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 )
 
 func TestRoomOfReservations(t *testing.T) {
@@ -29,13 +30,12 @@ func TestRoomOfReservations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		s.Walked = func(string) (uint64, uint64) { return 5 * gib, 1 }
 		ct := cluster.Container{CTID: "101", Spec: cluster.Spec{Resources: cluster.Resources{DiskBytes: 25 * gib},
 			Volumes: []cluster.Volume{{Name: "image", Bytes: 10 * gib, Layout: cluster.LayoutImage}, {Name: "far", Bytes: 50 * gib, Storage: "nfs"}}}}
 		if err := s.Stage(RecordOf(ct), s.StageDir(ct.CTID, CreateAttempt)); err != nil {
 			t.Fatal(err)
 		}
-		s.ledger.owed = s.survey()
+		s.ledger.quick = s.survey(func(string) storage.Usage { return storage.Usage{Bytes: 5 * gib, Inodes: 1} })
 		if got := s.roomOn(disk, c.except); got.Bytes != c.bytes+least || got.Inodes != c.inodes+1024 {
 			t.Errorf("%s: %+v", name, got)
 		}
@@ -45,7 +45,7 @@ func TestRoomOfReservations(t *testing.T) {
 func TestRollbackMayUseItsOwnReservation(t *testing.T) {
 	const gib = 1 << 30
 	s := &Store{}
-	s.ledger.owed = map[string]owed{"101": {bytes: 2 * gib}}
+	s.ledger.quick.owed = map[string]owed{"101": {bytes: 2 * gib}}
 	for free, want := range map[uint64]uint64{20: 10 * gib, 10: 8 * gib, 1: fstree.LeastBytes} {
 		if got := s.withOwn(fstree.Room{Bytes: 10 * gib}, unix.Statfs_t{Bsize: gib, Bavail: free}, "101"); got.Bytes != want {
 			t.Errorf("with %d GiB free it must leave %d bytes, want %d", free, got.Bytes, want)

@@ -23,8 +23,8 @@ type Store struct {
 	Storage *storage.Store
 	// MakeWay is called before a container arrives, for what is left of an earlier copy whose root is missing.
 	MakeWay func(ctid string) error
-	// Walked returns what the files of a root took when they were last counted; 0 if they never were.
-	Walked func(ctid string) (bytes, inodes uint64)
+	// Walking is the context in which volumes are measured.
+	Walking context.Context
 
 	ledger   ledger
 	cfg      hostconfig.Config
@@ -38,7 +38,7 @@ type Store struct {
 // Open makes the store's directories. No user of the host but root may enter them: a guest's files have its modes, and may be set-uid.
 func Open(cfg hostconfig.Config) (s *Store, err error) {
 	s = &Store{cfg: cfg, log: cfg.Log, MakeWay: func(string) error { return nil }}
-	s.Walked = func(string) (bytes, inodes uint64) { return 0, 0 }
+	s.Walking = context.Background()
 	if err := s.MakeDirs(); err != nil {
 		return nil, err
 	}

@@ -77,12 +77,6 @@ func (d *diskMeter) usage(ctid, root string, stopped bool, cpu uint64) diskFigur
 	return f
 }
 
-func (d *diskMeter) last(ctid string) (bytes, inodes uint64) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.m[ctid].bytes, d.m[ctid].inodes
-}
-
 // pausing is the context of a walk, which asks it after each entry.
 type pausing struct {
 	context.Context

@@ -2,6 +2,7 @@
 package usage
 
 import (
+	"context"
 	"sync"
 	"time"
 
@@ -30,7 +31,7 @@ type Meters struct {
 // New has the counters of a container booked whenever it ends.
 func New(copies *copies.Store, boxes *sandbox.Host, net *hostnet.Links, consoles *console.Client) *Meters {
 	ms := &Meters{copies: copies, boxes: boxes, net: net, consoles: consoles}
-	boxes.Ending, copies.Walked = ms.lastReading, ms.disk.last
+	boxes.Ending, copies.Walking = ms.lastReading, pausing{context.Background(), &ms.disk}
 	return ms
 }
 
