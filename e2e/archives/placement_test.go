@@ -19,7 +19,7 @@ func TestPlacementKnowsTheRoomForUnpacking(t *testing.T) {
 			r.want(t, `disk is full.*reserved.*"code": *"no-room".*exit 4`, "vzctl-cluster "+command+" "+flags+" -j 2>&1 || echo exit $?")
 		}
 	}
-	r.want(t, `^1\s*$`, "vzctl-cluster list -a -j | jq length")
+	r.want(t, `\n1\s*$`, "vzctl-cluster list -a -j | jq length")
 	r.want(t, ``, "vzctl-cluster set big --diskspace 640M")
 	r.want(t, `1 of 2 would fit`, "vzctl-cluster "+commands[0]+" --count 2 --dry-run 2>&1 || true")
 	r.want(t, ``, "vzctl-cluster "+commands[0]+" --dry-run; vzctl-cluster "+commands[0])
