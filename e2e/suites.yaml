@@ -502,7 +502,7 @@ suites:
     minutes: 6.5
     load: waits
     packages: [./e2e/switching]
-    tests: [TestGuestOfLXCSeesTheSame, TestGuestOfIncusSeesTheSame, TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
+    tests: [TestGuestOfLXCSeesTheSame, TestGuestWithCommandsForItsRoutesSeesTheSame, TestGuestOfIncusSeesTheSame, TestImportDatabaseOverSSH, TestImportFromRealIncus, TestImportPrivilegedOverSSH, TestImportLosesItsLastAnswer, TestImportOverSilentConnection]
     needs: [lab, lxc, incus, debian-12-systemd, debian-postgres]
     guards: [internal/frontend/importer, internal/frontend/foreign, internal/frontend/openvz, cmd/vzctl-cluster/internal/origin, docs/switching.md, scripts/incus.sh]
 

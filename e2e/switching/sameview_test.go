@@ -56,3 +56,31 @@ func TestGuestOfIncusSeesTheSame(t *testing.T) {
 	}
 	staysTheSame(t, steps, `old 'exported shop none'`)
 }
+
+// ifup ends at the first command that fails, and the node adds a default route before the guest does.
+func TestGuestWithCommandsForItsRoutesSeesTheSame(t *testing.T) {
+	oldHost(t, "lxc")
+	const (
+		view   = `'ip route | grep via | cut -d " " -f 1-5'`
+		routes = `^default via 10.77.0.7 dev eth0\n192.168.50.0/24 via 10.77.0.8 dev eth0$`
+	)
+	play(t, []step{
+		{`old 'mkct shop busybox 58 && sed -i /ipv4.gateway/d /vz/old/lxc/shop/config && lxc-start -d -n shop'`, 0, `^$`},
+		{`old 'lxc-attach -n shop sh && lxc-stop -k -n shop && lxc-start -d -n shop' <<SCRIPT
+mkdir -p /var/run /etc/network/if-pre-up.d /etc/network/if-up.d
+echo 'ifup -f -a' >>/etc/init.d/rcS
+cat >/etc/network/interfaces <<END
+auto eth0
+iface eth0 inet manual
+	post-up ip route add default via 10.77.0.7
+	post-up ip route add 192.168.50.0/24 via 10.77.0.8
+END
+SCRIPT`, 0, `^$`},
+		{`... echo ` + view + ` | old 'lxc-attach -n shop sh'`, 0, routes},
+		{from + `shop`, 0, `shop.* is running`},
+		{`... vzctl exec shop ` + view, 0, routes},
+		{destroyShop + ` && old 'tar c --numeric-owner -C /vz/old/lxc shop' >shop.tar && vzctl-cluster import shop.tar`, 0, `shop.* is running`},
+		{`... vzctl exec shop ` + view, 0, routes},
+		{destroyShop, 0, `gone`},
+	})
+}
