@@ -181,6 +181,9 @@ func TestVzctlCluster(t *testing.T) {
 		{`echo x | vzctl-cluster file push - 201:/etc/shadow.new --mode 600 --owner nobody && echo y | vzctl-cluster file push - 201:/etc/shadow.new`, 0, `^$`},
 		{`vzctl-cluster exec 201 stat -c %a:%U /etc/shadow.new && vzctl-cluster file pull 201:/etc/shadow.new -`, 0, `^600:nobody\ny$`},
 		{`vzctl-cluster file pull 201:/nothing back || cmp back 'a $b'`, 0, `NOT_FOUND`},
+		{`mkdir ns && echo outer >ns/f && { unshare -m --propagation private sh -c 'mount -t tmpfs x ns && touch ns/f && ln -s f ns/l && exec sleep 60' & }
+			until test -L /proc/$!/cwd/ns/l; do sleep 0.1; done
+			vzctl-cluster file pull 201:/etc/shadow.new /proc/$!/cwd/ns/l; cat ns/f /proc/$!/cwd/ns/f; vzctl-cluster file pull 201:/etc/shadow.new /proc/$!/cwd/ns/f; kill $!; cat ns/f`, 0, `^outer\ny\nouter$`},
 		{`vzctl-cluster file pull 201:/etc .`, 4, `-r`},
 		{`mkdir -p site/sub && echo z >site/sub/z && ln -s sub/z site/link && vzctl-cluster file push -r site 201:/srv`, 0, `^$`},
 		{`vzctl-cluster file pull -r 201:/srv/site copy && diff -r --no-dereference site copy/site`, 0, `^$`},

@@ -170,16 +170,15 @@ func (c *fileCopy) pull(ctx context.Context) error {
 	if c.recursive {
 		return c.pullDir(ctx, to)
 	}
-	if target, err := filepath.EvalSymlinks(to); err == nil {
-		to = target
-	}
+	to = followed(to)
 	mode := os.FileMode(0o600) // it may be a secret
 	if st, err := os.Stat(to); err == nil && !st.Mode().IsRegular() {
 		return cli.Errorf(cli.Usage, "%s is not a regular file; give - to write to standard output", to)
 	} else if err == nil {
 		mode = st.Mode().Perm()
 	}
-	f, err := os.CreateTemp(filepath.Dir(to), ".pull-")
+	dir, _ := filepath.Split(to)
+	f, err := os.CreateTemp(dir+".", ".pull-")
 	if err != nil {
 		return cli.Errorf(cli.Usage, "%v", err)
 	}
@@ -192,6 +191,21 @@ func (c *fileCopy) pull(ctx context.Context) error {
 		return err
 	}
 	return os.Rename(f.Name(), to)
+}
+
+// followed returns the file that a symbolic link leads to. Links to directories are left to the kernel: the text of /proc/PID/root names ours.
+func followed(name string) string {
+	for range 40 { // as the kernel
+		target, err := os.Readlink(name)
+		if _, dangling := os.Stat(name); err != nil || dangling != nil {
+			break
+		}
+		if dir, _ := filepath.Split(name); !filepath.IsAbs(target) {
+			target = dir + target
+		}
+		name = target
+	}
+	return name
 }
 
 func (c *fileCopy) pullDir(ctx context.Context, to string) error {
