@@ -19,6 +19,9 @@ const (
 	maxGuestNotes = 100 // of one interface
 )
 
+// optOut is the file by which a guest keeps the node from changing its network managers.
+const optOut = "etc/vzcluster-own-network"
+
 var (
 	// managerRE matches the files of network managers, and scriptRE those that may run ip during the boot.
 	managerRE = regexp.MustCompile(`^etc/(hostname|network/interfaces(\.d/[^/]+)?|netplan/[^/]+\.yaml|systemd/network/[^/]+\.network(\.d/[^/]+\.conf)?|` +
@@ -27,7 +30,7 @@ var (
 	// includeRE matches further files that ifupdown may be told to read.
 	includeRE = regexp.MustCompile(`^etc/network/[^/]+(/[^/]+)?$`)
 	// markRE matches the files of which it only matters that they exist.
-	markRE = regexp.MustCompile(`^((usr/)?(s?bin/(ifup|netplan)|lib/systemd/systemd)|etc/init\.d/hostname(\.sh)?|etc/(.*/)?\.pve-ignore\.[^/]+|` +
+	markRE = regexp.MustCompile(`^((usr/)?(s?bin/(ifup|netplan)|lib/systemd/systemd)|etc/init\.d/hostname(\.sh)?|` + optOut + `|etc/(.*/)?\.pve-ignore\.[^/]+|` +
 		`etc/(systemd/system/[^/]+\.wants|runlevels/[^/]+)/(systemd-networkd|[Nn]etwork[Mm]anager)(\.service)?)$`)
 )
 
@@ -91,7 +94,8 @@ func matches(pattern, name string) bool {
 func (g *Guest) has(patterns ...string) bool { return g.glob(patterns...) != nil }
 
 // ObserveGuest takes over what the guest has set up by itself and the node would replace, or lists it. Call it after [Container.Observe].
-func (c *Container) ObserveGuest(g *Guest) {
+// given are addresses that the caller gives the container: the node will configure the interface on which the guest has one of them.
+func (c *Container) ObserveGuest(g *Guest, given ...string) {
 	if g.unread != "" {
 		c.Note(Setting{Parameter: "file", Value: "/" + g.unread}, "it is a link, too large or one of too many, so the addresses and routes in it are not imported")
 	}
@@ -105,10 +109,27 @@ func (c *Container) ObserveGuest(g *Guest) {
 	for i := range min(len(c.NICs), cluster.MaxInterfaces) { // more are refused
 		n := &c.NICs[i]
 		facts := g.facts(n, c.Format == Proxmox)
+		if g.has(optOut) {
+			c.leaveAlone(n, facts)
+			continue
+		}
 		c.adoptRunning(n, facts, scripted)
-		c.adopt(n, facts)
+		c.adopt(n, facts, given)
 	}
 	c.noteDefaults(scripted)
+}
+
+// leaveAlone is for an interface of a guest that has opted out: it would fail at adding what the node has added.
+func (c *Container) leaveAlone(n *NIC, facts []fact) {
+	for _, f := range facts {
+		if f.kind == factAddress {
+			n.OwnAddresses = append(n.OwnAddresses, f.Value)
+		}
+	}
+	if len(cluster.StaticAddresses(n.Addresses)) > 0 {
+		c.Note(n.Setting, "the node adds its addresses and a gateway, and with /%s it leaves the guest's files alone. "+
+			"ifupdown fails if they have the same; then remove that file, or give --ipdel all --gateway inherit", optOut)
+	}
 }
 
 // guestName takes the name that the guest gives itself during its boot.
@@ -132,18 +153,23 @@ func (c *Container) guestName(g *Guest) {
 }
 
 // adopt takes the facts about an interface that the node can provide, since it hides the guest's own configuration of one with fixed addresses.
-func (c *Container) adopt(n *NIC, facts []fact) {
+func (c *Container) adopt(n *NIC, facts []fact, given []string) {
 	if len(facts) > maxGuestNotes {
 		c.Note(facts[maxGuestNotes].Setting, "it and what follows for %s are beyond %d settings, and are not imported", n.Name, maxGuestNotes)
 		facts = facts[:maxGuestNotes]
 	}
 	n.leases = slices.ContainsFunc(facts, func(f fact) bool { return f.kind == factLease })
-	stays := n.staysWithGuest(facts)
+	stays := n.staysWithGuest(facts) && !slices.ContainsFunc(facts, func(f fact) bool {
+		return f.kind == factAddress && slices.ContainsFunc(cluster.StaticAddresses(given), func(a string) bool { return cluster.AddrOf(a) == cluster.AddrOf(f.Value) })
+	})
 	ownServers, ownSearch := c.Spec.Net.Nameserver == nil, c.Spec.Net.Search == nil
 	for _, f := range facts {
 		switch {
 		case f.kind == factLease:
 		case f.kind == factCommand, stays && (len(n.Addresses) == 0 || !f.replaced):
+			if f.kind != factCommand {
+				n.Managed = append(n.Managed, f.Setting)
+			}
 			if n.Own = append(n.Own, f.Setting); f.kind == factAddress {
 				n.OwnAddresses = append(n.OwnAddresses, f.Value)
 			} else if f.kind == factRoute && !c.running {

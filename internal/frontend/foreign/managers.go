@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math"
 	"path"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"go.yaml.in/yaml/v2"
@@ -35,10 +37,11 @@ const (
 // reading collects the facts of one file after the other.
 type reading struct {
 	*Guest
-	nic     *NIC
-	proxmox bool
-	file    string
-	facts   []fact
+	nic        *NIC
+	proxmox    bool
+	file       string
+	facts      []fact
+	netplanIDs []string // of the interface; the files that netplan writes for networkd are named after them
 	// named: the node sees that the present file is the interface's, and leaves it in force if it asks for a lease.
 	named bool
 	// tuning is what the present part of a file says of all its routes.
@@ -60,12 +63,15 @@ func (g *Guest) facts(n *NIC, proxmox bool) []fact {
 	r := &reading{Guest: g, nic: n, proxmox: proxmox}
 	if g.has("sbin/netplan", "usr/*bin/netplan") {
 		r.each(r.netplan, "etc/netplan/*")
+		for _, id := range r.netplanIDs {
+			r.each(r.networkFile, "etc/systemd/network/10-netplan-"+id+".network.d/*")
+		}
 	}
 	if g.has("etc/systemd/system/*/systemd-networkd.service") {
 		r.networkd()
 	}
 	if g.has("etc/systemd/system/*/NetworkManager.service", "etc/runlevels/*/[Nn]etwork[Mm]anager") {
-		r.each(r.keyfile, "etc/NetworkManager/system-connections/*")
+		r.profiles()
 		r.named = false
 		for _, name := range []string{"ifcfg-", "route-", "route6-"} {
 			r.each(r.ifcfg, "etc/sysconfig/network-scripts/"+name+n.Name)
@@ -270,6 +276,9 @@ func (r *reading) netplan(text string) {
 		if e.Match.Name+e.Match.MACAddress == "" && id != r.nic.Name || !r.isThis(e.Match.Name, e.Match.MACAddress) {
 			continue
 		}
+		if len(r.netplanIDs) < maxGuestNotes {
+			r.netplanIDs = appendNew(r.netplanIDs, id)
+		}
 		if r.named = e.Match.MACAddress == ""; e.DHCP4 {
 			r.add(factLease, "dhcp4", "true")
 		}
@@ -304,14 +313,30 @@ func (r *reading) netplan(text string) {
 	}
 }
 
+// profiles reads those of NetworkManager's profiles for the interface that have the highest priority.
+func (r *reading) profiles() {
+	best, names := math.MinInt, []string{}
+	for _, name := range r.glob("etc/NetworkManager/system-connections/*") {
+		value := lookupIn(sectionsOf(r.files[name])...)
+		if kind := value("connection", "type"); !strings.HasSuffix(kind, "ethernet") && kind != "veth" || value("connection", "autoconnect") == "false" ||
+			!r.isThis(value("connection", "interface-name"), value("ethernet", "mac-address")) {
+			continue
+		}
+		if priority, _ := strconv.Atoi(value("connection", "autoconnect-priority")); priority > best {
+			best, names = priority, []string{name}
+		} else if priority == best {
+			names = append(names, name)
+		}
+	}
+	for _, r.file = range names {
+		r.keyfile(r.files[r.file])
+	}
+}
+
 // keyfile reads a profile of NetworkManager.
 func (r *reading) keyfile(text string) {
 	all := sectionsOf(text)
 	value := lookupIn(all...)
-	if kind := value("connection", "type"); !strings.HasSuffix(kind, "ethernet") && kind != "veth" || value("connection", "autoconnect") == "false" ||
-		!r.isThis(value("connection", "interface-name"), value("ethernet", "mac-address")) {
-		return
-	}
 	r.named = value("connection", "interface-name") == r.nic.Name
 	for _, s := range all {
 		r.tuning = tuning{managerMetric, strings.TrimPrefix(value(s.name, "route-metric"), "-1"), isTrue(value(s.name, "never-default"))}

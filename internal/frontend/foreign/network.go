@@ -25,6 +25,7 @@ type NIC struct {
 	// Own is what the guest goes on to set by itself, and OwnAddresses are the addresses among that.
 	Own          []Setting
 	OwnAddresses []string
+	Managed      []Setting // those of Own that the node hides once the interface has a fixed address
 
 	running *NIC
 	leases  bool // by the guest's files

@@ -124,3 +124,16 @@ func TestRoutesBesideALease(t *testing.T) {
 		{"an IPv6 gateway without a fixed address", fixedLXC, nil, []NIC{runs("eth0", "10.0.0.5/24", "default fe80::1")}, "10.0.0.5/24", []string{"default via fe80::1", lost}},
 	})
 }
+
+func TestOnlyFilesInForceAreTaken(t *testing.T) {
+	own := append(interfacesWith("gateway 10.0.0.1"), "etc/vzcluster-own-network", "")
+	live := []NIC{runs("eth0", "10.0.0.5/24", "default 10.0.0.1")}
+	checkMeanings(t, []meaning{
+		{"the guest has opted out", bareLXC, own, live, "", nil},
+		{"and its configuration has an address", fixedLXC, own, nil, "10.0.0.5/24", []string{"--ipdel all"}},
+		{"a drop-in for netplan's file", fixedLXC, []string{"usr/sbin/netplan", "", "etc/netplan/a.yaml", "network: {ethernets: {eth0: {}}}",
+			"etc/systemd/network/10-netplan-eth0.network.d/a.conf", "[Route]\nDestination=10.7.0.0/16\nGateway=10.0.0.7\n"}, nil, "10.0.0.5/24 10.7.0.0/16,via=10.0.0.7", nil},
+		{"two profiles", fixedLXC, append(profileWith("[ipv4]\naddress1=10.0.0.6/24,10.0.0.1\n"),
+			"etc/NetworkManager/system-connections/b", "[connection]\ntype=ethernet\nautoconnect-priority=5\n[ipv4]\ngateway=10.0.0.2\n"), nil, "10.0.0.5/24 10.0.0.2", nil},
+	})
+}

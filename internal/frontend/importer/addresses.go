@@ -74,6 +74,9 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 			}
 		}
 		if !m.replaces(f.Name) {
+			if len(def.Subnets) == 0 && joins.Name != "" && !joins.AllowSpoofing && (len(f.Addresses) == 0 || f.DHCP()) {
+				return refuseUnknown(n, *f, joins)
+			}
 			if err := fitInterface(c, n, f, def); err != nil {
 				return err
 			}
@@ -83,9 +86,7 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 				"or only those of them that it may have. Nothing was changed", f.Name, claims[0], joins.Name, flagsFor(*f))
 		}
 		if !slices.Equal(f.Addresses, n.Addresses) || len(def.Subnets) > 0 && !def.AllowSpoofing {
-			for _, s := range n.Own {
-				c.Note(s, "the guest sets this by itself, for the network that %s was in; check that it is still there, and works", f.Name)
-			}
+			noteOwn(c, n, *f)
 		}
 		if !m.Given("route") {
 			dropRoutes(c, &spec.Net, n, *f)
@@ -93,6 +94,32 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 	}
 	spec.Net = spec.Net.WithAll(all)
 	return nil
+}
+
+// refuseUnknown refuses an interface without a fixed address behind a filter that has no pool to give it one.
+func refuseUnknown(n foreign.NIC, f cluster.Interface, joins cluster.NetworkDef) error {
+	if f.Addresses = slices.Concat(cluster.StaticAddresses(f.Addresses), n.OwnAddresses); len(f.Addresses) == 0 {
+		f.Addresses = []string{"ADDRESS"}
+	}
+	return cli.Errorf(cli.Usage, "%s gets its address from the guest or a lease, and the network %s passes only those that the cluster knows; "+
+		"give %s, or have the network pass all with --anti-spoofing no. Nothing was changed", f.Name, joins.Name, flagsFor(f))
+}
+
+// noteOwn lists what becomes of the guest's own settings of an interface that gets other addresses.
+func noteOwn(c *foreign.Container, n foreign.NIC, f cluster.Interface) {
+	hidden := slices.ContainsFunc(f.Addresses, func(a string) bool { return a != cluster.AddressDHCP })
+	for _, s := range n.Own {
+		if hidden && slices.Contains(n.Managed, s) {
+			c.Note(s, "it is dropped, since the node now configures %s; --ipadd, --route and --nameserver give such settings", f.Name)
+		} else {
+			c.Note(s, "the guest sets this by itself, for the network that %s was in; check that it is still there, and works", f.Name)
+		}
+	}
+	for _, a := range n.Addresses {
+		if n.Claims(a) && !slices.ContainsFunc(f.Addresses, func(b string) bool { return cluster.AddrOf(a) == cluster.AddrOf(b) }) {
+			c.Note(foreign.Setting{Parameter: f.Name + " address", Value: a}, "it is dropped after all, since the given addresses replace those of %s", f.Name)
+		}
+	}
 }
 
 // claims returns the addresses that an interface would get only by the guest's word.
@@ -164,7 +191,8 @@ func fitInterface(c *foreign.Container, n foreign.NIC, f *cluster.Interface, def
 	}
 	switch {
 	case len(f.Addresses) == 0 && len(fixed) > 0:
-		return cli.Errorf(cli.Usage, "the guest gives %s the address %s, and the network %s passes only those that the cluster knows; give %s%[2]s. Nothing was changed", f.Name, fixed[0], def.Name, give)
+		return cli.Errorf(cli.Usage, "the guest gives %s the address %s, and the network %s passes only those that the cluster knows; give %s. Nothing was changed",
+			f.Name, fixed[0], def.Name, flagsFor(cluster.Interface{Name: f.Name, Network: f.Network, MAC: f.MAC, Addresses: fixed}))
 	case leases || len(fixed) > 0 && !f.DHCP():
 		return nil
 	case len(fixed) > 0:
@@ -192,4 +220,15 @@ func dropRoutes(c *foreign.Container, net *cluster.Network, was foreign.NIC, f c
 		}
 		return !stays
 	})
+}
+
+// dropGateway takes the gateway from a container that is given none of its addresses of that IP version.
+func (m *Options) dropGateway(c *foreign.Container, net *cluster.Network) {
+	stays := slices.ContainsFunc(m.Add, func(a string) bool {
+		return cluster.AddrOf(a).BitLen() == cluster.AddrOf(net.Gateway).BitLen() && slices.Contains(net.Addresses, a)
+	})
+	if len(m.Add) > 0 && !m.Given("gateway") && net.Gateway != "" && !stays {
+		c.Note(foreign.Setting{Parameter: "gateway", Value: net.Gateway}, "with other addresses it gets that of its network, or of --gateway")
+		net.Gateway = ""
+	}
 }

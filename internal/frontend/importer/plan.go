@@ -44,7 +44,7 @@ func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
 			return p, err
 		}
 		from.Usage = p.files.usage
-		from.ObserveGuest(&p.files.guest)
+		from.ObserveGuest(&p.files.guest, m.Add...)
 	}
 	if err := from.Complete(from.Usage, func(n, first foreign.NIC) (string, error) { return m.networkFor(from.Container, n, first, at) }); err != nil {
 		return p, cli.Errorf(cli.Usage, "%v", err)
@@ -70,10 +70,7 @@ func (m *Importer) specOf(ctx context.Context, from *Source, name string, at sit
 	if spec = from.Spec; m.Privileged != nil {
 		spec.Privileged = *m.Privileged
 	}
-	if gateway := spec.Net.Gateway; len(m.Add) > 0 && !m.Given("gateway") && gateway != "" {
-		spec.Net.Gateway = ""
-		from.Note(foreign.Setting{Parameter: "gateway", Value: gateway}, "with other addresses it gets that of its network, or of --gateway")
-	}
+	m.dropGateway(from.Container, &spec.Net)
 	if m.NewMAC {
 		spec.Net = spec.Net.WithoutMACs()
 	}

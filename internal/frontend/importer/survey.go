@@ -29,6 +29,9 @@ const (
 // kernelDirs are the mount points of the kernel's file systems.
 var kernelDirs = []string{"/proc", "/sys"}
 
+// cloudSwitch turns cloud-init off.
+const cloudSwitch = "/etc/cloud/cloud-init.disabled"
+
 // nameFiles are written by the node; the last only if the container has name servers or search domains.
 var nameFiles = []string{"/etc/hostname", "/etc/hosts", "/etc/resolv.conf"}
 
@@ -114,7 +117,7 @@ func (s *survey) add(e *fstree.Entry) {
 	if e.Link != nil && e.Link.Depth() <= maxLookupDepth {
 		n = s.nodes["/"+e.Link.Text()]
 	}
-	if e.Removed || e.IsDir() || n == (node{}) && !s.watched[name] {
+	if e.Removed || e.IsDir() || n == (node{}) && !s.watched[name] && name != cloudSwitch {
 		delete(s.nodes, name)
 	} else if s.bytes += len(name) + len(n.target) + nodeBytes; s.bytes <= maxLookupBytes {
 		s.nodes[name] = n
@@ -249,6 +252,9 @@ func (s *survey) checkStart(spec cluster.Spec) error {
 	has := func(dir string) bool { return !s.lacks(dir+"/cloud-init", spec.Binds) }
 	if spec.UserData != "" && !slices.ContainsFunc([]string{"/sbin", "/usr/sbin", "/bin", "/usr/bin", "/usr/local/bin"}, has) {
 		return errors.New("--user-data: the guest has no cloud-init; leave it out")
+	}
+	if _, off := s.nodes[cloudSwitch]; off && spec.UserData != "" {
+		return errors.New("--user-data: the guest's cloud-init is turned off; remove its " + cloudSwitch + ", or leave the flag out")
 	}
 	return nil
 }

@@ -204,3 +204,16 @@ func FuzzLayout(f *testing.F) {
 		}
 	})
 }
+
+// A walk numbers each path of a directory, against the limit.
+func TestDirectoryBelowAPrefixHasOnePath(t *testing.T) {
+	dir := (*fstree.Path)(nil).Join(rootDir).Join("d")
+	r := &reader{state: state{Prefix: rootDir + "/"}, walk: func(visit visitor) error {
+		return errors.Join(visit(&fstree.Entry{Path: dir, Mode: unix.S_IFDIR}), visit(&fstree.Entry{Path: dir.Join("f"), Mode: unix.S_IFREG}))
+	}}
+	var paths []*fstree.Path
+	check(r.walkRoot(func(e *fstree.Entry) error { paths = append(paths, e.Path); return nil }))
+	if paths[0] != paths[1].Parent() {
+		t.Errorf("%v is counted twice", paths[0])
+	}
+}

@@ -111,7 +111,7 @@ func (r *reader) conclude(isDir bool) error {
 	r.Native = r.native && r.Prefix == "" && !s.irregular && !r.names.foreign && r.shift() == 0
 	relative := r.relative()
 	for _, p := range s.refused {
-		if p, inside := relative(p); inside && !inDev(p) {
+		if p, inside := relative(p, false); inside && !inDev(p) {
 			r.warn("the device node %v is left out: a container may not have it", p)
 		}
 	}
@@ -157,11 +157,11 @@ func (r *reader) walkRoot(visit visitor) error {
 	devices := map[fstree.Path]fstree.Entry{} // that were left out
 	return r.walk(func(e *fstree.Entry) error {
 		var inside bool
-		if e.Path, inside = relative(e.Path); !inside {
+		if e.Path, inside = relative(e.Path, e.IsDir()); !inside {
 			return nil
 		}
 		if link := e.Link; link != nil {
-			if e.Link, inside = relative(link); !inside || e.Link == nil {
+			if e.Link, inside = relative(link, false); !inside || e.Link == nil {
 				return fmt.Errorf("%v is a hard link to %v, which is outside of the root", e.Path, link)
 			}
 			if device, ok := devices[*e.Link]; ok {
@@ -180,9 +180,8 @@ func (r *reader) walkRoot(visit visitor) error {
 func inDev(p *fstree.Path) bool { return strings.HasPrefix(shallow(p), "dev/") }
 
 // relative returns a function that takes the prefix off a path, if it has it.
-func (r *reader) relative() func(*fstree.Path) (*fstree.Path, bool) {
-	below := fstree.Below(strings.TrimSuffix(r.Prefix, "/"))
-	return func(p *fstree.Path) (*fstree.Path, bool) { return below(p, false) }
+func (r *reader) relative() func(p *fstree.Path, isDir bool) (*fstree.Path, bool) {
+	return fstree.Below(strings.TrimSuffix(r.Prefix, "/"))
 }
 
 // shallow returns the text of a path that is short enough to be one that we look for, and else nothing.
