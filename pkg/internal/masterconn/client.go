@@ -155,8 +155,21 @@ func attempt(ctx context.Context, conn *grpc.ClientConn, limit time.Duration, ca
 		defer cancel()
 	}
 	var header, trailer metadata.MD
-	err = call(release.Announce(ctx), vzpb.NewClusterClient(conn), grpc.Header(&header), grpc.Trailer(&trailer))
+	err = call(ctx, stubOf(conn), grpc.Header(&header), grpc.Trailer(&trailer))
 	return len(header)+len(trailer) > 0, err
+}
+
+// announcing marks every call and stream as one of this release.
+type announcing struct{ conn *grpc.ClientConn }
+
+func stubOf(conn *grpc.ClientConn) vzpb.ClusterClient { return vzpb.NewClusterClient(announcing{conn}) }
+
+func (a announcing) Invoke(ctx context.Context, method string, req, resp any, opts ...grpc.CallOption) error {
+	return a.conn.Invoke(release.Announce(ctx), method, req, resp, opts...)
+}
+
+func (a announcing) NewStream(ctx context.Context, desc *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
+	return a.conn.NewStream(release.Announce(ctx), desc, method, opts...)
 }
 
 // tries is what a retry loop knows of the attempts so far.

@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/identity"
 	"github.com/vzcluster/vzcluster/pkg/identity/identitytest"
 	"github.com/vzcluster/vzcluster/pkg/internal/clienterr"
+	"github.com/vzcluster/vzcluster/pkg/internal/release"
 	"github.com/vzcluster/vzcluster/pkg/rpc"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
@@ -291,5 +292,34 @@ func TestByNode(t *testing.T) {
 		if err := pair.Mutate(t.Context(), 2*time.Second, "op", call); !errors.As(err, &e) || e.Code != clienterr.Unreachable || strings.Contains(e.Message, "certificate") {
 			t.Errorf("beside a node: %v", err)
 		}
+	}
+}
+
+// Clone tells whether its caller has announced itself.
+func (m *master) Clone(_ *vzpb.CloneRequest, stream grpc.ServerStreamingServer[vzpb.TaskStatus]) error {
+	if !release.Announced(stream.Context()) {
+		return status.Error(codes.FailedPrecondition, "a released client")
+	}
+	return stream.Send(&vzpb.TaskStatus{})
+}
+
+func TestStreamsAnnounceTheRelease(t *testing.T) {
+	c := client(t, serve(t, &master{}))
+	open := func(ctx context.Context, stub vzpb.ClusterClient) (Stream[*vzpb.TaskStatus], error) {
+		return stub.Clone(ctx, &vzpb.CloneRequest{})
+	}
+	if err := Watch(t.Context(), c, time.Minute, open, func(*vzpb.TaskStatus) (bool, error) { return true, nil }); err != nil {
+		t.Errorf("a watch: %v", err)
+	}
+	stub, err := c.Connect(t.Context(), time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	stream, err := open(t.Context(), stub)
+	if err == nil {
+		_, err = stream.Recv()
+	}
+	if err != nil {
+		t.Errorf("a stream: %v", err)
 	}
 }

@@ -65,7 +65,7 @@ func watchOnce[T any](ctx context.Context, c *Client, addr string, open Open[T],
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", addr, err)
 	}
-	st, err := open(ctx, vzpb.NewClusterClient(conn))
+	st, err := open(ctx, stubOf(conn))
 	if err != nil {
 		return false, fmt.Errorf("%s: %w", addr, err)
 	}
