@@ -1,16 +1,15 @@
 package sandbox
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/hostpath"
@@ -18,17 +17,18 @@ import (
 )
 
 // A guest can rename what lies in a writable bind mount, also directories that it cannot read and the host's mount points. So the host
-// remembers which paths guests have had, and which directory each container had first.
+// remembers which paths guests have had, and which directory was at each path. That outlasts the containers: a clone or a restored one
+// gets a path without anybody looking at it again.
 
-// approved is what a container's bind mounts led to.
+// approved is what the path of a bind mount led to.
 type approved struct {
-	Created     time.Time         `json:"created"` // of the container, whose CTID may be used again
-	Directories map[string]string `json:"directories"`
+	Path      string `json:"path"`
+	Directory string `json:"directory"`
 }
 
 var approvedFiles sync.Mutex
 
-// admitSource refuses a directory below one that a guest could write, if it is not the one that the container had before.
+// admitSource refuses a directory below one that a guest could write, if it is not the one that containers had at its path before.
 func (b *Box) admitSource(bind cluster.Bind, source hostpath.Dir) error {
 	path, err := os.Readlink(filepath.Clean(source.Path()))
 	if err != nil {
@@ -36,7 +36,7 @@ func (b *Box) admitSource(bind cluster.Bind, source hostpath.Dir) error {
 	}
 	id, _, _ := strings.Cut(hostpath.Identify(int(source.Fd()), path).ID, "+") // a guest can write the mark
 	dir := filepath.Join(b.host.cfg.DataDir, "lib", "binds")
-	writableFile, ownFile := filepath.Join(dir, "writable.json"), filepath.Join(dir, b.CTID+".json")
+	writableFile, ownFile := filepath.Join(dir, "writable.json"), filepath.Join(dir, fmt.Sprintf("%.16x.json", sha256.Sum256([]byte(path))))
 
 	approvedFiles.Lock()
 	defer approvedFiles.Unlock()
@@ -47,10 +47,7 @@ func (b *Box) admitSource(bind cluster.Bind, source hostpath.Dir) error {
 			return fmt.Errorf("%w; remove %s on the node", err, file)
 		}
 	}
-	if !own.Created.Equal(b.Created) || own.Directories == nil {
-		own = approved{b.Created, map[string]string{}}
-	}
-	was := cluster.HostPath{Path: path, ID: own.Directories[bind.Source]}
+	was := cluster.HostPath{Path: path, ID: own.Directory}
 	above := slices.IndexFunc(writable, func(w string) bool { return path != w && strings.HasPrefix(path, strings.TrimSuffix(w, "/")+"/") })
 	if above >= 0 && was.UnmetBy(cluster.HostPath{Path: path, ID: id}) != "" {
 		return fmt.Errorf("it is another directory than before, and a container that had %s may have moved it there; put the former one back, "+
@@ -64,11 +61,7 @@ func (b *Box) admitSource(bind cluster.Bind, source hostpath.Dir) error {
 		err = errors.Join(err, sys.WriteJSON(writableFile, append(writable, path)))
 	}
 	if was.ID != id {
-		maps.DeleteFunc(own.Directories, func(source, _ string) bool {
-			return !slices.ContainsFunc(b.Spec.Binds, func(o cluster.Bind) bool { return o.Source == source })
-		})
-		own.Directories[bind.Source] = id
-		err = errors.Join(err, sys.WriteJSON(ownFile, own))
+		err = errors.Join(err, sys.WriteJSON(ownFile, approved{path, id}))
 	}
 	return err
 }
