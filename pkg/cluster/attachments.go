@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+
+	"github.com/vzcluster/vzcluster/internal/shell"
 )
 
 // MaxAttachments is how many volumes a container may have; likewise bind mounts, and devices.
@@ -76,13 +78,15 @@ func (s Spec) UsesHost() bool {
 func (c Container) Pins() (pins Blockers) {
 	for _, b := range c.Spec.Binds {
 		if !b.Shared {
+			b.Shared = true
 			pins = append(pins, Blocker{Code: BlockerPinned, Reason: fmt.Sprintf("its bind mount of %s pins it to node %s", b.Source, c.Node),
-				Remedy: fmt.Sprintf("stop it and 'set %s --bind-del %s', or mark the mount as shared if other nodes have that directory", c.CTID, b.MountPoint)})
+				Remedy: fmt.Sprintf("stop it and 'set %s --bind-del %s', or 'set %[1]s --bind %[3]s' if other nodes have that directory",
+					c.CTID, shell.Word(b.MountPoint), shell.Word(b.String()))})
 		}
 	}
 	for _, device := range c.Spec.HostDevices() {
 		pins = append(pins, Blocker{Code: BlockerPinned, Reason: fmt.Sprintf("its device %s pins it to node %s", device, c.Node),
-			Remedy: fmt.Sprintf("stop it and 'set %s --device-del %s'", c.CTID, device)})
+			Remedy: fmt.Sprintf("stop it and 'set %s --device-del %s'", c.CTID, shell.Word(device))})
 	}
 	return pins
 }

@@ -132,3 +132,25 @@ func FuzzParseDevice(f *testing.F) {
 		}
 	})
 }
+
+func TestReplacedBindKeepsItsIDMap(t *testing.T) {
+	mapped := Spec{Binds: []Bind{{Source: "/nas", MountPoint: "/mnt", IDRanges: "100000"}}}
+	for given, want := range map[string]string{
+		"/nas:/mnt,shared":    "/nas:/mnt,shared,idmap=100000",
+		"/other:/mnt/:ro":     "/other:/mnt:ro,idmap=100000",
+		"/nas:/mnt,idmap=5":   "/nas:/mnt,idmap=5",
+		"/nas:/mnt,idmap=no":  "/nas:/mnt,idmap=no",
+		"/nas:/mnt,idmap=yes": "/nas:/mnt,idmap=0",
+	} {
+		if s, err := attached(mapped, "bind="+given); err != nil || s.Binds[0].String() != want {
+			t.Errorf("%s: %v, %v", given, s.Binds, err)
+		}
+	}
+}
+
+func TestRemedyForAPinHasTheWholeBind(t *testing.T) {
+	c := Container{CTID: "101", Spec: Spec{Binds: []Bind{{Source: "/$(a)", MountPoint: "/mnt", ReadOnly: true, NoIDMap: true}}}}
+	if remedy := c.Pins()[0].Remedy; !strings.Contains(remedy, "set 101 --bind '/$(a):/mnt:ro,shared,idmap=no'") {
+		t.Error(remedy)
+	}
+}

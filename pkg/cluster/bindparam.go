@@ -61,7 +61,7 @@ func (b Bind) validate() error {
 }
 
 // editBinds applies an edit whose Add has the text of bind mounts, and whose Remove has mount points. One with the mount point of
-// an earlier bind mount replaces it, unless both are in this edit.
+// an earlier bind mount replaces it, unless both are in this edit. It keeps the ranges of IDs if it says nothing of them.
 func editBinds(old []Bind, e ListEdit) ([]Bind, error) {
 	list := slices.Clone(old)
 	at := func(mp string) func(Bind) bool { return func(b Bind) bool { return b.MountPoint == mp } }
@@ -82,6 +82,11 @@ func editBinds(old []Bind, e ListEdit) ([]Bind, error) {
 			return old, err
 		}
 		if i := slices.IndexFunc(list, at(b.MountPoint)); i >= 0 && !added[b.MountPoint] {
+			if list[i].IDRanges != "" && b.IDRanges == "" && !b.NoIDMap {
+				if b.IDRanges = list[i].IDRanges; strings.Contains(text, ",idmap=yes") {
+					b.IDRanges = "0" // the masters refuse a loss by omission
+				}
+			}
 			list[i] = b
 		} else {
 			list = append(list, b)

@@ -35,3 +35,31 @@ func TestOlderClientDropsNoParameter(t *testing.T) {
 		}
 	})
 }
+
+func TestIDMapIsNotLostByOmission(t *testing.T) {
+	withClient(t, 1, []string{"n1"}, func(w *world, c vzpb.ClusterClient) {
+		ctid, ctx := w.running(c, "web", "n1"), release.Announce(w.ctx)
+		w.store(1, func(tx *store.Tx, _ int64) {
+			web, _ := tx.Containers().Get(ctid)
+			web.Spec.Binds = []cluster.Bind{{Source: "/nas", MountPoint: "/mnt", IDRanges: "100000"}}
+			tx.Containers().Put(web)
+		})
+		for bind, lost := range map[cluster.Bind]bool{
+			{Source: "/nas", MountPoint: "/mnt", Shared: true}:  true,
+			{Source: "/nas", MountPoint: "/data"}:               true,
+			{Source: "/moved", MountPoint: "/mnt"}:              true,
+			{Source: "/nas", MountPoint: "/mnt", IDRanges: "0"}: false,
+			{Source: "/other", MountPoint: "/other"}:            false,
+		} {
+			body := spec(func(s *cluster.Spec) { s.Binds = []cluster.Bind{bind} })
+			for _, err := range []error{
+				firstOf(c.Clone(ctx, &vzpb.CloneRequest{OpKey: w.opKey(), Name: "web", Clones: []string{"copy"}, SpecJson: body})),
+				errOf(c.SetContainer(ctx, &vzpb.SetContainerRequest{OpKey: w.opKey(), Name: "web", SpecJson: body, Fields: []string{cluster.FieldBinds}})),
+			} {
+				if strings.Contains(fmt.Sprint(err), "idmap=100000") != lost {
+					t.Errorf("%v: %v", bind, err)
+				}
+			}
+		}
+	})
+}

@@ -188,17 +188,20 @@ func (x *BackupResponse) GetJson() []byte {
 }
 
 type RestoreStoredRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	OpKey         string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
-	Repository    string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"` // this and the next three as in BackupQuery
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	At            string                 `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
-	Id            string                 `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
-	Replace       bool                   `protobuf:"varint,6,opt,name=replace,proto3" json:"replace,omitempty"` // the existing container `name` gets the backup's files; else a new one is made
-	As            string                 `protobuf:"bytes,7,opt,name=as,proto3" json:"as,omitempty"`            // the name or CTID of the new one; empty: those in the backup
-	On            string                 `protobuf:"bytes,8,opt,name=on,proto3" json:"on,omitempty"`
-	SpecJson      []byte                 `protobuf:"bytes,9,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`  // cluster.Spec of the new one; empty: that in the backup
-	LostNode      string                 `protobuf:"bytes,10,opt,name=lost_node,json=lostNode,proto3" json:"lost_node,omitempty"` // with replace: the container's node, whose host the caller knows to be off. It is restored on another
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	OpKey      string                 `protobuf:"bytes,1,opt,name=op_key,json=opKey,proto3" json:"op_key,omitempty"`
+	Repository string                 `protobuf:"bytes,2,opt,name=repository,proto3" json:"repository,omitempty"` // this and the next three as in BackupQuery
+	Name       string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	At         string                 `protobuf:"bytes,4,opt,name=at,proto3" json:"at,omitempty"`
+	Id         string                 `protobuf:"bytes,5,opt,name=id,proto3" json:"id,omitempty"`
+	Replace    bool                   `protobuf:"varint,6,opt,name=replace,proto3" json:"replace,omitempty"` // the existing container `name` gets the backup's files; else a new one is made
+	As         string                 `protobuf:"bytes,7,opt,name=as,proto3" json:"as,omitempty"`            // the name or CTID of the new one; empty: those in the backup
+	On         string                 `protobuf:"bytes,8,opt,name=on,proto3" json:"on,omitempty"`
+	SpecJson   []byte                 `protobuf:"bytes,9,opt,name=spec_json,json=specJson,proto3" json:"spec_json,omitempty"`  // cluster.Spec of the new one; empty: that in the backup
+	LostNode   string                 `protobuf:"bytes,10,opt,name=lost_node,json=lostNode,proto3" json:"lost_node,omitempty"` // with replace: the container's node, whose host the caller knows to be off. It is restored on another
+	// Refuse the access to its node that the new one has from the backup, but for that in grant. For callers who have not seen the backup's spec.
+	RequireGrants bool     `protobuf:"varint,11,opt,name=require_grants,json=requireGrants,proto3" json:"require_grants,omitempty"`
+	Grant         []string `protobuf:"bytes,12,rep,name=grant,proto3" json:"grant,omitempty"` // as the refusal `not-granted` names them
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -301,6 +304,20 @@ func (x *RestoreStoredRequest) GetLostNode() string {
 		return x.LostNode
 	}
 	return ""
+}
+
+func (x *RestoreStoredRequest) GetRequireGrants() bool {
+	if x != nil {
+		return x.RequireGrants
+	}
+	return false
+}
+
+func (x *RestoreStoredRequest) GetGrant() []string {
+	if x != nil {
+		return x.Grant
+	}
+	return nil
 }
 
 type PlanRecoveryRequest struct {
@@ -688,7 +705,7 @@ const file_recovery_proto_rawDesc = "" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1a\n" +
 	"\bwarnings\x18\x02 \x03(\tR\bwarnings\"$\n" +
 	"\x0eBackupResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xf5\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xb2\x02\n" +
 	"\x14RestoreStoredRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x1e\n" +
 	"\n" +
@@ -702,7 +719,9 @@ const file_recovery_proto_rawDesc = "" +
 	"\x02on\x18\b \x01(\tR\x02on\x12\x1b\n" +
 	"\tspec_json\x18\t \x01(\fR\bspecJson\x12\x1b\n" +
 	"\tlost_node\x18\n" +
-	" \x01(\tR\blostNode\"\x7f\n" +
+	" \x01(\tR\blostNode\x12%\n" +
+	"\x0erequire_grants\x18\v \x01(\bR\rrequireGrants\x12\x14\n" +
+	"\x05grant\x18\f \x03(\tR\x05grant\"\x7f\n" +
 	"\x13PlanRecoveryRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12!\n" +
 	"\faccept_older\x18\x02 \x01(\bR\vacceptOlder\x12\x12\n" +

@@ -61,6 +61,23 @@ await step("it is restored as a copy, with an address of its own", async () => {
   assert.deepEqual((await show("wiki-copy")).spec.net.addresses, ["10.77.3.2/16"]);
 });
 
+await step("the backup of a privileged container needs a grant", async () => {
+  await guest("trusted", "--privileged");
+  await cli("backup", "trusted", "--repository", "offsite");
+  await menu("Containers");
+  await menu("Backups");
+  await press("Restore", row("trusted", stored));
+  await fill({ Name: "trusted-copy" });
+  await press("Restore", dialog);
+  await sees("its root is the node's root", dialog);
+  await assert.rejects(show("trusted-copy"));
+  await fill({ "Grant privileged": true });
+  await submit("Restore");
+  await sees("trusted-copy was restored", notices);
+  assert.ok((await show("trusted-copy")).spec.privileged);
+  await destroy("trusted", "trusted-copy");
+});
+
 await step("a backup is downloaded, and the file is restored", async () => {
   await inside("wiki", "echo wednesday >/page");
   await open("containers/wiki/backups");

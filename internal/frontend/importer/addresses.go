@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
+	"github.com/vzcluster/vzcluster/internal/shell"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -125,6 +126,9 @@ func noteOwn(c *foreign.Container, n foreign.NIC, f cluster.Interface) {
 // claims returns the addresses that an interface would get only by the guest's word.
 func (m *Options) claims(n foreign.NIC, f cluster.Interface) []string {
 	given := slices.Clone(m.Add)
+	for _, own := range m.Spec.Net.Interfaces {
+		given = append(given, own.Addresses...)
+	}
 	for _, text := range m.Netif.Add {
 		given = append(given, strings.Split(strings.ReplaceAll(text, ",ip=", ","), ",")...)
 	}
@@ -179,7 +183,7 @@ func fitInterface(c *foreign.Container, n foreign.NIC, f *cluster.Interface, def
 	}
 	give, join := "--ipadd ", "--network lan"
 	if f.Name != cluster.InterfaceName(0) {
-		join = "--bridge-map " + shellWord(n.Link()+"=lan")
+		join = "--bridge-map " + shell.Word(n.Link()+"=lan")
 		give = "--netif " + f.Name + ",network=" + def.Name + ",ip="
 	}
 	for _, a := range fixed {

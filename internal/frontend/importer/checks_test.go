@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
 	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -48,10 +49,38 @@ func TestGrants(t *testing.T) {
 			t.Errorf("%v is granted too", other)
 		}
 	}
-	own := optionsOf(t, "--bind=/a:/m", "--device=/dev/kvm")
+	own := optionsOf(t, "--bind=/a:/m,idmap=5", "--device=/dev/kvm")
 	own.Privileged = new(true)
 	if spec, err = own.Attach.Apply(spec); err != nil || own.requireGrants(spec) != nil {
 		t.Errorf("what the caller gives needs a grant: %v, %v", err, own.requireGrants(spec))
+	}
+}
+
+func TestRestoredSpecNeedsGrants(t *testing.T) {
+	of := backup.Manifest{CTID: "101", Spec: cluster.Spec{Template: "t", Privileged: true, Binds: []cluster.Bind{{Source: "/nas", MountPoint: "/m", IDRanges: "100000"}}}}
+	for flags, want := range map[string]string{
+		"": "give --grant privileged --grant bind=/nas:/m,idmap=100000",
+		"--grant=privileged --bind=/nas:/m,shared":                                          "give --grant bind=/nas:/m,shared,idmap=100000",
+		"--grant=privileged --bind-del=all --bind=/nas:/m":                                  "give --grant bind=/nas:/m,idmap=100000",
+		"--grant=privileged --bind=/nas:/m,shared --grant=bind=/nas:/m,shared,idmap=100000": `"shared":true,"id_ranges":"100000"`,
+		"--grant=privileged --bind=/nas:/m,idmap=yes":                                       `"id_ranges":"0"`,
+	} {
+		m := Importer{Options: *optionsOf(t, strings.Fields(flags)...)}
+		if spec, err := m.RestoredSpec(of); !strings.Contains(fmt.Sprint(string(spec), err), want) {
+			t.Errorf("%s: %s, %v", flags, spec, err)
+		}
+	}
+}
+
+func TestCallerAcceptsTheGuestsAddressInASpec(t *testing.T) {
+	eth1 := cluster.Interface{Name: "eth1", Addresses: []string{"10.50.0.9/24"}}
+	nic, m := claiming(t, "back", eth1.Addresses[0], false).NICs[0], Options{}
+	if len(m.claims(nic, eth1)) != 1 {
+		t.Fatal("the address is not the guest's claim")
+	}
+	m.Spec.Net.Interfaces, m.Fields = []cluster.Interface{eth1}, []string{cluster.FieldInterfaces}
+	if claims := m.claims(nic, eth1); len(claims) > 0 {
+		t.Error(claims)
 	}
 }
 

@@ -2,12 +2,12 @@ package importer
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/vzcluster/vzcluster/internal/shell"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -34,16 +34,16 @@ func (m *Options) requireGrants(spec cluster.Spec) error {
 		ask("privileged", "its root is the node's root", "--privileged=false")
 	}
 	for _, b := range spec.Binds {
-		switch at := slices.IndexFunc(own.Binds, func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }); {
+		switch at := slices.IndexFunc(own.Binds, samePlace(b)); {
 		case at < 0:
-			ask("bind="+b.String(), describeBind(b, spec.Privileged), "--bind-del "+shellWord(b.MountPoint))
-		case own.Binds[at].IDRanges == "" && b.IDRanges != "": // see keepOwners
-			ask("bind="+b.String(), describeBind(b, spec.Privileged)+" with its own ID map, "+b.IDRanges, "--bind "+shellWord(own.Binds[at].String()+",idmap=yes"))
+			ask("bind="+b.String(), describeBind(b, spec.Privileged), "--bind-del "+shell.Word(b.MountPoint))
+		case m.leavesMapOpen(own.Binds[at]) && b.IDRanges != "": // see keepOwners
+			ask("bind="+b.String(), describeBind(b, spec.Privileged)+" with its own ID map, "+b.IDRanges, "--bind "+shell.Word(own.Binds[at].String()+",idmap=0"))
 		}
 	}
 	for _, device := range spec.HostDevices() {
 		if !slices.Contains(own.Devices, device) {
-			ask("device="+device, "it reads and writes the device "+device, "--device-del "+shellWord(device))
+			ask("device="+device, "it reads and writes the device "+device, "--device-del "+shell.Word(device))
 		}
 	}
 	if grants == nil {
@@ -51,7 +51,7 @@ func (m *Options) requireGrants(spec cluster.Spec) error {
 	}
 	var flags []string
 	for _, grant := range grants {
-		flags = append(flags, "--grant "+shellWord(grant))
+		flags = append(flags, "--grant "+shell.Word(grant))
 	}
 	advice := strings.Join(flags, " ")
 	if without = slices.DeleteFunc(without, func(flag string) bool { return m.restores && flag == "--privileged=false" }); len(without) > 0 {
@@ -59,6 +59,17 @@ func (m *Options) requireGrants(spec cluster.Spec) error {
 	}
 	return cli.Errorf(cli.Conflict, "the source asks for access to the node: %s. Nothing was changed%s%s", strings.Join(shown, "; "), GrantAdvice, advice).
 		Because(cluster.Diagnostic{Code: cluster.CodeNotGranted, Field: "grant", Value: strings.Join(grants, "\n")})
+}
+
+// RequireGrants refuses a spec with access to the node that it has from a backup's, and that grants do not name. The caller may have
+// copied the spec unseen, so only what differs counts as the caller's own.
+func RequireGrants(ofBackup, spec cluster.Spec, grants []string) error {
+	m := Options{Grants: grants, restores: true}
+	return m.requireGrants(cluster.Spec{
+		Privileged: spec.Privileged && ofBackup.Privileged,
+		Binds:      slices.DeleteFunc(slices.Clone(spec.Binds), func(b cluster.Bind) bool { return !slices.Contains(ofBackup.Binds, b) }),
+		Devices:    slices.DeleteFunc(spec.HostDevices(), func(d string) bool { return !slices.Contains(ofBackup.Devices, d) }),
+	})
 }
 
 func describeBind(b cluster.Bind, privileged bool) string {
@@ -73,30 +84,29 @@ func describeBind(b cluster.Bind, privileged bool) string {
 	return fmt.Sprintf("it %s the directory %s%s", verb, b.Source, as)
 }
 
-var plainWordRE = regexp.MustCompile(`^[\w/.,:=+@-]+$`)
-
-// shellWord quotes a text of the source for a command that the user may paste.
-func shellWord(text string) string {
-	if plainWordRE.MatchString(text) {
-		return text
+// keepOwners has a bind mount that the caller gives in the place of the original's, and without a map, show the same owners.
+func (m *Options) keepOwners(original cluster.Spec, spec *cluster.Spec) {
+	for i, b := range spec.Binds {
+		if at := slices.IndexFunc(original.Binds, samePlace(b)); at >= 0 && m.leavesMapOpen(b) {
+			spec.Binds[i].IDRanges = original.Binds[at].IDRanges
+		}
 	}
-	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
 }
 
-// keepOwners has a bind mount that the caller gives in the place of the original's, and without a map, show the same owners.
-func (m *Options) keepOwners(from *Source, spec *cluster.Spec) error {
-	for i := range spec.Binds {
-		b := &spec.Binds[i]
-		same := func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }
-		if from.Redirect(*b); b.NoIDMap || b.IDRanges != "" || m.GivesIDMap(b.MountPoint) {
-			continue
-		}
-		if slices.ContainsFunc(from.Unmapped, same) {
+func (m *Options) leavesMapOpen(b cluster.Bind) bool {
+	return !b.NoIDMap && b.IDRanges == "" && !m.GivesIDMap(b.MountPoint)
+}
+
+func samePlace(b cluster.Bind) func(cluster.Bind) bool {
+	return func(o cluster.Bind) bool { return o.MountPoint == b.MountPoint }
+}
+
+// checkOwners refuses a bind mount whose owners neither the original nor the caller tells.
+func (m *Options) checkOwners(from *Source, spec cluster.Spec) error {
+	for _, b := range spec.Binds {
+		if from.Redirect(b); m.leavesMapOpen(b) && slices.ContainsFunc(from.Unmapped, samePlace(b)) {
 			return cli.Errorf(cli.Usage, "bind mount %s: the configuration does not say which IDs of its host the container had there, so owners would change; "+
-				"import with --from, or give --bind %s with the host's ID of its root, or --bind-del %s", b.MountPoint, shellWord(b.String()+",idmap=ID"), shellWord(b.MountPoint))
-		}
-		if at := slices.IndexFunc(from.Spec.Binds, same); at >= 0 {
-			b.IDRanges = from.Spec.Binds[at].IDRanges
+				"import with --from, or give --bind %s with the host's ID of its root, or --bind-del %s", b.MountPoint, shell.Word(b.String()+",idmap=ID"), shell.Word(b.MountPoint))
 		}
 	}
 	return nil

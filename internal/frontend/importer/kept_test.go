@@ -107,7 +107,7 @@ func TestSourceNeedsAGrantForTheMapOfAGivenBind(t *testing.T) {
 	for flags, want := range map[string]string{
 		"--bind=/mine:/mnt": "--grant bind=/mine:/mnt,idmap=300000",
 		"--bind=/mine:/mnt --grant=bind=/mine:/mnt,idmap=300000": "[/mine:/mnt,idmap=300000]",
-		"--bind=/mine:/mnt/,idmap=yes":                           "[/mine:/mnt]",
+		"--bind=/mine:/mnt/,idmap=yes":                           "[/mine:/mnt,idmap=0]",
 		"--bind=/mine:/mnt,idmap=no":                             "[/mine:/mnt,idmap=no]",
 		"--bind=/mine:/mnt,idmap=100000":                         "[/mine:/mnt,idmap=100000]",
 	} {

@@ -85,7 +85,7 @@ func (m *Importer) specOf(ctx context.Context, from *Source, name string, at sit
 	if spec, err = m.applied(spec, name); err != nil {
 		return spec, err
 	}
-	if err := m.keepOwners(from, &spec); err != nil {
+	if err := m.checkOwners(from, spec); err != nil {
 		return spec, err
 	}
 	err = m.fitAddresses(from.Container, &spec, at)
@@ -98,6 +98,7 @@ func (m *Options) applied(spec cluster.Spec, name string) (out cluster.Spec, _ e
 	if err == nil {
 		err = json.Unmarshal(body, &out)
 	}
+	m.keepOwners(spec, &out)
 	return out, err
 }
 

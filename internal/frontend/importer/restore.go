@@ -17,15 +17,17 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// RestoredSpec returns the parameters of a container that is made from a backup in one of the cluster's repositories, as JSON.
+// RestoredSpec returns the parameters of a container that is made from a backup, as JSON.
 func (m *Importer) RestoredSpec(of backup.Manifest) ([]byte, error) {
-	if of.Spec.Privileged {
-		m.Warn("the archive says that the container is privileged: its files will run as root of the node. Whoever could write the archive has chosen them")
+	m.restores = true
+	spec, err := m.applied(of.RestoredSpec(m.As != ""), cmp.Or(m.As, of.Name, of.CTID))
+	if err == nil {
+		err = m.requireGrants(spec)
 	}
-	if kept, _ := m.Attach.Apply(of.Spec); of.Spec.UsesHost() && kept.UsesHost() {
-		m.Warn("the archive gives the container bind mounts or devices of its node; check them with 'show'. Whoever could write the archive has chosen them")
+	if err != nil {
+		return nil, err
 	}
-	return m.Apply(of.RestoredSpec(m.As != ""), cmp.Or(m.As, of.Name, of.CTID))
+	return json.Marshal(spec)
 }
 
 // maxHead bounds what is kept of a backup while its manifest is read, in bytes. Empty frames of zstd could go on for ever.
@@ -49,15 +51,7 @@ func (m *Importer) Restore(ctx context.Context, file string, in io.Reader, size 
 	if m.As == "" && of.Name != "" {
 		h.Ctid = of.CTID
 	}
-	m.restores = true
-	spec, err := m.applied(of.RestoredSpec(m.As != ""), h.Name)
-	if err == nil {
-		err = m.requireGrants(spec)
-	}
-	if err == nil {
-		h.SpecJson, err = json.Marshal(spec)
-	}
-	if err != nil {
+	if h.SpecJson, err = m.RestoredSpec(of); err != nil {
 		return r, err
 	}
 	made, err := m.send(ctx, h, io.MultiReader(&head, in), size)

@@ -1,6 +1,5 @@
 // Containers that are made of an uploaded file.
-import { useState } from "preact/hooks";
-import { diagnosticOf, type Schema, upload } from "../api";
+import { type Schema, upload } from "../api";
 import { bytes, cpuCount, parseList, title } from "../format";
 import { Dialog } from "../ui/dialog";
 import { Check, Field, FileField, Lines, More } from "../ui/fields";
@@ -10,31 +9,31 @@ import { ContainerLink } from "../ui/links";
 import { Banner, Note, Warnings } from "../ui/prose";
 import { Table } from "../ui/table";
 import { NodeSelect } from "./choices";
+import { useGrants } from "./grants";
 import { describeBlocker } from "./migrate";
 
-/** Sends archives, and offers a checkbox for each access to the node that the last one has asked for. */
-function useUpload(url: string) {
-  const [asked, setAsked] = useState<string[]>([]);
-  async function send(v: Values, options: Schema["ImportOptionsInput"] | Schema["RestoreOptionsInput"], progress: (text: string) => void) {
-    const addresses = v("addresses") === "none" ? [] : parseList(v("addresses"));
-    const grant = asked.filter((name) => v(`grant ${name}`));
-    const form = new FormData();
-    form.append(
-      "options",
-      JSON.stringify({ as: v("name"), on: v("node"), grant, ...options, ...(v("addresses") && { spec: { net: { addresses } } }) }),
-    );
-    form.append("file", v.file("file") ?? "");
-    try {
-      return await upload<Schema["Imported"]>("POST", url, form, progress);
-    } catch (e) {
-      const refusal = diagnosticOf(e);
-      if (!(e instanceof Error) || refusal?.code !== "not-granted") throw e;
-      setAsked([...grant, ...(refusal.value ?? "").split("\n")]);
-      throw new Error(e.message.replace(/`grant`: \[.*$/s, "each access above, and send it again."));
-    }
+function interfacesIn(text: string): unknown[] {
+  try {
+    return JSON.parse(`[${text}]`);
+  } catch {
+    throw new Error('The further interfaces are not JSON. Write them as in {"name": "eth1", "addresses": ["auto"]}, with commas between.');
   }
-  const grants = asked.map((name) => <Check key={name} label={`Grant ${name}`} name={`grant ${name}`} />);
-  return { send, grants, forget: () => setAsked([]) };
+}
+
+function useUpload(url: string) {
+  const { granting, ...rest } = useGrants();
+  const send = (v: Values, options: Schema["ImportOptionsInput"] | Schema["RestoreOptionsInput"], progress: (text: string) => void) =>
+    granting(v, (grant) => {
+      const net = {
+        ...(v("addresses") && { addresses: v("addresses") === "none" ? [] : parseList(v("addresses")) }),
+        ...(v("interfaces") && { interfaces: interfacesIn(v("interfaces")) }),
+      };
+      const form = new FormData();
+      form.append("options", JSON.stringify({ as: v("name"), on: v("node"), grant, ...options, spec: { net } }));
+      form.append("file", v.file("file") ?? "");
+      return upload<Schema["Imported"]>("POST", url, form, progress);
+    });
+  return { send, ...rest };
 }
 
 function Report({ result: { container: c, ...result }, dry }: { result: Schema["Imported"]; dry?: boolean }) {
@@ -126,6 +125,11 @@ export function ImportDialog() {
       <Identity />
       <More>
         <Field label="Networks for bridges" name="bridges" hint="vmbr1=back" />
+        <Lines
+          label="Further interfaces"
+          name="interfaces"
+          hint="All from eth1 on, as JSON objects with commas between. Empty: those of the original"
+        />
         <Field label="Volumes that may be empty" name="empty" hint="Mount points that the archive lacks" />
         <Lines label="Configuration file" name="conf" hint="Its text, if the archive has only a root file system" />
         <Check label="New MAC addresses" name="mac" />

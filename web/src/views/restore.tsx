@@ -1,3 +1,4 @@
+import type { ComponentChildren } from "preact";
 import { api, type Container, ok, onContainer, orNull, type Schema } from "../api";
 import { time, title } from "../format";
 import { go, useLoad } from "../hooks";
@@ -9,6 +10,7 @@ import { later } from "../ui/notices";
 import { Warnings } from "../ui/prose";
 import { addressHint, NodeSelect } from "./choices";
 import { specOfCopy } from "./copies";
+import { useGrants } from "./grants";
 
 type Backup = Schema["StoredBackup"];
 
@@ -20,7 +22,7 @@ async function originalOf(b: Backup, candidate = b.ctid): Promise<Container | nu
   return own ? c : null;
 }
 
-async function restore(b: Backup, v: Values) {
+async function restore(b: Backup, v: Values, grant: string[]) {
   const route = "/v1/backups/{repository}/{container}/restore";
   const path = { repository: b.repository, container: v("over") || b.ctid };
   const success = (c: Container) => `${title(c)} was restored from the backup of ${time(b.taken)}.`;
@@ -33,12 +35,12 @@ async function restore(b: Backup, v: Values) {
       ? await ok(api.GET("/v1/backups/{repository}/{container}", { params: { path, query: { id: b.id } } }))
       : undefined;
   const spec = original?.spec && (await specOfCopy(original.spec, v("addresses")));
-  const c = await ok(api.POST(route, { params: { path }, body: { id: b.id, as: v("name"), on: v("node"), spec } }));
+  const c = await ok(api.POST(route, { params: { path }, body: { id: b.id, as: v("name"), on: v("node"), spec, grant } }));
   go(`containers/${c.ctid}`);
   later(finished(c, success(c)).then((text) => (v("start") ? start(c).then(() => text) : text)));
 }
 
-function Fields({ b, ctid }: { b: Backup; ctid?: string }) {
+function Fields({ b, ctid, grants }: { b: Backup; ctid?: string; grants: ComponentChildren }) {
   const v = useValues();
   const { data: original, error } = useLoad(() => originalOf(b, ctid));
   const options = { "": "As a new container", ...(original && { [original.ctid]: `Replace the files of ${title(original)}` }) };
@@ -64,6 +66,7 @@ function Fields({ b, ctid }: { b: Backup; ctid?: string }) {
           <NodeSelect />
           <Field label="Addresses" name="addresses" hint={addressHint} wide />
           <Check label="Start it" name="start" />
+          {grants}
         </>
       )}
     </>
@@ -71,8 +74,16 @@ function Fields({ b, ctid }: { b: Backup; ctid?: string }) {
 }
 
 /** ctid names the container on whose page the backup is listed. */
-export const RestoreDialog = ({ b, ctid }: { b: Backup; ctid?: string }) => (
-  <Dialog label="Restore" title={`Restore the backup of ${title(b)} from ${time(b.taken)}`} run={(v) => restore(b, v)}>
-    <Fields b={b} ctid={ctid} />
-  </Dialog>
-);
+export function RestoreDialog({ b, ctid }: { b: Backup; ctid?: string }) {
+  const { granting, grants, forget } = useGrants();
+  return (
+    <Dialog
+      label="Restore"
+      title={`Restore the backup of ${title(b)} from ${time(b.taken)}`}
+      opened={forget}
+      run={(v) => granting(v, (grant) => restore(b, v, grant))}
+    >
+      <Fields b={b} ctid={ctid} grants={grants} />
+    </Dialog>
+  );
+}

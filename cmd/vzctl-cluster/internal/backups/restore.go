@@ -27,7 +27,7 @@ func RestoreBackupCommand(a *app.Invocation) *cobra.Command {
 had, except those that are given, and is stopped unless --start. Beside the original, give --as and --ipadd.
 Its backup schedule comes back too, and for an admin its forwarded ports, unless --as.
 If the archive turns out to be truncated or edited, nothing remains of the new container.
-Privileges, bind mounts and devices of the node that a file asks for are refused until --grant names them.
+Privileges, bind mounts and devices of the node that a backup asks for are refused until --grant names them.
 
 With --repository a node reads the newest backup of CTID, which may be a name.
 --replace gives the files to the existing container instead, which keeps its parameters, snapshots and schedule. It runs on until the backup is
@@ -41,14 +41,15 @@ unpacked and verified, and then boots. On a terminal you are asked first, unless
 			return app.Operands("FILE")(cmd, args)
 		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			options := importer.Options{Copy: c, As: as, Grants: grants}
 			if stored.query.Repository != "" {
 				stored.query.Name = args[0]
-				return restoreStored(a, cmd, &stored, &c, as)
+				return restoreStored(a, cmd, &stored, options)
 			}
 			if i := slices.IndexFunc(storedFlagNames, cmd.Flags().Changed); i >= 0 {
 				return app.Hinted(cmd, "--"+storedFlagNames[i]+" needs the name of a --repository")
 			}
-			return restoreBackup(cmd.Context(), a, importer.Options{Copy: c, As: as, Grants: grants}, args[0])
+			return restoreBackup(cmd.Context(), a, options, args[0])
 		},
 	}
 	cmd.Flags().StringVar(&as, "as", "", "its new `CTID|NAME`")

@@ -12,7 +12,6 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
 	"github.com/vzcluster/vzcluster/internal/frontend/importer"
-	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
@@ -36,7 +35,7 @@ func (s *storedFlags) register(f *pflag.FlagSet) {
 	s.order.Register(f)
 }
 
-func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, c *specflags.Copy, as string) error {
+func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, options importer.Options) error {
 	if name := app.FirstChanged(cmd, append([]string{"start"}, storedFlagNames...)...); s.replace && name != "" {
 		return app.Hinted(cmd, "--"+name+" is for a new container; with --replace it keeps its parameters")
 	}
@@ -46,12 +45,12 @@ func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, c *spe
 	if err := cmp.Or(err, client.Decode(resp.GetJson(), &b)); err != nil {
 		return err
 	}
-	req := &vzpb.RestoreStoredRequest{OpKey: o.Key(), Repository: b.Repository, Name: s.query.Name, Id: b.ID, Replace: s.replace, As: as, On: c.On}
+	req := &vzpb.RestoreStoredRequest{OpKey: o.Key(), Repository: b.Repository, Name: s.query.Name, Id: b.ID, Replace: s.replace, As: options.As, On: options.On}
 	if s.replace {
 		excluded := app.When(len(b.Excluded) > 0, ", and so is "+strings.Join(b.Excluded, ", "))
 		err = a.Confirmed("Take container %s back to its backup of %s? What it has written since is lost%s.", req.Name, app.Stamp(b.Taken), excluded)
 	} else {
-		m := importer.Importer{Options: importer.Options{Copy: *c, As: as}, Warn: a.Warn}
+		m := importer.Importer{Options: options}
 		req.SpecJson, err = m.RestoredSpec(backup.Manifest{CTID: b.CTID, Name: b.Name, Spec: *b.Spec})
 	}
 	if err != nil {
@@ -68,7 +67,7 @@ func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, c *spe
 	if err != nil {
 		return err
 	}
-	if d, err = setUpCopy(ctx, a, c, d); err != nil {
+	if d, err = setUpCopy(ctx, a, &options.Copy, d); err != nil {
 		return err
 	}
 	if !s.replace && d.Backups.Schedule == "" && !d.Backups.Skipped {

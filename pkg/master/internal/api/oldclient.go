@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -11,12 +12,20 @@ import (
 
 // Older clients read a container's parameters without those that they do not know, and send the rest back as the whole.
 
-// refuseLostMaps refuses a bind mount that such a client has sent without its map of IDs: the guest's root would be the host's there.
+// refuseLostMaps refuses a bind mount without a map of IDs whose directory or mount point has had one: the guest's root would be the
+// host's there. Any client can leave it out of a whole list.
 func refuseLostMaps(ctx context.Context, was, next cluster.Spec) error {
-	for _, b := range was.Binds {
-		lost := func(o cluster.Bind) bool { return o.Source == b.Source && o.IDRanges == "" && !o.NoIDMap }
-		if b.IDRanges != "" && slices.ContainsFunc(next.Binds, lost) && !slices.ContainsFunc(was.Binds, lost) {
-			return refuseOldClient(ctx, "the idmap of "+b.Source)
+	for _, b := range next.Binds {
+		if b.IDRanges != "" || b.NoIDMap || slices.ContainsFunc(was.Binds, func(o cluster.Bind) bool {
+			return o.Source == b.Source && o.MountPoint == b.MountPoint && o.IDRanges == ""
+		}) {
+			continue
+		}
+		for _, o := range was.Binds {
+			if o.IDRanges != "" && o.IDRanges != "0" && (o.Source == b.Source || o.MountPoint == b.MountPoint) {
+				return cmp.Or(refuseOldClient(ctx, "the idmap of "+o.Source), rpcerr.Refuse("the bind mount at %s has no ID map, so the node's root would be the "+
+					"container's there, but %s has had idmap=%s; give that or 0 as its idmap (id_ranges in JSON)", b.MountPoint, o.Source, o.IDRanges))
+			}
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/vzcluster/vzcluster/internal/diag"
+	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -101,6 +102,11 @@ func (s *Server) restoreNew(ctx context.Context, st *store.State, r *vzpb.Restor
 	w := &call.Requests[0]
 	if err := cmp.Or(w.Spec.ValidateNew(*b.Spec), refuseLosses(ctx, *b.Spec, w.Spec)); err != nil {
 		return nil, rpcerr.ToStatus(err)
+	}
+	if r.RequireGrants {
+		if err := importer.RequireGrants(*b.Spec, w.Spec, r.Grant); err != nil {
+			return nil, rpcerr.RefuseWith(diag.Message{Text: err.Error(), Diagnostic: diag.Of(err)})
+		}
 	}
 	if r.As == "" && b.Name != "" {
 		if err := cmp.Or(cluster.ValidateCTID(b.CTID), cluster.ValidateName(b.Name)); err != nil {

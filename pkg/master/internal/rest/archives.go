@@ -10,11 +10,11 @@ import (
 	"mime"
 	"mime/multipart"
 	"reflect"
+	"regexp"
 	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
-	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/internal/frontend/foreign"
 	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/internal/frontend/rootfs"
@@ -203,6 +203,26 @@ var asOptions = strings.NewReplacer("--as CTID or --as NAME", "`as`", "--as CTID
 	"--host-passwd", "`host_passwd`", "--host-group", "`host_group`", "--allow-empty", "`allow_empty`", "--bridge-map", "`bridge_map`", "--privileged=false", "`spec.privileged` false",
 	"--ipadd auto", "the address `auto`", "--network lan", "`spec.net.network` lan")
 
+// addressFlagsRE finds the flags that give one interface its addresses.
+var addressFlagsRE = regexp.MustCompile(`--netif eth[0-9](,\w+=[\w.:/-]*\w)+|--ipadd [0-9a-f.:]+[.:][0-9a-f/]+( --ipadd [\w.:/]*\w)*`)
+
+// addressesAsJSON writes such flags in a text as the members of a spec.
+func addressesAsJSON(text string) string {
+	return addressFlagsRE.ReplaceAllStringFunc(text, func(flags string) string {
+		value, further := strings.CutPrefix(flags, "--netif ")
+		if !further {
+			list, _ := json.Marshal(strings.Fields(strings.ReplaceAll(flags, "--ipadd", ""))) // they are strings
+			return "`spec.net.addresses` " + string(list)
+		}
+		f, err := cluster.ParseInterface(value)
+		if err != nil {
+			return flags
+		}
+		entry, _ := json.Marshal(f) // it has only strings
+		return "`spec.net.interfaces` with all from eth1 on, among them " + string(entry)
+	})
+}
+
 func (c *call) runImporter(o importer.Options, run func(context.Context, *importer.Importer) (importer.Result, error)) (any, error) {
 	out := Imported{Warnings: []string{}}
 	r, err := run(client.WithKey(c.ctx, c.opKey()), &importer.Importer{Options: o, Client: c.server.cfg.Client, Warn: func(format string, args ...any) {
@@ -210,12 +230,8 @@ func (c *call) runImporter(o importer.Options, run func(context.Context, *import
 	}})
 	if err != nil {
 		p := problemOf(err)
-		if d := diag.Of(err); d.Code == cluster.CodeNotGranted {
-			grants, _ := json.Marshal(strings.Split(d.Value, "\n")) // they are strings
-			asked, _, _ := strings.Cut(p.Detail, importer.GrantAdvice+"--grant ")
-			p.Detail = asked + importer.GrantAdvice + "`grant`: " + string(grants)
-		} else {
-			p.Detail = asOptions.Replace(p.Detail)
+		if p.Diagnostic.Code != cluster.CodeNotGranted { // that has paths, and is reworded by explain
+			p.Detail = asOptions.Replace(addressesAsJSON(p.Detail))
 		}
 		return nil, p
 	}

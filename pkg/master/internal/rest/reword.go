@@ -1,6 +1,7 @@
 package rest
 
 import (
+	"encoding/json"
 	"fmt"
 	"net/url"
 	"regexp"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -34,6 +36,12 @@ var actionRoutes = map[string]string{
 func (c *call) explain(err error) *Problem {
 	p := *problemOf(err)
 	p.Next = strings.Replace(actionRoutes[p.Diagnostic.Action.Operation], "{}", url.PathEscape(p.Diagnostic.Action.Object.Name), 1)
+	if p.Diagnostic.Code == cluster.CodeNotGranted {
+		grants, _ := json.Marshal(strings.Split(p.Diagnostic.Value, "\n")) // they are strings
+		asked, _, _ := strings.Cut(p.Detail, importer.GrantAdvice+"--grant ")
+		p.Field, p.Detail = "grant", asked+importer.GrantAdvice+"`grant`: "+string(grants)
+		return &p
+	}
 	if p.Diagnostic.Field == "" && !strings.Contains(p.Detail, "--") {
 		return &p
 	}

@@ -94,7 +94,7 @@ func routes() []*route {
 		to("DELETE /v1/backup-policies", "SetBackupPolicy", "Remove the schedule of all containers or of a pool", with("remove", true), without("repository", "keep", "schedule", "exclude")),
 		to("GET /v1/backups", "ListBackups", "List backups in repositories"),
 		to("GET /v1/backups/{repository}/{container}", "GetBackup", "Get a container's newest backup"),
-		to("POST /v1/backups/{repository}/{container}/restore", "RestoreFromRepository", "Restore a backup"),
+		to("POST /v1/backups/{repository}/{container}/restore", "RestoreFromRepository", "Restore a backup", with("require_grants", true)),
 		to("GET /v1/nodes/{node}/recovery", "PlanRecovery", "Plan the recovery of a lost node's containers"),
 		to("POST /v1/nodes/{node}/recover", "RecoverNode", "Recover a lost node's containers"),
 		to("GET /v1/notify-targets", "ListNotifyTargets", "List the targets of notifications"),
