@@ -26,17 +26,20 @@ func (all backlogs) add(now time.Time, recipients []string, batch []cluster.Deli
 	}
 }
 
-// retry sends those that are due.
-func (all backlogs) retry(now time.Time, send func(to string, batch []cluster.Delivery) error) {
+// retry sends those that are due, and tells whether it has given a notification up.
+func (all backlogs) retry(now time.Time, send func(to string, batch []cluster.Delivery) error) (lost bool) {
 	for to, b := range all {
 		if now.Before(b.next) {
 			continue
 		}
+		had := len(b.batch)
 		b.batch = slices.DeleteFunc(b.batch, func(d cluster.Delivery) bool { return now.Sub(d.Queued) > giveUp })
+		lost = lost || len(b.batch) < had
 		if len(b.batch) == 0 || send(to, b.batch) == nil {
 			delete(all, to)
 		}
 		b.pause = min(2*b.pause, lastRetry)
 		b.next = now.Add(b.pause)
 	}
+	return lost
 }

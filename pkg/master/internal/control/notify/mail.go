@@ -117,6 +117,7 @@ func greeting(conn net.Conn) string {
 type partial struct {
 	error
 	later []string // those whom the server has refused for now
+	never bool     // it has refused others for good
 }
 
 // transmit sends to the recipients whom the server takes. The library would send to none if one is refused.
@@ -157,7 +158,7 @@ func transmit(session *smtp.Client, out *mail.Msg) error {
 	if err != nil || len(refused) == 0 {
 		return err
 	}
-	return partial{fmt.Errorf("%w; the others got the message", why), later}
+	return partial{fmt.Errorf("%w; the others got the message", why), later, len(later) < len(refused)}
 }
 
 func sendMail(ctx context.Context, s cluster.MailSettings, password string, m message) error {

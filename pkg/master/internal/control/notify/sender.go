@@ -56,6 +56,7 @@ func (s Sender) Run(ctx context.Context) error {
 func (s Sender) serve(ctx context.Context, name string) {
 	var pause time.Duration
 	var failed time.Time
+	var passing string // the target's error, if it is over once nothing is owed
 	owed, recipients := backlogs{}, []string(nil)
 	for wait.Sleep(ctx, gather) == nil {
 		st := s.Store.View()
@@ -67,13 +68,16 @@ func (s Sender) serve(ctx context.Context, name string) {
 			pause = 0
 		}
 		if !slices.Equal(recipients, t.Mail.To) { // one may have been taken off
-			owed, recipients = backlogs{}, t.Mail.To
+			owed, recipients, passing = backlogs{}, t.Mail.To, ""
 		}
-		owed.retry(time.Now(), func(to string, batch []cluster.Delivery) error {
+		lost := owed.retry(time.Now(), func(to string, batch []cluster.Delivery) error {
 			one, m := t, s.message(batch)
 			one.Mail.To = []string{to}
 			return s.send(ctx, one, m)
 		})
+		if lost || passing != "" && len(owed) == 0 && s.clearError(ctx, name, passing) == nil {
+			passing = ""
+		}
 		due := Pending(st, name)
 		if len(due) == 0 || time.Since(failed) < pause {
 			continue
@@ -82,12 +86,27 @@ func (s Sender) serve(ctx context.Context, name string) {
 		var some partial
 		if err := s.deliver(ctx, t, batch); errors.As(err, &some) {
 			owed.add(time.Now(), some.later, batch)
+			if !some.never {
+				passing = record.ClipText(err.Error())
+			}
 			slog.Warn("a recipient of notifications was refused", "target", name, "err", err)
 		} else if err != nil && ctx.Err() == nil {
 			failed, pause = time.Now(), min(max(2*pause, firstRetry), lastRetry)
 			slog.Warn("notifications were not delivered", "target", name, "pending", len(due), "retry_in", pause, "err", err)
 		}
 	}
+}
+
+// clearError records a success, unless the target has got another error meanwhile.
+func (s Sender) clearError(ctx context.Context, name, text string) error {
+	_, err := s.Store.Update(ctx, func(tx *store.Tx) error {
+		if t, _ := tx.NotifyTargets().Get(name); t.LastError == text {
+			t.LastError, t.LastSuccess = "", time.Now().UTC()
+			tx.NotifyTargets().Put(t)
+		}
+		return nil
+	})
+	return err
 }
 
 // Test sends one message, once.
