@@ -484,7 +484,7 @@ suites:
     guards: [cmd/vzctl-cluster/internal/imageserver, scripts/image-servers.sh]
   - name: bounds
     groups: [long]
-    minutes: 9
+    minutes: 10
     load: computes
     packages: [./e2e/bounds]
     needs: [failpoints, releases, debian-12-systemd]

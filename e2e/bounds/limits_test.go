@@ -13,6 +13,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
+const copied = "bytes in attributes, filters and groups"
+
 // Real objects are counted as what they are: the check has no objection to a few less than the limit, and names it for one more.
 func TestCountsOfRealGuests(t *testing.T) {
 	for _, tc := range []struct {
@@ -29,7 +31,9 @@ func TestCountsOfRealGuests(t *testing.T) {
 		{"cgroups", "cgroups"}, {"queues", "IPC objects"}, {"messages", "System V messages"},
 		{"tun_devices", "network devices"}, {"addresses", "addresses"}, {"routes", "routes and neighbours"}, {"routing_rules", "routing rules"},
 		{"nft_chains", "firewall tables, chains and sets"}, {"nft_rules", "firewall rules"}, {"legacy_rules", "firewall rules"},
-		{"thread_filters", "seccomp filters"}, {"peer_groups", "groups of unix sockets' peers"}, {"tmpfs_attributes", "extended attributes in tmpfs"},
+		{"thread_filters", "seccomp filters"}, {"tmpfs_attributes", "extended attributes"}, {"attribute_names", "bytes in the names of a file's attributes"},
+		{"peer_groups", copied}, {"linked_attributes", copied}, {"deleted_attributes", copied}, {"socket_filters", copied}, {"cgroup_attributes", copied},
+		{"pipe_bytes", "bytes in pipes"}, {"renumbered_entries", "epoll entries under another number"},
 		{"nft_elements", "elements of nftables sets"}, {"ipset_elements", "elements of ipsets"},
 	} {
 		most := int(limittest.Value(t, tc.limit))
@@ -83,5 +87,39 @@ func TestSizesOfRealGuests(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// Below these limits the first guest would have another blocker, and the check of the second would take long.
+func TestCountsBeyondTheirLimits(t *testing.T) {
+	for _, tc := range []struct {
+		kind, limit string
+		n           int
+	}{
+		{"thread_groups", copied, int(limittest.Value(t, copied))},
+		{"one_epoll_set", "steps through epoll sets", 5 * 19000},
+	} {
+		t.Run(tc.kind, func(t *testing.T) {
+			ctx, _ := guest(t)
+			harness.Check(t, multiply.Make(ctx, c, "guest", tc.kind, tc.n))
+			if found := blockers(t, ctx); len(found) != 1 || !strings.HasSuffix(found[0].Reason, tc.limit) {
+				t.Errorf("blockers: %v", found)
+			}
+		})
+	}
+}
+
+func TestGuestsWithinTheLimitsMove(t *testing.T) {
+	for kind, n := range map[string]int64{
+		"socket_filters":     limittest.Value(t, copied) * 9 / 10,
+		"linked_attributes":  limittest.Value(t, copied) * 9 / 10,
+		"pipe_bytes":         limittest.Value(t, "bytes in pipes") * 9 / 10,
+		"renumbered_entries": 3000,
+	} {
+		t.Run(kind, func(t *testing.T) {
+			ctx, _ := guest(t)
+			harness.Check(t, multiply.Make(ctx, c, "guest", kind, int(n)))
+			c.Run(t, ctx, "migrate", "guest", "--to", "n2")
+		})
 	}
 }

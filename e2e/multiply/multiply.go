@@ -64,7 +64,7 @@ var Templates = []string{"busybox", "debian-12-systemd"}
 
 // Template is the one for a guest of a kind: only systemd gets cgroups.
 func Template(kind string) string {
-	if kind == "cgroups" {
+	if strings.HasPrefix(kind, "cgroup") {
 		return Templates[1]
 	}
 	return Templates[0]

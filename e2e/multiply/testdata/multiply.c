@@ -226,11 +226,81 @@ static void thread_filters(int i) {
 		usleep(1000);
 }
 
+// The following kinds count bytes, which the kernel has once for all their holders.
+static gid_t ids[4096];
+static char block[1 << 16] __attribute__((aligned(4096)));
+
 static void peer_groups(int i) {
-	static gid_t groups[500];
-	ONCE(setgroups(500, groups));
-	TRY(i % 1000 ? 0 : socketpair(AF_UNIX, SOCK_STREAM, 0, (int[2]){}));
+	ONCE(setgroups(500, ids));
+	TRY(i % 4000 ? 0 : socketpair(AF_UNIX, SOCK_STREAM, 0, (int[2]){}));
 }
+
+static void thread_groups(int i) {
+	ONCE(setgroups(4096, ids));
+	if (i % sizeof ids == 0)
+		threads(i);
+}
+
+static void linked_attributes(int i) {
+	ONCE(fsetxattr(file("/dev/shm/many", -1), "user.a", block, sizeof block, 0));
+	TRY(i % sizeof block ? 0 : link("/dev/shm/many/-1", path("/dev/shm/many", i)));
+}
+
+static void deleted_attributes(int i) {
+	int fd = ONCE(open("/dev/shm", O_TMPFILE | O_RDWR, 0600));
+	ONCE(fsetxattr(fd, "user.a", block, sizeof block, 0));
+	TRY(i % sizeof block ? 0 : dup(fd));
+}
+
+static void socket_filters(int i) {
+	static struct sock_filter code[4096] = {[4095] = BPF_STMT(BPF_RET | BPF_K, -1)};
+	struct sockaddr_in to;
+	int listener = ONCE(bound(SOCK_STREAM, 0));
+	if (i % sizeof code)
+		return;
+	ONCE(setsockopt(listener, SOL_SOCKET, SO_ATTACH_FILTER, &(struct sock_fprog){4096, code}, sizeof(struct sock_fprog)));
+	TRY(listen(listener, 1));
+	TRY(getsockname(listener, (void *)&to, &(socklen_t){sizeof to}));
+	TRY(connect(TRY(socket(AF_INET, SOCK_STREAM, 0)), (void *)&to, sizeof to));
+	TRY(accept(listener, 0, 0));
+}
+
+// Each pipe has a user of its own, since the kernel limits the size of one's pipes.
+static void pipe_bytes(int i) {
+	int ends[2];
+	if (i % (1 << 20))
+		return;
+	TRY(setresuid(1000 + (i >> 20), 0, 0));
+	TRY(pipe(ends));
+	TRY(fcntl(ends[1], F_SETPIPE_SZ, 1 << 20));
+	for (int part = 0; part < 16; part++)
+		TRY(vmsplice(ends[1], &(struct iovec){block, sizeof block}, 1, 0));
+}
+
+// These bytes are not shared.
+static void cgroup_attributes(int i) {
+	if (i % sizeof block == 0)
+		cgroups(i), TRY(setxattr(path("/sys/fs/cgroup/many", i), "user.a", block, sizeof block, 0));
+}
+
+static void attribute_names(int i) {
+	char name[64];
+	sprintf(name, "user.%058d", i);
+	TRY(i % sizeof name ? 0 : fsetxattr(ONCE(file("/dev/shm/many", 0)), name, "", 0, 0));
+}
+
+// Each set has 1,000 entries, whose descriptors have other numbers by now.
+static void renumbered_entries(int i) {
+	static int set;
+	if (i % 1000 == 0)
+		set = TRY(epoll_create1(0));
+	int fd = TRY(eventfd(0, 0));
+	TRY(epoll_ctl(set, EPOLL_CTL_ADD, fd, &(struct epoll_event){EPOLLIN}));
+	TRY(fcntl(fd, F_DUPFD, 100));
+	close(fd);
+}
+
+static void one_epoll_set(int i) { TRY(epoll_ctl(ONCE(epoll_create1(0)), EPOLL_CTL_ADD, TRY(eventfd(0, 0)), &(struct epoll_event){EPOLLIN})); }
 
 static void tmpfs_attributes(int i) {
 	int fd = TRY(open(path("/dev/shm/many", i / 100), O_CREAT | O_RDWR, 0600));
@@ -319,6 +389,9 @@ static const struct {
 	KIND(thread_filters, ALL), KIND(peer_groups, ALL), KIND(tmpfs_attributes, ALL), KIND(unaccepted, ALL), KIND(unaccepted_kib, ALL), KIND(blocked_signals, 1),
 	KIND(groups, ONE), KIND(set_size, ONE), KIND(path_bytes, ONE), KIND(tmpfs_path_bytes, ONE), KIND(deleted_name_bytes, ONE), KIND(deleted_mib, ONE),
 	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
+	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
+	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(pipe_bytes, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
+	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000),
 };
 
 // hold makes the objects from first to end in a process that stays.

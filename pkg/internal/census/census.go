@@ -25,14 +25,17 @@ const (
 	Inherited
 	Sockets
 	Bound
-	PeerGroups
+	Copied
 	Queued
 	QueuedTCP
+	PipeBytes
 	Pipes
 	FIFOs
 	Terminals
 	DeletedFiles
 	EpollEntries
+	ForeignEntries
+	EpollSteps
 	Watches
 	Locks
 	MountNamespaces
@@ -41,7 +44,8 @@ const (
 	OwnMounts
 	Tmpfs
 	TmpfsFiles
-	TmpfsAttributes
+	Attributes
+	AttributeNames
 	Paths
 	Cgroups
 	IPCObjects
@@ -81,14 +85,17 @@ var table = [Kinds]struct {
 	Inherited:       {"shared descriptors", 50000, 200 * µs},
 	Sockets:         {"sockets", 50000, 500 * µs},
 	Bound:           {"UDP and listening sockets", 4096, 0},
-	PeerGroups:      {"groups of unix sockets' peers", 2000000, 400 * time.Nanosecond}, // the kernel shares a list that is saved for each socket
+	Copied:          {"bytes in attributes, filters and groups", 16 << 20, 100 * time.Nanosecond}, // for each holder, though the kernel has them once
 	Queued:          {"bytes in sockets other than TCP", 32 << 20, 25 * time.Nanosecond},
 	QueuedTCP:       {"bytes in TCP sockets", 0, 3 * time.Nanosecond},
-	Pipes:           {"pipes", 1024, 0}, // the size of a table in CRIU, like the next two
+	PipeBytes:       {"bytes in pipes", 64 << 20, 5 * time.Nanosecond}, // they can share their pages
+	Pipes:           {"pipes", 1024, 0},                                // the size of a table in CRIU, like the next two
 	FIFOs:           {"open FIFOs", 1024, 0},
 	Terminals:       {"pseudo-terminals", 1000, 300 * µs},
 	DeletedFiles:    {"deleted files", 4000, 400 * µs},
 	EpollEntries:    {"epoll entries", 200000, 15 * µs},
+	ForeignEntries:  {"epoll entries under another number", 10000, 700 * µs},
+	EpollSteps:      {"steps through epoll sets", 800000000, 50 * time.Nanosecond},
 	Watches:         {"inotify watches", 100000, 40 * µs},
 	Locks:           {"file locks", 5000, 40 * µs},
 	MountNamespaces: {"mount namespaces", 150, 5000 * µs},
@@ -97,7 +104,8 @@ var table = [Kinds]struct {
 	OwnMounts:       {"mounts in one namespace", 2000, 0},
 	Tmpfs:           {"tmpfs file systems", 1000, 200 * µs},
 	TmpfsFiles:      {"files in tmpfs", 100000, 70 * µs},
-	TmpfsAttributes: {"extended attributes in tmpfs", 50000, 30 * µs},
+	Attributes:      {"extended attributes", 50000, 30 * µs},
+	AttributeNames:  {"bytes in the names of a file's attributes", 64 << 10, 0},
 	Paths:           {"bytes in paths", 64 << 20, 0}, // it bounds the memory of a check
 	Cgroups:         {"cgroups", 1000, 300 * µs},
 	IPCObjects:      {"IPC objects", 4096, 100 * µs},

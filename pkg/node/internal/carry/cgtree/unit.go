@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -52,7 +53,15 @@ func (u *Unit) Count(g *carry.Guest, c *census.Counts) error {
 	_, text, _ := strings.Cut(string(stat), "nr_descendants ")
 	text, _, _ = strings.Cut(text, "\n")
 	n, _ := strconv.Atoi(text) // the kernel prints a number
-	return cmp.Or(err, c.Add(census.Cgroups, n))
+	if err := cmp.Or(err, c.Add(census.Cgroups, n)); err != nil {
+		return err
+	}
+	return filepath.WalkDir(dir, func(name string, e fs.DirEntry, gone error) error {
+		if gone != nil || !e.IsDir() {
+			return nil
+		}
+		return cmp.Or(g.Err(), carry.CountXattrs(c, name))
+	})
 }
 
 // Detect implements [carry.Detector].

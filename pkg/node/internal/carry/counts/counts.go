@@ -118,7 +118,8 @@ func (t *tally) thread(status string) error {
 	if user, _, _ := strings.Cut(proc.Field(status, "Uid"), "\t"); t.first(census.Signals, user) {
 		t.signals += number(status, "SigQ") // of all that user's processes
 	}
-	return t.Add(census.Filters, max(number(status, "Seccomp_filters")-1, 0))
+	groups := len(strings.Fields(proc.Field(status, "Groups")))
+	return cmp.Or(t.Add(census.Filters, max(number(status, "Seccomp_filters")-1, 0)), t.Add(census.Copied, 4*groups))
 }
 
 func (t *tally) namespaces(dir string) error {
@@ -269,34 +270,37 @@ func (t *tally) file(f carry.File) error {
 
 // pipe counts one that somebody can read from, which the mode of the descriptor's link tells.
 func (t *tally) pipe(kind census.Kind, f carry.File, name string) error {
-	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 {
+	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 || !t.first(kind, name) {
 		return nil
 	}
-	return t.once(kind, name)
+	var unread uint32
+	_ = f.With(func(fd int) (err error) { unread, err = unix.IoctlGetUint32(fd, unix.TIOCINQ); return err }) // it was closed
+	return cmp.Or(t.Add(kind, 1), t.Add(census.PipeBytes, int(unread)))
 }
 
 // socket counts the kernel's memory for unread messages, of which each takes nearly 1 KiB at least. A unix message is charged to its sender.
 func (t *tally) socket(s *carry.Socket, fd int) error {
-	const received, sent, unacknowledged = 0, 2, 5 // SK_MEMINFO_RMEM_ALLOC, _WMEM_ALLOC and _WMEM_QUEUED
-	info, err := carry.GetOption(fd, unix.SOL_SOCKET, unix.SO_MEMINFO, make([]byte, 4*(unacknowledged+1)))
-	if err != nil || len(info) <= 4*unacknowledged {
+	const received, sent, unacknowledged, options = 0, 2, 5, 6 // SK_MEMINFO_RMEM_ALLOC, _WMEM_ALLOC, _WMEM_QUEUED and _OPTMEM
+	info, err := carry.GetOption(fd, unix.SOL_SOCKET, unix.SO_MEMINFO, make([]byte, 4*(options+1)))
+	if err != nil || len(info) <= 4*options {
 		return err
 	}
 	memory := func(field int) int { return int(binary.NativeEndian.Uint32(info[4*field:])) }
 	if listens, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN); s.IP() && (listens == 1 || !s.TCP()) {
 		err = t.Add(census.Bound, 1) // each bind looks at all others with that port
 	}
+	err = cmp.Or(err, t.Add(census.Copied, memory(options))) // a filter is charged to each socket that has it
 	if s.TCP() {
 		return cmp.Or(err, t.Add(census.QueuedTCP, memory(received)+memory(unacknowledged)))
 	}
-	return cmp.Or(err, t.Add(census.Queued, memory(received)+memory(sent)), t.Add(census.PeerGroups, peerGroups(fd)))
+	return cmp.Or(err, t.Add(census.Queued, memory(received)+memory(sent)), t.Add(census.Copied, peerGroups(fd)))
 }
 
-// peerGroups asks without a buffer, for which the kernel names the size.
+// peerGroups asks without a buffer, for which the kernel names the size in bytes.
 func peerGroups(fd int) int {
 	var size uint32
 	_, _, _ = unix.Syscall6(unix.SYS_GETSOCKOPT, uintptr(fd), unix.SOL_SOCKET, unix.SO_PEERGROUPS, 0, uintptr(unsafe.Pointer(&size)), 0)
-	return int(size / 4)
+	return int(size)
 }
 
 // lines visits those of a file whose size the guest decides. One that cannot be read belongs to a process that has exited.

@@ -1,6 +1,7 @@
 package descriptors
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -10,6 +11,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -58,11 +60,20 @@ func parseEntries(info string) (all []entry) {
 
 // is tells whether a descriptor of p is the file of an entry.
 func (s *set) is(e *entry, p *carry.Process, fd int) (bool, unix.Errno) {
+	order, errno := s.compare(e, p, fd)
+	return order == 0, errno
+}
+
+// compare orders a descriptor of p and the file of an entry as [carry.File.Compare] would. The kernel walks the set up to the entry.
+func (s *set) compare(e *entry, p *carry.Process, fd int) (int, unix.Errno) {
 	const kcmpEpollEntry = 7
 	of := s.holders[0]
 	slot := [3]uint32{uint32(of.FD), uint32(e.Number), uint32(e.offset)}
 	order, _, errno := unix.Syscall6(unix.SYS_KCMP, uintptr(p.Host), uintptr(of.Process.Host), kcmpEpollEntry, uintptr(fd), uintptr(unsafe.Pointer(&slot)), 0)
-	return errno == 0 && order == 0, errno
+	if errno != 0 || order == 1 {
+		return -1, errno
+	}
+	return int(order), 0
 }
 
 // socketDevice is the device of all sockets, as fdinfo shows it.
@@ -84,8 +95,8 @@ func (s *set) leadsTo(e *entry, f carry.File) bool {
 	return same
 }
 
-// readSets lists the sets, and finds the file of each entry.
-func readSets(g *carry.Guest) (all []*set, err error) {
+// listSets lists the sets with their holders and entries.
+func listSets(g *carry.Guest) (all []*set, err error) {
 	var holders []carry.File
 	if err := g.EachFile("anon_inode:[eventpoll]", func(f carry.File) error { holders = append(holders, f); return nil }); err != nil {
 		return nil, err
@@ -101,14 +112,52 @@ func readSets(g *carry.Guest) (all []*set, err error) {
 		}
 		all[len(all)-1].holders = append(all[len(all)-1].holders, f)
 	}
-	for _, s := range all {
-		for i := range s.Entries {
-			s.locate(g, &s.Entries[i])
-		}
-	}
 	return all, nil
 }
 
+// readSets also finds the file of each entry.
+func readSets(g *carry.Guest) ([]*set, error) {
+	all, err := listSets(g)
+	search := searcher{guest: g}
+	for _, s := range all {
+		for i := 0; i < len(s.Entries) && g.Err() == nil; i++ {
+			e := &s.Entries[i]
+			if s.locate(g, e); e.File.PID != 0 {
+				continue
+			}
+			if f, ok := search.find(s, e); ok {
+				e.File, e.link = f.Ref(), f.Link
+			}
+		}
+	}
+	return all, cmp.Or(err, g.Err())
+}
+
+// searchSteps is how many comparisons find a file among as many descriptors as a guest may have.
+const searchSteps = 17
+
+// Count implements [carry.Counter]. CRIU and the agent each compare every entry with what each holder has under its number.
+func (*Epoll) Count(g *carry.Guest, c *census.Counts) error {
+	all, err := listSets(g)
+	for _, s := range all {
+		err = cmp.Or(err, c.Add(census.EpollSteps, len(s.holders)*len(s.Entries)*len(s.Entries)/2))
+	}
+	for _, s := range all {
+		for i := 0; i < len(s.Entries) && err == nil; i++ {
+			e := &s.Entries[i]
+			if s.locate(g, e); e.Foreign {
+				err = c.Add(census.ForeignEntries, 1)
+			}
+			if e.File.PID == 0 && e.device != socketDevice() {
+				err = cmp.Or(err, c.Add(census.EpollSteps, searchSteps*len(s.Entries)/2))
+			}
+			err = cmp.Or(err, g.Err())
+		}
+	}
+	return err
+}
+
+// locate looks for the file of an entry in the holders of its set.
 func (s *set) locate(g *carry.Guest, e *entry) {
 	if e.Set = s.holders[0].Ref(); e.device == socketDevice() {
 		e.link = fmt.Sprintf("socket:[%d]", e.inode)
@@ -121,18 +170,54 @@ func (s *set) locate(g *carry.Guest, e *entry) {
 			e.Set, e.File, e.link = h.Ref(), f.Ref(), f.Link
 		}
 	}
-	if e.File.PID != 0 {
-		return
-	}
-	all, _ := g.Processes() // the set is from them
-	for p := range carry.While(g, all) {
-		for _, f := range p.Files {
-			if s.leadsTo(e, f) {
-				e.File, e.link = f.Ref(), f.Link
-				return
+}
+
+// searcher finds the files of entries among all descriptors.
+type searcher struct {
+	guest   *carry.Guest
+	sockets map[string]carry.File // nil: nothing is listed yet
+	others  []carry.File
+	sorted  bool
+	lost    bool // an entry has no descriptor, which is a blocker
+}
+
+func (r *searcher) find(s *set, e *entry) (f carry.File, ok bool) {
+	if r.sockets == nil {
+		r.sockets = map[string]carry.File{}
+		_ = r.guest.EachFile("", func(f carry.File) error { // the set is from them
+			if !strings.HasPrefix(f.Link, "socket:") {
+				r.others = append(r.others, f)
+			} else if _, ok := r.sockets[f.Link]; !ok {
+				r.sockets[f.Link] = f
 			}
+			return nil
+		})
+	}
+	if e.device == socketDevice() {
+		f, ok = r.sockets[e.link]
+		return f, ok
+	}
+	if !r.sorted {
+		slices.SortStableFunc(r.others, carry.File.Compare)
+		r.sorted = true
+	}
+	i, ok := slices.BinarySearchFunc(r.others, e, func(f carry.File, e *entry) int {
+		order, _ := s.compare(e, f.Process, f.FD)
+		return order
+	})
+	if ok {
+		return r.others[i], true
+	}
+	if r.lost || s.changed(e) {
+		return f, false
+	}
+	for f := range carry.While(r.guest, r.others) { // a running container upsets the order when it closes descriptors
+		if s.leadsTo(e, f) {
+			return f, true
 		}
 	}
+	r.lost = true
+	return f, false
 }
 
 // changed tells whether a running container has added or removed an entry since its descriptors were listed.

@@ -41,18 +41,10 @@ const maxTmpfsPath = 4000
 
 // Count implements [carry.Counter]. It walks, since a tmpfs without a limit on inodes does not count them.
 func (*Tmpfs) Count(g *carry.Guest, c *census.Counts) error {
-	names := make([]byte, 64<<10)
 	return eachTmpfs(g, func(m *tmpfsMount, device uint64) (visited bool, err error) {
 		err = m.walk(g, device, func(fd int, name string, _ *unix.Stat_t) error {
 			visited = true
-			n, _ := unix.Listxattr(carry.OwnPath(fd), names) // Save says what is wrong
-			attributes := 0
-			for attribute := range strings.SplitSeq(string(names[:max(n, 0)]), "\x00") {
-				if guestXattr(attribute) {
-					attributes++
-				}
-			}
-			return cmp.Or(c.Add(census.TmpfsFiles, 1), c.Add(census.Paths, len(name)), c.Add(census.TmpfsAttributes, attributes))
+			return cmp.Or(c.Add(census.TmpfsFiles, 1), c.Add(census.Paths, len(name)), carry.CountXattrs(c, carry.OwnPath(fd)))
 		})
 		if _, many := errors.AsType[census.TooMany](err); !many {
 			err = nil // Detect says what is wrong with it
@@ -168,11 +160,6 @@ func (u *Tmpfs) read(g *carry.Guest, m *tmpfsMount, device uint64) error {
 	})
 }
 
-// guestXattr excludes what belongs to the host, such as security labels.
-func guestXattr(name string) bool {
-	return name != "" && (name == "security.capability" || !strings.HasPrefix(name, "security."))
-}
-
 func readXattrs(file string) (map[string][]byte, error) {
 	if n, _ := unix.Listxattr(file, nil); n <= 0 {
 		return nil, nil
@@ -184,7 +171,7 @@ func readXattrs(file string) (map[string][]byte, error) {
 	}
 	all := map[string][]byte{}
 	for name := range strings.SplitSeq(string(buf[:n]), "\x00") {
-		if guestXattr(name) {
+		if carry.GuestXattr(name) {
 			if n, err = unix.Getxattr(file, name, buf); err != nil {
 				return nil, err
 			}
@@ -196,7 +183,7 @@ func readXattrs(file string) (map[string][]byte, error) {
 
 func writeXattrs(file string, all map[string][]byte) error {
 	for name, value := range all {
-		if !guestXattr(name) {
+		if !carry.GuestXattr(name) {
 			continue
 		}
 		if err := unix.Setxattr(file, name, value, 0); err != nil {

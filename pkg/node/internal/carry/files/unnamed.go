@@ -6,6 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -17,14 +18,25 @@ type UnnamedAttributes struct {
 // Name implements [carry.Unit].
 func (*UnnamedAttributes) Name() string { return "unnamed-attributes" }
 
-// Save implements [carry.Saver].
-func (u *UnnamedAttributes) Save(g *carry.Guest) error {
-	u.Xattrs = map[carry.Ref]map[string][]byte{}
+func eachUnnamed(g *carry.Guest, visit func(carry.File) error) error {
 	return g.EachFile("/", func(f carry.File) error {
 		var st unix.Stat_t
 		if !strings.HasSuffix(f.Link, " (deleted)") || unix.Stat(f.Path(), &st) != nil || st.Nlink > 0 || st.Mode&unix.S_IFMT != unix.S_IFREG {
 			return nil
 		}
+		return visit(f)
+	})
+}
+
+// Count implements [carry.Counter].
+func (*UnnamedAttributes) Count(g *carry.Guest, c *census.Counts) error {
+	return eachUnnamed(g, func(f carry.File) error { return carry.CountXattrs(c, f.Path()) })
+}
+
+// Save implements [carry.Saver].
+func (u *UnnamedAttributes) Save(g *carry.Guest) error {
+	u.Xattrs = map[carry.Ref]map[string][]byte{}
+	return eachUnnamed(g, func(f carry.File) error {
 		all, err := readXattrs(f.Path())
 		if len(all) > 0 {
 			u.Xattrs[f.Ref()] = all
