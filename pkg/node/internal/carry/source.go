@@ -145,7 +145,9 @@ func (s *Source) Frozen(ctx context.Context) error {
 				return err
 			}
 			sockets, err := s.guest.Sockets() // the units have listed them
-			s.sockets.Store(&sockets)
+			if s.sockets.Store(&sockets); Gone(err) { // without processes there is nothing to put back
+				return nil
+			}
 			return err
 		})
 	})
