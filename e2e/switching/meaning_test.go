@@ -102,6 +102,23 @@ func TestDryRunMakesTheChecksOfTheImport(t *testing.T) {
 	play(t, append(steps, step{`... ` + empty, 0, `^$`}))
 }
 
+func TestGuestWithItsOwnAddress(t *testing.T) {
+	const importing = `vzctl-cluster import web --as shop `
+	play(t, []step{
+		{`mkdir -p web/rootfs/etc/network && tar xf $TEMPLATES/busybox.tar -C web/rootfs &&
+			printf '%s\n' 'iface eth0 inet static' 'address 10.77.1.63/16' 'gateway 10.77.0.7' >web/rootfs/etc/network/interfaces &&
+			printf '%s\n' 'lxc.idmap = u 0 100000 65536' 'lxc.net.0.type = veth' 'lxc.net.0.link = br0' >web/config`, 0, `^$`},
+		{`vzctl-cluster network create own --driver bridged --bridge vzbr0`, 0, ``},
+		{importing + `--network own`, 2, `give --ipadd 10.77.1.63/16, or .*--anti-spoofing no`},
+		{importing + `--network own --ipadd 10.77.1.63/16 && vzctl exec shop ip route`, 0, `default via 10.77.0.7`},
+		{`... vzlab exec client -- timeout 2 bash -c '</dev/tcp/10.77.1.63/80'`, 0, ``},
+		{destroyShop + ` && vzctl-cluster network delete own`, 0, ``},
+		{`touch web/rootfs/etc/vzcluster-own-network && printf '%s\n' 'lxc.net.0.ipv4.address = 10.77.1.63/16' 'lxc.net.0.ipv4.gateway = 10.77.0.7' >>web/config && ` +
+			importing + `--dry-run`, 0, `give --conf with a configuration without addresses`},
+		{`grep -v ipv4 web/config >plain && ` + importing + `--conf plain >/dev/null 2>&1 && vzctl exec shop ip route && ` + destroyShop, 0, `^[^\n]*gone$`},
+	})
+}
+
 func TestImportRefusesAnOldRoot(t *testing.T) {
 	name := func(root string) string {
 		return `printf '%s\n' 'lxc.idmap = u 0 100000 65536' "lxc.rootfs.path = ` + root + `" >web/config && vzctl-cluster import web --dry-run`

@@ -128,7 +128,7 @@ func (c *Container) leaveAlone(n *NIC, facts []fact) {
 	}
 	if len(cluster.StaticAddresses(n.Addresses)) > 0 {
 		c.Note(n.Setting, "the node adds its addresses and a gateway, and with /%s it leaves the guest's files alone. "+
-			"ifupdown fails if they have the same; then remove that file, or give --ipdel all --gateway inherit", optOut)
+			"ifupdown fails if they have the same; then remove that file, or give --conf with a configuration without addresses and gateways", optOut)
 	}
 }
 

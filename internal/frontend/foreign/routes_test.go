@@ -130,7 +130,7 @@ func TestOnlyFilesInForceAreTaken(t *testing.T) {
 	live := []NIC{runs("eth0", "10.0.0.5/24", "default 10.0.0.1")}
 	checkMeanings(t, []meaning{
 		{"the guest has opted out", bareLXC, own, live, "", nil},
-		{"and its configuration has an address", fixedLXC, own, nil, "10.0.0.5/24", []string{"--ipdel all"}},
+		{"and its configuration has an address", fixedLXC, own, nil, "10.0.0.5/24", []string{"--conf"}},
 		{"a drop-in for netplan's file", fixedLXC, []string{"usr/sbin/netplan", "", "etc/netplan/a.yaml", "network: {ethernets: {eth0: {}}}",
 			"etc/systemd/network/10-netplan-eth0.network.d/a.conf", "[Route]\nDestination=10.7.0.0/16\nGateway=10.0.0.7\n"}, nil, "10.0.0.5/24 10.7.0.0/16,via=10.0.0.7", nil},
 		{"two profiles", fixedLXC, append(profileWith("[ipv4]\naddress1=10.0.0.6/24,10.0.0.1\n"),
