@@ -23,10 +23,11 @@ func TestGuestCannotRedirectABindMount(t *testing.T) {
 }
 
 func TestGuestCannotMoveADirectoryOntoABindMount(t *testing.T) {
+	const forget = "grep -l /vz/tank/pub /vz/lib/binds/[0-9a-f]*.json | xargs rm -f"
 	for name, secret := range map[string]string{"mount": "mount -t tmpfs none", "unreadable": "chmod 700"} {
 		t.Run(name, func(t *testing.T) {
 			onHost(t, "n1", "mkdir -p /vz/tank/pub /vz/tank/secret; chmod 777 /vz/tank; "+secret+" /vz/tank/secret")
-			defer onHost(t, "n1", "umount -l /vz/tank/pub || true; rm -r /vz/tank")
+			defer onHost(t, "n1", "umount -l /vz/tank/pub || true; rm -r /vz/tank; "+forget)
 			create(t, "pub", "--bind=/vz/tank/pub:/pub")
 			create(t, "up", "--bind=/vz/tank:/share,idmap=no")
 			do(t, "restart", "pub", "--fast")
@@ -34,7 +35,8 @@ func TestGuestCannotMoveADirectoryOntoABindMount(t *testing.T) {
 			do(t, "stop", "up", "--force")
 			do(t, "stop", "pub", "--force")
 			refused(t, "another directory than before", "start", "pub")
-			onHost(t, "n1", "rm /vz/lib/binds/"+do(t, "list", "-aH", "-o", "ctid", "pub")+".json")
+			refused(t, "another directory than before", "create", "copy", "--ostemplate=busybox", "--on=n1", "--bind=/vz/tank/pub:/pub", "--start", "--dry-run")
+			onHost(t, "n1", forget)
 			do(t, "start", "pub")
 		})
 	}
