@@ -166,6 +166,10 @@ await step("a Proxmox container is imported, after a dry run", async () => {
   await field("Archive").setInputFiles(scratch("vzdump-lxc-701-2026_01_01-00_00_00.tar.zst"));
   await dialog.getByText("More options").click();
   await refusesMarkup("Dry run", "Name", "Networks for bridges");
+  await field("Further interfaces").fill('{"name": "eth1", "network": "nowhere"}');
+  await press("Dry run", dialog);
+  await dialog.getByRole("alert").getByText("nowhere").waitFor();
+  await field("Further interfaces").fill("");
   await send("Dry run");
   await sees("Nothing was changed", dialog);
   await row(/hookscript .*<img src=x/, dialog).waitFor();
