@@ -3,6 +3,7 @@ package rest_test
 import (
 	"bufio"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"io"
 	"net"
@@ -20,13 +21,21 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rest"
 )
 
+// The tests run in virtual time, and the certificates do not.
+var (
+	servingSince = time.Now()
+	servingCA    = must(identity.NewAuthority("public", nil, servingSince))
+)
+
 func serving(rate int, page http.HandlerFunc) slotstest.Server {
-	cert := must(must(identity.NewAuthority("public", nil, time.Now())).IssueHTTPS([]string{"127.0.0.1"}, time.Now()))
+	cert := must(servingCA.IssueHTTPS([]string{"127.0.0.1"}, servingSince))
 	return must(rest.New(rest.Config{TLS: &tls.Config{Certificates: []tls.Certificate{*cert}}, Page: page, Rate: rate})).Serve
 }
 
 func send(raw net.Conn, request string) net.Conn {
-	c := tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(servingCA.PEM()))
+	c := tls.Client(raw, &tls.Config{RootCAs: roots, ServerName: "127.0.0.1", Time: func() time.Time { return servingSince }})
 	_, _ = io.WriteString(c, request) // see the answer
 	return c
 }

@@ -144,7 +144,7 @@ func (s *Source) Frozen(ctx context.Context) error {
 			if err := each(s.guest, s.units, func(u Freezer) error { return u.Frozen(s.guest) }); err != nil {
 				return err
 			}
-			sockets, err := s.guest.Sockets() // the units have listed them
+			sockets, err := s.guest.Sockets()         // the units have listed them
 			if s.sockets.Store(&sockets); Gone(err) { // without processes there is nothing to put back
 				return nil
 			}
