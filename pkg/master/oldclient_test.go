@@ -42,6 +42,7 @@ func TestIDMapIsNotLostByOmission(t *testing.T) {
 		w.store(1, func(tx *store.Tx, _ int64) {
 			web, _ := tx.Containers().Get(ctid)
 			web.Spec.Binds = []cluster.Bind{{Source: "/nas", MountPoint: "/mnt", IDRanges: "100000"}}
+			web.Spec.Net.Routes = []string{"10.7.0.0/16,via=10.0.0.7"} // the clone drops them
 			tx.Containers().Put(web)
 		})
 		for bind, lost := range map[cluster.Bind]bool{

@@ -43,6 +43,7 @@ func TestRestoreFromRepositoryNeedsGrants(t *testing.T) {
 		}{
 			{nil, "", all},
 			{access("/nas"), "", all},
+			{spec(func(s *cluster.Spec) { s.Binds = []cluster.Bind{{Source: "/nas", MountPoint: "/mnt", ReadOnly: true}} }), "", "bind=/nas:/mnt:ro"},
 			{access("/own"), "device=/dev/kvm", "privileged"},
 			{nil, "privileged bind=/nas:/mnt:ro device=/dev/kvm", "bind=/nas:/mnt"},
 		} {

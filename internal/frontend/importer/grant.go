@@ -62,12 +62,15 @@ func (m *Options) requireGrants(spec cluster.Spec) error {
 }
 
 // RequireGrants refuses a spec with access to the node that it has from a backup's, and that grants do not name. The caller may have
-// copied the spec unseen, so only what differs counts as the caller's own.
+// copied the spec unseen, so only another directory or device counts as the caller's own.
 func RequireGrants(ofBackup, spec cluster.Spec, grants []string) error {
 	m := Options{Grants: grants, restores: true}
+	own := func(b cluster.Bind) bool {
+		return !slices.ContainsFunc(ofBackup.Binds, func(o cluster.Bind) bool { return o.Source == b.Source })
+	}
 	return m.requireGrants(cluster.Spec{
 		Privileged: spec.Privileged && ofBackup.Privileged,
-		Binds:      slices.DeleteFunc(slices.Clone(spec.Binds), func(b cluster.Bind) bool { return !slices.Contains(ofBackup.Binds, b) }),
+		Binds:      slices.DeleteFunc(slices.Clone(spec.Binds), own),
 		Devices:    slices.DeleteFunc(spec.HostDevices(), func(d string) bool { return !slices.Contains(ofBackup.Devices, d) }),
 	})
 }

@@ -35,7 +35,7 @@ func refuseLostMaps(ctx context.Context, was, next cluster.Spec) error {
 func refuseLosses(ctx context.Context, was, next cluster.Spec) error {
 	for _, p := range cluster.Params() {
 		if p.Format >= cluster.Format6 && p.IsSet(&was) && !p.IsSet(&next) {
-			return refuseOldClient(ctx, "--"+p.Flag)
+			return cmp.Or(refuseOldClient(ctx, "--"+p.Flag), refuseLostMaps(ctx, was, next))
 		}
 	}
 	return refuseLostMaps(ctx, was, next)
