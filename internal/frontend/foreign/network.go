@@ -148,3 +148,6 @@ func (c *Container) addInterfaces(choose ChooseNetwork) error {
 	}
 	return nil
 }
+
+// Leases tells whether its configuration or the guest has it ask for an IPv4 address.
+func (n NIC) Leases() bool { return n.leases || slices.Contains(n.Addresses, cluster.AddressDHCP) }

@@ -170,7 +170,7 @@ func (c *Container) noteChanges(w way) {
 		changes = append(changes, "it is imported with only its destination and gateway")
 	}
 	for _, n := range c.NICs {
-		if to := w.destination(); !c.running && w.rank() > 0 && to.Bits() == 0 && to.Addr().Is4() && (n.leases || slices.Contains(n.Addresses, cluster.AddressDHCP)) {
+		if to := w.destination(); !c.running && w.rank() > 0 && to.Bits() == 0 && to.Addr().Is4() && n.Leases() {
 			changes = append(changes, "it has no metric here, so a default route from the lease of "+n.Name+" is not preferred to it")
 		}
 	}

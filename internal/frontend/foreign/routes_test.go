@@ -63,7 +63,10 @@ func profileWith(lines string) []string {
 func TestCommandsThatAddRoutes(t *testing.T) {
 	const add, fails = "ip route add default via 10.0.0.7", "File exists"
 	live := []NIC{runs("eth0", "10.0.0.5/24", "default 10.0.0.7")}
+	sourced := runs("eth0", "10.0.0.5/24", "default 10.0.0.7")
+	sourced.Routes[0].Extra = []string{"src 10.0.0.5"}
 	checkMeanings(t, []meaning{
+		{"with a source", bareLXC, interfacesWith("post-up " + add + " src 10.0.0.5"), []NIC{sourced}, "10.0.0.5/24 10.0.0.7", []string{"!" + fails}},
 		{"post-up", bareLXC, interfacesWith("post-up " + add), live, "10.0.0.5/24 10.0.0.7", []string{"!" + fails}},
 		{"post-up in an archive", fixedLXC, interfacesWith("post-up " + add), nil, "10.0.0.5/24 10.0.0.7", []string{"!" + fails}},
 		{"another table", fixedLXC, interfacesWith("post-up " + add + " table 7"), nil, "10.0.0.5/24", []string{"!" + fails}},

@@ -2,6 +2,7 @@ package foreign
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
@@ -79,6 +80,9 @@ func (c *Container) adoptRoutes(n *NIC, facts []fact, scripted commands) {
 		inFiles := slices.ContainsFunc(facts, func(f fact) bool { return f.kind == factRoute && f.route.sameAs(r) })
 		configured := isDefault && slices.Contains(n.Gateways, r.Via)
 		r.scripted = scripted.addRoute(r)
+		if isDefault && r.scripted { // the command puts its further settings back
+			r.Extra = slices.DeleteFunc(slices.Clone(r.Extra), func(e string) bool { return strings.HasPrefix(e, "src ") || strings.HasPrefix(e, "mtu ") })
+		}
 		r.unexplained = !inFiles && !configured && !r.scripted
 		switch {
 		case configured, fixed && (isDefault || !r.scripted):

@@ -92,6 +92,7 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 		if !m.Given("route") {
 			dropRoutes(c, &spec.Net, n, *f)
 		}
+		noteLostLease(c, n, *f, def, spec.Net)
 	}
 	spec.Net = spec.Net.WithAll(all)
 	return nil
@@ -99,11 +100,31 @@ func (m *Options) fitAddresses(c *foreign.Container, spec *cluster.Spec, at site
 
 // refuseUnknown refuses an interface without a fixed address behind a filter that has no pool to give it one.
 func refuseUnknown(n foreign.NIC, f cluster.Interface, joins cluster.NetworkDef) error {
-	if f.Addresses = slices.Concat(cluster.StaticAddresses(f.Addresses), n.OwnAddresses); len(f.Addresses) == 0 {
-		f.Addresses = []string{"ADDRESS"}
+	f.Addresses = slices.Concat(cluster.StaticAddresses(f.Addresses), n.OwnAddresses)
+	give := ""
+	if !slices.ContainsFunc(f.Addresses, isIPv4) && (len(f.Addresses) == 0 || n.Leases()) {
+		if f.Addresses = slices.Insert(f.Addresses, 0, "ADDRESS/PREFIX"); f.Name == cluster.InterfaceName(0) {
+			give = " --gateway ADDRESS"
+		}
 	}
 	return cli.Errorf(cli.Usage, "%s gets its address from the guest or a lease, and the network %s passes only those that the cluster knows; "+
-		"give %s, or have the network pass all with --anti-spoofing no. Nothing was changed", f.Name, joins.Name, flagsFor(f))
+		"give %s, or choose a network that was created with --anti-spoofing no. Nothing was changed", f.Name, joins.Name, flagsFor(f)+give)
+}
+
+func isIPv4(address string) bool { return cluster.AddrOf(address).Is4() }
+
+// noteLostLease says what an interface lacks whose lease the caller has replaced by addresses.
+func noteLostLease(c *foreign.Container, n foreign.NIC, f cluster.Interface, def cluster.NetworkDef, net cluster.Network) {
+	isDefault := func(text string) bool {
+		return strings.HasPrefix(text, "0.0.0.0/0,") || strings.HasPrefix(text, "default,")
+	}
+	switch {
+	case !n.Leases() || f.DHCP() || len(def.Subnets) > 0 || len(f.Addresses) == 0:
+	case !slices.ContainsFunc(f.Addresses, isIPv4):
+		c.Note(n.Setting, "%s gets no lease any more, and has no IPv4 address; give it one, or dhcp", f.Name)
+	case f.Name == cluster.InterfaceName(0) && !isIPv4(net.Gateway) && !slices.ContainsFunc(net.Routes, isDefault):
+		c.Note(n.Setting, "%s gets no lease any more, and so no default route; --gateway gives one", f.Name)
+	}
 }
 
 // noteOwn lists what becomes of the guest's own settings of an interface that gets other addresses.
@@ -123,15 +144,25 @@ func noteOwn(c *foreign.Container, n foreign.NIC, f cluster.Interface) {
 	}
 }
 
-// claims returns the addresses that an interface would get only by the guest's word.
-func (m *Options) claims(n foreign.NIC, f cluster.Interface) []string {
+// givenAddresses returns those that the caller names, for any interface.
+func (m *Options) givenAddresses() []string {
 	given := slices.Clone(m.Add)
 	for _, own := range m.Spec.Net.Interfaces {
 		given = append(given, own.Addresses...)
 	}
 	for _, text := range m.Netif.Add {
-		given = append(given, strings.Split(strings.ReplaceAll(text, ",ip=", ","), ",")...)
+		for option := range strings.SplitSeq(text, ",") {
+			if address, ok := strings.CutPrefix(option, "ip="); ok {
+				given = append(given, address)
+			}
+		}
 	}
+	return given
+}
+
+// claims returns the addresses that an interface would get only by the guest's word.
+func (m *Options) claims(n foreign.NIC, f cluster.Interface) []string {
+	given := m.givenAddresses()
 	return slices.DeleteFunc(slices.Clone(f.Addresses), func(a string) bool {
 		return !n.Claims(a) || slices.ContainsFunc(given, func(g string) bool { return cluster.AddrOf(g) == cluster.AddrOf(a) })
 	})

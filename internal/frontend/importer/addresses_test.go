@@ -40,7 +40,7 @@ func TestGuestsOwnAddressIsReachableOrRefused(t *testing.T) {
 			}
 		}
 		m := optionsOf(t, strings.Fields(c.flags)...)
-		from.ObserveGuest(&g, m.Add...)
+		from.ObserveGuest(&g, m.givenAddresses()...)
 		if err := from.Complete(nil, func(_, _ foreign.NIC) (string, error) { return "", nil }); err != nil {
 			t.Fatal(err)
 		}
@@ -64,6 +64,31 @@ func TestUserDataNeedACloudInitThatIsOn(t *testing.T) {
 		err := surveyOf(strings.Fields("sbin/init usr/bin/cloud-init " + files)...).checkStart(cluster.Spec{UserData: "#cloud-config"})
 		if !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v", files, err)
+		}
+	}
+}
+
+func TestLeaseThatIsReplaced(t *testing.T) {
+	for flags, want := range map[string]string{
+		"":                                       "give --ipadd ADDRESS/PREFIX --ipadd fd00::5/64 --gateway ADDRESS,",
+		"--ipadd fd00::5/64":                     "has no IPv4 address",
+		"--ipadd 10.0.0.5/24":                    "no default route",
+		"--ipadd 10.0.0.5/24 --gateway 10.0.0.1": "<nil> []",
+	} {
+		from, err := foreign.Parse([]byte("arch: amd64\nostype: debian\nrootfs: local:x,size=1G\nnet0: name=eth0,bridge=br0,ip=dhcp,ip6=fd00::5/64\n"))
+		if err == nil {
+			err = from.Complete(nil, func(_, _ foreign.NIC) (string, error) { return "", nil })
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		m := optionsOf(t, strings.Fields(flags)...)
+		spec, err := m.applied(from.Spec, "web")
+		if from.Notes = nil; err == nil {
+			err = m.fitAddresses(from, &spec, site{networks: []cluster.NetworkStatus{{NetworkDef: cluster.NetworkDef{Name: cluster.DefaultNetwork, Driver: cluster.DriverBridged}}}})
+		}
+		if got := fmt.Sprint(err, " ", from.Notes); !strings.Contains(got, want) {
+			t.Errorf("%q: no %q in %s", flags, want, got)
 		}
 	}
 }

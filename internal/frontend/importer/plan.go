@@ -44,7 +44,7 @@ func (m *Importer) plan(ctx context.Context, from *Source) (p plan, err error) {
 			return p, err
 		}
 		from.Usage = p.files.usage
-		from.ObserveGuest(&p.files.guest, m.Add...)
+		from.ObserveGuest(&p.files.guest, m.givenAddresses()...)
 	}
 	if err := from.Complete(from.Usage, func(n, first foreign.NIC) (string, error) { return m.networkFor(from.Container, n, first, at) }); err != nil {
 		return p, cli.Errorf(cli.Usage, "%v", err)
