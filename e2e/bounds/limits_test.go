@@ -33,7 +33,7 @@ func TestCountsOfRealGuests(t *testing.T) {
 		{"nft_chains", "firewall tables, chains and sets"}, {"nft_rules", "firewall rules"}, {"legacy_rules", "firewall rules"},
 		{"thread_filters", "seccomp filters"}, {"tmpfs_attributes", "extended attributes"}, {"attribute_names", "bytes in the names of a file's attributes"},
 		{"peer_groups", copied}, {"linked_attributes", copied}, {"deleted_attributes", copied}, {"socket_filters", copied}, {"cgroup_attributes", copied},
-		{"pipe_bytes", "bytes in pipes"}, {"renumbered_entries", "epoll entries under another number"},
+		{"renumbered_entries", "epoll entries under another number"},
 		{"nft_elements", "elements of nftables sets"}, {"ipset_elements", "elements of ipsets"},
 	} {
 		most := int(limittest.Value(t, tc.limit))
@@ -113,7 +113,7 @@ func TestGuestsWithinTheLimitsMove(t *testing.T) {
 	for kind, n := range map[string]int64{
 		"socket_filters":     limittest.Value(t, copied) * 9 / 10,
 		"linked_attributes":  limittest.Value(t, copied) * 9 / 10,
-		"pipe_bytes":         limittest.Value(t, "bytes in pipes") * 9 / 10,
+		"splices":            3,
 		"renumbered_entries": 3000,
 	} {
 		t.Run(kind, func(t *testing.T) {

@@ -39,7 +39,7 @@ var kinds = []kind{
 	{"unix_sockets", 100}, {"tcp_sockets", 100}, {"udp_sockets", 100}, {"unread_datagrams", 500},
 	{"deleted_files", 100}, {"epoll_entries", 1000}, {"watches", 200}, {"locks", 100},
 	{"mounts", 100}, {"tmpfs_mounts", 5}, {"mount_namespaces", 10}, {"uts_namespaces", 10}, {"ipc_namespaces", 10}, {"tmpfs_files", 500}, {"cgroups", 20},
-	{"tmpfs_attributes", 400}, {"peer_groups", 40000}, {"linked_attributes", 150000}, {"socket_filters", 150000}, {"pipe_bytes", 600000},
+	{"tmpfs_attributes", 400}, {"peer_groups", 40000}, {"linked_attributes", 150000}, {"socket_filters", 150000},
 	{"renumbered_entries", 90}, {"one_epoll_set", 190},
 	{"segments", 40}, {"semaphores", 10}, {"queues", 100}, {"messages", 100},
 	{"tun_devices", 5}, {"addresses", 100}, {"routes", 500}, {"routing_rules", 100},

@@ -265,16 +265,16 @@ static void socket_filters(int i) {
 	TRY(accept(listener, 0, 0));
 }
 
-// Each pipe has a user of its own, since the kernel limits the size of one's pipes.
-static void pipe_bytes(int i) {
-	int ends[2];
-	if (i % (1 << 20))
-		return;
-	TRY(setresuid(1000 + (i >> 20), 0, 0));
-	TRY(pipe(ends));
-	TRY(fcntl(ends[1], F_SETPIPE_SZ, 1 << 20));
-	for (int part = 0; part < 16; part++)
-		TRY(vmsplice(ends[1], &(struct iovec){block, sizeof block}, 1, 0));
+// A splice holds the lock of its pipe while it waits.
+static void splices(int i) {
+	int from[2], to[2];
+	TRY(socketpair(AF_UNIX, SOCK_STREAM, 0, from));
+	TRY(pipe(to));
+	if (!TRY(fork())) {
+		close(0), close(1), close(2);
+		for (;;)
+			splice(from[0], 0, to[1], 0, 1, 0);
+	}
 }
 
 // These bytes are not shared.
@@ -390,7 +390,7 @@ static const struct {
 	KIND(groups, ONE), KIND(set_size, ONE), KIND(path_bytes, ONE), KIND(tmpfs_path_bytes, ONE), KIND(deleted_name_bytes, ONE), KIND(deleted_mib, ONE),
 	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
-	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(pipe_bytes, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
+	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
 	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000),
 };
 

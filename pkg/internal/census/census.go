@@ -28,7 +28,6 @@ const (
 	Copied
 	Queued
 	QueuedTCP
-	PipeBytes
 	Pipes
 	FIFOs
 	Terminals
@@ -88,8 +87,7 @@ var table = [Kinds]struct {
 	Copied:          {"bytes in attributes, filters and groups", 16 << 20, 100 * time.Nanosecond}, // for each holder, though the kernel has them once
 	Queued:          {"bytes in sockets other than TCP", 32 << 20, 25 * time.Nanosecond},
 	QueuedTCP:       {"bytes in TCP sockets", 0, 3 * time.Nanosecond},
-	PipeBytes:       {"bytes in pipes", 64 << 20, 5 * time.Nanosecond}, // they can share their pages
-	Pipes:           {"pipes", 1024, 0},                                // the size of a table in CRIU, like the next two
+	Pipes:           {"pipes", 1024, 0}, // the size of a table in CRIU, like the next two
 	FIFOs:           {"open FIFOs", 1024, 0},
 	Terminals:       {"pseudo-terminals", 1000, 300 * µs},
 	DeletedFiles:    {"deleted files", 4000, 400 * µs},

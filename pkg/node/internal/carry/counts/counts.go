@@ -268,14 +268,13 @@ func (t *tally) file(f carry.File) error {
 	return nil
 }
 
-// pipe counts one that somebody can read from, which the mode of the descriptor's link tells.
+// pipe counts one that somebody can read from, which the mode of the descriptor's link tells. Its bytes are not counted: asking for them
+// takes a lock that a splice holds while it waits, and not even SIGKILL would end the agent then.
 func (t *tally) pipe(kind census.Kind, f carry.File, name string) error {
-	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 || !t.first(kind, name) {
+	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 {
 		return nil
 	}
-	var unread uint32
-	_ = f.With(func(fd int) (err error) { unread, err = unix.IoctlGetUint32(fd, unix.TIOCINQ); return err }) // it was closed
-	return cmp.Or(t.Add(kind, 1), t.Add(census.PipeBytes, int(unread)))
+	return t.once(kind, name)
 }
 
 // socket counts the kernel's memory for unread messages, of which each takes nearly 1 KiB at least. A unix message is charged to its sender.
