@@ -90,16 +90,19 @@ func (a *arrival) Read(p []byte) (int, error) {
 	if a.bytes += int64(n); err != io.EOF || a.timer != nil {
 		return n, err
 	}
-	release, err := a.to.queue.Take(a.user, a.role)
-	if err != nil {
-		a.cancel(problemOf(err))
-		return n, err
+	if a.ctx.Err() != nil {
+		return n, a.ctx.Err()
 	}
+	release, err := a.to.queue.Take(a.user, a.role)
+	for ; err != nil; release, err = a.to.queue.Take(a.user, a.role) { // it was admitted, and has been sent
+		if err := wait.Sleep(a.ctx, 100*time.Millisecond); err != nil {
+			return n, err
+		}
+	}
+	a.release = release
 	select {
 	case a.to.turn <- struct{}{}:
-		a.release = release
 	case <-a.ctx.Done():
-		release()
 		return n, a.ctx.Err()
 	}
 	limit := turnTime + time.Duration(a.bytes>>20)*turnTimePerMiB
@@ -113,6 +116,8 @@ func (a *arrival) leave() {
 	if a.cancel(nil); a.timer != nil {
 		a.timer.Stop()
 		<-a.to.turn
+	}
+	if a.release != nil {
 		a.release()
 	}
 }

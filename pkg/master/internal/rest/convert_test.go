@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -65,23 +64,29 @@ func TestLimitsOfUploads(t *testing.T) {
 	limittest.Try(t, "time for an upload that a master converts", func(t *testing.T, n int64) error { return held(t, 1, time.Duration(n)) })
 	limittest.Try(t, "further time for each MiB of it", func(t *testing.T, n int64) error { return held(t, 1<<20, turnTime+time.Duration(n)) })
 
-	// admitted counts the archives that wait or are read, of ten that so many users have sent.
+	// admitted counts the archives that have a place in the queue, of ten that so many users have sent. The others wait for one.
 	admitted := func(role cluster.Role, users int) (n int) {
 		synctest.Test(t, func(t *testing.T) {
 			v := newConverter("")
-			var all []context.Context
+			var all []*arrival
 			for i := range 10 {
 				ctx, cancel := context.WithCancelCause(t.Context())
 				a := &arrival{Reader: strings.NewReader("x"), ctx: ctx, cancel: cancel, to: v, user: strconv.Itoa(i % users), role: role}
 				go func() { _, _ = io.Copy(io.Discard, a); <-ctx.Done(); a.leave() }()
-				all = append(all, ctx)
+				all = append(all, a)
 			}
 			synctest.Wait()
-			n = len(slices.DeleteFunc(all, func(ctx context.Context) bool { return ctx.Err() != nil }))
+			for _, a := range all {
+				if a.ctx.Err() != nil {
+					t.Error("one that was sent whole is refused:", context.Cause(a.ctx))
+				} else if a.release != nil {
+					n++
+				}
+			}
 		})
 		return n
 	}
-	limittest.Measured(t, "uploads that wait for their conversion or have it", admitted(cluster.RoleAdmin, 10))
+	limittest.Measured(t, "uploads that are queued for their conversion or have it", admitted(cluster.RoleAdmin, 10))
 	limittest.Measured(t, "such uploads of users other than admins", admitted(cluster.RoleOperator, 10))
 	limittest.Measured(t, "such uploads of one user", admitted(cluster.RoleAdmin, 1))
 
