@@ -33,7 +33,10 @@ func (s *server) Check(ctx context.Context, r *vzpb.NodeCheckRequest) (*vzpb.Nod
 		return nil, status.Error(codes.Unimplemented, "this runtime cannot check containers")
 	}
 	found, err := s.a.check(inTime, r.Ctid, r.SpecGen)
-	if err != nil && inTime.Err() != nil && ctx.Err() == nil {
+	if err != nil && ctx.Err() != nil { // the answer can arrive before the caller has seen its own deadline
+		return nil, status.FromContextError(ctx.Err()).Err()
+	}
+	if err != nil && inTime.Err() != nil {
 		found, err = census.Late(checkLimit), nil
 	}
 	if err != nil {

@@ -112,11 +112,12 @@ func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 	}
 	last := slices.MaxFunc(online, func(a, b cluster.Node) int { return seen.Nodes[a.Name].At.Compare(seen.Nodes[b.Name].At) })
 	sums := summarizeNodes(st)
-	spare := func(n cluster.Node) uint64 {
-		if bytes, known := placement.Spare(seen.Nodes[n.Name], sums[n.Name].Reserved.DiskBytes); known {
-			return bytes
+	spare := func(n cluster.Node) int64 {
+		report, reserved := seen.Nodes[n.Name], sums[n.Name].Reserved.DiskBytes
+		if bytes, known := placement.Spare(report, reserved); known {
+			return int64(bytes)
 		}
-		return seen.Nodes[n.Name].Host.DiskFree // an earlier agent uses all of it
+		return int64(report.Host.DiskFree) - int64(reserved)
 	}
 	const ample = 4 * 16 << 30 // for the largest template and its trial
 	best := last
