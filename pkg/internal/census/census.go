@@ -92,7 +92,7 @@ var table = [Kinds]struct {
 	Terminals:       {"pseudo-terminals", 1000, 300 * µs},
 	DeletedFiles:    {"deleted files", 4000, 400 * µs},
 	EpollEntries:    {"epoll entries", 200000, 15 * µs},
-	ForeignEntries:  {"epoll entries under another number", 10000, 700 * µs},
+	ForeignEntries:  {"epoll entries under another number", 5000, 700 * µs},
 	EpollSteps:      {"steps through epoll sets", 800000000, 50 * time.Nanosecond},
 	Watches:         {"inotify watches", 100000, 40 * µs},
 	Locks:           {"file locks", 5000, 40 * µs},
