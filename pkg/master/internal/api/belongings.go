@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -25,7 +26,7 @@ func restoreFileBelongings(ctx context.Context, st *store.State, w *provision.Re
 		return nil
 	}
 	var had cluster.Belongings
-	if err := record.Decode(h.BelongingsJson, &had); err != nil {
+	if err := json.Unmarshal(h.BelongingsJson, &had); err != nil {
 		w.Notes = append(w.Notes, "the backup's schedule and forwarded ports were not restored, since they cannot be read: "+record.ClipText(err.Error()))
 		return nil
 	}

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"time"
 
@@ -49,7 +50,7 @@ func (s *Server) RecoverNode(ctx context.Context, r *vzpb.RecoverNodeRequest) (*
 		lost, _ := s.store.View().Nodes().Get(r.Node)
 		var plan cluster.RecoveryPlan
 		out, err := s.PlanRecovery(ctx, &vzpb.PlanRecoveryRequest{Node: r.Node, AcceptOlder: r.AcceptOlder, From: r.From, TryStarts: r.DryRun})
-		if err := cmp.Or(err, record.Decode(out.GetJson(), &plan)); err != nil {
+		if err := cmp.Or(err, json.Unmarshal(out.GetJson(), &plan)); err != nil {
 			return cluster.Batch{}, err
 		}
 		return batch.Recovery(own, c, r, lost, plan)

@@ -3,6 +3,7 @@ package api
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -66,7 +67,7 @@ func (s *Server) listRepository(ctx context.Context, st *store.State, repository
 				return nil
 			}
 			var b cluster.StoredBackup
-			if err := cmp.Or(err, record.Decode(m.GetJson(), &b)); err != nil {
+			if err := cmp.Or(err, json.Unmarshal(m.GetJson(), &b)); err != nil {
 				return err
 			}
 			b.Repository = repository

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"encoding/json"
 	"sync"
 
 	"google.golang.org/grpc"
@@ -10,7 +11,6 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/peers"
-	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -29,7 +29,7 @@ func askNodes[T any, R interface{ GetJson() []byte }](ctx context.Context, s *Se
 			var answer T
 			resp, err := askNode(ctx, s, n, call)
 			if err == nil {
-				err = record.Decode(resp.GetJson(), &answer)
+				err = json.Unmarshal(resp.GetJson(), &answer)
 			}
 			mu.Lock()
 			defer mu.Unlock()

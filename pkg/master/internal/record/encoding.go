@@ -12,6 +12,7 @@ import (
 // maxText bounds text that goes into records and logs, in bytes.
 const maxText = 4096
 
+// Decode reads what masters tell each other about themselves. It is not for what grows with the records.
 func Decode(b []byte, v any) error {
 	if len(b) > 64<<10 {
 		return errors.New("larger than 64 KiB")
