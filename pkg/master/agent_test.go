@@ -42,6 +42,7 @@ type agent struct {
 	tasks      []*vzpb.TaskReport
 	prunes     []*vzpb.PruneReport
 	stored     []cluster.StoredBackup
+	surveyed   []cluster.StorageDirectory
 	replicas   []byte // cluster.ReplicaReports
 	templates  []string
 	wanted     *vzpb.Directive   // the last complete one

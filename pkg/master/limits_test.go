@@ -202,6 +202,46 @@ func TestLimits(t *testing.T) {
 			}
 			return err
 		},
+		"name of an API token": func(w *world, c vzpb.ClusterClient, n int64) error {
+			return errOf(c.CreateAPIToken(w.ctx, &vzpb.CreateAPITokenRequest{OpKey: w.opKey(), Hash: identity.NewBearer("admin").Hash(), Name: strings.Repeat("x", int(n))}))
+		},
+		"text of a search": func(w *world, c vzpb.ClusterClient, n int64) error {
+			return errOf(c.ListContainers(w.ctx, &vzpb.ListContainersRequest{Search: strings.Repeat("x", int(n))}))
+		},
+		"`--reason`": func(w *world, c vzpb.ClusterClient, n int64) error {
+			reason := strings.Repeat("x", int(n))
+			cordon := errOf(c.CordonNode(w.ctx, &vzpb.CordonNodeRequest{OpKey: w.opKey(), Name: "n1", Reason: reason}))
+			if ha := errOf(c.SetHA(w.ctx, &vzpb.SetHARequest{OpKey: w.opKey(), Disarm: true, Reason: reason})); status.Code(ha) != status.Code(cordon) {
+				w.t.Errorf("cordon: %v; disarm: %v", cordon, ha)
+			}
+			return cordon
+		},
+		"`--parallel` of an evacuation, and `--in` or `--out` of `job limits`": func(w *world, c vzpb.ClusterClient, n int64) error {
+			return errOf(c.SetMigrationLimits(w.ctx, &vzpb.SetMigrationLimitsRequest{OpKey: w.opKey(), Inbound: uint32(n)}))
+		},
+		"masters": func(w *world, c vzpb.ClusterClient, n int64) (err error) {
+			for _, id := range names(n - 1) {
+				err = cmp.Or(err, errOf(c.AddMaster(w.ctx, &vzpb.AddMasterRequest{Id: id, ApiAddr: id + ":7700"})))
+			}
+			return err
+		},
+		"size of a network's definition": func(w *world, c vzpb.ClusterClient, n int64) error {
+			return errOf(c.CreateNetwork(w.ctx, &vzpb.CreateNetworkRequest{OpKey: w.opKey(), Name: "lan", Json: fmt.Appendf(nil, "%-*s", n, `{"driver":"bridged","vlan":1}`)}))
+		},
+		"settings of a target of notifications": func(w *world, c vzpb.ClusterClient, n int64) error {
+			r := &vzpb.SetNotifyTargetRequest{OpKey: w.opKey(), Name: "ops", Url: "http://127.0.0.1:1/" + strings.Repeat("x", 200)}
+			r.Url += strings.Repeat("x", int(n)-proto.Size(r))
+			return errOf(c.SetNotifyTarget(w.ctx, r))
+		},
+		"size of a template": func(w *world, c vzpb.ClusterClient, n int64) error { // no data follows
+			s, err := c.ImportTemplate(w.ctx)
+			w.succeeds(nil, err)
+			_ = s.Send(&vzpb.ImportTemplateRequest{Part: &vzpb.ImportTemplateRequest_Header_{Header: &vzpb.ImportTemplateRequest_Header{OpKey: w.opKey(), Name: "large", Size: uint64(n)}}})
+			if err := errOf(s.CloseAndRecv()); strings.Contains(fmt.Sprint(err), "import a tar of") {
+				return err
+			}
+			return nil
+		},
 		"watches of a user": func(w *world, _ vzpb.ClusterClient, n int64) error { return w.watchAs(0, cluster.RoleAdmin, n, n) },
 		"watches over gRPC": func(w *world, _ vzpb.ClusterClient, n int64) error { return w.watchAs(0, cluster.RoleAdmin, n, 400) },
 	} {

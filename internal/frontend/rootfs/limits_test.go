@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"testing"
 
@@ -216,4 +217,28 @@ func TestDirectoryBelowAPrefixHasOnePath(t *testing.T) {
 	if paths[0] != paths[1].Parent() {
 		t.Errorf("%v is counted twice", paths[0])
 	}
+}
+
+func TestLimitsOfPaths(t *testing.T) {
+	limittest.Try(t, "directories above the root", func(t *testing.T, n int64) error { return walked(t, file(t, rootAt(strings.Repeat("d/", int(n))))) })
+	limittest.Try(t, "size of a file's name", func(t *testing.T, n int64) error {
+		return walked(t, file(t, rootAt("", strings.Repeat("f", int(n))+"=")))
+	})
+	limittest.Try(t, "extension headers of a tar entry", func(t *testing.T, n int64) error {
+		const block = 512
+		long := archive(0, strings.Repeat("f", 200)+"=") // a header and its record, before the entry
+		root := rootAt("")
+		return walked(t, file(t, slices.Concat(root[:len(root)-2*block], bytes.Repeat(long[:2*block], int(n)), long[2*block:])))
+	})
+	limittest.Try(t, "symbolic links on a path in an image's layer", func(t *testing.T, n int64) error {
+		links := []string{"l0/f="}
+		for i := range n {
+			links = append(links, fmt.Sprintf("l%d->l%d", i+1, i))
+		}
+		var h handmade
+		layers := h.blob("layer.v1.tar", string(rootAt("", links...))) + "," + h.blob("layer.v1.tar", string(archive(0, fmt.Sprintf("l%d/new=", n))))
+		config := h.blob("config.v1+json", `{"os": "linux", "architecture": "amd64"}`)
+		manifest := h.blob("manifest.v1+json", `{"schemaVersion": 2, "config": `+config+`, "layers": [`+layers+`]}`)
+		return walked(t, file(t, archive(0, append(h.entries, "oci-layout={}", `index.json={"schemaVersion": 2, "manifests": [`+manifest+`]}`)...)))
+	})
 }

@@ -14,11 +14,15 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cli"
 )
 
-// The original is stopped after a round of at most smallRound bytes, after one that was no shorter than the one before, or after maxRounds.
 const (
 	smallRound = 4 << 20
 	maxRounds  = 8
 )
+
+// settled tells whether the original is stopped after a round that has copied so many bytes.
+func settled(round int, bytes, before uint64) bool {
+	return bytes <= smallRound || round > 1 && bytes >= before || round == maxRounds
+}
 
 // liveImport is an original that runs on another host.
 type liveImport struct {
@@ -103,7 +107,7 @@ func copyRounds(ctx context.Context, a *app.Invocation, live *liveImport, grace 
 			return err
 		}
 		stage(a, "round %d: %s copied while the original runs", round, cli.HumanSize(bytes))
-		if bytes <= smallRound || round > 1 && bytes >= before || round == maxRounds {
+		if settled(round, bytes, before) {
 			break
 		}
 		before = bytes

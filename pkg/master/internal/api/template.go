@@ -24,8 +24,8 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// maxTemplate is the largest template, bytes.
-const maxTemplate = 1 << 40
+// maxTemplate is the largest template that nodes take, in bytes.
+const maxTemplate = 16 << 30
 
 // maxTemplates stays below what a node may report.
 const maxTemplates = 1000
@@ -46,7 +46,7 @@ func (s *Server) ImportTemplate(stream grpc.ClientStreamingServer[vzpb.ImportTem
 		return rpcerr.ToStatus(err)
 	}
 	if h.Size == 0 || h.Size > maxTemplate {
-		return rpcerr.Invalid("template", h.Name, fmt.Sprintf("a size of %d bytes", h.Size), "import a tar of 1 byte to 1 TiB")
+		return rpcerr.Invalid("template", h.Name, fmt.Sprintf("a size of %d bytes", h.Size), "import a tar of 1 byte to 16 GiB")
 	}
 	importer := cluster.RoleOperator
 	if auth.Require(ctx, cluster.RoleAdmin, "this template is being imported as an admin's") == nil {
@@ -119,7 +119,7 @@ func (s *Server) templateNode(ctx context.Context) (cluster.Node, error) {
 		}
 		return int64(report.Host.DiskFree) - int64(reserved)
 	}
-	const ample = 4 * 16 << 30 // for the largest template and its trial
+	const ample = 4 * maxTemplate // for the largest template and its trial
 	best := last
 	for _, n := range online {
 		if seen.Nodes[last.Name].At.Sub(seen.Nodes[n.Name].At) <= s.cfg.Leases.Period && spare(best) < ample && spare(n) > spare(best) {

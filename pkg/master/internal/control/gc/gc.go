@@ -88,7 +88,7 @@ func oldMigrations(st *store.State, seen session.Snapshot, now time.Time) []stri
 	slices.SortFunc(closed, func(a, b cluster.Migration) int { return b.Changed.Compare(a.Changed) })
 	var ids []string
 	for _, m := range closed[KeepMigrations:] {
-		if seen.Mentions(m.ID) || (!clean(m) && now.Sub(m.Changed) < keepUnclean) {
+		if seen.Mentions(m.ID) || (!clean(m) && now.Sub(m.Changed) <= keepUnclean) {
 			continue
 		}
 		ids = append(ids, m.ID)
