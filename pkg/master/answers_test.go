@@ -3,6 +3,7 @@ package master
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -103,19 +104,22 @@ func TestRecoveryOfAFullNode(t *testing.T) {
 	})
 }
 
-func TestLargeSharedStorageIsChecked(t *testing.T) {
-	withClient(t, 1, []string{"n1"}, func(w *world, c vzpb.ClusterClient) {
-		w.share()
-		a := w.agents["n1"]
-		a.do(func() { a.info.Features.Format = cluster.Format6 })
-		for i := range 100 {
-			d := cluster.StorageDirectory{CTID: fmt.Sprint(1000 + i), Path: fmt.Sprint("/mnt/nfs/", 1000+i), HasRoot: true}
-			d.Container = &cluster.Container{CTID: d.CTID, Spec: cluster.Spec{Description: strings.Repeat("x", 1000)}}
-			a.do(func() { a.surveyed = append(a.surveyed, d) })
-		}
-		w.settle(3 * time.Second)
-		if w.finds(c, "storage-unchecked") {
-			w.t.Error("the storage was not checked")
-		}
+// Their records together are far larger than one.
+func TestLimitOfUnexplainedDirectories(t *testing.T) {
+	limittest.Try(t, "directories of a shared storage that `verify` looks into", func(t *testing.T, n int64) (err error) {
+		withClient(t, 1, []string{"n1"}, func(w *world, c vzpb.ClusterClient) {
+			w.share()
+			a := w.agents["n1"]
+			a.do(func() { a.info.Features.Format = cluster.Format6 })
+			for i := range n {
+				d := cluster.StorageDirectory{CTID: fmt.Sprint(1000 + i), Path: fmt.Sprint("/mnt/nfs/", 1000+i), HasRoot: true}
+				d.Container = &cluster.Container{CTID: d.CTID, Spec: cluster.Spec{Description: strings.Repeat("x", 1000)}}
+				a.do(func() { a.surveyed = append(a.surveyed, d) })
+			}
+			if w.settle(3 * time.Second); w.finds(c, "storage-unchecked") {
+				err = errors.New("not all were checked")
+			}
+		})
+		return err
 	})
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
 )
 
-const maxImage = 64 << 20 // bytes; what is read here describes processes and holds no memory
+// maxImage is in bytes. What is read here holds no memory; the largest has the paths that a check allows, and a record for each.
+const maxImage = 128 << 20
 
 var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 

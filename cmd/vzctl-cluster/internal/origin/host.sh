@@ -127,7 +127,7 @@ inside() {
 	env -C "/proc/self/fd/$tree" ${userns:+nsenter --user="/proc/self/fd/$userns" --} "$@" 2>"$work/errors"
 	status=$?
 	if ((final ? status != 0 : status > 1)) || grep -qE 'Permission denied|name too long|Input/output error' "$work/errors"; then
-		fail "its files cannot be read: $(grep -m 3 -vE 'No such file|changed as we|shrank|removed before' "$work/errors")"
+		fail "its files cannot be read: $(grep -m 3 -vE 'No such file|changed as we|shrank|removed before' "$work/errors" | sed -E 's/^(.{100}).{4,}(.{120})$/\1...\2/')"
 	fi
 }
 

@@ -49,6 +49,9 @@ func TestLimitOfPaths(t *testing.T) {
 		if _, came := tr.have[name]; err == nil && !came {
 			t.Error("the file is left out without an error")
 		}
+		if err != nil && !(strings.HasPrefix(err.Error(), "its files cannot be read") && strings.Contains(err.Error(), "name too long")) {
+			t.Errorf("it does not say why: %v", err)
+		}
 		return err
 	})
 }

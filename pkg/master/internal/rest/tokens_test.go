@@ -1,6 +1,7 @@
 package rest_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -8,7 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/identity"
 )
@@ -39,6 +42,25 @@ func TestLoginLinkWorksOnce(t *testing.T) {
 	browser.want(401, "POST /v1/session", "") // a session cannot prolong itself
 	browser.want(200, "DELETE /v1/session", "")
 	browser.want(401, "GET /v1/session", "")
+}
+
+func TestLivesOfALogin(t *testing.T) {
+	r := newRig(t)
+	lives := func(name string) {
+		var list struct {
+			Items []struct{ Created, Expires time.Time }
+		}
+		_, body := r.admin().do("GET /v1/tokens", "")
+		raw, _ := json.Marshal(body)
+		if err := json.Unmarshal(raw, &list); err != nil || len(list.Items) != 1 {
+			t.Fatalf("%s: %v", raw, err)
+		}
+		limittest.Measured(t, name, list.Items[0].Expires.Sub(list.Items[0].Created))
+	}
+	link := r.as(nil).bearer(r.admin().token(`{"login": true}`))
+	lives("life of a login link")
+	link.want(200, "POST /v1/session", "")
+	lives("life of a browser's session")
 }
 
 func TestTokenFollowsItsUser(t *testing.T) {
