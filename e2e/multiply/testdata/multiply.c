@@ -205,6 +205,13 @@ static void filters(int i) {
 	TRY(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){1, &(struct sock_filter)BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)}));
 }
 
+// Counts instructions, in filters of 2,048 that the kernel has to run for each system call to fill its cache.
+static void filter_instructions(int i) {
+	static struct sock_filter code[2048] = {[0 ... 2046] = BPF_STMT(BPF_LD | BPF_W | BPF_ABS, 0), BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)};
+	ONCE(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0));
+	TRY(i % 2048 ? 0 : prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){2048, code}));
+}
+
 // The main thread has none.
 static int made;
 
@@ -263,6 +270,15 @@ static void socket_filters(int i) {
 	TRY(getsockname(listener, (void *)&to, &(socklen_t){sizeof to}));
 	TRY(connect(TRY(socket(AF_INET, SOCK_STREAM, 0)), (void *)&to, sizeof to));
 	TRY(accept(listener, 0, 0));
+}
+
+// Counts KiB, in pipes of 1 MiB. The pages are the same in all, and each process has another user's allowance.
+static void pipe_kib(int i) {
+	static int ends[2];
+	ONCE(setuid(1000 + i / 32768));
+	if (i % 1024 == 0)
+		TRY(pipe(ends)), TRY(fcntl(ends[1], F_SETPIPE_SZ, 1 << 20));
+	TRY(i % 4 ? 0 : vmsplice(ends[1], &(struct iovec){block, 4096}, 1, 0));
 }
 
 // A splice holds the lock of its pipe while it waits.
@@ -391,7 +407,7 @@ static const struct {
 	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
 	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
-	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000),
+	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(pipe_kib, 32768),
 };
 
 // hold makes the objects from first to end in a process that stays.

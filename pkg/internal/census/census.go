@@ -19,6 +19,7 @@ const (
 	Signals
 	Timers
 	Filters
+	Instructions
 	Mappings
 	SharedMemory
 	Descriptors
@@ -30,6 +31,7 @@ const (
 	QueuedTCP
 	Pipes
 	FIFOs
+	Piped
 	Terminals
 	DeletedFiles
 	EpollEntries
@@ -78,6 +80,7 @@ var table = [Kinds]struct {
 	Signals:         {"queued signals", 5000, 20 * µs},
 	Timers:          {"POSIX timers", 10000, 10 * µs},
 	Filters:         {"seccomp filters", 50000, 40 * µs}, // of all threads
+	Instructions:    {"instructions in seccomp filters", 4 << 20, 1 * µs},
 	Mappings:        {"mappings", 500000, 25 * µs},
 	SharedMemory:    {"objects of shared memory", 4000, 400 * µs}, // a page store takes 4096
 	Descriptors:     {"descriptors", 100000, 100 * µs},
@@ -89,6 +92,7 @@ var table = [Kinds]struct {
 	QueuedTCP:       {"bytes in TCP sockets", 0, 3 * time.Nanosecond},
 	Pipes:           {"pipes", 1024, 0}, // the size of a table in CRIU, like the next two
 	FIFOs:           {"open FIFOs", 1024, 0},
+	Piped:           {"bytes in pipes", 256 << 20, 3 * time.Nanosecond},
 	Terminals:       {"pseudo-terminals", 1000, 300 * µs},
 	DeletedFiles:    {"deleted files", 4000, 400 * µs},
 	EpollEntries:    {"epoll entries", 200000, 15 * µs},

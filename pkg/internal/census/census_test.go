@@ -9,9 +9,9 @@ import (
 )
 
 var stated = []string{
-	"processes", "threads", "zombies", "queued signals", "POSIX timers", "seccomp filters",
+	"processes", "threads", "zombies", "queued signals", "POSIX timers", "seccomp filters", "instructions in seccomp filters",
 	"mappings", "objects of shared memory", "descriptors", "shared descriptors", "sockets", "UDP and listening sockets", "bytes in attributes, filters and groups",
-	"bytes in sockets other than TCP", "pipes", "open FIFOs", "pseudo-terminals", "deleted files",
+	"bytes in sockets other than TCP", "pipes", "open FIFOs", "bytes in pipes", "pseudo-terminals", "deleted files",
 	"epoll entries", "epoll entries under another number", "steps through epoll sets",
 	"inotify watches", "file locks", "mount namespaces", "UTS and IPC namespaces", "mounts",
 	"mounts in one namespace", "tmpfs file systems", "files in tmpfs", "extended attributes", "bytes in the names of a file's attributes",

@@ -48,6 +48,9 @@ func (u Unit) Count(g *carry.Guest, c *census.Counts) error {
 	if err := g.EachFile("", t.descriptor); err != nil {
 		return err
 	}
+	if err := t.hidden(); err != nil {
+		return err
+	}
 	return g.EachSocket(func(s *carry.Socket) bool { return true }, t.socket)
 }
 
@@ -55,6 +58,7 @@ type tally struct {
 	g *carry.Guest
 	*census.Counts
 	seen    map[object]bool
+	pipes   []pipe
 	signals int // with one for each timer
 	buf     [16 << 10]byte
 }
@@ -226,7 +230,7 @@ func (t *tally) descriptor(f carry.File) error {
 	case strings.HasPrefix(f.Link, "socket:"):
 		return t.once(census.Sockets, f.Link)
 	case strings.HasPrefix(f.Link, "pipe:"):
-		return t.pipe(census.Pipes, f, f.Link)
+		return t.pipe(census.Pipes, f, f.Link, pipeInode(f.Link))
 	case f.Link == "anon_inode:[eventpoll]":
 		kind, prefix = census.EpollEntries, "tfd:"
 	case f.Link == "anon_inode:inotify":
@@ -255,7 +259,7 @@ func (t *tally) file(f carry.File) error {
 	const ptmxMajor, ptmxMinor = 5, 2
 	switch {
 	case st.Mode&unix.S_IFMT == unix.S_IFIFO:
-		return t.pipe(census.FIFOs, f, name)
+		return t.pipe(census.FIFOs, f, name, st.Ino)
 	case st.Mode&unix.S_IFMT == unix.S_IFCHR && st.Rdev_major == ptmxMajor && st.Rdev_minor == ptmxMinor:
 		info, _ := f.Info()                                      // it was closed
 		number, _ := strconv.Atoi(proc.Field(info, "tty-index")) // the kernel prints a number
@@ -268,13 +272,13 @@ func (t *tally) file(f carry.File) error {
 	return nil
 }
 
-// pipe counts one that somebody can read from, which the mode of the descriptor's link tells. Its bytes are not counted: asking for them
-// takes a lock that a splice holds while it waits, and not even SIGKILL would end the agent then.
-func (t *tally) pipe(kind census.Kind, f carry.File, name string) error {
-	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 {
+// pipe counts one that somebody can read from, which the mode of the descriptor's link tells.
+func (t *tally) pipe(kind census.Kind, f carry.File, name string, inode uint64) error {
+	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 || !t.first(kind, name) {
 		return nil
 	}
-	return t.once(kind, name)
+	t.pipes = append(t.pipes, pipe{f.Ref(), inode})
+	return t.Add(kind, 1)
 }
 
 // socket counts the kernel's memory for unread messages, of which each takes nearly 1 KiB at least. A unix message is charged to its sender.

@@ -2,7 +2,6 @@ package ipc
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"github.com/cilium/ebpf/asm"
 	"github.com/cilium/ebpf/btf"
 	"github.com/cilium/ebpf/link"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 )
 
 // No system call or file shows undo lists, so a BPF task iterator reads them. For each process and set it writes a record:
@@ -76,11 +77,6 @@ func parseRecords(raw []byte) (all []adjustment) {
 }
 
 func loadIterator() (err error) {
-	defer btf.FlushKernelSpec()
-	var k kernelTypes
-	if k.spec, err = btf.LoadKernelSpec(); err != nil {
-		return err
-	}
 	if iterator.sets == nil {
 		const noPrealloc = 1
 		spec := ebpf.MapSpec{Type: ebpf.Hash, KeySize: 8, ValueSize: recordHead + 2*maxSemaphores, MaxEntries: maxSets, Flags: noPrealloc}
@@ -88,78 +84,18 @@ func loadIterator() (err error) {
 			return err
 		}
 	}
-	code := k.program(iterator.sets)
-	if k.err != nil {
-		return k.err
-	}
-	program, err := ebpf.NewProgram(&ebpf.ProgramSpec{
-		Name: "vz_sem_undo", Type: ebpf.Tracing, AttachType: ebpf.AttachTraceIter, AttachTo: "task", Instructions: code,
-		License: "Dual BSD/GPL", // the kernel offers these helpers to GPL-compatible programs only
-	})
-	if err != nil {
-		return err
-	}
-	defer program.Close()
-	iterator.link, err = link.AttachIter(link.IterOptions{Program: program})
+	iterator.link, err = kernel.LoadIterator("vz_sem_undo", func(k *kernel.Types) asm.Instructions { return undoProgram(k, iterator.sets) })
 	return err
 }
 
-// kernelTypes looks up the layout of the running kernel's structures, and collects the errors.
-type kernelTypes struct {
-	spec *btf.Spec
-	err  error
-}
-
-func (k *kernelTypes) member(structure, name string) btf.Member {
-	var s *btf.Struct
-	if err := k.spec.TypeByName(structure, &s); err == nil {
-		if m, ok := findMember(s, name); ok {
-			return m
-		}
-	}
-	k.err = errors.Join(k.err, fmt.Errorf("this kernel has no %s.%s", structure, name))
-	return btf.Member{}
-}
-
-func findMember(in btf.Type, name string) (btf.Member, bool) {
-	var members []btf.Member
-	switch t := in.(type) {
-	case *btf.Struct:
-		members = t.Members
-	case *btf.Union:
-		members = t.Members
-	}
-	for _, m := range members {
-		if m.Name == name {
-			return m, true
-		}
-		if inner, ok := findMember(m.Type, name); ok && m.Name == "" {
-			inner.Offset += m.Offset
-			return inner, true
-		}
-	}
-	return btf.Member{}, false
-}
-
-func (k *kernelTypes) offset(structure, name string) int32 {
-	return int32(k.member(structure, name).Offset.Bytes())
-}
-
-func (k *kernelTypes) program(sets *ebpf.Map) asm.Instructions {
-	const scratch, key, pid, seq, head = -8, -16, -24, -32, -40 // on the stack
+func undoProgram(k *kernel.Types, sets *ebpf.Map) asm.Instructions {
+	const key, pid, seq, head = -16, -24, -32, -40 // on the stack
 	const count, task, node, record = asm.R6, asm.R7, asm.R8, asm.R9
-	const sizeofUpid = 16
 	type code = asm.Instructions
-	// read is to = *(from + offset), 0 if that faults.
-	read := func(to, from asm.Register, offset int32, size asm.Size) code {
-		return code{
-			asm.Mov.Reg(asm.R3, from), asm.Add.Imm(asm.R3, offset), asm.Mov.Reg(asm.R1, asm.RFP), asm.Add.Imm(asm.R1, scratch),
-			asm.Mov.Imm(asm.R2, int32(size.Sizeof())), asm.FnProbeReadKernel.Call(), asm.LoadMem(to, asm.RFP, scratch, size),
-		}
-	}
-	inUndo := func(name string) int32 { return k.offset("sem_undo", name) - k.offset("sem_undo", "list_proc") }
+	read := kernel.Read
+	inUndo := func(name string) int32 { return k.Offset("sem_undo", name) - k.Offset("sem_undo", "list_proc") }
 	values := code{asm.Mov.Reg(asm.R3, node), asm.Add.Imm(asm.R3, inUndo("semadj"))}
-	if _, indirect := k.member("sem_undo", "semadj").Type.(*btf.Pointer); indirect { // in older kernels
+	if _, indirect := k.Member("sem_undo", "semadj").Type.(*btf.Pointer); indirect { // in older kernels
 		values = read(asm.R3, node, inUndo("semadj"), asm.DWord)
 	}
 	return slices.Concat(
@@ -168,21 +104,18 @@ func (k *kernelTypes) program(sets *ebpf.Map) asm.Instructions {
 			asm.LoadMem(asm.R0, asm.R1, 0, asm.DWord), asm.LoadMem(asm.R0, asm.R0, 0, asm.DWord), asm.StoreMem(asm.RFP, seq, asm.R0, asm.DWord),
 		},
 		// Threads share the list of their process.
-		read(count, task, k.offset("task_struct", "pid"), asm.Word),
-		read(asm.R0, task, k.offset("task_struct", "tgid"), asm.Word),
+		read(count, task, k.Offset("task_struct", "pid"), asm.Word),
+		read(asm.R0, task, k.Offset("task_struct", "tgid"), asm.Word),
 		code{asm.JNE.Reg(asm.R0, count, "exit")},
-		read(node, task, k.offset("task_struct", "sysvsem")+k.offset("sysv_sem", "undo_list"), asm.DWord),
-		code{asm.JEq.Imm(node, 0, "exit"), asm.Add.Imm(node, k.offset("sem_undo_list", "list_proc")), asm.StoreMem(asm.RFP, head, node, asm.DWord)},
+		read(node, task, k.Offset("task_struct", "sysvsem")+k.Offset("sysv_sem", "undo_list"), asm.DWord),
+		code{asm.JEq.Imm(node, 0, "exit"), asm.Add.Imm(node, k.Offset("sem_undo_list", "list_proc")), asm.StoreMem(asm.RFP, head, node, asm.DWord)},
 		// key[0] = task->nsproxy->ipc_ns->ns.inum
-		read(asm.R0, task, k.offset("task_struct", "nsproxy"), asm.DWord),
-		read(asm.R0, asm.R0, k.offset("nsproxy", "ipc_ns"), asm.DWord),
-		read(asm.R0, asm.R0, k.offset("ipc_namespace", "ns")+k.offset("ns_common", "inum"), asm.Word),
+		read(asm.R0, task, k.Offset("task_struct", "nsproxy"), asm.DWord),
+		read(asm.R0, asm.R0, k.Offset("nsproxy", "ipc_ns"), asm.DWord),
+		read(asm.R0, asm.R0, k.Offset("ipc_namespace", "ns")+k.Offset("ns_common", "inum"), asm.Word),
 		code{asm.StoreMem(asm.RFP, key, asm.R0, asm.Word)},
-		// pid = task->thread_pid->numbers[level].nr
-		read(record, task, k.offset("task_struct", "thread_pid"), asm.DWord),
-		read(asm.R0, record, k.offset("pid", "level"), asm.Word),
-		code{asm.Mul.Imm(asm.R0, sizeofUpid), asm.Add.Reg(asm.R0, record)},
-		read(asm.R0, asm.R0, k.offset("pid", "numbers")+k.offset("upid", "nr"), asm.Word),
+		k.InnerPID(record, task),
+		read(asm.R0, record, k.Offset("upid", "nr"), asm.Word),
 		code{asm.StoreMem(asm.RFP, pid, asm.R0, asm.Word), asm.Mov.Imm(count, 0)},
 		// For each struct sem_undo in the list.
 		code{asm.Add.Imm(count, 1).WithSymbol("next"), asm.JGT.Imm(count, maxSets, "exit")},

@@ -1,0 +1,63 @@
+package kernel
+
+import (
+	"runtime"
+	"unsafe"
+
+	"github.com/cilium/ebpf"
+	"github.com/cilium/ebpf/asm"
+	"github.com/cilium/ebpf/btf"
+	"golang.org/x/sys/unix"
+)
+
+// address is one in the kernel. What is there may be freed at any moment, so a reader checks afterwards that it has not been.
+type address uint64
+
+// field is the place of a pointer or an integer in its structure.
+type field struct{ offset, size uint64 }
+
+func (k *Types) field(structure, name string) field {
+	m := k.Member(structure, name)
+	if m.Type == nil {
+		return field{}
+	}
+	size, _ := btf.Sizeof(m.Type) // a pointer and an integer have one
+	return field{uint64(m.Offset.Bytes()), uint64(size)}
+}
+
+// peeker is a program that replaces an address by the word that is there.
+type peeker struct{ *ebpf.Program }
+
+func loadPeeker() (peeker, error) {
+	code := append(asm.Instructions{asm.Mov.Reg(asm.R6, asm.R1), asm.LoadMem(asm.R0, asm.R6, 0, asm.DWord)}, Read(asm.R0, asm.R0, 0, asm.DWord)...)
+	code = append(code, asm.StoreMem(asm.R6, 0, asm.R0, asm.DWord), asm.Mov.Imm(asm.R0, 0), asm.Return())
+	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_peek", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, Instructions: code, License: license})
+	return peeker{p}, err
+}
+
+// number reads a field of the structure at a. It is 0 where nothing is mapped.
+func (p peeker) number(a address, f field) uint64 {
+	at := uint64(a) + f.offset
+	word := at &^ 7 // a field is aligned, so its word is in the same page
+	attr := struct {
+		program         uint32
+		_               [9]uint32
+		contextSize, _  uint32
+		context, unused unsafe.Pointer
+	}{program: uint32(p.FD()), contextSize: 8, context: unsafe.Pointer(&word)}
+	_, _, errno := unix.Syscall(unix.SYS_BPF, unix.BPF_PROG_TEST_RUN, uintptr(unsafe.Pointer(&attr)), unsafe.Sizeof(attr))
+	if runtime.KeepAlive(&word); errno != 0 {
+		return 0
+	}
+	return word >> (8 * (at & 7)) & (1<<(8*f.size) - 1) // all supported processors are little-endian
+}
+
+// follow reads a path of pointers.
+func (p peeker) follow(a address, path ...field) address {
+	for _, f := range path {
+		if a != 0 {
+			a = address(p.number(a, f))
+		}
+	}
+	return a
+}
