@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/durable"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/internal/hidden"
 	"github.com/vzcluster/vzcluster/pkg/migrate/journal"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -299,8 +300,12 @@ func (r *runner) runPhases(ctx context.Context, list []phase) error {
 		if errors.Is(err, r.failed()) { // it has nothing to do with the phase
 			text = err.Error()
 		}
+		code := cluster.CodeFailed
+		if found, _ := errors.AsType[cluster.Blockers](err); len(found) == 1 && found[0].Code == census.LateCode {
+			code = census.LateCode
+		}
 		r.set(func(s *Status) {
-			s.Error, s.errorCode, s.Uncarried = text, hidden.Hide(cluster.CodeFailed), errors.As(err, new(*UncarriedError))
+			s.Error, s.errorCode, s.Uncarried = text, hidden.Hide(code), errors.As(err, new(*UncarriedError))
 		})
 		break
 	}

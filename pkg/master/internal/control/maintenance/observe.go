@@ -7,6 +7,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/migration"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 )
@@ -82,14 +83,16 @@ func (r *run) stalled(m cluster.Migration) bool {
 	return target.State != cluster.NodeOnline || m.To.Error != ""
 }
 
-// retry schedules the next attempt after m has failed, falls back, or gives up. What the container's record remembers is not tried again.
+// retry schedules the next attempt after m has failed, falls back, or gives up. What the container's record remembers is not tried again,
+// nor is a check that has used up its time.
 func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migration) {
 	mv.RetryAt = r.now.Add(firstBackoff << (len(mv.Tried) % maxAttempts))
 	mv.Tried = append(mv.Tried, m.Target)
 	why := record.MigrationReason(m)
 	mark(mv, cluster.MovePending, why)
+	lasting := len(c.Remembered()) > 0 || m.From.Diagnostic.Code == census.LateCode
 	switch {
-	case len(mv.Tried)%maxAttempts != 0 && (!cluster.Live(m.Mode) || len(c.Remembered()) == 0):
+	case len(mv.Tried)%maxAttempts != 0 && (!cluster.Live(m.Mode) || !lasting):
 	case cluster.Live(m.Mode) && r.fallBack(c, mv, why):
 		mv.RetryAt = time.Time{}
 	default:
