@@ -2,7 +2,9 @@ package bounds
 
 import (
 	"fmt"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -33,7 +35,7 @@ func TestCountsOfRealGuests(t *testing.T) {
 		{"nft_chains", "firewall tables, chains and sets"}, {"nft_rules", "firewall rules"}, {"legacy_rules", "firewall rules"},
 		{"thread_filters", "seccomp filters"}, {"tmpfs_attributes", "extended attributes"}, {"attribute_names", "bytes in the names of a file's attributes"},
 		{"peer_groups", copied}, {"linked_attributes", copied}, {"deleted_attributes", copied}, {"socket_filters", copied}, {"cgroup_attributes", copied},
-		{"renumbered_entries", "epoll entries under another number"},
+		{"filter_instructions", "instructions in seccomp filters"}, {"renumbered_entries", "epoll entries under another number"},
 		{"nft_elements", "elements of nftables sets"}, {"ipset_elements", "elements of ipsets"},
 	} {
 		most := int(limittest.Value(t, tc.limit))
@@ -90,13 +92,14 @@ func TestSizesOfRealGuests(t *testing.T) {
 	}
 }
 
-// Below these limits the first guest would have another blocker, and the check of the second would take long.
+// Below these limits the first two guests would have another blocker, and the check of the third would take long.
 func TestCountsBeyondTheirLimits(t *testing.T) {
 	for _, tc := range []struct {
 		kind, limit string
 		n           int
 	}{
 		{"thread_groups", copied, int(limittest.Value(t, copied))},
+		{"pipe_kib", "bytes in pipes", int(limittest.Value(t, "bytes in pipes"))>>10 + 4},
 		{"one_epoll_set", "steps through epoll sets", 5 * 19000},
 	} {
 		t.Run(tc.kind, func(t *testing.T) {
@@ -109,12 +112,34 @@ func TestCountsBeyondTheirLimits(t *testing.T) {
 	}
 }
 
+// Several users of a guest can have larger pipes than its root, who has to make them all again.
+func TestPipesBeyondOneUsersAllowance(t *testing.T) {
+	text, err := os.ReadFile("/proc/sys/fs/pipe-user-pages-soft")
+	harness.Check(t, err)
+	pages, err := strconv.Atoi(strings.TrimSpace(string(text)))
+	harness.Check(t, err)
+	most := pages * os.Getpagesize() >> 20
+	for _, n := range []int{most - 1, most + 1} {
+		t.Run(fmt.Sprint(n), func(t *testing.T) {
+			ctx, _ := guest(t)
+			harness.Check(t, multiply.Make(ctx, c, "guest", "large_pipes", n))
+			if n < most {
+				c.Run(t, ctx, "migrate", "guest", "--to", "n2")
+			} else if found := blockers(t, ctx); len(found) != 1 || !strings.Contains(found[0].Remedy, "fs.pipe-user-pages-soft") {
+				t.Errorf("blockers: %v", found)
+			}
+		})
+	}
+}
+
 func TestGuestsWithinTheLimitsMove(t *testing.T) {
 	for kind, n := range map[string]int64{
-		"socket_filters":     limittest.Value(t, copied) * 9 / 10,
-		"linked_attributes":  limittest.Value(t, copied) * 9 / 10,
-		"splices":            3,
-		"renumbered_entries": 3000,
+		"socket_filters":      limittest.Value(t, copied) * 9 / 10,
+		"linked_attributes":   limittest.Value(t, copied) * 9 / 10,
+		"splices":             3,
+		"filter_instructions": 100000,
+		"pipe_kib":            10000,
+		"renumbered_entries":  3000,
 	} {
 		t.Run(kind, func(t *testing.T) {
 			ctx, _ := guest(t)

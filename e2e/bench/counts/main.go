@@ -40,7 +40,7 @@ var kinds = []kind{
 	{"deleted_files", 100}, {"epoll_entries", 1000}, {"watches", 200}, {"locks", 100},
 	{"mounts", 100}, {"tmpfs_mounts", 5}, {"mount_namespaces", 10}, {"uts_namespaces", 10}, {"ipc_namespaces", 10}, {"tmpfs_files", 500}, {"cgroups", 20},
 	{"tmpfs_attributes", 400}, {"peer_groups", 40000}, {"linked_attributes", 150000}, {"socket_filters", 150000},
-	{"renumbered_entries", 90}, {"one_epoll_set", 190}, {"filter_instructions", 40000}, {"pipe_kib", 2500},
+	{"renumbered_entries", 90}, {"one_epoll_set", 190}, {"filter_instructions", 40000}, {"pipe_kib", 600},
 	{"segments", 40}, {"semaphores", 10}, {"queues", 100}, {"messages", 100},
 	{"tun_devices", 5}, {"addresses", 100}, {"routes", 500}, {"routing_rules", 100},
 	{"nft_rules", 200}, {"nft_chains", 100}, {"nft_sets", 100}, {"nft_tables", 10}, {"nft_elements", 1000}, {"ipset_elements", 2000}, {"legacy_rules", 200}, {"flows", 200},

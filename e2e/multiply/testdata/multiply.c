@@ -272,13 +272,20 @@ static void socket_filters(int i) {
 	TRY(accept(listener, 0, 0));
 }
 
-// Counts KiB, in pipes of 1 MiB. The pages are the same in all, and each process has another user's allowance.
+// Pipes of 1 MiB, which are empty. Each process has another user's allowance.
+static int large[2];
+
+static void large_pipes(int i) {
+	ONCE(setuid(1000 + i / 32));
+	TRY(pipe(large));
+	TRY(fcntl(large[1], F_SETPIPE_SZ, 1 << 20));
+}
+
+// Counts KiB in such pipes. The pages are the same in all.
 static void pipe_kib(int i) {
-	static int ends[2];
-	ONCE(setuid(1000 + i / 32768));
 	if (i % 1024 == 0)
-		TRY(pipe(ends)), TRY(fcntl(ends[1], F_SETPIPE_SZ, 1 << 20));
-	TRY(i % 4 ? 0 : vmsplice(ends[1], &(struct iovec){block, 4096}, 1, 0));
+		large_pipes(i / 1024);
+	TRY(i % 4 ? 0 : vmsplice(large[1], &(struct iovec){block, 4096}, 1, 0));
 }
 
 // A splice holds the lock of its pipe while it waits.
@@ -407,7 +414,7 @@ static const struct {
 	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
 	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
-	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(pipe_kib, 32768),
+	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(pipe_kib, 32 * 1024),
 };
 
 // hold makes the objects from first to end in a process that stays.

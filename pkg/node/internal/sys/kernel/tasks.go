@@ -137,9 +137,10 @@ func (t Tasks) instructions(filter address) (sum int) {
 	return min(sum, most)
 }
 
-// PipeBytes is what the pipe behind a descriptor holds; each of its buffers counts as a page at least. It is 0 unless the descriptor leads to
-// that inode. FIONREAD would take the pipe's lock, which a splice holds while it waits: not even SIGKILL ends a wait for that.
-func (t Tasks) PipeBytes(pid, fd int, inode uint64) (sum int) {
+// Pipe returns the size of the pipe behind a descriptor, and what it holds; each of its buffers counts as a page at least. Both are 0 unless the
+// descriptor leads to that inode. FIONREAD and F_GETPIPE_SZ would take the pipe's lock, which a splice holds while it waits: not even SIGKILL
+// ends a wait for that.
+func (t Tasks) Pipe(pid, fd int, inode uint64) (size, held int) {
 	find := func() address {
 		found := t.follow(t.at[pid], t.files, t.table, t.descriptors, field{8 * uint64(fd), 8}, t.inode)
 		if found == 0 || t.number(found, t.ino) != inode {
@@ -149,18 +150,18 @@ func (t Tasks) PipeBytes(pid, fd int, inode uint64) (sum int) {
 	}
 	pipe := find()
 	if pipe == 0 {
-		return 0
+		return 0, 0
 	}
 	const mostSlots = 1 << 16
 	head, tail := t.number(pipe, t.head), t.number(pipe, t.tail) // in this order, a reader makes no buffer count twice
 	ring, slots := t.follow(pipe, t.ring), t.number(pipe, t.slots)
 	if used := uint64(uint32(head - tail)); used <= slots {
 		for i := range min(used, mostSlots) {
-			sum += max(int(t.number(ring+address((tail+i)&(slots-1)*t.bufferSize), t.bytes)), os.Getpagesize())
+			held += max(int(t.number(ring+address((tail+i)&(slots-1)*t.bufferSize), t.bytes)), os.Getpagesize())
 		}
 	}
 	if find() != pipe || t.follow(pipe, t.ring) != ring {
-		return 0
+		return 0, 0
 	}
-	return sum
+	return int(slots) * os.Getpagesize(), held
 }

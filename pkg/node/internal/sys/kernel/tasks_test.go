@@ -29,7 +29,7 @@ func ownTasks(t *testing.T) Tasks {
 	return tasks
 }
 
-func TestPipeBytes(t *testing.T) {
+func TestPipe(t *testing.T) {
 	tasks, page := ownTasks(t), os.Getpagesize()
 	var ends [2]int
 	var st unix.Stat_t
@@ -48,8 +48,9 @@ func TestPipeBytes(t *testing.T) {
 		}
 		_, err := move(end, make([]byte, max(pages, -pages)*page))
 		check(t, err)
-		if held += pages * page; tasks.PipeBytes(os.Getpid(), ends[0], st.Ino) != held {
-			t.Errorf("%d bytes, want %d", tasks.PipeBytes(os.Getpid(), ends[0], st.Ino), held)
+		held += pages * page
+		if size, got := tasks.Pipe(os.Getpid(), ends[0], st.Ino); size != 64*page || got != held {
+			t.Errorf("%d of %d bytes, want %d", got, size, held)
 		}
 	}
 	_, err = unix.Write(ends[1], []byte{1})
@@ -59,7 +60,7 @@ func TestPipeBytes(t *testing.T) {
 		inode   uint64
 		want    int
 	}{{os.Getpid(), ends[0], st.Ino, page}, {os.Getpid(), ends[0], st.Ino + 1, 0}, {os.Getpid(), 1 << 20, st.Ino, 0}, {-1, ends[0], st.Ino, 0}} {
-		if got := tasks.PipeBytes(tc.pid, tc.fd, tc.inode); got != tc.want {
+		if _, got := tasks.Pipe(tc.pid, tc.fd, tc.inode); got != tc.want {
 			t.Errorf("%+v: %d", tc, got)
 		}
 	}
