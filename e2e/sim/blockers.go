@@ -44,7 +44,7 @@ func (m *machine) refusal(c cluster.Container) error {
 
 // CheckStart implements [inventory.StartChecker].
 func (k keeper) CheckStart(_ context.Context, c cluster.Container, part vzpb.CheckStartRequest_Part) error {
-	if part == vzpb.CheckStartRequest_INIT {
+	if part == vzpb.CheckStartRequest_INIT || part == vzpb.CheckStartRequest_BINDS {
 		return nil
 	}
 	return k.m.refusal(c)

@@ -1,6 +1,9 @@
 package volumes
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestGuestCannotRedirectABindMount(t *testing.T) {
 	onHost(t, "n1", "mkdir -p /vz/srv/pub/www /vz/secret/www; echo key >/vz/secret/key; chmod 700 /vz/secret")
@@ -36,6 +39,13 @@ func TestGuestCannotMoveADirectoryOntoABindMount(t *testing.T) {
 			do(t, "stop", "pub", "--force")
 			refused(t, "another directory than before", "start", "pub")
 			refused(t, "another directory than before", "create", "copy", "--ostemplate=busybox", "--on=n1", "--bind=/vz/tank/pub:/pub", "--start", "--dry-run")
+			for _, order := range []string{"create copy --ostemplate=busybox --bind=/vz/tank/pub:/pub", "create copy --ostemplate=busybox --bind=/vz/tank/pub:/pub --dry-run",
+				"create copy --count=2 --ostemplate=busybox --bind=/vz/tank/pub:/pub", "clone pub copy"} {
+				r, err := c.CLI(t.Context(), strings.Fields(order+" --on=n1 --diskspace=64M")...)
+				if left := do(t, "list", "-a"); err != nil || r.Code != 4 || !strings.Contains(r.Stderr, "if this one is right, remove") || strings.Contains(left, "copy") {
+					t.Fatalf("%s: %+v, %v\n%s", order, r, err, left)
+				}
+			}
 			onHost(t, "n1", forget)
 			do(t, "start", "pub")
 		})

@@ -30,6 +30,7 @@ const (
 	CheckStartRequest_INIT     CheckStartRequest_Part = 1 // only that those have an init
 	CheckStartRequest_NETWORKS CheckStartRequest_Part = 2 // what the target of a live migration checks before any file arrives
 	CheckStartRequest_TRIAL    CheckStartRequest_Part = 3 // the same for any other migration: a start without the files, which ends before init
+	CheckStartRequest_BINDS    CheckStartRequest_Part = 4 // only that the directories of its bind mounts can be mounted, without which it cannot be created
 )
 
 // Enum value maps for CheckStartRequest_Part.
@@ -39,12 +40,14 @@ var (
 		1: "INIT",
 		2: "NETWORKS",
 		3: "TRIAL",
+		4: "BINDS",
 	}
 	CheckStartRequest_Part_value = map[string]int32{
 		"OWN":      0,
 		"INIT":     1,
 		"NETWORKS": 2,
 		"TRIAL":    3,
+		"BINDS":    4,
 	}
 )
 
@@ -609,16 +612,17 @@ const file_node_proto_rawDesc = "" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x19\n" +
 	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"'\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xc4\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\"\xcf\x01\n" +
 	"\x11CheckStartRequest\x12%\n" +
 	"\x0econtainer_json\x18\x01 \x01(\fR\rcontainerJson\x121\n" +
 	"\x04part\x18\x02 \x01(\x0e2\x1d.vz.v1.CheckStartRequest.PartR\x04part\x12!\n" +
-	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"2\n" +
+	"\fmemory_bytes\x18\x03 \x01(\x04R\vmemoryBytes\"=\n" +
 	"\x04Part\x12\a\n" +
 	"\x03OWN\x10\x00\x12\b\n" +
 	"\x04INIT\x10\x01\x12\f\n" +
 	"\bNETWORKS\x10\x02\x12\t\n" +
-	"\x05TRIAL\x10\x03\"\x14\n" +
+	"\x05TRIAL\x10\x03\x12\t\n" +
+	"\x05BINDS\x10\x04\"\x14\n" +
 	"\x12CheckStartResponse\"*\n" +
 	"\x12SurveyPathsRequest\x12\x14\n" +
 	"\x05paths\x18\x01 \x03(\tR\x05paths\")\n" +

@@ -23,6 +23,8 @@ func (k records) CheckStart(ctx context.Context, c cluster.Container, part vzpb.
 	switch part {
 	case vzpb.CheckStartRequest_NETWORKS:
 		return r.CheckNetworks(migrate.Attempt{Container: c})
+	case vzpb.CheckStartRequest_BINDS:
+		return r.boxes.CheckBinds(ctx, c)
 	case vzpb.CheckStartRequest_TRIAL:
 		return r.boxes.Try(ctx, c, nil, filepath.Join(r.cfg.DataDir, "lib", "trial-"+c.CTID))
 	}

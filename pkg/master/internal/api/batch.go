@@ -71,15 +71,27 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 	}
 	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
 	var members []cluster.Container
-	_, id, _, err := s.reserve(ctx, "CreateBatch", r, func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
-		if members, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
-			return "", err
+	begin := func(dry bool) (string, error) {
+		_, id, _, err := s.reserve(ctx, "CreateBatch", r, func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
+			if members, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
+				return "", err
+			}
+			if dry {
+				return "", record.ErrDryRun
+			}
+			return t.Provision.BeginBatch(tx, b, now)
+		})
+		return id, err
+	}
+	id, err := begin(r.DryRun || len(b.Spec.Binds) > 0)
+	if errors.Is(err, record.ErrDryRun) {
+		if err := s.refuseBinds(ctx, members); err != nil {
+			return nil, err
 		}
-		if r.DryRun {
-			return "", record.ErrDryRun
+		if !r.DryRun {
+			id, err = begin(false)
 		}
-		return t.Provision.BeginBatch(tx, b, now)
-	})
+	}
 	if errors.Is(err, record.ErrDryRun) {
 		out := &vzpb.CreateBatchResponse{Nodes: map[string]uint32{}}
 		for _, c := range members {

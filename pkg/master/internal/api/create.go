@@ -178,5 +178,13 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	for i := range c.Requests {
 		c.Requests[i].Survey = survey
 	}
+	if dry := *c; len(c.Requests[0].Spec.Binds) > 0 {
+		dry.DryRun, dry.Then = true, nil
+		if errors.Is(t.Provision.Create(ctx, &dry), record.ErrDryRun) { // any other end comes again below
+			if err := s.refuseBinds(ctx, dry.Made); err != nil {
+				return err
+			}
+		}
+	}
 	return t.Provision.Create(ctx, c)
 }

@@ -183,6 +183,22 @@ func (s *Server) refuseStarts(ctx context.Context, made []cluster.Container) (un
 	return unchecked, err
 }
 
+// refuseBinds has the nodes of like new containers check their bind mounts. What cannot be checked is left to the creation.
+func (s *Server) refuseBinds(ctx context.Context, made []cluster.Container) error {
+	ctx, cancel := forPlan(ctx)
+	defer cancel()
+	p, asked := preflight{Server: s}, map[string]bool{}
+	for _, c := range made {
+		if len(c.Spec.Binds) > 0 && !asked[c.Node] {
+			asked[c.Node] = true
+			if err := p.refuseStart(ctx, c, c.Node, vzpb.CheckStartRequest_BINDS); err != nil && !rpcerr.Retryable(err) {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
 // refuseMoves finds a move or start of the plans that its node would refuse, and adds to their warnings. A job waits for a node that does not answer.
 func (s *Server) refuseMoves(ctx context.Context, plans []cluster.Maintenance) error {
 	t, err := s.leader()

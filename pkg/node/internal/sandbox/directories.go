@@ -108,6 +108,19 @@ func CheckHost(ctx context.Context, c cluster.Container) error {
 	return checkDevices(c.Spec)
 }
 
+// CheckBinds tells whether a new container would get its bind mounts. It remembers nothing of them.
+func (h *Host) CheckBinds(ctx context.Context, c cluster.Container) error {
+	b := &Box{Container: c, Mode: Trial, host: h}
+	for _, d := range b.directories() {
+		tree, err := d.open(ctx, c.IDBase)
+		if err != nil {
+			return err
+		}
+		tree.Close()
+	}
+	return nil
+}
+
 func (d directory) prepare(ctx context.Context, c cluster.Container) error {
 	tree, err := d.open(ctx, c.IDBase)
 	if err != nil {
