@@ -55,7 +55,7 @@ func New(s *store.Store, reports Reports, overcommit float64) *Allocator {
 	return &Allocator{store: s, reports: reports, overcommit: overcommit, tentative: map[string]bool{}, planned: newPlanned(),
 		at: &store.State{}, model: scheduler.NewModel(scheduler.Snapshot{CPUOvercommit: overcommit}),
 		taken: taken{ctids: numbers{map[int]int{}, cluster.MinCTID}, slots: numbers{map[int]int{}, 0}, names: map[string]string{},
-			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{}, disk: map[string]uint64{},
+			addrs: map[netip.Addr]string{}, macs: map[string]string{}, by: map[string]claim{}, disk: map[string]uint64{}, records: map[string]int{},
 			poolNext: map[netip.Addr]netip.Addr{}, foreign: map[netip.Addr]time.Time{}}}
 }
 

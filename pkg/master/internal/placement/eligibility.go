@@ -161,7 +161,9 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	}
 	if r.Arrival == Fresh {
 		if _, placed := tx.a.taken.by[c.CTID]; !placed {
-			q.Refuse = tx.withoutRoomToUnpack(r)
+			q.Refuse = map[string]string{}
+			tx.refuseFullOrders(c, q.Refuse)
+			maps.Copy(q.Refuse, tx.withoutRoomToUnpack(r))
 			return q, func() {}
 		}
 		q.Requires.Tasks = false // a start from shared storage takes no snapshots along
@@ -170,6 +172,7 @@ func (tx *Txn) query(r Request) (q scheduler.Request, restore func()) {
 	}
 	q.ID, q.Cold, q.Refuse = c.CTID, r.Arrival == Cold, map[string]string{c.Node: "its present node"}
 	refuseKept(c, q.Refuse)
+	tx.refuseFullOrders(c, q.Refuse)
 	tx.refuseOptions(c, source, q.Refuse)
 	tx.a.measureFree()
 	maps.Copy(q.Refuse, r.Exclude)

@@ -11,13 +11,14 @@ import (
 
 // taken is what no two containers may have.
 type taken struct {
-	ctids numbers
-	slots numbers
-	names map[string]string // -> CTID
-	addrs map[netip.Addr]string
-	macs  map[string]string
-	disk  map[string]uint64 // by node: what its own containers have reserved
-	by    map[string]claim  // CTID -> what it has
+	ctids   numbers
+	slots   numbers
+	names   map[string]string // -> CTID
+	addrs   map[netip.Addr]string
+	macs    map[string]string
+	disk    map[string]uint64 // by node: what its own containers have reserved
+	records map[string]int    // by node: see recordBytes
+	by      map[string]claim  // CTID -> what it has
 
 	poolNext map[netip.Addr]netip.Addr // by the first address of a pool: no free one is below
 	foreign  map[netip.Addr]time.Time  // in use outside the cluster, until then
@@ -25,12 +26,13 @@ type taken struct {
 
 // claim is what one container has of all that.
 type claim struct {
-	name  string
-	node  string
-	disk  uint64
-	slot  int // -1: none
-	macs  []string
-	addrs []netip.Addr
+	name   string
+	node   string
+	disk   uint64
+	record int
+	slot   int // -1: none
+	macs   []string
+	addrs  []netip.Addr
 }
 
 // numbers hands out the lowest free one.
@@ -113,6 +115,8 @@ func (a *Allocator) enter(c cluster.Container) {
 	}
 	a.taken.ctids.take(ctidNumber(c.CTID))
 	a.taken.disk[cl.node] += cl.disk
+	cl.record = recordBytes(c)
+	a.taken.records[cl.node] += cl.record
 	a.taken.by[c.CTID] = cl
 }
 
@@ -131,6 +135,7 @@ func (a *Allocator) release(ctid string) {
 	}
 	delete(a.taken.by, ctid)
 	a.taken.disk[cl.node] -= cl.disk
+	a.taken.records[cl.node] -= cl.record
 	if cl.slot >= 0 {
 		a.taken.slots.free(cl.slot)
 	}
