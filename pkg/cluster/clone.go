@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"net/netip"
 	"slices"
 )
 
@@ -35,4 +36,42 @@ func (s Spec) CopiedTo(storage string) Spec {
 	}
 	s.Volumes = s.OnStorage(storage).Volumes
 	return s
+}
+
+// WithoutLostRouters returns the network of a copy without the original's gateway and routes that it has left behind, with their network or
+// their subnet. It also returns those, as flags. What the fields given name stays.
+func (n Network) WithoutLostRouters(original Network, given []string, subnets func(network string) []Subnet) (_ Network, lost []string) {
+	find := func(in Network, name string) Interface {
+		all := append(in.All(), Interface{})
+		return all[slices.IndexFunc(all, func(f Interface) bool { return f.Name == name || f.Name == "" })]
+	}
+	left := func(name string, router netip.Addr) bool {
+		was, is := find(original, name), find(n, name)
+		onLink := func(address string) bool {
+			subnet, _ := netip.ParsePrefix(address) // a bare address contains none
+			return subnet.Contains(router)
+		}
+		fixed := slices.DeleteFunc(slices.Clone(is.Addresses), func(a string) bool { return AddrOf(a).BitLen() != router.BitLen() })
+		if slices.ContainsFunc(fixed, func(a string) bool { return onLink(a) || slices.Contains(was.Addresses, a) }) {
+			return false
+		}
+		moved := is.Name == "" || is.Network != was.Network || name == InterfaceName(0) && n.Bridge != original.Bridge
+		return (moved || len(fixed) > 0 && slices.ContainsFunc(was.Addresses, onLink)) &&
+			!slices.ContainsFunc(subnets(is.Network), func(s Subnet) bool { return s.Prefix.Contains(router) })
+	}
+	if n.Gateway != "" && !slices.Contains(given, FieldGateway) && left(InterfaceName(0), AddrOf(n.Gateway)) {
+		lost, n.Gateway = []string{"--gateway " + n.Gateway}, ""
+	}
+	if !slices.Contains(given, FieldRoutes) {
+		all := n.Routes
+		n.Routes = nil
+		for _, text := range all {
+			if r, err := ParseRoute(text); err == nil && left(r.Interface, r.Via) {
+				lost = append(lost, "--route "+text)
+			} else {
+				n.Routes = append(n.Routes, text)
+			}
+		}
+	}
+	return n, lost
 }

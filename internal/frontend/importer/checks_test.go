@@ -66,7 +66,7 @@ func TestRestoredSpecNeedsGrants(t *testing.T) {
 		"--grant=privileged --bind=/nas:/m,idmap=yes":                                       `"id_ranges":"0"`,
 	} {
 		m := Importer{Options: *optionsOf(t, strings.Fields(flags)...)}
-		if spec, err := m.RestoredSpec(of); !strings.Contains(fmt.Sprint(string(spec), err), want) {
+		if spec, err := m.RestoredSpec(t.Context(), of); !strings.Contains(fmt.Sprint(string(spec), err), want) {
 			t.Errorf("%s: %s, %v", flags, spec, err)
 		}
 	}

@@ -18,11 +18,14 @@ import (
 )
 
 // RestoredSpec returns the parameters of a container that is made from a backup, as JSON.
-func (m *Importer) RestoredSpec(of backup.Manifest) ([]byte, error) {
+func (m *Importer) RestoredSpec(ctx context.Context, of backup.Manifest) ([]byte, error) {
 	m.restores = true
 	spec, err := m.applied(of.RestoredSpec(m.As != ""), cmp.Or(m.As, of.Name, of.CTID))
 	if err == nil {
 		err = m.requireGrants(spec)
+	}
+	if err == nil {
+		err = m.DropLostRouters(ctx, of.Spec.Net, &spec.Net)
 	}
 	if err != nil {
 		return nil, err
@@ -51,7 +54,7 @@ func (m *Importer) Restore(ctx context.Context, file string, in io.Reader, size 
 	if m.As == "" && of.Name != "" {
 		h.Ctid = of.CTID
 	}
-	if h.SpecJson, err = m.RestoredSpec(of); err != nil {
+	if h.SpecJson, err = m.RestoredSpec(ctx, of); err != nil {
 		return r, err
 	}
 	made, err := m.send(ctx, h, io.MultiReader(&head, in), size)

@@ -3,6 +3,7 @@ package backups
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/app"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/follow"
 	"github.com/vzcluster/vzcluster/cmd/vzctl-cluster/internal/lookup"
+	"github.com/vzcluster/vzcluster/internal/frontend/importer"
 	"github.com/vzcluster/vzcluster/internal/frontend/specflags"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -76,6 +78,14 @@ func clone(ctx context.Context, a *app.Invocation, c *specflags.Copy, name strin
 	}
 	req := &vzpb.CloneRequest{OpKey: app.NewKey(), Name: original.CTID, Clones: names, On: c.On}
 	if req.SpecJson, err = c.Apply(spec, names[len(names)-1]); err != nil {
+		return err
+	}
+	var copied cluster.Spec
+	changes := importer.Importer{Options: importer.Options{Copy: *c}, Client: a.API(), Warn: a.Warn}
+	if err := cmp.Or(json.Unmarshal(req.SpecJson, &copied), changes.DropLostRouters(ctx, original.Spec.Net, &copied.Net)); err != nil {
+		return err
+	}
+	if req.SpecJson, err = json.Marshal(copied); err != nil {
 		return err
 	}
 	m := a.NewMeter()

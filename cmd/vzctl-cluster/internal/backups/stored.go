@@ -50,8 +50,8 @@ func restoreStored(a *app.Invocation, cmd *cobra.Command, s *storedFlags, option
 		excluded := app.When(len(b.Excluded) > 0, ", and so is "+strings.Join(b.Excluded, ", "))
 		err = a.Confirmed("Take container %s back to its backup of %s? What it has written since is lost%s.", req.Name, app.Stamp(b.Taken), excluded)
 	} else {
-		m := importer.Importer{Options: options}
-		req.SpecJson, err = m.RestoredSpec(backup.Manifest{CTID: b.CTID, Name: b.Name, Spec: *b.Spec})
+		m := importer.Importer{Options: options, Client: a.API(), Warn: a.Warn}
+		req.SpecJson, err = m.RestoredSpec(ctx, backup.Manifest{CTID: b.CTID, Name: b.Name, Spec: *b.Spec})
 	}
 	if err != nil {
 		return err

@@ -91,6 +91,7 @@ func (s *Server) Clone(r *vzpb.CloneRequest, stream grpc.ServerStreamingServer[v
 
 // cloneSpec returns the clones' parameters as JSON: the original's, with the members that the request names in their place.
 func cloneSpec(st *store.State, spec cluster.Spec, r *vzpb.CloneRequest) ([]byte, error) {
+	original := spec.Net
 	var asked cluster.Spec
 	var named, merged map[string]any
 	if len(r.SpecJson) > 0 {
@@ -115,16 +116,30 @@ func cloneSpec(st *store.State, spec cluster.Spec, r *vzpb.CloneRequest) ([]byte
 	if named["storage"] != nil && asked.Storage != spec.Storage {
 		spec = spec.CopiedTo(asked.Storage)
 	}
-	inherited, err := record.Encode(spec.ForClone(func(network string) []cluster.Subnet {
+	subnets := func(network string) []cluster.Subnet {
 		def, _ := st.Networks().Get(network)
 		return def.Subnets
-	}))
+	}
+	inherited, err := record.Encode(spec.ForClone(subnets))
 	if err != nil {
 		return nil, err
 	}
 	merged = members(inherited)
 	overlay(merged, named)
-	return record.Encode(merged)
+	whole, err := record.Encode(merged)
+	if err == nil {
+		spec, err = decodeSpec(whole)
+	}
+	if err != nil {
+		return nil, err
+	}
+	var given []string
+	net, _ := named["net"].(map[string]any)
+	for name := range net {
+		given = append(given, "net."+name)
+	}
+	spec.Net, _ = spec.Net.WithoutLostRouters(original, given, subnets)
+	return record.Encode(spec)
 }
 
 // members reads a JSON object that is known to be valid, without rounding its numbers.
