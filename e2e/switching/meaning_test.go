@@ -76,6 +76,40 @@ func TestBindMountKeepsItsOwners(t *testing.T) {
 	})
 }
 
+// Nothing in the configuration tells that the source is a file.
+func TestRefusedDiskOfIncusCanBeLeftOut(t *testing.T) {
+	sharedDir(t)
+	const importing = `vzctl-cluster import root --as shop --conf incus.yaml --grant "bind=$NAS/file:/etc/my file,idmap=100000" `
+	const advice = `/nas/file.*give --bind-del '/etc/my file'.*'file push'.*nothing was changed$`
+	play(t, []step{
+		{busyboxRoot + ` && touch $NAS/file && cat >incus.yaml <<END
+architecture: x86_64
+config: {limits.memory: 64MiB, volatile.idmap.next: '[{"Isuid":true,"Isgid":true,"Hostid":100000,"Nsid":0,"Maprange":65536}]'}
+devices:
+  root: {type: disk, path: /, pool: default}
+  file: {type: disk, path: /etc/my file, source: $NAS/file}
+END`, 0, `^$`},
+		{importing + `--dry-run`, 4, advice},
+		{importing + `--on n1`, 4, advice},
+		{importing + `--bind-del '/etc/my file' && echo text | vzctl-cluster file push - 'shop:/etc/my file' && ` + destroyShop, 0, `is running.*gone`},
+	})
+}
+
+// GNU tar writes the names that its host has for the IDs in an ACL. The guest has one of them too, with another ID.
+func TestACLsOfADumpKeepTheirIDs(t *testing.T) {
+	play(t, []step{
+		{busyboxRoot + ` && echo anna:x:7:7::/:/bin/sh >>root/etc/passwd && touch root/file && setfacl -m u:4321:r,g:4322:r root/file &&
+			echo anna:x:4321:4321::/:/bin/sh >passwd && echo team:x:4322: >group &&
+			mkdir -p meta/etc/vzdump && printf '%s\n' 'hostname: shop' 'memory: 64' 'rootfs: local:1,size=1G' ` + unprivileged + `>meta/etc/vzdump/pct.conf &&
+			unshare -m sh -c 'mount --bind passwd /etc/passwd && mount --bind group /etc/group &&
+				tar caf dump.tar.zst --numeric-owner --acls -C meta ./etc/vzdump/pct.conf -C ../root .'`, 0, `^$`},
+		{`! ` + importDump, 0, `file.* names "anna".*--host-passwd and --host-group`},
+		{importDump + `--host-passwd passwd --host-group group`, 0, `is running`},
+		{`vzctl-cluster backup shop -o backup.tar.zst >/dev/null && mkdir back && tar xf backup.tar.zst -C back --xattrs --xattrs-include='*' && getfacl -Rns back`, 0, `user:4321:r.*group:4322:r`},
+		{destroyShop, 0, `gone`},
+	})
+}
+
 // The dry run and the import agree, and a refused import has sent nothing.
 func TestDryRunMakesTheChecksOfTheImport(t *testing.T) {
 	sharedDir(t)

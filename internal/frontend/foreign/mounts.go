@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/shell"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -35,8 +36,8 @@ const notCopied = "its files are not copied: the node's own %s is mounted; --bin
 // Redirect has the note about the bind mount at the mount point of b name the directory of b.
 func (c *Container) Redirect(b cluster.Bind) {
 	for _, m := range c.binds {
-		if i := slices.Index(c.Notes, Note{m.Setting, fmt.Sprintf(notCopied, m.Source, b.MountPoint)}); i >= 0 {
-			c.Notes[i].Reason = fmt.Sprintf(notCopied, b.Source, b.MountPoint)
+		if i := slices.Index(c.Notes, Note{m.Setting, fmt.Sprintf(notCopied, m.Source, shell.Word(b.MountPoint))}); i >= 0 {
+			c.Notes[i].Reason = fmt.Sprintf(notCopied, b.Source, shell.Word(b.MountPoint))
 		}
 	}
 }
@@ -72,7 +73,7 @@ func (c *Container) addBinds() {
 			c.amend(leftOut, b.MountPoint)
 			continue
 		}
-		c.Note(m.Setting, notCopied, b.Source, b.MountPoint)
+		c.Note(m.Setting, notCopied, b.Source, shell.Word(b.MountPoint))
 		if m.optional {
 			c.Optional[b.MountPoint] = m.Setting
 		}

@@ -50,10 +50,10 @@ func (m *Importer) Import(ctx context.Context, from *Source) (r Result, err erro
 	}
 	r.ContainerStatus, err = m.rehearseOptional(ctx, from, &p)
 	r.Format, r.NoEquivalent = from.Format, m.noted(from.Notes)
-	if err == nil {
-		err = m.vet(ctx, from, &p, r.ContainerStatus)
-	}
 	if err != nil {
+		return r, adviseOnBinds(err, p.spec)
+	}
+	if err := m.vet(ctx, from, &p, r.ContainerStatus); err != nil {
 		return r, err
 	}
 	if m.DryRun {

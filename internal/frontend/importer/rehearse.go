@@ -4,10 +4,12 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
+	"github.com/vzcluster/vzcluster/internal/shell"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -41,6 +43,18 @@ func (m *Importer) rehearse(ctx context.Context, h *vzpb.RestoreBackupRequest_He
 }
 
 const unchanged = "; nothing was changed"
+
+// adviseOnBinds says how to go on if the cluster's refusal is about the directory of a bind mount. That may be a file, as in Incus.
+func adviseOnBinds(err error, spec cluster.Spec) error {
+	for _, b := range spec.Binds {
+		if e := *cli.AsError(err); strings.Contains(strings.ReplaceAll(e.Message, ", ", "; "), "has no directory "+b.Source+"; ") {
+			e.Message = fmt.Sprintf("%s. Make it on a node, or give --bind-del %s to go without. A file cannot be mounted: copy it in afterwards with 'file push'%s",
+				strings.TrimSuffix(e.Message, unchanged), shell.Word(b.MountPoint), unchanged)
+			return &e
+		}
+	}
+	return err
+}
 
 // rehearseOptional is rehearse for a container that leaves out those of its optional mounts and devices that no node provides.
 func (m *Importer) rehearseOptional(ctx context.Context, from *Source, p *plan) (client.ContainerStatus, error) {
