@@ -134,7 +134,7 @@ func TestSystemdBehindAScriptWithoutKeys(t *testing.T) {
 	g := create(t, debian13.name, "n1")
 	g.booted(t)
 	g.sh(t, `rm /sbin/init /etc/ssh/ssh_host_*; printf '#!/bin/sh\nexec /lib/systemd/systemd "$@"\n' >/sbin/init
-		printf '#!/bin/sh\nit=/lib/systemd/systemd\nexec $it\n' >/hidden; printf '#!/bin/sh\necho s3cret; exit 1\n' >/failing; chmod +x /sbin/init /hidden /failing`)
+		printf '#!/bin/sh\nit=/lib/systemd/systemd\nexec $it\n' >/hidden; chmod +x /sbin/init /hidden`)
 	must(t, "stop", g.name, "--fast")
 	clone := &guest{name: g.name + "-clone"}
 	must(t, "clone", g.name, clone.name, "--start")
@@ -146,10 +146,14 @@ func TestSystemdBehindAScriptWithoutKeys(t *testing.T) {
 	must(t, "set", clone.name, "--init-system", "systemd")
 	must(t, "start", clone.name)
 	clone.until(t, up)
+}
 
-	must(t, "set", clone.name, "--init", "/failing", "--init-system", "auto")
-	fails(t, []string{"restart", clone.name, "--fast"}, "s3cret")
-	if told := must(t, "show", clone.name) + must(t, "events"); strings.Contains(told, "s3cret") {
+func TestViewersDoNotReadTheOutputOfAFailedInit(t *testing.T) {
+	g := create(t, "busybox", "n1")
+	g.sh(t, `printf '#!/bin/sh\necho s3cret; exit 1\n' >/failing; chmod +x /failing`)
+	must(t, "set", g.name, "--init", "/failing")
+	fails(t, []string{"restart", g.name, "--fast"}, "s3cret")
+	if told := must(t, "show", g.name) + must(t, "events"); strings.Contains(told, "s3cret") {
 		t.Errorf("viewers read the console:\n%s", told)
 	}
 }

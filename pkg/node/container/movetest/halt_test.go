@@ -123,19 +123,23 @@ func TestAbortHarmsNoProcess(t *testing.T) {
 	unharmed("aborted before the dump")
 }
 
-// With so many mounts CRIU compares for seconds, and writes nothing. They appear after the last count.
+// With so many mounts CRIU compares for a minute, and writes nothing. They appear after the last count.
 func TestGrownContainerIsThawed(t *testing.T) {
 	l := newLAN(t, "debian-redis")
 	ping, unharmed := idleClient(t), l.witness()
 	a := l.attempt()
 	l.a.must("arm", a)
-	l.a.must("exec", a, argv("/witness", "5000"))
+	l.a.must("exec", a, argv("/witness", "10000"))
 	frozen, err := l.a.try(Order{Op: "freeze", A: a, Limit: time.Minute})
 	var dumped Reply
 	if err == nil {
 		dumped, err = l.a.try(Order{Op: "dump", A: a, Dir: l.images(l.a, a), Limit: time.Second + abortLimit(t)})
 	}
-	took := frozen.Took + dumped.Took + l.a.must("thaw", a).Took
+	took := dumped.Took + l.a.must("thaw", a).Took
+	if took > time.Second+2*abortLimit(t) { // the order has ended one abortLimit before that
+		t.Errorf("the thaw has waited for CRIU: %v", took)
+	}
+	took += frozen.Took
 	if t.Log(took, err); err == nil || !strings.Contains(err.Error(), "mounts") || !strings.Contains(err.Error(), "it has more than") {
 		t.Errorf("after %v: %v", took, err)
 	}
