@@ -31,7 +31,9 @@ func (w *Worker) AwaitStallOf(ctx context.Context, limit time.Duration, tasks fu
 			return false
 		case <-tick.C:
 		}
-		if now := w.activity(); now != last || w.serving.Load() > 0 || runnable(w.pid) || slices.ContainsFunc(tasks(), runnable) {
+		if w.serving.Load() > 0 || runnable(w.pid) { // activity reads every process of the host
+			last, idle = "", -1
+		} else if now := w.activity(); now != last || slices.ContainsFunc(tasks(), runnable) {
 			last, idle = now, -1
 		}
 	}
