@@ -72,14 +72,25 @@ func TestEvacuationAfterManySlowChecks(t *testing.T) {
 	})
 }
 
+func checkedTooLate() error {
+	return fmt.Errorf("a cannot be moved live: %w", cluster.Blockers{{Code: "slow-check", Reason: "it could not be checked", Remedy: "wait"}})
+}
+
+func TestSlowCheckIsRepeatedWithoutAFallback(t *testing.T) {
+	operate(t, 3, func(o operator) {
+		o.do("run a on n1")
+		o.at("n1", "source.preflight.before", checkedTooLate)
+		job := o.succeeds(invoke[cluster.Maintenance](o, vzpb.ClusterClient.Evacuate, &vzpb.EvacuateRequest{OpKey: o.client.key(), Nodes: []string{"n1"}}))
+		o.equal("state", job.Moves[0].State, cluster.MoveDone)
+	})
+}
+
 // The plan has no blocker, and the migration's own check finds it. Another attempt would take as long again.
 func TestFallbackFollowsAMigrationsSlowCheck(t *testing.T) {
 	operate(t, 3, func(o operator) {
 		o.do("run a on n1")
 		for range 4 {
-			o.at("n1", "source.preflight.before", func() error {
-				return fmt.Errorf("a cannot be moved live: %w", cluster.Blockers{{Code: "slow-check", Reason: "it could not be checked", Remedy: "wait"}})
-			})
+			o.at("n1", "source.preflight.before", checkedTooLate)
 		}
 		job := o.succeeds(invoke[cluster.Maintenance](o, vzpb.ClusterClient.Evacuate,
 			&vzpb.EvacuateRequest{OpKey: o.client.key(), Nodes: []string{"n1"}, Options: &vzpb.MaintenanceOptions{Fallback: string(cluster.FallbackRestart)}}))

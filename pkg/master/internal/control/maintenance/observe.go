@@ -84,18 +84,17 @@ func (r *run) stalled(m cluster.Migration) bool {
 }
 
 // retry schedules the next attempt after m has failed, falls back, or gives up. What the container's record remembers is not tried again,
-// nor is a check that has used up its time.
+// nor is a check that has used up its time if there is a fallback.
 func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migration) {
 	mv.RetryAt = r.now.Add(firstBackoff << (len(mv.Tried) % maxAttempts))
 	mv.Tried = append(mv.Tried, m.Target)
 	why := record.MigrationReason(m)
 	mark(mv, cluster.MovePending, why)
-	lasting := len(c.Remembered()) > 0 || m.From.Diagnostic.Code == census.LateCode
-	switch {
-	case len(mv.Tried)%maxAttempts != 0 && (!cluster.Live(m.Mode) || !lasting):
-	case cluster.Live(m.Mode) && r.fallBack(c, mv, why):
+	last := len(mv.Tried)%maxAttempts == 0 || cluster.Live(m.Mode) && len(c.Remembered()) > 0
+	switch late := m.From.Diagnostic.Code == census.LateCode; {
+	case (last || late) && cluster.Live(m.Mode) && r.fallBack(c, mv, why):
 		mv.RetryAt = time.Time{}
-	default:
+	case last:
 		r.giveUp(mv, why)
 		return
 	}
