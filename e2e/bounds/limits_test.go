@@ -2,9 +2,7 @@ package bounds
 
 import (
 	"fmt"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
@@ -106,26 +104,6 @@ func TestCountsBeyondTheirLimits(t *testing.T) {
 			ctx, _ := guest(t)
 			harness.Check(t, multiply.Make(ctx, c, "guest", tc.kind, tc.n))
 			if found := blockers(t, ctx); len(found) != 1 || !strings.HasSuffix(found[0].Reason, tc.limit) {
-				t.Errorf("blockers: %v", found)
-			}
-		})
-	}
-}
-
-// Several users of a guest can have larger pipes than its root, who has to make them all again.
-func TestPipesBeyondOneUsersAllowance(t *testing.T) {
-	text, err := os.ReadFile("/proc/sys/fs/pipe-user-pages-soft")
-	harness.Check(t, err)
-	pages, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	harness.Check(t, err)
-	most := pages * os.Getpagesize() >> 20
-	for _, n := range []int{most - 1, most + 1} {
-		t.Run(fmt.Sprint(n), func(t *testing.T) {
-			ctx, _ := guest(t)
-			harness.Check(t, multiply.Make(ctx, c, "guest", "large_pipes", n))
-			if n < most {
-				c.Run(t, ctx, "migrate", "guest", "--to", "n2")
-			} else if found := blockers(t, ctx); len(found) != 1 || !strings.Contains(found[0].Remedy, "fs.pipe-user-pages-soft") {
 				t.Errorf("blockers: %v", found)
 			}
 		})

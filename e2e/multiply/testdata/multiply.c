@@ -288,6 +288,20 @@ static void pipe_kib(int i) {
 	TRY(i % 4 ? 0 : vmsplice(large[1], &(struct iovec){block, 4096}, 1, 0));
 }
 
+// Sends the reading ends of such pipes, and nobody receives them.
+static void flying_pipes(int i) {
+	static int pair[2];
+	struct {
+		struct cmsghdr head;
+		int fd;
+	} rights = {{CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
+	large_pipes(i);
+	ONCE(socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
+	rights.fd = large[0];
+	TRY(sendmsg(pair[0], &(struct msghdr){0, 0, &(struct iovec){"", 1}, 1, &rights, sizeof rights}, 0));
+	close(large[0]), close(large[1]);
+}
+
 // A splice holds the lock of its pipe while it waits.
 static void splices(int i) {
 	int from[2], to[2];
@@ -333,6 +347,31 @@ static void tmpfs_attributes(int i) {
 
 // Of these kinds there is one object, and N is its size.
 static int size;
+
+// A pipe of the usual size gets so many KiB of numbered words from a socket, whose buffers are larger than a page. When /go is there, a reader
+// writes to /read how many KiB were right.
+static void spliced_kib(int unused) {
+	static unsigned words[1 << 16];
+	int from[2], to[2], bytes = size << 10, n = 0;
+	for (int i = 0; i < bytes / 4; i++)
+		words[i] = i;
+	TRY(socketpair(AF_UNIX, SOCK_STREAM, 0, from));
+	TRY(pipe(to));
+	TRY(write(from[0], words, bytes));
+	while (n < bytes)
+		n += TRY(splice(from[1], 0, to[1], 0, bytes, SPLICE_F_NONBLOCK));
+	if (TRY(fork()))
+		return;
+	for (int fd = 0; fd < to[0]; fd++)
+		close(fd);
+	while (access("/go", F_OK))
+		usleep(20000);
+	bytes = TRY(read(to[0], memset(words, 0, sizeof words), sizeof words));
+	for (n = 0; n < bytes / 4 && words[n] == n;)
+		n++;
+	dprintf(TRY(creat("/read", 0644)), "%d\n", n / 256);
+	rest(0);
+}
 
 static void groups(int i) { TRY(setgroups(size, calloc(size, sizeof(gid_t)))); }
 static void set_size(int i) { TRY(semget(IPC_PRIVATE, size, 0600)); }
@@ -414,7 +453,7 @@ static const struct {
 	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
 	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
-	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(pipe_kib, 32 * 1024),
+	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(flying_pipes, 32), KIND(spliced_kib, ONE), KIND(pipe_kib, 32 * 1024),
 };
 
 // hold makes the objects from first to end in a process that stays.

@@ -29,6 +29,11 @@ func Count(ctx context.Context, g *Guest, units []Unit, counts *census.Counts) e
 	return each(g, units, func(u Counter) error { return u.Count(g, counts) })
 }
 
+// TooMany is the blocker of a count beyond its limit.
+func TooMany(many census.TooMany) cluster.Blockers {
+	return cluster.Blockers{{Code: "too-many", Reason: many.Error(), Remedy: "have it use fewer, or " + RestartRemedy}}
+}
+
 func detect(g *Guest, units []Unit) (all cluster.Blockers, err error) {
 	err = each(g, units, func(u Detector) error {
 		found, err := u.Detect(g)

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
@@ -121,6 +122,18 @@ func ReadDir(dir int) (names []string, err error) {
 		}
 		_, _, names = unix.ParseDirent(buf[:n], -1, names)
 	}
+}
+
+// Tasks is a snapshot of the container's threads in the kernel's memory. On a kernel without BPF and BTF it has none.
+func (g *Guest) Tasks() kernel.Tasks {
+	type key struct{}
+	tasks, _ := Snapshot(g, key{}, func() (tasks kernel.Tasks, _ error) {
+		if namespace := new(unix.Stat_t); unix.Stat(g.Proc("ns/pid"), namespace) == nil { // else it has ended
+			tasks, _ = kernel.TasksIn(uint32(namespace.Ino))
+		}
+		return tasks, nil
+	})
+	return tasks
 }
 
 // Process finds a process by its pid in the container.

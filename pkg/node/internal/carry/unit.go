@@ -19,7 +19,7 @@ import (
 type Unit interface{ Name() string }
 
 // Counter counts what the other steps will take time for, with little time and memory for each object. It returns the first error of
-// [census.Counts.Add], or the [cluster.Blockers] of a count beyond what the host allows. It may run beside them, on another [Guest], and changes nothing.
+// [census.Counts.Add]. It may run beside them, on another [Guest], and changes nothing.
 type Counter interface {
 	Count(*Guest, *census.Counts) error
 }

@@ -36,7 +36,7 @@ func (e *Engine) count(ctx context.Context, b *sandbox.Box, lenient bool) (censu
 	defer g.Close()
 	err := carry.Count(ctx, g, e.units(b), &counts)
 	if many, ok := errors.AsType[census.TooMany](err); ok {
-		err = cluster.Blockers{{Code: "too-many", Reason: many.Error(), Remedy: "have it use fewer, or " + carry.RestartRemedy}}
+		err = carry.TooMany(many)
 	}
 	return counts, err
 }

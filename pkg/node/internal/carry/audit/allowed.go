@@ -49,6 +49,7 @@ var allowances = []allowance{
 	{fields: "sessionid", reason: "**Audit session ids are new**: the kernel assigns them. The login uid is kept."},
 	{fields: "smaps/path", only: sharedAnonymous, when: "`/dev/zero` becomes a memfd", reason: "Shared anonymous memory is restored as one."},
 	{fields: "smaps/path", only: removedSegment, when: "of a removed System V segment", reason: "The name shows the key that it had."},
+	{fields: "fcntl/F_GETPIPE_SZ", only: overfull, when: "of a pipe that `splice` has filled beyond its size", reason: "**It grows**, since a restore fills it page by page."},
 	{fields: "fd/owner", only: inProc, when: "of a file in `/proc`", reason: "The kernel derives it from the process at each lookup."},
 	{fields: "fd smaps/path exe", only: relinked, when: "a deleted name becomes another name of the file", reason: "The file is opened by the name that it still has."},
 	{fields: "fd smaps/path exe", only: temporaryName, when: "of an `O_TMPFILE` file", reason: "The kernel names it after its inode number."},

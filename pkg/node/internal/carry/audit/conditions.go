@@ -24,6 +24,13 @@ func zombie(d difference) bool { return d.source["stat/state"] == "Z" }
 
 func tunDevice(d difference) bool { _, ok := d.source["fdinfo/iff"]; return ok }
 
+func overfull(d difference) bool {
+	held, _ := strconv.Atoi(d.source["ioctl/FIONREAD"])
+	was, _ := strconv.Atoi(d.was)
+	is, _ := strconv.Atoi(d.is)
+	return was < held && held <= is && is < 2*held
+}
+
 func inMaskedCall(d difference) bool {
 	call, _ := strconv.Atoi(d.source["syscall"])
 	return slices.Contains([]int{unix.SYS_RT_SIGSUSPEND, unix.SYS_PPOLL, unix.SYS_PSELECT6, unix.SYS_EPOLL_PWAIT, unix.SYS_EPOLL_PWAIT2}, call)

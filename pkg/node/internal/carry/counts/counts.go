@@ -48,7 +48,7 @@ func (u Unit) Count(g *carry.Guest, c *census.Counts) error {
 	if err := g.EachFile("", t.descriptor); err != nil {
 		return err
 	}
-	if err := t.hidden(); err != nil {
+	if err := t.filters(); err != nil {
 		return err
 	}
 	return g.EachSocket(func(s *carry.Socket) bool { return true }, t.socket)
@@ -58,7 +58,6 @@ type tally struct {
 	g *carry.Guest
 	*census.Counts
 	seen    map[object]bool
-	pipes   []pipe
 	signals int // with one for each timer
 	buf     [16 << 10]byte
 }
@@ -229,8 +228,6 @@ func (t *tally) descriptor(f carry.File) error {
 		return err
 	case strings.HasPrefix(f.Link, "socket:"):
 		return t.once(census.Sockets, f.Link)
-	case strings.HasPrefix(f.Link, "pipe:"):
-		return t.pipe(census.Pipes, f, f.Link, pipeInode(f.Link))
 	case f.Link == "anon_inode:[eventpoll]":
 		kind, prefix = census.EpollEntries, "tfd:"
 	case f.Link == "anon_inode:inotify":
@@ -258,8 +255,7 @@ func (t *tally) file(f carry.File) error {
 	name := fmt.Sprintf("%02x:%02x %d", st.Dev_major, st.Dev_minor, st.Ino) // as in a mapping's line
 	const ptmxMajor, ptmxMinor = 5, 2
 	switch {
-	case st.Mode&unix.S_IFMT == unix.S_IFIFO:
-		return t.pipe(census.FIFOs, f, name, st.Ino)
+	case st.Mode&unix.S_IFMT == unix.S_IFIFO: // package descriptors counts those
 	case st.Mode&unix.S_IFMT == unix.S_IFCHR && st.Rdev_major == ptmxMajor && st.Rdev_minor == ptmxMinor:
 		info, _ := f.Info()                                      // it was closed
 		number, _ := strconv.Atoi(proc.Field(info, "tty-index")) // the kernel prints a number
@@ -272,13 +268,24 @@ func (t *tally) file(f carry.File) error {
 	return nil
 }
 
-// pipe counts one that somebody can read from, which the mode of the descriptor's link tells.
-func (t *tally) pipe(kind census.Kind, f carry.File, name string, inode uint64) error {
-	if link, err := os.Lstat(f.Path()); err != nil || link.Mode()&unix.S_IRUSR == 0 || !t.first(kind, name) {
+// sharedFilters is by how much cheaper a thread's filters are if its whole process has them: they are read, but not compiled again.
+const sharedFilters = 64
+
+// filters counts the instructions of seccomp filters.
+func (t *tally) filters() error {
+	if t.Of(census.Filters) == 0 {
 		return nil
 	}
-	t.pipes = append(t.pipes, pipe{f.Ref(), inode})
-	return t.Add(kind, 1)
+	return t.g.Tasks().FilterLengths(func(threads []int, alike bool) error {
+		sum := threads[0]
+		for _, n := range threads[1:] {
+			if alike {
+				n /= sharedFilters
+			}
+			sum += n
+		}
+		return t.Add(census.Instructions, sum)
+	})
 }
 
 // socket counts the kernel's memory for unread messages, of which each takes nearly 1 KiB at least. A unix message is charged to its sender.
@@ -295,6 +302,10 @@ func (t *tally) socket(s *carry.Socket, fd int) error {
 	err = cmp.Or(err, t.Add(census.Copied, memory(options))) // a filter is charged to each socket that has it
 	if s.TCP() {
 		return cmp.Or(err, t.Add(census.QueuedTCP, memory(received)+memory(unacknowledged)))
+	}
+	if s.Family == unix.AF_UNIX && s.Events&unix.POLLIN != 0 {
+		fdinfo, _ := s.Info()                                                   // it was closed
+		err = cmp.Or(err, t.Add(census.Descriptors, number(fdinfo, "scm_fds"))) // those in flight
 	}
 	return cmp.Or(err, t.Add(census.Queued, memory(received)+memory(sent)), t.Add(census.Copied, peerGroups(fd)))
 }

@@ -71,7 +71,8 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		}
 		found = append(found, slices.Concat(v.otherFiles(p), controllingTerminal(g, p).against(p))...)
 	}
-	return found, nil
+	pipes, err := runningPipes(g)
+	return append(found, pipes.objections(g)...), err
 }
 
 // Busy implements [carry.Waiter].

@@ -68,7 +68,8 @@ func (k *Types) listTasks() asm.Instructions {
 		})
 }
 
-// Tasks are the threads of a pid namespace, by their IDs in it. Reading them takes no lock and no reference, so they cannot tell.
+// Tasks are the threads of a pid namespace, by their IDs in it. Reading them takes no lock and no reference, so they cannot tell. The zero
+// value has none.
 type Tasks struct {
 	*view
 	at map[int]address
@@ -95,13 +96,19 @@ func TasksIn(namespace uint32) (Tasks, error) {
 	return t, err
 }
 
-// FilterLengths is for each process the instructions in the seccomp filters of each of its threads, without the oldest filter. alike tells
+// FilterLengths is for each process the instructions in the seccomp filters of each thread that has any, without the oldest filter. alike tells
 // that all those threads have the very same filters.
 func (t Tasks) FilterLengths(visit func(threads []int, alike bool) error) error {
 	heads := map[address][]address{} // by process
-	known := map[address]int{}
+	known, living := map[address]int{}, map[address]bool{}
+	for _, task := range t.at {
+		living[task] = true
+	}
 	for _, task := range t.at {
 		head := t.follow(task, t.filter)
+		if head == 0 {
+			continue // it has exited
+		}
 		if _, ok := known[head]; !ok {
 			n := t.instructions(head)
 			if t.follow(task, t.filter) != head {
@@ -109,8 +116,9 @@ func (t Tasks) FilterLengths(visit func(threads []int, alike bool) error) error 
 			}
 			known[head] = n
 		}
-		leader := t.follow(task, t.leader)
-		heads[leader] = append(heads[leader], head)
+		if leader := t.follow(task, t.leader); living[leader] { // else the memory is another task's by now
+			heads[leader] = append(heads[leader], head)
+		}
 	}
 	for _, own := range heads {
 		lengths := make([]int, len(own))
@@ -141,6 +149,9 @@ func (t Tasks) instructions(filter address) (sum int) {
 // descriptor leads to that inode. FIONREAD and F_GETPIPE_SZ would take the pipe's lock, which a splice holds while it waits: not even SIGKILL
 // ends a wait for that.
 func (t Tasks) Pipe(pid, fd int, inode uint64) (size, held int) {
+	if t.at[pid] == 0 {
+		return 0, 0
+	}
 	find := func() address {
 		found := t.follow(t.at[pid], t.files, t.table, t.descriptors, field{8 * uint64(fd), 8}, t.inode)
 		if found == 0 || t.number(found, t.ino) != inode {

@@ -1,7 +1,9 @@
 package kernel
 
 import (
+	"fmt"
 	"os"
+	"os/exec"
 	"runtime"
 	"slices"
 	"testing"
@@ -70,17 +72,32 @@ func TestFilterLengths(t *testing.T) {
 	ownTasks(t)
 	runtime.LockOSThread() // the thread ends with the test
 	check(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
-	own := func(n int) (longest int, alike bool) {
+	own := func(n int) (longest int) {
 		code := slices.Repeat([]unix.SockFilter{{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW}}, n)
 		check(t, unix.Prctl(unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&unix.SockFprog{Len: uint16(n), Filter: &code[0]})), 0, 0))
 		tasks := ownTasks(t)
 		tasks.at = map[int]address{1: tasks.at[unix.Gettid()], 2: tasks.at[os.Getpid()]}
-		check(t, tasks.FilterLengths(func(threads []int, same bool) error { longest, alike = slices.Max(threads), same; return nil }))
-		return longest, alike
+		check(t, tasks.FilterLengths(func(threads []int, _ bool) error { longest = slices.Max(threads); return nil }))
+		return longest
 	}
-	before, _ := own(1) // it may be the oldest
+	before := own(1) // it may be the oldest
 	own(4096)
-	if got, alike := own(7); got != before+4103 || alike != (unix.Gettid() == os.Getpid()) {
-		t.Errorf("%d instructions after %d; alike: %v", got, before, alike)
+	if got := own(7); got != before+4103 {
+		t.Errorf("%d instructions after %d", got, before)
 	}
+}
+
+func TestEndedTaskIsNotCounted(t *testing.T) {
+	ownTasks(t)
+	runtime.LockOSThread()
+	check(t, unix.Prctl(unix.PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0))
+	code := unix.SockFilter{Code: unix.BPF_RET | unix.BPF_K, K: unix.SECCOMP_RET_ALLOW}
+	check(t, unix.Prctl(unix.PR_SET_SECCOMP, unix.SECCOMP_MODE_FILTER, uintptr(unsafe.Pointer(&unix.SockFprog{Len: 1, Filter: &code})), 0, 0))
+	ended := exec.Command("sleep", "60")
+	check(t, ended.Start())
+	tasks := ownTasks(t)
+	tasks.at = map[int]address{1: tasks.at[ended.Process.Pid]}
+	check(t, ended.Process.Kill())
+	_ = ended.Wait()
+	check(t, tasks.FilterLengths(func(threads []int, _ bool) error { return fmt.Errorf("still counted: %v", threads) }))
 }

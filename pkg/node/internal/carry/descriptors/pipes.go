@@ -1,0 +1,134 @@
+package descriptors
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math/bits"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/census"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/sockets"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+)
+
+// pipe is one that somebody can read from, or such a FIFO. splice can fill it beyond its size, with buffers that are larger than a page.
+type pipe struct {
+	holder     *carry.Process
+	kind       census.Kind
+	size, held int // in bytes
+}
+
+// pipes are by device and inode.
+type pipes map[[3]uint64]pipe
+
+// add has measure ask the file behind a descriptor's link in /proc, if that is a further pipe.
+func (all pipes) add(holder *carry.Process, path, link string, measure func(inode uint64) (size, held int, err error)) error {
+	p := pipe{holder: holder, kind: census.FIFOs}
+	if strings.HasPrefix(link, "pipe:") {
+		p.kind = census.Pipes
+	} else if !strings.HasPrefix(link, "/") {
+		return nil
+	}
+	st, err := statx(unix.AT_FDCWD, path)
+	key := [3]uint64{uint64(st.Dev_major), uint64(st.Dev_minor), st.Ino}
+	if _, known := all[key]; known || err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
+		return nil // after an error it is closed, or another check has an objection
+	}
+	if access, err := os.Lstat(path); err != nil || access.Mode()&unix.S_IRUSR == 0 {
+		return nil
+	}
+	p.size, p.held, err = measure(st.Ino)
+	all[key] = p
+	return err
+}
+
+// runningPipes takes no pipe's lock. It leaves out those in flight, and without BPF and BTF all are empty.
+func runningPipes(g *carry.Guest) (pipes, error) {
+	all := pipes{}
+	return all, g.EachFile("", func(f carry.File) error {
+		return all.add(f.Process, f.Path(), f.Link, func(inode uint64) (size, held int, _ error) {
+			size, held = g.Tasks().Pipe(f.Process.PID, f.FD, inode)
+			return size, held, nil
+		})
+	})
+}
+
+// Count implements [carry.Counter].
+func (*Kinds) Count(g *carry.Guest, c *census.Counts) error {
+	all, err := runningPipes(g)
+	return cmp.Or(err, all.count(c))
+}
+
+func (all pipes) count(c *census.Counts) error {
+	for _, p := range all {
+		if err := cmp.Or(c.Add(p.kind, 1), c.Add(census.Piped, p.held)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Seized implements [carry.Examiner]. Only now does no splice hold a pipe's lock, and nothing change what is in it.
+func (*Kinds) Seized(g *carry.Guest) error {
+	all := pipes{}
+	ask := func(fd int) (size, held int, err error) {
+		size, err = unix.FcntlInt(uintptr(fd), unix.F_GETPIPE_SZ, 0)
+		n, failed := unix.IoctlGetUint32(fd, unix.TIOCINQ)
+		return size, int(n), cmp.Or(err, failed)
+	}
+	var inFlight error
+	err := cmp.Or(g.EachFile("", func(f carry.File) error {
+		return all.add(f.Process, f.Path(), f.Link, func(uint64) (size, held int, err error) {
+			err = f.With(func(fd int) error { size, held, err = ask(fd); return err })
+			return size, held, err
+		})
+	}), sockets.EachInFlight(g, true, func(s *carry.Socket, fd int) {
+		link, err := os.Readlink(carry.OwnPath(fd))
+		inFlight = cmp.Or(inFlight, err, all.add(s.Process, carry.OwnPath(fd), link, func(uint64) (int, int, error) { return ask(fd) }))
+	}))
+	if many, ok := errors.AsType[census.TooMany](all.count(&census.Counts{Lenient: true})); ok {
+		return carry.TooMany(many)
+	}
+	return carry.Refuse(all.objections(g), cmp.Or(err, inFlight))
+}
+
+// objections finds what CRIU could not make again. The target is taken to have this host's settings.
+func (all pipes) objections(g *carry.Guest) (found []cluster.Blocker) {
+	sum := 0
+	for _, p := range all {
+		if p.held > p.size {
+			p.size = 1 << bits.Len(uint(p.held-1)) // it is restored with a page for each buffer
+			const reason = "has a pipe that splice has filled beyond its size"
+			if !g.CRIUHas("overfull-pipes") {
+				found = append(found, needsCRIU(reason).against(p.holder)...)
+			} else if p.size > setting("pipe-max-size") {
+				found = append(found, p.holder.Blocker("descriptor", reason+", and beyond fs.pipe-max-size", "try again when it has caught up, or "+carry.RestartRemedy))
+			}
+		}
+		sum += p.size
+	}
+	if g.Container.Spec.Privileged {
+		return found
+	}
+	for _, name := range []string{"pipe-user-pages-soft", "pipe-user-pages-hard"} { // all are made by the container's root
+		if most := setting(name) * os.Getpagesize(); most > 0 && sum > most {
+			return append(found, cluster.Blocker{Code: "descriptor", Remedy: "raise fs." + name + " on both nodes, or " + carry.RestartRemedy,
+				Reason: fmt.Sprintf("the sizes of its pipes add up to more than the %d MiB that one user may have", most>>20)})
+		}
+	}
+	return found
+}
+
+// setting reads a sysctl below fs that every kernel has.
+func setting(name string) int {
+	text, _ := proc.ReadFile("/proc/sys/fs/" + name)
+	n, _ := strconv.Atoi(strings.TrimSpace(text))
+	return n
+}
