@@ -14,6 +14,7 @@ spec() { vz "$1" | jq -S '.spec | del(.hostname, .net.mac)'; }
 vzctl-cluster create original --ostemplate busybox --cpus 0.1 --ram 64M --tag shop --volume data,mp=/data,size=64M --start
 vzctl-cluster exec original -- sh -c 'echo kept >/data/file'
 vzctl-cluster clone original by-cli
+vzctl-cluster clone original copy --ipadd 10.77.3.6; has $gateway $route
 vz original/clone --json '{"clones": ["bare"]}'
 vz original/clone --json '{"clones": ["partial"], "spec": {"template": "busybox"}}'
 for name in bare partial; do

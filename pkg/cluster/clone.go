@@ -3,6 +3,7 @@ package cluster
 import (
 	"net/netip"
 	"slices"
+	"strings"
 )
 
 // ForClone returns the parameters of a copy that can run beside the original: it has no host name and no MAC address, and for each address
@@ -51,12 +52,13 @@ func (n Network) WithoutLostRouters(original Network, given []string, subnets fu
 			subnet, _ := netip.ParsePrefix(address) // a bare address contains none
 			return subnet.Contains(router)
 		}
+		bare := func(address string) bool { return !strings.Contains(address, "/") } // its subnet is not known yet
 		fixed := slices.DeleteFunc(slices.Clone(is.Addresses), func(a string) bool { return AddrOf(a).BitLen() != router.BitLen() })
 		if slices.ContainsFunc(fixed, func(a string) bool { return onLink(a) || slices.Contains(was.Addresses, a) }) {
 			return false
 		}
 		moved := is.Name == "" || is.Network != was.Network || name == InterfaceName(0) && n.Bridge != original.Bridge
-		return (moved || len(fixed) > 0 && slices.ContainsFunc(was.Addresses, onLink)) &&
+		return (moved || len(fixed) > 0 && !slices.ContainsFunc(fixed, bare) && slices.ContainsFunc(was.Addresses, onLink)) &&
 			!slices.ContainsFunc(subnets(is.Network), func(s Subnet) bool { return s.Prefix.Contains(router) })
 	}
 	if n.Gateway != "" && !slices.Contains(given, FieldGateway) && left(InterfaceName(0), AddrOf(n.Gateway)) {

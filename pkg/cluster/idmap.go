@@ -86,3 +86,21 @@ func FormatIDRanges(all []IDSpan) string {
 func (s Spec) UsesIDRanges() bool {
 	return slices.ContainsFunc(s.Binds, func(b Bind) bool { return b.IDRanges != "" })
 }
+
+// LostIDMap refuses a bind mount without a map of IDs whose directory or mount point has had one, and returns that earlier mount.
+func (s Spec) LostIDMap(was Spec) (Bind, error) {
+	for _, b := range s.Binds {
+		if b.IDRanges != "" || b.NoIDMap || slices.ContainsFunc(was.Binds, func(o Bind) bool {
+			return o.Source == b.Source && o.MountPoint == b.MountPoint && o.IDRanges == ""
+		}) {
+			continue
+		}
+		for _, o := range was.Binds {
+			if o.IDRanges != "" && o.IDRanges != "0" && (o.Source == b.Source || o.MountPoint == b.MountPoint) {
+				return o, fmt.Errorf("the bind mount at %s has no ID map, so the node's root would be the container's there, but %s has had idmap=%s; "+
+					"give that or 0 as its idmap (id_ranges in JSON)", b.MountPoint, o.Source, o.IDRanges)
+			}
+		}
+	}
+	return Bind{}, nil
+}

@@ -63,6 +63,7 @@ func TestRestoredSpecNeedsGrants(t *testing.T) {
 		"--grant=privileged --bind=/nas:/m,shared":                                          "give --grant bind=/nas:/m,shared,idmap=100000",
 		"--grant=privileged --bind-del=all --bind=/nas:/m":                                  "give --grant bind=/nas:/m,idmap=100000",
 		"--grant=privileged --bind=/nas:/m,shared --grant=bind=/nas:/m,shared,idmap=100000": `"shared":true,"id_ranges":"100000"`,
+		"--grant=privileged --bind-del=/m --bind=/nas:/data":                                "has had idmap=100000",
 		"--grant=privileged --bind=/nas:/m,idmap=yes":                                       `"id_ranges":"0"`,
 	} {
 		m := Importer{Options: *optionsOf(t, strings.Fields(flags)...)}

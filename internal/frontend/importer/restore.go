@@ -21,6 +21,9 @@ import (
 func (m *Importer) RestoredSpec(ctx context.Context, of backup.Manifest) ([]byte, error) {
 	m.restores = true
 	spec, err := m.applied(of.RestoredSpec(m.As != ""), cmp.Or(m.As, of.Name, of.CTID))
+	if _, lost := spec.LostIDMap(of.Spec); err == nil && lost != nil {
+		err = cli.Errorf(cli.Conflict, "%v", lost)
+	}
 	if err == nil {
 		err = m.requireGrants(spec)
 	}

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/release"
@@ -12,23 +11,13 @@ import (
 
 // Older clients read a container's parameters without those that they do not know, and send the rest back as the whole.
 
-// refuseLostMaps refuses a bind mount without a map of IDs whose directory or mount point has had one: the guest's root would be the
-// host's there. Any client can leave it out of a whole list.
+// refuseLostMaps refuses a bind mount that has lost its map of IDs. Any client can leave it out of a whole list.
 func refuseLostMaps(ctx context.Context, was, next cluster.Spec) error {
-	for _, b := range next.Binds {
-		if b.IDRanges != "" || b.NoIDMap || slices.ContainsFunc(was.Binds, func(o cluster.Bind) bool {
-			return o.Source == b.Source && o.MountPoint == b.MountPoint && o.IDRanges == ""
-		}) {
-			continue
-		}
-		for _, o := range was.Binds {
-			if o.IDRanges != "" && o.IDRanges != "0" && (o.Source == b.Source || o.MountPoint == b.MountPoint) {
-				return cmp.Or(refuseOldClient(ctx, "the idmap of "+o.Source), rpcerr.Refuse("the bind mount at %s has no ID map, so the node's root would be the "+
-					"container's there, but %s has had idmap=%s; give that or 0 as its idmap (id_ranges in JSON)", b.MountPoint, o.Source, o.IDRanges))
-			}
-		}
+	before, err := next.LostIDMap(was)
+	if err == nil {
+		return nil
 	}
-	return nil
+	return cmp.Or(refuseOldClient(ctx, "the idmap of "+before.Source), rpcerr.Refuse("%v", err))
 }
 
 // refuseLosses refuses a copy of a container that lacks what such a client does not know.
