@@ -118,3 +118,42 @@ func TestCRIUIsNotKilledAmongTheGuestsMounts(t *testing.T) {
 		t.Error("CRIU's mount is left")
 	}
 }
+
+// traced lists the guest's processes on n2 that CRIU traces, with their numbers of seccomp filters.
+func traced(ct cluster.Container) map[int]int {
+	all := map[int]int{}
+	pids, _ := c.Processes("n2", ct.CTID) // it has none yet
+	for _, text := range pids {
+		status, err := os.ReadFile("/proc/" + text + "/status")
+		if _, rest, _ := strings.Cut(string(status), "Seccomp_filters:"); err == nil && !strings.Contains(string(status), "TracerPid:\t0\n") {
+			var pid, filters int
+			_, _ = fmt.Sscan(text+rest, &pid, &filters)
+			all[pid] = filters
+		}
+	}
+	return all
+}
+
+// A restored process is killed, as by the OOM killer, while it compiles its seccomp filters. CRIU and all others wait for it then.
+func TestProcessThatDiesLateInTheRestoreLeavesNoneHeld(t *testing.T) {
+	ctx, ct := guest(t)
+	harness.Check(t, multiply.Make(ctx, c, "guest", "filter_instructions", 500000))
+	result := begin(ctx, "migrate", "guest", "--to", "n2")
+	for killed := false; !killed; time.Sleep(time.Millisecond) {
+		if len(result) > 0 || ctx.Err() != nil {
+			t.Fatal("no process was seen with a part of its filters")
+		}
+		for pid, filters := range traced(ct) {
+			if !killed && filters > 1 && filters < 6 {
+				killed = unix.Kill(pid, unix.SIGKILL) == nil
+			}
+		}
+	}
+	if r := <-result; r.Code == 0 || strings.Contains(r.Stderr, "deadline") {
+		t.Errorf("the migration has not noticed: %+v", r)
+	}
+	harness.Await(t, ctx, "the guest runs", func() error { _, err := c.Must(ctx, "exec", "guest", "--", "true"); return err })
+	if held := traced(ct); len(held) > 0 {
+		t.Errorf("still traced: %v", held)
+	}
+}

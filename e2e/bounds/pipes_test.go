@@ -65,3 +65,25 @@ func TestPipeThatSpliceHasOverfilledMovesWhole(t *testing.T) {
 		t.Errorf("%s KiB of 100 were right", got)
 	}
 }
+
+func TestFIFOsWithOneInodeNumberKeepTheirContent(t *testing.T) {
+	ctx, _ := guest(t)
+	harness.Check(t, multiply.Make(ctx, c, "guest", "twin_fifos", 3))
+	c.Run(t, ctx, "migrate", "guest", "--to", "n2")
+	got := c.Run(t, ctx, "exec", "guest", "--", "sh", "-c", `stat -c %i /many/*/0 | uniq | wc -l; for f in /many/*/0; do read -t 2 line <$f; echo "$line"; done`)
+	if got != "1\n0\n1\n2\n" {
+		t.Errorf("the count of inode numbers, and the lines: %q", got)
+	}
+}
+
+func TestWhatCRIUWouldDropOfPipesIsRefused(t *testing.T) {
+	for kind, says := range map[string]string{"readerless_fifos": "no process has open for reading", "nested_flight": "has not received the descriptor"} {
+		t.Run(kind, func(t *testing.T) {
+			ctx, _ := guest(t)
+			harness.Check(t, multiply.Make(ctx, c, "guest", kind, 1))
+			if found := blockers(t, ctx); len(found) != 1 || !strings.Contains(found[0].Reason, says) {
+				t.Errorf("blockers: %v", found)
+			}
+		})
+	}
+}

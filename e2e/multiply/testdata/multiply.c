@@ -288,18 +288,46 @@ static void pipe_kib(int i) {
 	TRY(i % 4 ? 0 : vmsplice(large[1], &(struct iovec){block, 4096}, 1, 0));
 }
 
-// Sends the reading ends of such pipes, and nobody receives them.
-static void flying_pipes(int i) {
-	static int pair[2];
+// pass sends a descriptor, and closes it.
+static void pass(int over, int fd) {
 	struct {
 		struct cmsghdr head;
 		int fd;
-	} rights = {{CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS}};
+	} rights = {{CMSG_LEN(sizeof(int)), SOL_SOCKET, SCM_RIGHTS}, fd};
+	TRY(sendmsg(over, &(struct msghdr){0, 0, &(struct iovec){"", 1}, 1, &rights, sizeof rights}, 0));
+	close(fd);
+}
+
+// Sends the reading ends of such pipes, and nobody receives them.
+static int pair[2];
+
+static void flying_pipes(int i) {
 	large_pipes(i);
 	ONCE(socketpair(AF_UNIX, SOCK_STREAM, 0, pair));
-	rights.fd = large[0];
-	TRY(sendmsg(pair[0], &(struct msghdr){0, 0, &(struct iovec){"", 1}, 1, &rights, sizeof rights}, 0));
-	close(large[0]), close(large[1]);
+	pass(pair[0], large[0]);
+	close(large[1]);
+}
+
+// Each is the first file of a tmpfs, so all have one inode number. /many/N/0 holds the line N, and is open with that access.
+static void unread_fifo(int i, int access) {
+	char dir[100];
+	TRY(mount("none", strcpy(dir, directory(i)), "tmpfs", 0, 0));
+	TRY(mkfifo(path(dir, 0), 0600));
+	int both = TRY(open(path(dir, 0), O_RDWR));
+	dprintf(both, "%d\n", i);
+	TRY(open(path(dir, 0), access));
+	close(both);
+}
+
+static void twin_fifos(int i) { unread_fifo(i, O_RDWR); }
+static void readerless_fifos(int i) { unread_fifo(i, O_WRONLY); }
+
+// A socket in flight, in which a pipe is in flight.
+static void nested_flight(int i) {
+	int outer[2];
+	flying_pipes(i);
+	TRY(socketpair(AF_UNIX, SOCK_STREAM, 0, outer));
+	pass(outer[0], pair[1]);
 }
 
 // A splice holds the lock of its pipe while it waits.
@@ -453,7 +481,8 @@ static const struct {
 	KIND(nested_segment_bytes, ONE), KIND(message_bytes, ONE),
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
 	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
-	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(flying_pipes, 32), KIND(spliced_kib, ONE), KIND(pipe_kib, 32 * 1024),
+	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(flying_pipes, 32), KIND(spliced_kib, ONE),
+	KIND(twin_fifos, ALL), KIND(readerless_fifos, ALL), KIND(nested_flight, ONE), KIND(pipe_kib, 32 * 1024),
 };
 
 // hold makes the objects from first to end in a process that stays.

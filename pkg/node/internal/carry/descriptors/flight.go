@@ -1,9 +1,11 @@
 package descriptors
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -12,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/sockets"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // inFlight judges the descriptors that were sent over unix sockets and not yet received. Unless the container is frozen, it sees only
@@ -42,7 +45,9 @@ func carriedInFlight(g *carry.Guest, fd int, link string) bool {
 	case kind == "socket":
 		held, _ := g.Sockets() // the message is in one of them
 		family, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
-		return family == unix.AF_UNIX || slices.ContainsFunc(held, func(s *carry.Socket) bool { return s.Link == link })
+		info, _ := proc.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(fd))
+		unseen := cmp.Or(proc.Field(info, "scm_fds"), "0") != "0" // nobody judges the descriptors that wait in it
+		return family == unix.AF_UNIX && !unseen || slices.ContainsFunc(held, func(s *carry.Socket) bool { return s.Link == link })
 	}
 	return namespace(g, link).reason == ""
 }

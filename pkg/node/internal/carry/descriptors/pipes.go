@@ -18,11 +18,12 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
-// pipe is one that somebody can read from, or such a FIFO. splice can fill it beyond its size, with buffers that are larger than a page.
+// pipe is one, or a FIFO. splice can fill it beyond its size, with buffers that are larger than a page.
 type pipe struct {
 	holder     *carry.Process
 	kind       census.Kind
-	size, held int // in bytes
+	size, held int  // in bytes
+	read       bool // a descriptor reads from it; CRIU dumps no other
 }
 
 // pipes are by device and inode.
@@ -38,11 +39,16 @@ func (all pipes) add(holder *carry.Process, path, link string, measure func(inod
 	}
 	st, err := statx(unix.AT_FDCWD, path)
 	key := [3]uint64{uint64(st.Dev_major), uint64(st.Dev_minor), st.Ino}
-	if _, known := all[key]; known || err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
+	if all[key].read || err != nil || st.Mode&unix.S_IFMT != unix.S_IFIFO {
 		return nil // after an error it is closed, or another check has an objection
 	}
-	if access, err := os.Lstat(path); err != nil || access.Mode()&unix.S_IRUSR == 0 {
+	access, err := os.Lstat(path)
+	if err != nil {
 		return nil
+	}
+	_, known := all[key]
+	if p.read = access.Mode()&unix.S_IRUSR != 0; !p.read && (known || p.kind == census.Pipes || access.Mode()&unix.S_IWUSR == 0) {
+		return nil // only a FIFO gets new readers
 	}
 	p.size, p.held, err = measure(st.Ino)
 	all[key] = p
@@ -68,6 +74,9 @@ func (*Kinds) Count(g *carry.Guest, c *census.Counts) error {
 
 func (all pipes) count(c *census.Counts) error {
 	for _, p := range all {
+		if !p.read {
+			continue
+		}
 		if err := cmp.Or(c.Add(p.kind, 1), c.Add(census.Piped, p.held)); err != nil {
 			return err
 		}
@@ -93,7 +102,7 @@ func (*Kinds) Seized(g *carry.Guest) error {
 		link, err := os.Readlink(carry.OwnPath(fd))
 		inFlight = cmp.Or(inFlight, err, all.add(s.Process, carry.OwnPath(fd), link, func(uint64) (int, int, error) { return ask(fd) }))
 	}))
-	if many, ok := errors.AsType[census.TooMany](all.count(&census.Counts{Lenient: true})); ok {
+	if many, ok := errors.AsType[census.TooMany](all.count(new(census.Counts))); ok {
 		return carry.TooMany(many)
 	}
 	return carry.Refuse(all.objections(g), cmp.Or(err, inFlight))
@@ -101,15 +110,34 @@ func (*Kinds) Seized(g *carry.Guest) error {
 
 // objections finds what CRIU could not make again. The target is taken to have this host's settings.
 func (all pipes) objections(g *carry.Guest) (found []cluster.Blocker) {
-	sum := 0
-	for _, p := range all {
+	sum, numbers := 0, map[uint32]int{}
+	for key, p := range all {
+		if p.kind == census.FIFOs {
+			numbers[uint32(key[2])]++
+		}
+	}
+	unread := func(p pipe, reason string) {
+		b := p.holder.Blocker("descriptor", reason, "try again when that has been read, or "+carry.RestartRemedy)
+		b.Transient = true
+		found = append(found, b)
+	}
+	for key, p := range all {
+		if !p.read {
+			if p.held > 0 {
+				unread(p, "has unread data in a FIFO that no process has open for reading")
+			}
+			continue
+		}
+		if p.kind == census.FIFOs && p.held > 0 && numbers[uint32(key[2])] > 1 && !g.CRIUHas("whole-pipes") {
+			found = append(found, needsCRIU("has unread data in a FIFO whose inode number another one has too").against(p.holder)...)
+		}
 		if p.held > p.size {
 			p.size = 1 << bits.Len(uint(p.held-1)) // it is restored with a page for each buffer
 			const reason = "has a pipe that splice has filled beyond its size"
-			if !g.CRIUHas("overfull-pipes") {
+			if !g.CRIUHas("whole-pipes") {
 				found = append(found, needsCRIU(reason).against(p.holder)...)
 			} else if p.size > setting("pipe-max-size") {
-				found = append(found, p.holder.Blocker("descriptor", reason+", and beyond fs.pipe-max-size", "try again when it has caught up, or "+carry.RestartRemedy))
+				unread(p, reason+", and beyond fs.pipe-max-size")
 			}
 		}
 		sum += p.size
