@@ -97,6 +97,11 @@ func run(ctx context.Context, chosen []kind, steps int) (err error) {
 	if _, err := c.Must(ctx, "create", "neighbour", "--ostemplate", "busybox", "--ram", "64M", "--on", "n1", "--start"); err != nil {
 		return err
 	}
+	for range 2 { // each agent's first check loads what it needs of the kernel
+		if _, err := measure(ctx, c, "pipes", 1); err != nil {
+			return err
+		}
+	}
 	fmt.Printf("%-17s %8s %10s %6s %10s %6s %10s\n", "kind", "count", "check CPU", "", "frozen", "", "estimate")
 	var missed []string
 	var failed error
