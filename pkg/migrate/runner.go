@@ -301,8 +301,8 @@ func (r *runner) runPhases(ctx context.Context, list []phase) error {
 			text = err.Error()
 		}
 		code := cluster.CodeFailed
-		if found, _ := errors.AsType[cluster.Blockers](err); len(found) == 1 && found[0].Code == census.LateCode {
-			code = census.LateCode
+		if found, _ := errors.AsType[cluster.Blockers](err); len(found) == 1 && found[0].Code == census.BlockerLate {
+			code = census.BlockerLate
 		}
 		r.set(func(s *Status) {
 			s.Error, s.errorCode, s.Uncarried = text, hidden.Hide(code), errors.As(err, new(*UncarriedError))

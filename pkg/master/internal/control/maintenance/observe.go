@@ -91,7 +91,7 @@ func (r *run) retry(mv *cluster.PlannedMove, c cluster.Container, m cluster.Migr
 	why := record.MigrationReason(m)
 	mark(mv, cluster.MovePending, why)
 	last := len(mv.Tried)%maxAttempts == 0 || cluster.Live(m.Mode) && len(c.Remembered()) > 0
-	switch late := m.From.Diagnostic.Code == census.LateCode; {
+	switch late := m.From.Diagnostic.Code == census.BlockerLate; {
 	case (last || late) && cluster.Live(m.Mode) && r.fallBack(c, mv, why):
 		mv.RetryAt = time.Time{}
 	case last:
