@@ -86,6 +86,19 @@ func TestFullDisk(t *testing.T) {
 	}
 }
 
+// The masters know of the room only from the node's next report.
+func TestCreationRightAfterRoomWasMade(t *testing.T) {
+	g := newGuest(t)
+	filler := g.newFiller()
+	filler.Blocks = true
+	g.check(filler.Fill())
+	g.eventually("the masters refuse", func() bool {
+		return strings.Contains(g.cli("create", "next", "--ostemplate=tools", "--on=n1", "--diskspace=64M", "--dry-run").Stderr, "the disk is full")
+	})
+	g.check(filler.Close())
+	newGuest(t)
+}
+
 // readOnly returns the advice of verify about the container's read-only root; empty if it has none.
 func (g *guest) readOnly() string {
 	g.Helper()

@@ -9,9 +9,12 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/vzcluster/vzcluster/internal/diag"
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/provision"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
@@ -178,6 +181,19 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	for i := range c.Requests {
 		c.Requests[i].Survey = survey
 	}
+	// Room may have been made just now. A node measures its disk once a second, and tells that in its next report.
+	const measured, pause, longest = 1500 * time.Millisecond, 250 * time.Millisecond, 5 * time.Second
+	for end := time.Now().Add(min(measured+s.cfg.Leases.Period, longest)); ; {
+		try, full := *c, t.Allocator.FullDisks()
+		err := s.place(ctx, t, &try)
+		if diag.Of(err).Code != cluster.CodeNoRoom || t.Allocator.FullDisks() == full || time.Now().After(end) || wait.Sleep(ctx, pause) != nil {
+			*c = try
+			return err
+		}
+	}
+}
+
+func (s *Server) place(ctx context.Context, t *Term, c *provision.Call) error {
 	if dry := *c; len(c.Requests[0].Spec.Binds) > 0 {
 		dry.DryRun, dry.Then = true, nil
 		if errors.Is(t.Provision.Create(ctx, &dry), record.ErrDryRun) { // any other end comes again below

@@ -11,6 +11,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -34,6 +35,7 @@ type Allocator struct {
 	store      *store.Store
 	reports    Reports
 	overcommit float64
+	fullDisks  atomic.Uint64
 
 	mu        turn.Turn
 	at        *store.State

@@ -46,8 +46,14 @@ func (tx *Txn) lacksRoom(u unpacking, node string, on *session.Report) (need, sp
 	if need = u.files; !on.Templates[u.template.Digest] {
 		need += u.template.Size
 	}
-	return need, spare, need > spare
+	if lacks = need > spare; lacks {
+		tx.a.fullDisks.Add(1)
+	}
+	return need, spare, lacks
 }
+
+// FullDisks counts how often a node's report has kept a new container from it.
+func (a *Allocator) FullDisks() uint64 { return a.fullDisks.Load() }
 
 // withoutRoomToUnpack returns r.Exclude and the nodes that lack that room.
 func (tx *Txn) withoutRoomToUnpack(r Request) map[string]string {
