@@ -2,6 +2,8 @@ package vm
 
 import (
 	"os"
+	"os/exec"
+	"strings"
 	"testing"
 )
 
@@ -14,6 +16,7 @@ func TestKernelUpgrade(t *testing.T) {
 	l.boot(debian12)
 	g.do(t, "start")
 	g.systemRunning(t)
+	check(t, "a check sees the pipes on Linux 6.1", g.pipesAreSeen)
 	c := g.connect(t)
 	check(t, "a rolling upgrade from Linux 6.1 to 6.12 keeps the systemd guest's connection", func(t *testing.T) {
 		// The command asks this test for the reboot, because only QEMU can change the kernel.
@@ -39,4 +42,17 @@ func TestKernelUpgrade(t *testing.T) {
 		c.alive(t)
 	})
 	check(t, "the systemd guest works after its move from Linux 6.1 to 6.12", g.systemdWorks)
+	check(t, "a check sees the pipes on Linux 6.12", g.pipesAreSeen)
+}
+
+// pipesAreSeen gives three users 30 pipes of 1 MiB each. Only the kernel's own structures tell a check of that.
+func (g *guest) pipesAreSeen(t *testing.T) {
+	g.sh(t, `for user in 1001 1002 1003; do
+	setpriv --reuid $user perl -e 'for (0..29) { pipe($r[$_], $w[$_]); fcntl($w[$_], 1031, 1<<20) or die } fork and exit; $0 = "pipes"; close STDOUT; close STDERR; sleep' </dev/null
+done`)
+	out, _ := exec.Command(g.lab.ctl, "check", g.ctid).CombinedOutput()
+	g.sh(t, "kill -9 $(grep -lx pipes /proc/[0-9]*/comm | cut -d/ -f3)")
+	if !strings.Contains(string(out), "fs.pipe-user-pages-soft") {
+		t.Errorf("check: %s", out)
+	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
 )
 
@@ -36,6 +37,11 @@ func ProbeDisk(dataDir string) (quota string, noImages error) {
 // the consoles are kept.
 func (r *Runtime) Run(ctx context.Context) error {
 	defer r.standby.Close()
+	go func() { // it would else take the time of the first check
+		if err := kernel.Prepare(); err != nil {
+			r.log.Warn("cannot read the kernel with BPF, so checks count neither seccomp filters nor the bytes in pipes", "err", err)
+		}
+	}()
 	return r.boxes.Run(ctx)
 }
 

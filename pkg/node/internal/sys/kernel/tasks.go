@@ -44,6 +44,12 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 	return v, err
 })
 
+// Prepare does the slow part of the first [TasksIn], and tells why this kernel's tasks cannot be read.
+func Prepare() error {
+	_, err := loadView()
+	return err
+}
+
 // recordSize is that of what listTasks writes: the task's address, the inode of its pid namespace, and its pid there.
 const recordSize = 16
 
