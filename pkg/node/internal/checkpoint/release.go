@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
+	"strconv"
 
 	"github.com/opencontainers/runc/libcontainer"
 	"golang.org/x/sync/errgroup"
@@ -17,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/lazypages"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -71,8 +74,12 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	}
 	err = t.settle(ctx)
 	t.logCRIUTime("restore", t.worker)
-	defer t.carry.Close()
 	t.Released = true
+	if err != nil && t.stillTraced() {
+		t.End()
+		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes were not let go: %w", err), t.boxes.Clean(ctid))
+	}
+	defer t.carry.Close()
 	if err != nil && !sys.Living(t.box.Init) {
 		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes died: %w", err), t.boxes.Clean(ctid))
 	}
@@ -119,6 +126,15 @@ func (t *Restorer) settle(ctx context.Context) error {
 		// It has let go of the tasks or never will: without its answer, what counts is whether they run.
 		return errors.New("criu did not end")
 	}
+}
+
+// stillTraced tells whether CRIU has one of the restored processes.
+func (t *Restorer) stillTraced() bool {
+	all, _ := cgroup.Pids(t.box.Cgroups) // init is asked in any case
+	return slices.ContainsFunc(append(all, t.box.Init), func(pid int) bool {
+		status, _ := proc.Read(pid, "status") // it has ended
+		return proc.Field(status, "TracerPid") == strconv.Itoa(t.worker.Pid())
+	})
 }
 
 // FinishRelease carries a release on that another agent, or another boot of this host, has begun. It restores nothing.
