@@ -89,13 +89,17 @@ func TestFullDisk(t *testing.T) {
 // The masters know of the room only from the node's next report.
 func TestCreationRightAfterRoomWasMade(t *testing.T) {
 	g := newGuest(t)
-	filler := g.newFiller()
-	filler.Blocks = true
-	g.check(filler.Fill())
-	g.eventually("the masters refuse", func() bool {
-		return strings.Contains(g.cli("create", "next", "--ostemplate=tools", "--on=n1", "--diskspace=64M", "--dry-run").Stderr, "the disk is full")
-	})
-	g.check(filler.Close())
+	for _, flags := range [][]string{nil, {"--count=101"}} { // so many are a batch
+		create := append([]string{"create", "next", "--ostemplate=tools", "--on=n1", "--diskspace=64M", "--dry-run"}, flags...)
+		filler := g.newFiller()
+		filler.Blocks = true
+		g.check(filler.Fill())
+		g.eventually("the masters refuse", func() bool { return strings.Contains(g.cli(create...).Stderr, "the disk is full") })
+		g.check(filler.Close())
+		if r := g.cli(create...); strings.Contains(r.Stderr, "the disk is full") {
+			t.Errorf("%q: %s", flags, r.Stderr)
+		}
+	}
 	newGuest(t)
 }
 

@@ -71,8 +71,8 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 	}
 	b := cluster.Batch{Name: r.Name, On: r.On, Spec: req.Spec, Count: int(r.Count), Start: r.Start}
 	var members []cluster.Container
-	begin := func(dry bool) (string, error) {
-		_, id, _, err := s.reserve(ctx, "CreateBatch", r, func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
+	begin := func(dry bool) (id string, err error) {
+		check := func(t *Term, tx *placement.Txn, now time.Time) (_ string, err error) {
 			if members, err = t.Provision.CheckBatch(tx, b, voters, now); err != nil {
 				return "", err
 			}
@@ -80,6 +80,10 @@ func (s *Server) CreateBatch(ctx context.Context, r *vzpb.CreateBatchRequest) (*
 				return "", record.ErrDryRun
 			}
 			return t.Provision.BeginBatch(tx, b, now)
+		}
+		err = s.awaitingRoom(ctx, func() (err error) {
+			_, id, _, err = s.reserve(ctx, "CreateBatch", r, check)
+			return err
 		})
 		return id, err
 	}

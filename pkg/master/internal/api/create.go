@@ -181,13 +181,25 @@ func (s *Server) create(ctx context.Context, c *provision.Call) error {
 	for i := range c.Requests {
 		c.Requests[i].Survey = survey
 	}
-	// Room may have been made just now. A node measures its disk once a second, and tells that in its next report.
+	asked := *c
+	return s.awaitingRoom(ctx, func() error {
+		*c = asked
+		return s.place(ctx, t, c)
+	})
+}
+
+// awaitingRoom repeats a placement that a full disk has failed. Room may have been made just now: a node measures its disk once a second,
+// and tells that in its next report.
+func (s *Server) awaitingRoom(ctx context.Context, place func() error) error {
+	t, err := s.leader()
+	if err != nil {
+		return err
+	}
 	const measured, pause, longest = 1500 * time.Millisecond, 250 * time.Millisecond, 5 * time.Second
 	for end := time.Now().Add(min(measured+s.cfg.Leases.Period, longest)); ; {
-		try, full := *c, t.Allocator.FullDisks()
-		err := s.place(ctx, t, &try)
+		full := t.Allocator.FullDisks()
+		err := place()
 		if diag.Of(err).Code != cluster.CodeNoRoom || t.Allocator.FullDisks() == full || time.Now().After(end) || wait.Sleep(ctx, pause) != nil {
-			*c = try
 			return err
 		}
 	}
