@@ -33,11 +33,18 @@ const leftOut = "; at %s the guest finds what its own root has there"
 // notCopied is the note about a bind mount that it gets.
 const notCopied = "its files are not copied: the node's own %s is mounted; --bind-del %s leaves it out"
 
-// Redirect has the note about the bind mount at the mount point of b name the directory of b.
-func (c *Container) Redirect(b cluster.Bind) {
+// Rebind has the notes about bind mounts tell of those that the container gets in their places.
+func (c *Container) Rebind(binds []cluster.Bind) {
 	for _, m := range c.binds {
-		if i := slices.Index(c.Notes, Note{m.Setting, fmt.Sprintf(notCopied, m.Source, shell.Word(b.MountPoint))}); i >= 0 {
-			c.Notes[i].Reason = fmt.Sprintf(notCopied, b.Source, shell.Word(b.MountPoint))
+		for i, n := range c.Notes {
+			point := m.MountPoint
+			if n != (Note{m.Setting, fmt.Sprintf(notCopied, m.Source, shell.Word(point))}) {
+				continue
+			}
+			c.Notes[i].Reason = fmt.Sprintf("it is left out"+leftOut, point)
+			if at := slices.IndexFunc(binds, func(b cluster.Bind) bool { return b.MountPoint == point }); at >= 0 {
+				c.Notes[i].Reason = fmt.Sprintf(notCopied, binds[at].Source, shell.Word(point))
+			}
 		}
 	}
 }

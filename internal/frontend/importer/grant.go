@@ -107,7 +107,7 @@ func samePlace(b cluster.Bind) func(cluster.Bind) bool {
 // checkOwners refuses a bind mount whose owners neither the original nor the caller tells.
 func (m *Options) checkOwners(from *Source, spec cluster.Spec) error {
 	for _, b := range spec.Binds {
-		if from.Redirect(b); m.leavesMapOpen(b) && slices.ContainsFunc(from.Unmapped, samePlace(b)) {
+		if m.leavesMapOpen(b) && slices.ContainsFunc(from.Unmapped, samePlace(b)) {
 			return cli.Errorf(cli.Usage, "bind mount %s: the configuration does not say which IDs of its host the container had there, so owners would change; "+
 				"import with --from, or give --bind %s with the host's ID of its root, or --bind-del %s", b.MountPoint, shell.Word(b.String()+",idmap=ID"), shell.Word(b.MountPoint))
 		}

@@ -129,6 +129,19 @@ func TestSourceNeedsAGrantForTheMapOfAGivenBind(t *testing.T) {
 	}
 }
 
+func TestBindThatIsLeftOutIsNotSaidToBeMounted(t *testing.T) {
+	m := &Importer{Options: *optionsOf(t, "--bind-del=/a")}
+	from := described(t, source(t, "root.tar", "bin/sh="), "rootfs: x\nunprivileged: 1\nmp0: /one,mp=/a\nmp1: /two,mp=/b\n")
+	if err := from.Complete(nil, nil); err != nil {
+		t.Fatal(err)
+	}
+	_, err := m.specOf(t.Context(), from, "a", site{})
+	if notes := fmt.Sprint(from.Notes); err != nil || strings.Contains(notes, "/one is mounted") || !strings.Contains(notes, "at /a the guest finds") ||
+		!strings.Contains(notes, "/two is mounted") {
+		t.Error(notes, err)
+	}
+}
+
 func TestGuestsFilesBesideThoseOfVzdumpAreKept(t *testing.T) {
 	for files, want := range map[string]string{
 		"etc/vzdump/ etc/vzdump/pct.fw= etc/vzdump/vps.mount=":        "[]",

@@ -85,6 +85,7 @@ func (m *Importer) specOf(ctx context.Context, from *Source, name string, at sit
 	if spec, err = m.applied(spec, name); err != nil {
 		return spec, err
 	}
+	from.Rebind(spec.Binds)
 	if err := m.checkOwners(from, spec); err != nil {
 		return spec, err
 	}
