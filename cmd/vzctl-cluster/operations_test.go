@@ -68,6 +68,7 @@ func TestWorldListsOutliveClientAndLeader(t *testing.T) {
 			w.t.Errorf("%d migrations, want 3", n)
 		}
 		w.want(0, "audit list --object "+w.record("c").CTID, "Migrate")
+		w.want(0, "audit list -n 10001", "at most 10000 records")
 
 		w.do("pause n3")
 		w.abandon(time.Second, "stop --node n3")

@@ -13,3 +13,6 @@ type Event struct {
 	// Request completes "Who asked to", if the event is a request.
 	Request string `json:"request,omitempty"`
 }
+
+// MaxAuditRecords is how many records of the audit log one answer has at most.
+const MaxAuditRecords = 10000

@@ -12,6 +12,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cli"
 	"github.com/vzcluster/vzcluster/pkg/client"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -46,6 +47,9 @@ func auditListCommand(a *app.Invocation) *cobra.Command {
 	return app.Listing(a, cmd, auditColumns(), "time,event,caller,method,object,params,result",
 		func(ctx context.Context, _ []string, _ *app.ListFlags) ([]audit.Record, error) {
 			req := &vzpb.ReadAuditRequest{Limit: number, Object: object, Op: op}
+			if number > cluster.MaxAuditRecords {
+				fmt.Fprintf(a.Err, "warning: at most %d records are listed; select older ones with --user, --object or --op\n", cluster.MaxAuditRecords)
+			}
 			if user != "" {
 				req.Caller = "user " + user
 			}

@@ -20,10 +20,8 @@ import (
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
-// Bounds of how many records one answer has.
 const (
-	auditRecords    = 100
-	maxAuditRecords = 10000
+	auditRecords = 100 // in an answer, unless another number is asked for
 	// auditTimeout is how long the other masters may take to read their logs.
 	auditTimeout = 8 * time.Second
 )
@@ -67,7 +65,7 @@ func (s *Server) ReadAudit(ctx context.Context, r *vzpb.ReadAuditRequest) (*vzpb
 }
 
 func limitOf(r *vzpb.ReadAuditRequest) int {
-	return int(min(cmp.Or(r.Limit, auditRecords), maxAuditRecords))
+	return int(min(cmp.Or(r.Limit, auditRecords), cluster.MaxAuditRecords))
 }
 
 func auditResponse(records []audit.Record, reports []audit.Report) (*vzpb.ReadAuditResponse, error) {

@@ -71,12 +71,7 @@ func (s *Server) rolling(ctx context.Context, r *vzpb.StartRollingRequest, dryRu
 	if err != nil {
 		return nil, rpcerr.ToStatus(err)
 	}
-	for i, listed := 0, 0; i < len(plans); i++ {
-		if listed += len(plans[i].Moves); listed > maxListedMoves {
-			plans[i].Warn(cluster.CodeLimited, cluster.Ref{}, fmt.Sprintf("its %d moves are not listed", len(plans[i].Moves)))
-			plans[i].Moves = nil
-		}
-	}
+	limitMoves(plans)
 	out := &vzpb.RollingResponse{}
 	if out.Json, err = record.Encode(planned); err == nil && plans != nil {
 		out.EvacuationsJson, err = record.Encode(plans)
@@ -84,8 +79,16 @@ func (s *Server) rolling(ctx context.Context, r *vzpb.StartRollingRequest, dryRu
 	return out, err
 }
 
-// maxListedMoves keeps the plans of a rolling job within the size of a message.
-const maxListedMoves = 3000
+// limitMoves keeps the plans of a rolling job within the size of a message.
+func limitMoves(plans []cluster.Maintenance) {
+	const most = 3000
+	for i, listed := 0, 0; i < len(plans); i++ {
+		if listed += len(plans[i].Moves); listed > most {
+			plans[i].Warn(cluster.CodeLimited, cluster.Ref{}, fmt.Sprintf("its %d moves are not listed", len(plans[i].Moves)))
+			plans[i].Moves = nil
+		}
+	}
+}
 
 // GetRolling implements the Cluster service.
 func (s *Server) GetRolling(ctx context.Context, r *vzpb.GetRollingRequest) (*vzpb.RollingResponse, error) {
