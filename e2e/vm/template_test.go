@@ -13,7 +13,7 @@ import (
 var unusedFiles = regexp.MustCompile(`^\./(usr/share/(doc|perl5?|bash-completion|zsh|info|lintian|zoneinfo/([A-DF-TV-Z]\w+|Europe|right|posix))/|` +
 	`var/(lib/dpkg/info|cache/debconf)/|usr/lib/x86_64-linux-gnu/(gconv/|perl|libperl|libapt)|usr/bin/perl)`)
 
-// perl is the interpreter without its modules, for TestFileIdentity and TestKernelUpgrade.
+// perl is the interpreter without its modules, for TestFileIdentity.
 var perl = regexp.MustCompile(`^\./usr/bin/perl`)
 
 // trimmedTemplate copies a template of scripts/deps.sh without unusedFiles, and returns the copy's path.
@@ -26,7 +26,7 @@ func (l *lab) trimmedTemplate(name string) string {
 	r, w := tar.NewReader(in), tar.NewWriter(out)
 	for h, err := r.Next(); err != io.EOF; h, err = r.Next() {
 		must(l.t, err)
-		if !unusedFiles.MatchString(h.Name) || (name == "debian-samba" || name == debian12+"-systemd") && perl.MatchString(h.Name) {
+		if !unusedFiles.MatchString(h.Name) || name == "debian-samba" && perl.MatchString(h.Name) {
 			must(l.t, w.WriteHeader(h))
 			_, err = io.Copy(w, r)
 			must(l.t, err)

@@ -2,21 +2,27 @@ package vm
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 )
 
 // TestKernelUpgrade takes two Debian 12 hosts from Linux 6.1 to 6.12 under a Debian 12 guest.
 func TestKernelUpgrade(t *testing.T) {
-	l, _, n2 := newCluster(t, debian12)
+	l, n1, n2 := newCluster(t, debian12)
 	defer l.finish()
+	// A guest's check would show the same, but with a blocker it can outlast its limit under emulation.
+	run(t, "go", "test", "-C", repo, "-c", "-o", n1.root+"/root/kernel.test", "./pkg/node/internal/sys/kernel")
+	readsKernel := func(t *testing.T) {
+		if out := n1.sh(t, "/root/kernel.test -test.v"); !strings.Contains(out, "--- PASS: TestPipe") {
+			t.Error(out)
+		}
+	}
 	var g *guest
 	l.seed(func() { g = l.createSystemd(debian12) }, debian12+"-systemd")
 	l.boot(debian12)
 	g.do(t, "start")
 	g.systemRunning(t)
-	check(t, "a check sees the pipes on Linux 6.1", g.pipesAreSeen)
+	check(t, "BPF reads pipes and seccomp filters of Linux 6.1", readsKernel)
 	c := g.connect(t)
 	check(t, "a rolling upgrade from Linux 6.1 to 6.12 keeps the systemd guest's connection", func(t *testing.T) {
 		// The command asks this test for the reboot, because only QEMU can change the kernel.
@@ -42,17 +48,5 @@ func TestKernelUpgrade(t *testing.T) {
 		c.alive(t)
 	})
 	check(t, "the systemd guest works after its move from Linux 6.1 to 6.12", g.systemdWorks)
-	check(t, "a check sees the pipes on Linux 6.12", g.pipesAreSeen)
-}
-
-// pipesAreSeen gives three users 30 pipes of 1 MiB each. Only the kernel's own structures tell a check of that.
-func (g *guest) pipesAreSeen(t *testing.T) {
-	g.sh(t, `for user in 1001 1002 1003; do
-	setpriv --reuid $user perl -e 'for (0..29) { pipe($r[$_], $w[$_]); fcntl($w[$_], 1031, 1<<20) or die } fork and exit; $0 = "pipes"; close STDOUT; close STDERR; sleep' </dev/null
-done`)
-	out, _ := exec.Command(g.lab.ctl, "check", g.ctid).CombinedOutput()
-	g.sh(t, "kill -9 $(grep -lx pipes /proc/[0-9]*/comm | cut -d/ -f3)")
-	if !strings.Contains(string(out), "fs.pipe-user-pages-soft") {
-		t.Errorf("check: %s", out)
-	}
+	check(t, "BPF reads pipes and seccomp filters of Linux 6.12", readsKernel)
 }
