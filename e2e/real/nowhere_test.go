@@ -29,23 +29,27 @@ func TestStartFailsAfterTheCommit(t *testing.T) {
 	}
 
 	c.Run(t, ctx, "exec", "picky", "--", "sh", "-c", `printf '#!/bin/sh\n[ $VZ_NODE = n1 ] && exec /sbin/init\necho not here\n' >/picky; chmod +x /picky`)
-	fails(8, "not here", "migrate", "picky", "--to", "n2", "--mode", "restart")
+	const why = "init (/picky) exited with status 0"
+	fails(8, why, "migrate", "picky", "--to", "n2", "--mode", "restart")
 	for _, args := range [][]string{{"list", "picky"}, {"show", "picky"}} {
-		if out := c.Run(t, ctx, args...); !strings.Contains(out, "failed") || !strings.Contains(out, "not here") {
+		if out := c.Run(t, ctx, args...); !strings.Contains(out, "failed") || !strings.Contains(out, why) {
 			t.Errorf("%v:\n%s", args, out)
 		}
 	}
-	if r, _ := c.CLI(ctx, "verify"); !strings.Contains(r.Stdout, "not here") {
+	if out := c.Run(t, ctx, "console", "picky"); !strings.Contains(out, "not here") {
+		t.Errorf("console:\n%s", out)
+	}
+	if r, _ := c.CLI(ctx, "verify"); !strings.Contains(r.Stdout, why) {
 		t.Errorf("verify: %+v", r)
 	}
 	c.Run(t, ctx, "set", "picky", "--description", "unlocked")
-	fails(4, "not here", "start", "picky")
+	fails(4, why, "start", "picky")
 	c.Run(t, ctx, "migrate", "picky", "--to", "n1")
 	if node := oneCopy(t, ctx, "picky", 10*time.Second); node != "n1" {
 		t.Errorf("it runs on %s", node)
 	}
 
-	fails(8, "not here", "migrate", "picky", "--to", "n2", "--mode", "restart")
+	fails(8, why, "migrate", "picky", "--to", "n2", "--mode", "restart")
 	c.Run(t, ctx, "stop", "picky")
 	c.Run(t, ctx, "migrate", "picky", "--to", "n3")
 }

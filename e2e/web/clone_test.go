@@ -14,7 +14,6 @@ spec() { vz "$1" | jq -S '.spec | del(.hostname, .net.mac)'; }
 vzctl-cluster create original --ostemplate busybox --cpus 0.1 --ram 64M --tag shop --volume data,mp=/data,size=64M --start
 vzctl-cluster exec original -- sh -c 'echo kept >/data/file'
 vzctl-cluster clone original by-cli
-vzctl-cluster clone original copy --ipadd 10.77.3.6; has $gateway $route
 vz original/clone --json '{"clones": ["bare"]}'
 vz original/clone --json '{"clones": ["partial"], "spec": {"template": "busybox"}}'
 for name in bare partial; do
@@ -39,6 +38,7 @@ vzctl-cluster clone original copy --network other 2>said; has
 grep "does not get --gateway $gateway --route $route" said
 vzctl-cluster clone original copy --network other --gateway $gateway; has $gateway
 vzctl-cluster clone original copy --ipadd 10.77.3.6/16; has $gateway $route
+vzctl-cluster clone original copy --ipadd 10.77.3.6; has $gateway $route
 vz original/clone --json '{"clones": ["copy"], "spec": {"net": {"network": "other", "routes": ["'$route'"]}}}'; has $route
 vzctl-cluster backup original -o backup
 vzctl-cluster restore-backup backup --as copy --network other --ipadd auto 2>said; has
