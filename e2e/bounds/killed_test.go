@@ -157,3 +157,15 @@ func TestProcessThatDiesLateInTheRestoreLeavesNoneHeld(t *testing.T) {
 		t.Errorf("still traced: %v", held)
 	}
 }
+
+// CRIU's last steps run in the guest's cgroups, where its limit would make them look like a hang.
+func TestCPULimitDoesNotHoldUpTheRestore(t *testing.T) {
+	ctx, ct := guest(t)
+	harness.Check(t, multiply.Make(ctx, c, "guest", "threads", 3500))
+	c.Run(t, ctx, "set", "guest", "--cpulimit", "1")
+	c.Run(t, ctx, "migrate", "guest", "--to", "n2")
+	if held := traced(ct); len(held) > 0 {
+		t.Errorf("still traced: %v", held)
+	}
+	c.Run(t, ctx, "set", "guest", "--cpulimit", "0")
+}

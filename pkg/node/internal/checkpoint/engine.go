@@ -33,7 +33,7 @@ const (
 	// criuLimit bounds any one operation of CRIU, so that one that hangs (a truncated image does that) ends without an operator.
 	// The migration's own deadline is shorter and comes by the context.
 	criuLimit = 10 * time.Minute
-	// settleLimit bounds what CRIU does after the verdict: resuming takes milliseconds.
+	// settleLimit is how long CRIU may stand still after the verdict, or take to end.
 	settleLimit = 20 * time.Second
 	// ghostLimit is the most that CRIU allows an open but deleted file, in bytes. Preflight applies the container's own limit.
 	ghostLimit = 1<<32 - 1

@@ -60,9 +60,6 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	if err := errors.Join(err, unplugged); err != nil {
 		return fmt.Errorf("its processes are still held: %w", err)
 	}
-	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
-		t.log.Error("the container runs without a limit to its CPU time", "err", err)
-	}
 	if err := failpoint.Do(ctx, failpoint.HostRun, t.letGo); err != nil {
 		return err
 	}
@@ -75,7 +72,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	err = t.settle(ctx)
 	t.logCRIUTime("restore", t.worker)
 	t.Released = true
-	if err != nil && t.stillTraced() {
+	if err != nil && len(t.traced()) > 0 {
 		t.End()
 		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes were not let go: %w", err), t.boxes.Clean(ctid))
 	}
@@ -85,6 +82,10 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	}
 	if err != nil {
 		t.log.Error("criu failed after the release; the container runs", "err", err)
+	}
+	// Not earlier: CRIU's last steps would have to do with that quota.
+	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
+		t.log.Error("the container runs without a limit to its CPU time", "err", err)
 	}
 	if networked {
 		calm(t.box.Init, t.log)
@@ -114,10 +115,14 @@ func (t *Restorer) letGo() error {
 	return nil
 }
 
-// settle waits for CRIU's end after the verdict.
+// settle waits for CRIU's end after the verdict, for as long as it works.
 func (t *Restorer) settle(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleLimit)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
 	defer cancel()
+	go func() {
+		t.worker.AwaitStallOf(ctx, settleLimit, t.traced)
+		cancel()
+	}()
 	select {
 	case err := <-t.result:
 		t.kill() // nothing is left to kill: this only frees the context
@@ -128,12 +133,11 @@ func (t *Restorer) settle(ctx context.Context) error {
 	}
 }
 
-// stillTraced tells whether CRIU has one of the restored processes.
-func (t *Restorer) stillTraced() bool {
-	all, _ := cgroup.Pids(t.box.Cgroups) // init is asked in any case
-	return slices.ContainsFunc(append(all, t.box.Init), func(pid int) bool {
-		status, _ := proc.Read(pid, "status") // it has ended
-		return proc.Field(status, "TracerPid") == strconv.Itoa(t.worker.Pid())
+// traced lists the restored threads that CRIU has not let go.
+func (t *Restorer) traced() []int {
+	return slices.DeleteFunc(cgroup.Threads(t.box.Cgroups), func(tid int) bool {
+		status, _ := proc.Read(tid, "status") // it has ended
+		return proc.Field(status, "TracerPid") != strconv.Itoa(t.worker.Pid())
 	})
 }
 
