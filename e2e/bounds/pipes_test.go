@@ -1,11 +1,14 @@
 package bounds
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
 	"github.com/vzcluster/vzcluster/e2e/multiply"
@@ -77,7 +80,9 @@ func TestFIFOsWithOneInodeNumberKeepTheirContent(t *testing.T) {
 }
 
 func TestWhatCRIUWouldDropOfPipesIsRefused(t *testing.T) {
-	for kind, says := range map[string]string{"readerless_fifos": "no process has open for reading", "nested_flight": "has not received the descriptor"} {
+	for kind, says := range map[string]string{
+		"readerless_fifos": "no process has open for reading", "nested_flight": "has not received the descriptor", "empty_in_flight": "has not received the descriptor",
+	} {
 		t.Run(kind, func(t *testing.T) {
 			ctx, _ := guest(t)
 			harness.Check(t, multiply.Make(ctx, c, "guest", kind, 1))
@@ -86,4 +91,24 @@ func TestWhatCRIUWouldDropOfPipesIsRefused(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The host's end keeps the content, to which a restore would add it again.
+func TestUnreadDataInAFIFOOfTheHostIsRefused(t *testing.T) {
+	ctx, _ := guest(t)
+	dir := t.TempDir()
+	harness.Check(t, errors.Join(os.Chmod(dir, 0o755), unix.Mkfifo(dir+"/fifo", 0o600)))
+	fifo, err := os.OpenFile(dir+"/fifo", os.O_RDWR, 0)
+	harness.Check(t, err)
+	defer fifo.Close()
+	c.Run(t, ctx, "stop", "guest", "--fast")
+	c.Run(t, ctx, "set", "guest", "--bind", dir+":/mnt")
+	c.Run(t, ctx, "start", "guest")
+	c.Run(t, ctx, "exec", "guest", "--", "sh", "-c", "exec 3<>/mnt/fifo; echo once >&3; setsid sleep 1000 </dev/null >/dev/null 2>&1 &")
+	if r, err := c.CLI(ctx, "suspend", "guest"); r.Code == 0 || !strings.Contains(r.Stderr, "FIFO of a bind mount") {
+		t.Fatalf("%+v, %v", r, err)
+	}
+	_, err = fifo.Read(make([]byte, 9))
+	harness.Check(t, err)
+	c.Run(t, ctx, "suspend", "guest")
 }

@@ -330,6 +330,15 @@ static void nested_flight(int i) {
 	pass(outer[0], pair[1]);
 }
 
+// A socket in flight, whose first message is empty.
+static void empty_in_flight(int i) {
+	int inner[2], outer[2];
+	TRY(socketpair(AF_UNIX, SOCK_DGRAM, 0, inner));
+	TRY(write(inner[0], "", 0));
+	TRY(socketpair(AF_UNIX, SOCK_STREAM, 0, outer));
+	pass(outer[0], inner[1]);
+}
+
 // A splice holds the lock of its pipe while it waits.
 static void splices(int i) {
 	int from[2], to[2];
@@ -482,7 +491,7 @@ static const struct {
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
 	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
 	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(flying_pipes, 32), KIND(spliced_kib, ONE),
-	KIND(twin_fifos, ALL), KIND(readerless_fifos, ALL), KIND(nested_flight, ONE), KIND(pipe_kib, 32 * 1024),
+	KIND(twin_fifos, ALL), KIND(readerless_fifos, ALL), KIND(nested_flight, ONE), KIND(empty_in_flight, ONE), KIND(pipe_kib, 32 * 1024),
 };
 
 // hold makes the objects from first to end in a process that stays.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/bits"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,7 @@ import (
 // pipe is one, or a FIFO. splice can fill it beyond its size, with buffers that are larger than a page.
 type pipe struct {
 	holder     *carry.Process
+	link       string
 	kind       census.Kind
 	size, held int  // in bytes
 	read       bool // a descriptor reads from it; CRIU dumps no other
@@ -31,7 +33,7 @@ type pipes map[[3]uint64]pipe
 
 // add has measure ask the file behind a descriptor's link in /proc, if that is a further pipe.
 func (all pipes) add(holder *carry.Process, path, link string, measure func(inode uint64) (size, held int, err error)) error {
-	p := pipe{holder: holder, kind: census.FIFOs}
+	p := pipe{holder: holder, link: link, kind: census.FIFOs}
 	if strings.HasPrefix(link, "pipe:") {
 		p.kind = census.Pipes
 	} else if !strings.HasPrefix(link, "/") {
@@ -48,7 +50,7 @@ func (all pipes) add(holder *carry.Process, path, link string, measure func(inod
 	}
 	_, known := all[key]
 	if p.read = access.Mode()&unix.S_IRUSR != 0; !p.read && (known || p.kind == census.Pipes || access.Mode()&unix.S_IWUSR == 0) {
-		return nil // only a FIFO gets new readers
+		return nil // a pipe gets new readers only through /proc
 	}
 	p.size, p.held, err = measure(st.Ino)
 	all[key] = p
@@ -127,6 +129,9 @@ func (all pipes) objections(g *carry.Guest) (found []cluster.Blocker) {
 				unread(p, "has unread data in a FIFO that no process has open for reading")
 			}
 			continue
+		}
+		if p.held > 0 && slices.ContainsFunc(g.Container.Spec.Binds, func(b cluster.Bind) bool { return strings.HasPrefix(p.link, b.MountPoint+"/") }) {
+			unread(p, "has unread data in a FIFO of a bind mount") // an end on the host would keep it, and the restore add it again
 		}
 		if p.kind == census.FIFOs && p.held > 0 && numbers[uint32(key[2])] > 1 && !g.CRIUHas("whole-pipes") {
 			found = append(found, needsCRIU("has unread data in a FIFO whose inode number another one has too").against(p.holder)...)

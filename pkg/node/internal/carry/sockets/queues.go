@@ -59,6 +59,13 @@ func (*Queues) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	return found, err
 }
 
+// DumpsQueue tells whether CRIU carries what waits in a unix socket that no process holds.
+func DumpsQueue(g *carry.Guest, fd int) bool {
+	s := &carry.Socket{Kind: carry.Kind{Family: unix.AF_UNIX}, Events: carry.Poll(fd, 0)}
+	s.Type, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE) // each socket has one
+	return s.Events&(unix.POLLIN|unix.POLLPRI|unix.POLLERR) == 0 || undumpable(g, s, fd) == ""
+}
+
 func undumpable(g *carry.Guest, s *carry.Socket, fd int) string {
 	switch {
 	case s.Family == unix.AF_NETLINK:
