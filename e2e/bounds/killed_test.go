@@ -1,6 +1,7 @@
 package bounds
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/opencontainers/cgroups"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
@@ -158,14 +160,62 @@ func TestProcessThatDiesLateInTheRestoreLeavesNoneHeld(t *testing.T) {
 	}
 }
 
-// CRIU's last steps run in the guest's cgroups, where its limit would make them look like a hang.
+// CRIU's last steps run in the guest's cgroups, where its limit and its threads would hold them up for minutes.
 func TestCPULimitDoesNotHoldUpTheRestore(t *testing.T) {
-	ctx, ct := guest(t)
-	harness.Check(t, multiply.Make(ctx, c, "guest", "threads", 3500))
-	c.Run(t, ctx, "set", "guest", "--cpulimit", "1")
-	c.Run(t, ctx, "migrate", "guest", "--to", "n2")
-	if held := traced(ct); len(held) > 0 {
-		t.Errorf("still traced: %v", held)
+	for kind, n := range map[string]int{"threads": 3500, "busy_threads": 600} {
+		t.Run(kind, func(t *testing.T) {
+			ctx, ct := guest(t)
+			harness.Check(t, multiply.Make(ctx, c, "guest", kind, n))
+			c.Run(t, ctx, "exec", "guest", "--", "sh", "-c", "touch /go; sleep 2")
+			c.Run(t, ctx, "set", "guest", "--cpulimit", "2")
+			result := begin(ctx, "migrate", "guest", "--to", "n2")
+			for held := false; kind == "busy_threads" && len(result) == 0; time.Sleep(20 * time.Millisecond) {
+				all, free := letGo(ct)
+				if held = held || all > n && free == 0; held && free > 0 && unlimited(t, ct) {
+					t.Errorf("%d threads run without the limit", free)
+					break
+				}
+			}
+			if r := <-result; r.Code != 0 {
+				t.Errorf("%+v", r)
+			}
+			if all, free := letGo(ct); free != all {
+				t.Errorf("%d of %d threads run", free, all)
+			}
+			c.Run(t, ctx, "set", "guest", "--cpulimit", "0")
+		})
 	}
-	c.Run(t, ctx, "set", "guest", "--cpulimit", "0")
+}
+
+// letGo counts the guest's threads on n2, and those that nothing traces.
+func letGo(ct cluster.Container) (all, free int) {
+	pids, _ := c.Processes("n2", ct.CTID) // it has none yet
+	for _, pid := range pids {
+		if name, _ := os.ReadFile("/proc/" + pid + "/comm"); string(name) == "criu\n" {
+			continue
+		}
+		threads, _ := filepath.Glob("/proc/" + pid + "/task/*/status")
+		for _, file := range threads {
+			if status, err := os.ReadFile(file); err == nil {
+				all, free = all+1, free+strings.Count(string(status), "TracerPid:\t0\n")
+			}
+		}
+	}
+	return all, free
+}
+
+// unlimited tells whether the guest has no CPU quota on n2.
+func unlimited(t *testing.T, ct cluster.Container) bool {
+	pids, err := c.Processes("n2", ct.CTID)
+	harness.Check(t, err)
+	for _, pid := range pids {
+		own, err := cgroups.ParseCgroupFile("/proc/" + pid + "/cgroup")
+		if err == nil && strings.HasSuffix(cmp.Or(own["cpu"], own[""]), "/"+ct.CTID) {
+			v1, _ := os.ReadFile("/sys/fs/cgroup/cpu" + own["cpu"] + "/cpu.cfs_quota_us")
+			v2, _ := os.ReadFile("/sys/fs/cgroup" + own[""] + "/cpu.max")
+			return string(v1) == "-1\n" || strings.HasPrefix(string(v2), "max")
+		}
+	}
+	t.Fatal("no process is in the guest's cgroup")
+	return false
 }

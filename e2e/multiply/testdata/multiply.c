@@ -79,13 +79,25 @@ static void zombies(int i) {
 		_exit(0);
 }
 
-static void threads(int i) {
+static void start_thread(void *(*run)(void *)) {
 	pthread_attr_t attr;
 	pthread_t thread;
 	pthread_attr_init(&attr);
 	pthread_attr_setstacksize(&attr, 64 << 10);
-	TRY((errno = pthread_create(&thread, &attr, rest, 0)) ? -1 : 0);
+	TRY((errno = pthread_create(&thread, &attr, run, 0)) ? -1 : 0);
 }
+
+static void threads(int i) { start_thread(rest); }
+
+// compute begins once there is /go.
+static void *compute(void *unused) {
+	while (access("/go", F_OK))
+		sleep(1);
+	for (;;)
+		;
+}
+
+static void busy_threads(int i) { start_thread(compute); }
 
 // descriptors are those of a server that opens its files and then forks: each of 100 processes has them all.
 static void descriptors(int i) {
@@ -330,14 +342,27 @@ static void nested_flight(int i) {
 	pass(outer[0], pair[1]);
 }
 
-// A socket in flight, whose first message is empty.
-static void empty_in_flight(int i) {
-	int inner[2], outer[2];
-	TRY(socketpair(AF_UNIX, SOCK_DGRAM, 0, inner));
-	TRY(write(inner[0], "", 0));
+static void fly(int fd) {
+	int outer[2];
 	TRY(socketpair(AF_UNIX, SOCK_STREAM, 0, outer));
-	pass(outer[0], inner[1]);
+	pass(outer[0], fd);
 }
+
+// unread returns a socket with a first message and a second one. Its peer may be closed.
+static int unread(int type, const char *first, int closed) {
+	int ends[2];
+	TRY(socketpair(AF_UNIX, type, 0, ends));
+	TRY(write(ends[0], first, strlen(first)));
+	TRY(write(ends[0], "second", 6));
+	if (closed)
+		close(ends[0]);
+	return ends[1];
+}
+
+static void empty_in_flight(int i) { fly(unread(SOCK_DGRAM, "", 0)); }
+static void hung_up_in_flight(int i) { fly(unread(SOCK_STREAM, "first", 1)); }
+static void orphan_in_flight(int i) { fly(unread(SOCK_DGRAM, "first", 1)); }
+static void empty_before_the_end(int i) { unread(SOCK_SEQPACKET, "", 1); }
 
 // A splice holds the lock of its pipe while it waits.
 static void splices(int i) {
@@ -491,7 +516,8 @@ static const struct {
 	KIND(thread_groups, ALL), KIND(linked_attributes, ALL),
 	KIND(deleted_attributes, ALL), KIND(socket_filters, ALL), KIND(splices, ALL), KIND(cgroup_attributes, ALL), KIND(attribute_names, ALL),
 	KIND(renumbered_entries, ALL), KIND(one_epoll_set, 19000), KIND(filter_instructions, 12 * 2048), KIND(large_pipes, 32), KIND(flying_pipes, 32), KIND(spliced_kib, ONE),
-	KIND(twin_fifos, ALL), KIND(readerless_fifos, ALL), KIND(nested_flight, ONE), KIND(empty_in_flight, ONE), KIND(pipe_kib, 32 * 1024),
+	KIND(twin_fifos, ALL), KIND(readerless_fifos, ALL), KIND(nested_flight, ONE), KIND(pipe_kib, 32 * 1024), KIND(busy_threads, ALL),
+	KIND(empty_in_flight, ONE), KIND(hung_up_in_flight, ONE), KIND(orphan_in_flight, ONE), KIND(empty_before_the_end, ONE),
 };
 
 // hold makes the objects from first to end in a process that stays.

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"time"
 
 	"github.com/opencontainers/cgroups"
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
@@ -79,6 +81,22 @@ func SetCPUQuota(m cgroups.Manager, quota int64) error {
 	}
 	if err := cgroups.WriteFile(dir, file, value); err != nil {
 		return fmt.Errorf("CPU quota: %w", err)
+	}
+	return nil
+}
+
+// ShareCPU moves a process to where this one gets its CPU time, unless it has ended.
+func ShareCPU(pid int) error {
+	own, err := cgroups.ParseCgroupFile("/proc/self/cgroup")
+	dir := filepath.Join("/sys/fs/cgroup", own[""])
+	if !cgroups.IsCgroup2UnifiedMode() {
+		dir, err = cgroups.GetOwnCgroupPath("cpu")
+	}
+	if err != nil {
+		return err
+	}
+	if err := cgroups.WriteCgroupProc(dir, pid); !errors.Is(err, unix.ESRCH) {
+		return err
 	}
 	return nil
 }

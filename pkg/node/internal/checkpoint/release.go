@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,7 +9,9 @@ import (
 	"os"
 	"slices"
 	"strconv"
+	"time"
 
+	"github.com/opencontainers/cgroups"
 	"github.com/opencontainers/runc/libcontainer"
 	"golang.org/x/sync/errgroup"
 
@@ -52,14 +55,21 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	unplugged := g.Wait()
 	if err == nil && unplugged != nil {
 		if t.unplugged++; t.unplugged == plugTries {
-			t.End()
-			t.Released = true
-			return errors.Join(ErrLost, unplugged, t.boxes.Clean(ctid))
+			return t.giveUp(unplugged)
 		}
 	}
 	if err := errors.Join(err, unplugged); err != nil {
 		return fmt.Errorf("its processes are still held: %w", err)
 	}
+	if t.holds { // its last steps in the tasks are not to wait for their quota
+		if err := t.whileWorking(ctx, t.awaitFinished); errors.Is(err, errStalled) {
+			return t.giveUp(err)
+		}
+	}
+	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
+		t.log.Error("the container runs without a limit to its CPU time", "err", err)
+	}
+	defer time.AfterFunc(slowRelease, func() { unthrottleCRIU(t.box.Cgroups, t.log) }).Stop()
 	if err := failpoint.Do(ctx, failpoint.HostRun, t.letGo); err != nil {
 		return err
 	}
@@ -69,23 +79,18 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 		}
 		announced()
 	}
-	err = t.settle(ctx)
+	err = t.whileWorking(ctx, t.settle)
 	t.logCRIUTime("restore", t.worker)
-	t.Released = true
-	if err != nil && len(t.traced()) > 0 {
-		t.End()
-		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes were not let go: %w", err), t.boxes.Clean(ctid))
+	if errors.Is(err, errStalled) && len(t.traced()) > 0 {
+		return t.giveUp(err)
 	}
 	defer t.carry.Close()
+	t.Released = true
 	if err != nil && !sys.Living(t.box.Init) {
 		return errors.Join(ErrLost, fmt.Errorf("its files are live, its processes died: %w", err), t.boxes.Clean(ctid))
 	}
 	if err != nil {
 		t.log.Error("criu failed after the release; the container runs", "err", err)
-	}
-	// Not earlier: CRIU's last steps would have to do with that quota.
-	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
-		t.log.Error("the container runs without a limit to its CPU time", "err", err)
 	}
 	if networked {
 		calm(t.box.Init, t.log)
@@ -115,21 +120,54 @@ func (t *Restorer) letGo() error {
 	return nil
 }
 
-// settle waits for CRIU's end after the verdict, for as long as it works.
-func (t *Restorer) settle(ctx context.Context) error {
+// giveUp ends tasks that cannot be released.
+func (t *Restorer) giveUp(why error) error {
+	t.End()
+	t.Released = true
+	return errors.Join(ErrLost, why, t.boxes.Clean(t.c.CTID))
+}
+
+var errStalled = errors.New("criu hangs")
+
+// whileWorking lets wait go on for as long as CRIU works.
+func (t *Restorer) whileWorking(ctx context.Context, wait func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), criuLimit)
 	defer cancel()
+	working, end := context.WithCancelCause(ctx)
 	go func() {
-		t.worker.AwaitStallOf(ctx, settleLimit, t.traced)
-		cancel()
+		if t.worker.AwaitStallOf(ctx, settleLimit, t.traced) {
+			end(errStalled)
+		}
 	}()
+	if err := wait(working); err != nil {
+		return cmp.Or(context.Cause(working), err)
+	}
+	return nil
+}
+
+// settle waits for CRIU's end after the verdict.
+func (t *Restorer) settle(ctx context.Context) error {
 	select {
 	case err := <-t.result:
 		t.kill() // nothing is left to kill: this only frees the context
 		return err
 	case <-ctx.Done():
-		// It has let go of the tasks or never will: without its answer, what counts is whether they run.
-		return errors.New("criu did not end")
+		return ctx.Err()
+	}
+}
+
+// slowRelease is when CRIU should have let go of all tasks. To change its cgroup at once would lengthen every pause.
+const slowRelease = 50 * time.Millisecond
+
+// unthrottleCRIU takes CRIU from the cgroup of a container that is not adopted yet. It would else share the quota with the threads that it has let go.
+func unthrottleCRIU(m cgroups.Manager, log *slog.Logger) {
+	all, _ := cgroup.Pids(m) // the release's next step reports that
+	for _, pid := range all {
+		if status, _ := proc.Read(pid, "status"); len(proc.IDs(status)) == 1 { // it is not in the container's pid namespace
+			if err := cgroup.ShareCPU(pid); err != nil {
+				log.Warn("criu is held to the container's CPU limit", "err", err)
+			}
+		}
 	}
 }
 
@@ -145,6 +183,11 @@ func (t *Restorer) traced() []int {
 func (e *Engine) FinishRelease(ctx context.Context, id string, c cluster.Container, commit func() error) error {
 	if err := lazypages.AllowReclaim(e.workDir(id, roleTarget)); err != nil {
 		return err
+	}
+	if _, st, _, err := e.boxes.Running(c.CTID); err == nil && st == libcontainer.Stopped {
+		if m, err := e.boxes.Cgroups().Manager(c); err == nil { // each error comes again below
+			unthrottleCRIU(m, e.log)
+		}
 	}
 	// An answered CRIU is about to end; an unanswered one kills its tasks.
 	if err := e.awaitWork(ctx, id, roleTarget); err != nil {
