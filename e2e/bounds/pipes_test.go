@@ -82,6 +82,7 @@ func TestFIFOsWithOneInodeNumberKeepTheirContent(t *testing.T) {
 func TestWhatCRIUWouldDropOfPipesIsRefused(t *testing.T) {
 	for kind, says := range map[string]string{
 		"readerless_fifos": "no process has open for reading", "nested_flight": "has not received the descriptor", "empty_in_flight": "has not received the descriptor",
+		"hung_up_in_flight": "has not received the descriptor", "orphan_in_flight": "has not received the descriptor", "empty_before_the_end": "unread empty message",
 	} {
 		t.Run(kind, func(t *testing.T) {
 			ctx, _ := guest(t)
@@ -104,7 +105,8 @@ func TestUnreadDataInAFIFOOfTheHostIsRefused(t *testing.T) {
 	c.Run(t, ctx, "stop", "guest", "--fast")
 	c.Run(t, ctx, "set", "guest", "--bind", dir+":/mnt")
 	c.Run(t, ctx, "start", "guest")
-	c.Run(t, ctx, "exec", "guest", "--", "sh", "-c", "exec 3<>/mnt/fifo; echo once >&3; setsid sleep 1000 </dev/null >/dev/null 2>&1 &")
+	c.Run(t, ctx, "exec", "guest", "--", "sh", "-c", `mkdir /other /mnt/own; mount --bind /mnt /other; mount -t tmpfs t /mnt/own; mkfifo /mnt/own/fifo /mnt/gone
+		exec 3<>/other/fifo 4<>/mnt/own/fifo 5<>/mnt/gone; rm /mnt/gone; echo once >&3; echo >&4; echo >&5; setsid sleep 1000 </dev/null >/dev/null 2>&1 &`)
 	if r, err := c.CLI(ctx, "suspend", "guest"); r.Code == 0 || !strings.Contains(r.Stderr, "FIFO of a bind mount") {
 		t.Fatalf("%+v, %v", r, err)
 	}

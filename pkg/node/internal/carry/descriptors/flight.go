@@ -47,7 +47,7 @@ func carriedInFlight(g *carry.Guest, fd int, link string) bool {
 		family, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
 		info, _ := proc.ReadFile("/proc/self/fdinfo/" + strconv.Itoa(fd))
 		unseen := cmp.Or(proc.Field(info, "scm_fds"), "0") != "0" // nobody judges the descriptors that wait in it
-		return family == unix.AF_UNIX && !unseen && sockets.DumpsQueue(g, fd) || slices.ContainsFunc(held, func(s *carry.Socket) bool { return s.Link == link })
+		return family == unix.AF_UNIX && !unseen && sockets.CarriedInFlight(g, fd) || slices.ContainsFunc(held, func(s *carry.Socket) bool { return s.Link == link })
 	}
 	return namespace(g, link).reason == ""
 }

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -22,7 +23,7 @@ import (
 // pipe is one, or a FIFO. splice can fill it beyond its size, with buffers that are larger than a page.
 type pipe struct {
 	holder     *carry.Process
-	link       string
+	mount      uint64 // of a FIFO that has a name
 	kind       census.Kind
 	size, held int  // in bytes
 	read       bool // a descriptor reads from it; CRIU dumps no other
@@ -33,7 +34,7 @@ type pipes map[[3]uint64]pipe
 
 // add has measure ask the file behind a descriptor's link in /proc, if that is a further pipe.
 func (all pipes) add(holder *carry.Process, path, link string, measure func(inode uint64) (size, held int, err error)) error {
-	p := pipe{holder: holder, link: link, kind: census.FIFOs}
+	p := pipe{holder: holder, kind: census.FIFOs}
 	if strings.HasPrefix(link, "pipe:") {
 		p.kind = census.Pipes
 	} else if !strings.HasPrefix(link, "/") {
@@ -51,6 +52,9 @@ func (all pipes) add(holder *carry.Process, path, link string, measure func(inod
 	_, known := all[key]
 	if p.read = access.Mode()&unix.S_IRUSR != 0; !p.read && (known || p.kind == census.Pipes || access.Mode()&unix.S_IWUSR == 0) {
 		return nil // a pipe gets new readers only through /proc
+	}
+	if p.kind == census.FIFOs && st.Nlink > 0 {
+		p.mount = st.Mnt_id
 	}
 	p.size, p.held, err = measure(st.Ino)
 	all[key] = p
@@ -130,7 +134,7 @@ func (all pipes) objections(g *carry.Guest) (found []cluster.Blocker) {
 			}
 			continue
 		}
-		if p.held > 0 && slices.ContainsFunc(g.Container.Spec.Binds, func(b cluster.Bind) bool { return strings.HasPrefix(p.link, b.MountPoint+"/") }) {
+		if p.held > 0 && p.mount != 0 && ofHost(g, p) {
 			unread(p, "has unread data in a FIFO of a bind mount") // an end on the host would keep it, and the restore add it again
 		}
 		if p.kind == census.FIFOs && p.held > 0 && numbers[uint32(key[2])] > 1 && !g.CRIUHas("whole-pipes") {
@@ -157,6 +161,21 @@ func (all pipes) objections(g *carry.Guest) (found []cluster.Blocker) {
 		}
 	}
 	return found
+}
+
+// ofHost tells whether a FIFO's mount shows the directory of a bind mount, or a part of it.
+func ofHost(g *carry.Guest, p pipe) bool {
+	init, err := g.Process(1)
+	if err != nil || len(g.Container.Spec.Binds) == 0 {
+		return false
+	}
+	first, _ := g.Mounts(init) // the check of mounts reports an error
+	own, _ := g.Mounts(p.holder)
+	at := slices.IndexFunc(own, func(m *mountinfo.Info) bool { return uint64(m.ID) == p.mount })
+	return at >= 0 && slices.ContainsFunc(first, func(m *mountinfo.Info) bool {
+		return m.Major == own[at].Major && m.Minor == own[at].Minor && strings.HasPrefix(own[at].Root+"/", strings.TrimSuffix(m.Root, "/")+"/") &&
+			slices.ContainsFunc(g.Container.Spec.Binds, func(b cluster.Bind) bool { return b.MountPoint == m.Mountpoint })
+	})
 }
 
 // setting reads a sysctl below fs that every kernel has.

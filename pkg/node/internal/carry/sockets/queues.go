@@ -59,10 +59,18 @@ func (*Queues) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	return found, err
 }
 
-// DumpsQueue tells whether CRIU carries what waits in a unix socket that no process holds.
-func DumpsQueue(g *carry.Guest, fd int) bool {
+// CarriedInFlight tells whether CRIU carries a unix socket that no process holds, with what waits in it. Its peer must not be closed.
+func CarriedInFlight(g *carry.Guest, fd int) bool {
 	s := &carry.Socket{Kind: carry.Kind{Family: unix.AF_UNIX}, Events: carry.Poll(fd, 0)}
 	s.Type, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE) // each socket has one
+	if _, unconnected := unix.Getpeername(fd); unconnected == nil {
+		type key struct{}
+		var st unix.Stat_t
+		peers, err := carry.Snapshot(g, key{}, func() (map[uint64]uint64, error) { return unixPeers(g) })
+		if s.Events&unix.POLLHUP != 0 || s.Type == unix.SOCK_DGRAM && (err != nil || unix.Fstat(fd, &st) != nil || peers[st.Ino] == 0) {
+			return false
+		}
+	}
 	return s.Events&(unix.POLLIN|unix.POLLPRI|unix.POLLERR) == 0 || undumpable(g, s, fd) == ""
 }
 
@@ -87,6 +95,10 @@ func undumpable(g *carry.Guest, s *carry.Socket, fd int) string {
 		return enabled(fd, unix.SOL_SOCKET, name)
 	}):
 		return fmt.Sprintf("has unread messages with credentials or timestamps on the unix socket %q", unixName(fd))
+	case s.Type == unix.SOCK_SEQPACKET && readsEnd(fd):
+		if n, _, err := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_TRUNC|unix.MSG_DONTWAIT); n == 0 && err == nil { // CRIU takes it for the end
+			return fmt.Sprintf("has an unread empty message on the unix socket %q", unixName(fd))
+		}
 	case s.Type == unix.SOCK_DGRAM:
 		_, from, _ := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_DONTWAIT)
 		if sender, ok := from.(*unix.SockaddrUnix); ok && len(sender.Name) > 1 { // CRIU would drop the return address
