@@ -61,12 +61,14 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	if err := errors.Join(err, unplugged); err != nil {
 		return fmt.Errorf("its processes are still held: %w", err)
 	}
-	if t.holds { // its last steps in the tasks are not to wait for their quota
+	quota := cgroup.Resources(t.c.Spec).CpuQuota
+	// Less than one CPU would hold up CRIU's last steps in the tasks. With more, they go on beside the announcement.
+	if t.holds && quota > 0 && quota < cgroup.CPUPeriod {
 		if err := t.whileWorking(ctx, t.awaitFinished); errors.Is(err, errStalled) {
 			return t.giveUp(err)
 		}
 	}
-	if err := cgroup.SetCPUQuota(t.box.Cgroups, cgroup.Resources(t.c.Spec).CpuQuota); err != nil {
+	if err := cgroup.SetCPUQuota(t.box.Cgroups, quota); err != nil {
 		t.log.Error("the container runs without a limit to its CPU time", "err", err)
 	}
 	defer time.AfterFunc(slowRelease, func() { unthrottleCRIU(t.box.Cgroups, t.log) }).Stop()
