@@ -71,7 +71,8 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	if err := cgroup.SetCPUQuota(t.box.Cgroups, quota); err != nil {
 		t.log.Error("the container runs without a limit to its CPU time", "err", err)
 	}
-	defer time.AfterFunc(slowRelease, func() { unthrottleCRIU(t.box.Cgroups, t.log) }).Stop()
+	slow := time.AfterFunc(slowRelease, func() { unthrottleCRIU(t.box.Cgroups, t.log) })
+	defer slow.Stop()
 	if err := failpoint.Do(ctx, failpoint.HostRun, t.letGo); err != nil {
 		return err
 	}
@@ -82,6 +83,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 		announced()
 	}
 	err = t.whileWorking(ctx, t.settle)
+	slow.Stop() // what enters the cgroups from here on is not CRIU
 	t.logCRIUTime("restore", t.worker)
 	if errors.Is(err, errStalled) && len(t.traced()) > 0 {
 		return t.giveUp(err)
