@@ -88,7 +88,7 @@ func SetCPUQuota(m cgroups.Manager, quota int64) error {
 // ShareCPU moves a process to where this one gets its CPU time, unless it has ended.
 func ShareCPU(pid int) error {
 	own, err := cgroups.ParseCgroupFile("/proc/self/cgroup")
-	dir := filepath.Join("/sys/fs/cgroup", own[""])
+	dir := filepath.Join(Mount, own[""])
 	if !cgroups.IsCgroup2UnifiedMode() {
 		dir, err = cgroups.GetOwnCgroupPath("cpu")
 	}
