@@ -20,7 +20,7 @@ LAB := runtime criu $(PRODUCT) bin/vzlab bin/vzprobe
 .DEFAULT_GOAL := help
 # No two targets share the machine.
 .NOTPARALLEL:
-.PHONY: help deps web build build-failpoints provider install package cli-cross proto check demo clean FORCE
+.PHONY: help deps web build build-failpoints provider install package cli-cross proto census check demo clean FORCE
 .PHONY: test test-all test-due release-check suites model mutants fuzz soak
 .PHONY: bench-migrate bench-containers bench-queue bench-backup bench-evacuate bench-replica bench-network bench-rootfs bench-trees bench-store
 .PHONY: bench-scheduler bench-quality bench-web bench-gap bench-counts
@@ -65,6 +65,10 @@ cli-cross: ## dist/: vzctl-cluster for macOS and for Linux on arm64
 proto: ## proto/vzpb from proto/*.proto
 	$(NEED) protoc
 	@scripts/proto.sh
+
+census: ## e2e/census/entries.txt from Debian's kernels (root)
+	$(NEED) compiler vm-debian-12 vm-debian-13
+	@scripts/census.sh
 
 check: ## linters, generated code, alert rules, known vulnerabilities, and compatibility with the last release
 	$(NEED) checks

@@ -101,6 +101,12 @@ suites:
     load: computes
     packages: [./terraform-provider-vzcluster/...]
     guards: [terraform-provider-vzcluster, docs/opentofu.md]
+  - name: census-verdicts
+    groups: [test, unit]
+    minutes: 0.1
+    load: computes
+    packages: [./e2e/census/...]
+    guards: [e2e/census, e2e/fidelity, docs/descriptors.md]
   - name: tools
     groups: [test, unit]
     minutes: 0.5
@@ -282,6 +288,14 @@ suites:
     packages: [./e2e/fidelity]
     needs: [failpoints]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: census
+    minutes: 6
+    load: waits
+    packages: [./e2e/fidelity]
+    tests: [TestCensus]
+    args: [-census]
+    needs: [failpoints]
+    guards: [e2e/census, pkg/node/internal/carry, third_party/criu/patches]
   - name: maintenance
     minutes: 5
     load: computes

@@ -1,6 +1,8 @@
 package fidelity
 
 import (
+	"flag"
+	"os"
 	"testing"
 
 	"github.com/vzcluster/vzcluster/e2e/harness"
@@ -12,5 +14,10 @@ const trapDir = "failpoints"
 var c *harness.Cluster
 
 func TestMain(m *testing.M) {
-	harness.Suite{Lab: lab.Config{Name: "e2efidelity", Masters: 1, Nodes: 3, Unlike: true, SharedStorage: true}, Traps: trapDir, Built: "cases"}.Main(m, &c)
+	name := "e2efidelity"
+	if flag.Parse(); *withCensus {
+		name = "e2ecensus"
+		os.Setenv("PROBES", probeDir) // for template.sh
+	}
+	harness.Suite{Lab: lab.Config{Name: name, Masters: 1, Nodes: 3, Unlike: true, SharedStorage: true}, Traps: trapDir, Built: "cases"}.Main(m, &c)
 }

@@ -2,7 +2,7 @@
 #include "case.h"
 #include <stddef.h>
 
-static struct { const char *name; void (*run)(void); } cases[256];
+static struct { const char *name; void (*run)(void); } cases[1024];
 static int count;
 
 void register_case(const char *name, void (*run)(void))

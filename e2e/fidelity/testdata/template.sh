@@ -1,11 +1,17 @@
 #!/bin/bash
 # template.sh BUSYBOX.tar DIR: writes DIR/cases.tar, which adds the cases and the host's network tools, in /tools.
+# The probes in the directory PROBES replace the cases.
 set -euo pipefail
 root=$2/root
 mkdir -p "$root/tools"
 tar -xf "$1" -C "$root"
-cd "$(dirname "${BASH_SOURCE[0]}")"
-gcc -static -pthread -Wall -o "$root/bin/cases" ./*.c
+here=$(dirname "${BASH_SOURCE[0]}")
+sources=("$here"/*.c)
+if [[ -n ${PROBES:-} ]]; then
+	mapfile -t sources < <(find "$here/main.c" "$PROBES" -name '*.c')
+	cp -r "$PROBES" "$root/probes"
+fi
+gcc -static -pthread -Wall -o "$root/bin/cases" "${sources[@]}"
 
 for tool in ip tc nft ipset xtables-nft-multi xtables-legacy-multi; do
 	cp "$(command -v "$tool")" "$root/tools/"

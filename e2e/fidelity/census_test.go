@@ -1,0 +1,99 @@
+package fidelity
+
+import (
+	"flag"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/vzcluster/vzcluster/e2e/census"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
+)
+
+const probeDir = "../census/probes"
+
+var withCensus = flag.Bool("census", false, "give the guests the probes of e2e/census instead of the cases")
+
+// probe calls a function of a group's shell probes.
+func (g *guest) probe(group, function string) string {
+	g.t.Helper()
+	const fails = `fails() { want=$1; shift; if out=$("$@" 2>&1); then echo "$* works" >&2; exit 1; fi; case $out in *"$want"*) ;; *) echo "$*: $out" >&2; exit 1; esac; }; `
+	return g.sh(fails + ". /probes/" + group + ".sh; " + function)
+}
+
+// startProbes sets all that the probes set, and returns the names of those in C.
+func (g *guest) startProbes(group string, probes []census.Probe) (programs []string) {
+	g.t.Helper()
+	for _, p := range probes {
+		if p.Shell {
+			g.probe(group, strings.Fields(string(p.Verdict))[0]+"_"+p.Name)
+		} else {
+			programs = append(programs, p.Name)
+		}
+	}
+	g.start(programs...)
+	return programs
+}
+
+func TestCensus(t *testing.T) {
+	if !*withCensus {
+		t.Skip("needs -census")
+	}
+	groups, err := census.ReadProbes(probeDir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for name, group := range groups {
+		isRefused := func(p census.Probe) bool { return p.Verdict == census.Refused }
+		refused := slices.DeleteFunc(slices.Clone(group.Probes), func(p census.Probe) bool { return !isRefused(p) })
+		if moved := slices.DeleteFunc(group.Probes, isRefused); len(moved) > 0 {
+			t.Run(name+"/moved", func(t *testing.T) { newGuest(t, group.Create...).moveProbes(name, moved) })
+		}
+		if len(refused) > 0 {
+			t.Run(name+"/refused", func(t *testing.T) { newGuest(t, group.Create...).refuseProbes(name, refused) })
+		}
+	}
+}
+
+func (g *guest) moveProbes(group string, probes []census.Probe) {
+	programs := g.startProbes(group, probes)
+	before := map[string]string{}
+	for _, p := range probes {
+		if p.Shell && p.Verdict == census.Carried {
+			if before[p.Name] = g.probe(group, "show_"+p.Name); strings.TrimSpace(before[p.Name]) == "" {
+				g.t.Errorf("%s shows nothing", p.Name)
+			}
+		}
+	}
+	g.journey()
+	for _, p := range probes {
+		if p.Shell && p.Verdict == census.Denied {
+			g.probe(group, "denied_"+p.Name)
+		} else if p.Shell {
+			was, is := strings.Split(before[p.Name], "\n"), strings.Split(g.probe(group, "show_"+p.Name), "\n")
+			if !slices.Equal(was, is) {
+				only := func(a, b []string) []string {
+					return slices.DeleteFunc(slices.Clone(a), func(line string) bool { return slices.Contains(b, line) })
+				}
+				g.t.Errorf("%s has changed, or its order: it has lost %q and gained %q", p.Name, only(was, is), only(is, was))
+			}
+		}
+	}
+	g.finish(programs...)
+}
+
+func (g *guest) refuseProbes(group string, probes []census.Probe) {
+	programs := g.startProbes(group, probes)
+	found := g.check(g.name)
+	for _, p := range probes {
+		if !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
+			return b.Code == p.Code && strings.Contains(b.Reason, p.Reason) && b.Remedy != ""
+		}) {
+			g.t.Errorf("%s: no blocker %s with %q is among %+v", p.Name, p.Code, p.Reason, []cluster.Blocker(found))
+		}
+	}
+	if len(found) > 0 {
+		g.refused(found[0].Code)
+	}
+	g.finish(programs...)
+}
