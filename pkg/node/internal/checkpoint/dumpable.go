@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -34,7 +35,12 @@ func (*dumpable) Inventory(g *carry.Guest) (lines []string, err error) {
 func (*dumpable) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	const spareDescriptors, memfdSize = 4, 256 << 10
 	all, err := g.Processes()
+	highest := highestDescriptor()
 	for _, p := range all {
+		if n := len(p.Files); n > 0 && p.Files[n-1].FD > highest {
+			found = append(found, p.Blocker("limits", fmt.Sprintf("has a descriptor above number %d, which leaves CRIU no room for its own", highest),
+				"try again later, raise the agents' limit on open files, or "+carry.RestartRemedy))
+		}
 		var files, size unix.Rlimit
 		if unix.Prlimit(p.Host, unix.RLIMIT_NOFILE, nil, &files) != nil || unix.Prlimit(p.Host, unix.RLIMIT_FSIZE, nil, &size) != nil {
 			continue // it has exited, or Detect reports it
@@ -44,6 +50,15 @@ func (*dumpable) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		}
 	}
 	return found, err
+}
+
+// highestDescriptor is the last number that a restored process may have. CRIU keeps its own descriptors above that, below a multiple of 128 within
+// the limit that it inherits from the agent: 16 for each process that shares the table, and as many in reserve.
+func highestDescriptor() int {
+	const room = 128
+	var files unix.Rlimit
+	_ = unix.Getrlimit(unix.RLIMIT_NOFILE, &files) // it cannot fail
+	return int(min(files.Max, math.MaxInt32))&^127 - room
 }
 
 func (u *dumpable) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {

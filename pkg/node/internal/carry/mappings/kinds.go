@@ -82,7 +82,11 @@ func (s *survey) check(m proc.Mapping) {
 			s.add("has shared or execute-only code as its lowest executable mapping, where a stock CRIU cannot dump it", carry.NeedsCRIU)
 		}
 	}
-	if slices.Contains(kernelMappings, m.Path) || strings.HasPrefix(m.Path, "socket:") { // a ring is its socket's matter
+	if slices.Contains(kernelMappings, m.Path) {
+		return
+	}
+	if strings.HasPrefix(m.Path, "socket:") {
+		s.checkSocket(m)
 		return
 	}
 	s.checkBacking(m)
@@ -121,6 +125,20 @@ func (s *survey) checkBacking(m proc.Mapping) {
 		if unix.Stat(s.process.Proc(m.Link()), &st) == nil && st.Mode&unix.S_IFMT != unix.S_IFREG {
 			s.refuse(fmt.Sprintf("has mapped the device %q", m.Path))
 		}
+	}
+}
+
+// checkSocket allows the ring of a packet socket, which CRIU maps again through a descriptor of the same process. The ring itself is its socket's matter.
+func (s *survey) checkSocket(m proc.Mapping) {
+	name := make([]byte, 32)
+	n, err := unix.Getxattr(s.process.Proc(m.Link()), "system.sockprotoname", name)
+	if err != nil {
+		return // it has been unmapped
+	}
+	if protocol := unix.ByteSliceToString(name[:n]); protocol != "PACKET" {
+		s.refuse("has mapped a " + protocol + " socket")
+	} else if !slices.ContainsFunc(s.process.Files, func(f carry.File) bool { return f.Link == m.Path }) {
+		s.refuse("has closed a socket whose ring it has mapped")
 	}
 }
 
