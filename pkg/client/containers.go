@@ -182,7 +182,15 @@ func (c *Client) awaitChange(ctx context.Context, asked ContainerStatus) (s Cont
 
 // Check lists what prevents a live migration. With a node in to, that target is checked too.
 func (c *Client) Check(ctx context.Context, name, to string) (cluster.Blockers, error) {
-	return QueryRecord[cluster.Blockers](ctx, c, vzpb.ClusterClient.CheckContainer, &vzpb.CheckContainerRequest{Name: name, To: to})
+	found, _, err := c.CheckWithWarning(ctx, name, to)
+	return found, err
+}
+
+// CheckWithWarning is [Client.Check] that also returns the warning of [cluster.CodeIdentityChanges], if there is one.
+func (c *Client) CheckWithWarning(ctx context.Context, name, to string) (found cluster.Blockers, warning string, err error) {
+	r, err := Query(ctx, c, vzpb.ClusterClient.CheckContainer, &vzpb.CheckContainerRequest{Name: name, To: to})
+	found, err = Record[cluster.Blockers](r, err)
+	return found, r.GetIdentityWarning(), err
 }
 
 // Destroy removes a container and all its files. One that runs is refused unless force is set.

@@ -71,6 +71,7 @@ const (
 	CodeConnectionsBreak = "connections-break"
 	CodeNoFailover       = "no-failover"
 	CodeLongPause        = "long-pause"
+	CodeIdentityChanges  = "identity-changes"
 	CodeLimited          = "limited"
 	CodeNotFound         = "not-found"
 	CodeCopyMissing      = "copy-missing"

@@ -109,6 +109,8 @@ type MigrationStats struct {
 	PreCopy *PreCopy `json:"precopy,omitempty"`
 	// Work is what Expected was made of. Stored from [Format5] on.
 	Work FreezeWork `json:"work,omitzero"`
+	// IdentityWarning is the source's warning of [CodeIdentityChanges]. Stored from [Format6] on.
+	IdentityWarning string `json:"identity_warning,omitempty"`
 }
 
 // FreezeWork is what a source has found to do under the freeze. The estimate is the sum, after [Prediction.Factor] has scaled State, and Memory by at most 2.

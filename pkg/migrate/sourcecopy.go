@@ -13,6 +13,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/caution"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootcopy"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -254,10 +255,12 @@ func (s *Source) arm(ctx context.Context, a Assignment) error {
 	// Whatever changed until now is not left for the freeze. With a change tracker that costs little.
 	g.Go(func() error { return s.round(gctx) })
 	g.Go(func() error { return s.memoryRound(gctx) })
-	g.Go(func() error { return s.cfg.Engine.Arm(gctx, s.attempt) })
+	arming, warning := caution.Listen(gctx)
+	g.Go(func() error { return s.cfg.Engine.Arm(arming, s.attempt) })
 	if err := g.Wait(); err != nil {
 		return err
 	}
+	s.stats.IdentityWarning = warning()
 	if err := s.awaitArmed(ctx, time.After(armedLimit)); err != nil {
 		return err
 	}

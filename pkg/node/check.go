@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/caution"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/meminfo"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
@@ -32,7 +33,7 @@ func (s *server) Check(ctx context.Context, r *vzpb.NodeCheckRequest) (*vzpb.Nod
 	if s.a.rt.checker == nil {
 		return nil, status.Error(codes.Unimplemented, "this runtime cannot check containers")
 	}
-	found, err := s.a.check(inTime, r.Ctid, r.SpecGen)
+	found, warning, err := s.a.check(inTime, r.Ctid, r.SpecGen)
 	if err != nil && ctx.Err() != nil { // the answer can arrive before the caller has seen its own deadline
 		return nil, status.FromContextError(ctx.Err()).Err()
 	}
@@ -44,7 +45,7 @@ func (s *server) Check(ctx context.Context, r *vzpb.NodeCheckRequest) (*vzpb.Nod
 	}
 	const maxBlockers = 100
 	raw, err := json.Marshal(found[:min(len(found), maxBlockers)])
-	return &vzpb.NodeCheckResponse{Json: raw}, err
+	return &vzpb.NodeCheckResponse{Json: raw, Warning: warning}, err
 }
 
 // checkLimit is how long an answer may take. Masters wait a little longer.
@@ -57,22 +58,23 @@ type check struct {
 	cancel  context.CancelFunc
 	done    chan struct{}
 	found   cluster.Blockers
+	warning string
 	err     error
 }
 
-func (a *Agent) check(ctx context.Context, ctid string, specGen uint64) (cluster.Blockers, error) {
+func (a *Agent) check(ctx context.Context, ctid string, specGen uint64) (_ cluster.Blockers, warning string, _ error) {
 	for {
 		c, joined := a.joinCheck(ctid, specGen)
 		select {
 		case <-c.done:
 			if joined {
-				return c.found, c.err
+				return c.found, c.warning, c.err
 			}
 		case <-ctx.Done():
 			if joined {
 				a.leaveCheck(c)
 			}
-			return nil, ctx.Err()
+			return nil, "", ctx.Err()
 		}
 	}
 }
@@ -94,7 +96,9 @@ func (a *Agent) joinCheck(ctid string, specGen uint64) (_ *check, joined bool) {
 	go func() {
 		defer close(c.done)
 		defer cancel()
+		ctx, heard := caution.Listen(ctx)
 		c.found, c.err = a.rt.checker.Blockers(ctx, ctid)
+		c.warning = heard()
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.workers.edit(ctid).check = nil

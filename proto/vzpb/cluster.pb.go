@@ -2973,10 +2973,11 @@ func (x *CheckContainerRequest) GetTo() string {
 }
 
 type CheckContainerResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	Json            []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                                              // cluster.Blockers
+	IdentityWarning string                 `protobuf:"bytes,2,opt,name=identity_warning,json=identityWarning,proto3" json:"identity_warning,omitempty"` // see cluster.CodeIdentityChanges
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *CheckContainerResponse) Reset() {
@@ -3014,6 +3015,13 @@ func (x *CheckContainerResponse) GetJson() []byte {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *CheckContainerResponse) GetIdentityWarning() string {
+	if x != nil {
+		return x.IdentityWarning
+	}
+	return ""
 }
 
 type MigrateRequest struct {
@@ -6060,9 +6068,10 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04data\x18\x01 \x01(\fR\x04data\";\n" +
 	"\x15CheckContainerRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x0e\n" +
-	"\x02to\x18\x02 \x01(\tR\x02to\",\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\"W\n" +
 	"\x16CheckContainerResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xee\x03\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12)\n" +
+	"\x10identity_warning\x18\x02 \x01(\tR\x0fidentityWarning\"\xee\x03\n" +
 	"\x0eMigrateRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x0e\n" +

@@ -132,7 +132,8 @@ func (x *NodeCheckRequest) GetSpecGen() uint64 {
 
 type NodeCheckResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`       // cluster.Blockers, the first 100
+	Warning       string                 `protobuf:"bytes,2,opt,name=warning,proto3" json:"warning,omitempty"` // see cluster.CodeIdentityChanges
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -172,6 +173,13 @@ func (x *NodeCheckResponse) GetJson() []byte {
 		return x.Json
 	}
 	return nil
+}
+
+func (x *NodeCheckResponse) GetWarning() string {
+	if x != nil {
+		return x.Warning
+	}
+	return ""
 }
 
 type CheckStartRequest struct {
@@ -610,9 +618,10 @@ const file_node_proto_rawDesc = "" +
 	"node.proto\x12\x05vz.v1\x1a\faccess.proto\x1a\fbackup.proto\x1a\rcluster.proto\x1a\fmemory.proto\x1a\rnetwork.proto\x1a\x0erecovery.proto\x1a\x0etransfer.proto\"A\n" +
 	"\x10NodeCheckRequest\x12\x12\n" +
 	"\x04ctid\x18\x01 \x01(\tR\x04ctid\x12\x19\n" +
-	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"'\n" +
+	"\bspec_gen\x18\x02 \x01(\x04R\aspecGen\"A\n" +
 	"\x11NodeCheckResponse\x12\x12\n" +
-	"\x04json\x18\x01 \x01(\fR\x04json\"\xcf\x01\n" +
+	"\x04json\x18\x01 \x01(\fR\x04json\x12\x18\n" +
+	"\awarning\x18\x02 \x01(\tR\awarning\"\xcf\x01\n" +
 	"\x11CheckStartRequest\x12%\n" +
 	"\x0econtainer_json\x18\x01 \x01(\fR\rcontainerJson\x121\n" +
 	"\x04part\x18\x02 \x01(\x0e2\x1d.vz.v1.CheckStartRequest.PartR\x04part\x12!\n" +

@@ -55,7 +55,8 @@ type Verdict = { plan?: Migration; problems: string[] };
 /** The dry run decides. If it is refused for the container's processes, the check names them one by one. */
 async function forecast(c: Container, v: Values): Promise<Verdict> {
   try {
-    return { plan: await send(c, v, true), problems: [] };
+    const plan = await send(c, v, true);
+    return { plan, problems: plan.stats.identity_warning ? [plan.stats.identity_warning] : [] };
   } catch (e) {
     const refusal = toError(e).message;
     if (diagnosticOf(e)?.code !== "blocked") return { problems: [refusal] };

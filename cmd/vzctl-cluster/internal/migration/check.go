@@ -19,6 +19,7 @@ type CheckDoc struct {
 	Name     string           `json:"name,omitempty"`
 	Node     string           `json:"node"`
 	Blockers cluster.Blockers `json:"blockers"`
+	warned
 }
 
 func CheckCommand(a *app.Invocation) *cobra.Command {
@@ -27,7 +28,8 @@ func CheckCommand(a *app.Invocation) *cobra.Command {
 		Use:   "check {CTID | --node NODE}",
 		Short: "list what prevents a live migration",
 		Long: `list what prevents a live migration, with the process, the reason and a remedy. Nothing is frozen or changed.
-Pids are those inside the container. Exit code 0: no blockers; 9: blockers were found.`,
+Pids are those inside the container. Exit code 0: no blockers; 9: blockers were found.
+A warning names files that are open for writing, and whose inode or device numbers would change.`,
 		Example: "  vzctl-cluster check db1 --to n2\n  vzctl-cluster check --node n1",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if node != "" {
@@ -52,12 +54,13 @@ func check(ctx context.Context, a *app.Invocation, name, node, to string) error 
 	}
 	docs, blocked := []CheckDoc{}, 0
 	for _, c := range containers {
-		blockers, err := a.API().Check(ctx, c.CTID, to)
+		blockers, warning, err := a.API().CheckWithWarning(ctx, c.CTID, to)
 		if err != nil {
 			return err
 		}
-		d := CheckDoc{c.CTID, c.Name, c.Node, blockers}
+		d := CheckDoc{CTID: c.CTID, Name: c.Name, Node: c.Node, Blockers: blockers}
 		a.Print("%s", d.Text())
+		d.warned = warnOfIdentity(a, c.CTID, warning)
 		docs, blocked = append(docs, d), blocked+min(len(d.Blockers), 1)
 	}
 	if len(docs) == 0 {

@@ -129,6 +129,7 @@ func migrate(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Mig
 // Migrated prints the result of one migration.
 func Migrated(a *app.Invocation, d Doc) error {
 	a.Say("%s", migratedLine(d))
+	d.warned = warnOfIdentity(a, d.CTID, d.Stats.IdentityWarning)
 	switch {
 	case d.Detached:
 	case a.Brief():

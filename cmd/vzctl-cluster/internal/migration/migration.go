@@ -22,6 +22,22 @@ type Doc struct {
 	Op       string       `json:"op,omitempty"`
 	DryRun   bool         `json:"dry_run,omitempty"`
 	Detached bool         `json:"detached,omitempty"`
+	warned
+}
+
+// warned is the part of a document that has its warnings.
+type warned struct {
+	Warnings           []string             `json:"warnings,omitempty"`
+	WarningDiagnostics []cluster.Diagnostic `json:"warning_diagnostics,omitempty"`
+}
+
+// warnOfIdentity prints a container's warning of [cluster.CodeIdentityChanges], if it has one.
+func warnOfIdentity(a *app.Invocation, ctid, text string) (w warned) {
+	if text != "" {
+		a.Warn("container %s: %s", ctid, text)
+		cluster.Diagnose(cluster.CodeIdentityChanges, cluster.ContainerRef(ctid)).AddTo(&w.Warnings, &w.WarningDiagnostics, text)
+	}
+	return w
 }
 
 // progressDoc is the live progress of the long part of a migration.

@@ -25,12 +25,13 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 		return nil, err
 	}
 	var found cluster.Blockers
+	var warning string
 	if c.Migration != "" {
 		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "it is being migrated", Remedy: "wait for migration " + c.Migration, Transient: true}}
 	} else if what := c.Transition(); what != "" {
 		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "it is " + what, Remedy: "try again", Transient: true}}
 	} else if c.State == cluster.ContainerRunning {
-		found, err = s.peers.Conns.Blockers(ctx, n, c)
+		found, warning, err = s.peers.Conns.Blockers(ctx, n, c)
 	}
 	if status.Code(err) == codes.Unimplemented {
 		found = cluster.Blockers{{Code: cluster.CodeUnchecked, Reason: "the agent of " + n.Name + " is too old to check it", Remedy: "upgrade the agent"}}
@@ -47,7 +48,7 @@ func (s *Server) CheckContainer(ctx context.Context, r *vzpb.CheckContainerReque
 		})
 		found = append(found, refused...)
 	}
-	return withJSON(&vzpb.CheckContainerResponse{}, append(append(cluster.Blockers{}, found...), c.Remembered()...))
+	return withJSON(&vzpb.CheckContainerResponse{IdentityWarning: warning}, append(append(cluster.Blockers{}, found...), c.Remembered()...))
 }
 
 const blockerTarget = "target"

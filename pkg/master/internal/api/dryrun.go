@@ -35,14 +35,20 @@ func (s *preflight) warn(format string, args ...any) {
 	}
 }
 
-// refuseBlocked ends a dry run in the way that the source would end the migration.
-func (s *preflight) refuseBlocked(ctx context.Context, m cluster.Migration) error {
+// refuseBlocked ends a dry run in the way that the source would end the migration, or gives m the source's warning.
+func (s *preflight) refuseBlocked(ctx context.Context, m *cluster.Migration) error {
 	c, n, err := s.onNode(ctx, m.CTID)
 	live := cluster.Live(m.Mode)
 	if err != nil || !live && c.State != cluster.ContainerRunning {
 		return err
 	}
-	found, err := s.peers.Conns.Blockers(ctx, n, c)
+	found, warning, err := s.peers.Conns.Blockers(ctx, n, c)
+	if warning == "" && m.Storage != nil && !c.Spec.AllowInodeChange { // the agent has answered for the storage that it has now
+		warning = "with --storage all files get other inode numbers, and a program that remembers those may fail afterwards: migrate with --mode restart"
+	}
+	if live {
+		m.Stats.IdentityWarning = warning
+	}
 	switch {
 	case len(found.InAnyMode()) > 0:
 		return rpcerr.Refuse("container %s cannot be moved: %v", record.Label(c), found.InAnyMode())

@@ -85,7 +85,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 			c, _ := s.store.View().Containers().Get(ctid)
 			p.relieved[c.Node] = true
 		}
-		if err := p.refuseBlocked(ctx, planned); err != nil {
+		if err := p.refuseBlocked(ctx, &planned); err != nil {
 			return nil, err
 		}
 		if err := p.refuseArrival(ctx, planned); err != nil {

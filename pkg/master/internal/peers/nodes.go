@@ -11,6 +11,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
@@ -30,19 +31,19 @@ func ask[Req, Resp any](ctx context.Context, c *Conns, n cluster.Node, timeout t
 const checkLimit = 12 * time.Second
 
 // Blockers asks a node what prevents a live migration of one of its containers. An older agent answers codes.Unimplemented. If the answer is
-// late although the agent works, that is the blocker.
-func (c *Conns) Blockers(ctx context.Context, n cluster.Node, of cluster.Container) (found cluster.Blockers, err error) {
+// late although the agent works, that is the blocker. warning is that of [cluster.CodeIdentityChanges].
+func (c *Conns) Blockers(ctx context.Context, n cluster.Node, of cluster.Container) (found cluster.Blockers, warning string, err error) {
 	out, err := ask(ctx, c, n, checkLimit, vzpb.NodeClient.Check, &vzpb.NodeCheckRequest{Ctid: of.CTID, SpecGen: of.SpecGen})
 	if status.Code(err) == codes.DeadlineExceeded && ctx.Err() == nil {
 		// Every agent refuses this at once.
 		if _, probe := ask(ctx, c, n, 2*time.Second, vzpb.NodeClient.Check, &vzpb.NodeCheckRequest{}); status.Code(probe) == codes.InvalidArgument {
-			return census.Late(checkLimit), nil
+			return census.Late(checkLimit), "", nil
 		}
 	}
 	if err == nil {
 		err = json.Unmarshal(out.Json, &found)
 	}
-	return found, err
+	return found, record.ClipText(out.GetWarning()), err
 }
 
 // SurveyGateway asks a node whether it can be a network's gateway, and who has the NAT addresses or, with count, which connections pass.

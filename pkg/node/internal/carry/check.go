@@ -8,6 +8,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/internal/caution"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 )
 
@@ -61,7 +62,7 @@ func busy(g *Guest, units []Unit) (all cluster.Blockers, err error) {
 const maxSuccessors = 3
 
 // Check lists the blockers of a running container. A transient condition counts only if it lasts for all of patience. Any
-// other is confirmed by a second look, because a process that is starting or exiting can resemble one.
+// other is confirmed by a second look, because a process that is starting or exiting can resemble one. A warning goes to [caution.Listen].
 func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) (cluster.Blockers, error) {
 	defer g.Until(ctx)()
 	look := func() (cluster.Blockers, error) {
@@ -91,6 +92,9 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 		if time.Now().After(deadline) || !mayPass(found, again) {
 			break
 		}
+	}
+	if err == nil {
+		err = each(g, units, func(u Warner) error { return caution.Give(ctx, func() (string, error) { return u.Warn(g) }) })
 	}
 	return found, err
 }

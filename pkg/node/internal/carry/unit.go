@@ -3,7 +3,7 @@
 // Each kind of state is a [Unit]. This package runs the units and gives them a view of the container, the [Guest]; the units
 // themselves are in its subpackages. The steps of a migration, in order:
 //
-//	source, running:  Count, Detect, Busy, Arm
+//	source, running:  Count, Detect, Busy, Warn, Arm
 //	source, frozen:   Busy (thaw and retry while it reports anything), Frozen, Seized, then beside CRIU: Save, Inventory; Dumped
 //	target:           Prepare (before the freeze), Restore at each Stage, Inventory (compared before the vote)
 package carry
@@ -32,6 +32,11 @@ type Detector interface {
 // Waiter reports conditions that must pass before the dump. It is also called during the downtime, and must be quick.
 type Waiter interface {
 	Busy(*Guest) ([]cluster.Blocker, error)
+}
+
+// Warner says what a migration may harm, although nothing is known against it; or "". The container runs.
+type Warner interface {
+	Warn(*Guest) (string, error)
 }
 
 // Armer does work ahead of the freeze on the source.

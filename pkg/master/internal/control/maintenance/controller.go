@@ -36,7 +36,7 @@ type Controller struct {
 	Balance Balancer
 	Usage   func(cluster.Container) *cluster.Usage // nil if unknown
 	// Blockers asks a node's agent what prevents a live migration.
-	Blockers func(ctx context.Context, n cluster.Node, c cluster.Container) (cluster.Blockers, error)
+	Blockers func(ctx context.Context, n cluster.Node, c cluster.Container) (found cluster.Blockers, warning string, err error)
 	// SurveyGateway asks a gateway about its connections.
 	SurveyGateway func(ctx context.Context, n cluster.Node, def cluster.NetworkDef, count bool) (cluster.GatewaySurvey, error)
 

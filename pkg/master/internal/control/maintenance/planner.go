@@ -298,7 +298,23 @@ func (p *planner) finish(moves []cluster.PlannedMove) {
 		p.job.Reason, p.job.Diagnostic = diag.Say(cluster.CodeLimited, "with those that make room %d containers would move, and one job takes at most %d; name fewer nodes",
 			len(moves), cluster.MaxMaintenanceMoves).Parts()
 	}
+	p.warnOfIdentities()
 	if most := perNode(p.tx.State(), p.job) * len(p.job.Nodes); p.job.Options.Parallel > most {
 		p.job.Warn(cluster.CodeLimited, cluster.Ref{}, fmt.Sprintf("the cluster's migration limits allow only %d moves at a time", most))
+	}
+}
+
+// warnOfIdentities passes on the agents' warnings about the job's live moves.
+func (p *planner) warnOfIdentities() {
+	var all []diag.Message
+	for _, mv := range p.job.Moves {
+		if text := p.survey.Warnings[mv.CTID]; text != "" && mv.To != "" && cluster.Live(mv.Mode) {
+			all = append(all, diag.Say(cluster.CodeIdentityChanges, "container %s: %s", cluster.ContainerRef(mv.CTID), text))
+		}
+	}
+	for _, w := range diag.Abridge(all, "have files open for writing whose numbers change") {
+		if !slices.Contains(p.job.Warnings, w.Text) {
+			p.job.Warn(w.Diagnostic.Code, w.Diagnostic.Object, w.Text)
+		}
 	}
 }

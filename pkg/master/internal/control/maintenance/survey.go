@@ -21,6 +21,7 @@ import (
 type Survey struct {
 	Blockers    map[string]cluster.Blockers // by CTID
 	Unchecked   map[string]string           // by CTID: why its blockers are not known
+	Warnings    map[string]string           // by CTID: see [cluster.CodeIdentityChanges]
 	Masters     []cluster.MasterInfo
 	Connections map[string]*cluster.GatewaySurvey // by network; nil: its gateway has not told
 
@@ -40,7 +41,7 @@ func (ctl *Controller) Survey(ctx context.Context, st *store.State, containers [
 		return Survey{}, rpcerr.Refuse("%d containers would move, and one job takes at most %d; name fewer nodes, or migrate some first",
 			len(containers), cluster.MaxMaintenanceMoves)
 	}
-	s := Survey{Blockers: map[string]cluster.Blockers{}, Unchecked: map[string]string{}, end: time.Now().Add(surveyLimit)}
+	s := Survey{Blockers: map[string]cluster.Blockers{}, Unchecked: map[string]string{}, Warnings: map[string]string{}, end: time.Now().Add(surveyLimit)}
 	s.Masters = ctl.Masters.List(ctx, st)
 	s.Connections = ctl.countConnections(ctx, st)
 	return s, ctl.ask(ctx, st, s, containers)
@@ -63,7 +64,7 @@ func (ctl *Controller) SurveyBestEffort(ctx context.Context, st *store.State, co
 
 // ask adds the containers' blockers to s. One whose agent does not answer gets a blocker, and the error names the first.
 func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, containers []cluster.Container) error {
-	found, unchecked := make([]cluster.Blockers, len(containers)), make([]string, len(containers))
+	found, unchecked, warnings := make([]cluster.Blockers, len(containers)), make([]string, len(containers)), make([]string, len(containers))
 	inTime, cancel := context.WithDeadline(ctx, s.end)
 	defer cancel()
 	g, asking := errgroup.WithContext(inTime)
@@ -74,7 +75,7 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 			continue
 		}
 		g.Go(func() (err error) {
-			found[i], err = ctl.Blockers(asking, n, c)
+			found[i], warnings[i], err = ctl.Blockers(asking, n, c)
 			if err != nil && ctx.Err() == nil && !time.Now().Before(s.end) {
 				unchecked[i] = "the checks of other containers took too long"
 				return nil
@@ -96,7 +97,7 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s Survey, conta
 	}
 	err := g.Wait()
 	for i, c := range containers {
-		s.Blockers[c.CTID], s.Unchecked[c.CTID] = found[i], unchecked[i]
+		s.Blockers[c.CTID], s.Unchecked[c.CTID], s.Warnings[c.CTID] = found[i], unchecked[i], warnings[i]
 	}
 	return err
 }

@@ -205,6 +205,9 @@ func (ctl *Controller) advanceTx(tx *store.Tx, id string, d decision, seen sessi
 			c.Uncarried = cluster.Uncarried{}
 		}
 	}
+	if tx.State().FormatInForce() < cluster.Format6 {
+		m.Stats.IdentityWarning = ""
+	}
 	tx.Migrations().Put(m)
 	if c != nil {
 		tx.Containers().Put(*c)

@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -73,6 +74,7 @@ func mergeStats(to *cluster.MigrationStats, s cluster.MigrationStats) {
 	if s.Lost != "" {
 		to.Lost, to.MemoryLost, to.NotStarted = s.Lost, s.MemoryLost, s.NotStarted
 	}
+	to.IdentityWarning = cmp.Or(s.IdentityWarning, to.IdentityWarning)
 	if s.Frozen > 0 {
 		to.Frozen = s.Frozen // measured with one clock
 	}

@@ -27,7 +27,7 @@ type Controller struct {
 	Changed    func() <-chan struct{} // closed at the next change of records or reports
 	Commit     func(context.Context, ...reconcile.Step) error
 	Mover      Mover
-	Blockers   func(ctx context.Context, n cluster.Node, c cluster.Container) (cluster.Blockers, error)
+	Blockers   func(ctx context.Context, n cluster.Node, c cluster.Container) (found cluster.Blockers, warning string, err error)
 	Meter      *load.Meter
 	Measured   func(load.Snapshot) // passes new load figures to placement
 	Since      time.Time           // start of the term

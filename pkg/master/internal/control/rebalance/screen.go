@@ -35,32 +35,28 @@ type Screening struct {
 type answer struct {
 	blockers string    // empty: none
 	failure  string    // why they are not known
+	warning  string    // see [cluster.CodeIdentityChanges]
 	at       time.Time // zero: it holds for one plan only
 }
 
-// Warn names in out the containers that were left out of p, and those in it that could not be checked.
+// Warn names in out the containers that were left out of p, and those in it that could not be checked or have a warning.
 func (s *Screening) Warn(out *cluster.Plan, p *scheduler.Plan) {
-	var blocked, unchecked []diag.Message
+	var blocked, unchecked, warned []diag.Message
 	for _, ctid := range slices.Sorted(maps.Keys(s.answers)) {
 		a, c := s.answers[ctid], cluster.ContainerRef(ctid)
+		moves := slices.ContainsFunc(p.Moves, func(m scheduler.Move) bool { return m.Container == ctid })
 		if a.blockers != "" {
 			blocked = append(blocked, diag.Say(cluster.CodeBlocked, "container %s cannot be moved live: %s", c, a.blockers))
-		} else if a.failure != "" && slices.ContainsFunc(p.Moves, func(m scheduler.Move) bool { return m.Container == ctid }) {
+		} else if a.failure != "" && moves {
 			unchecked = append(unchecked, diag.Say(cluster.CodeUnchecked, "container %s was not checked for blockers (%s), so its migration may be refused", c, a.failure))
+		} else if a.warning != "" && moves {
+			warned = append(warned, diag.Say(cluster.CodeIdentityChanges, "container %s: %s", c, a.warning))
 		}
 	}
-	for _, w := range append(abridge(blocked, "cannot be moved live"), abridge(unchecked, "were not checked for blockers")...) {
+	for _, w := range slices.Concat(diag.Abridge(blocked, "cannot be moved live"), diag.Abridge(unchecked, "were not checked for blockers"),
+		diag.Abridge(warned, "have files open for writing whose numbers change")) {
 		out.Warn(w.Diagnostic.Code, w.Diagnostic.Object, w.Text)
 	}
-}
-
-// abridge replaces the end of a long list of containers by a count.
-func abridge(lines []diag.Message, what string) []diag.Message {
-	const most = 20
-	if len(lines) <= most+1 {
-		return lines
-	}
-	return append(lines[:most], diag.Say(lines[0].Diagnostic.Code, "%d more containers %s", len(lines)-most, what))
 }
 
 // Screened calls plan until it moves no container that has blockers. plan may return nil.
@@ -136,9 +132,9 @@ func (ctl *Controller) ask(ctx context.Context, st *store.State, s *Screening, q
 			c, _ := st.Containers().Get(q.ctid)
 			c.CTID = q.ctid // the plan may be older than st
 			var a answer
-			switch found, err := ctl.Blockers(ctx, n, c); {
+			switch found, warning, err := ctl.Blockers(ctx, n, c); {
 			case err == nil:
-				a = answer{blockers: found.Error(), at: time.Now()}
+				a = answer{blockers: found.Error(), warning: warning, at: time.Now()}
 			case ctx.Err() != nil:
 				a.failure = "node " + q.node + " did not answer in time"
 			case status.Code(err) == codes.Unimplemented:

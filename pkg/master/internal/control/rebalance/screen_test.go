@@ -19,11 +19,12 @@ import (
 
 // screened plans to move the first two movable containers of so many on one node. Each check takes the given time.
 func screened(containers int, takes time.Duration, check func(ctid string) (cluster.Blockers, error)) (moved []string, warnings string) {
-	ctl := Controller{Blockers: func(ctx context.Context, _ cluster.Node, c cluster.Container) (cluster.Blockers, error) {
+	ctl := Controller{Blockers: func(ctx context.Context, _ cluster.Node, c cluster.Container) (cluster.Blockers, string, error) {
 		if err := wait.Sleep(ctx, takes); err != nil {
-			return nil, err
+			return nil, "", err
 		}
-		return check(c.CTID)
+		found, err := check(c.CTID)
+		return found, "", err
 	}}
 	var v balance.View
 	for i := range containers {

@@ -13,6 +13,8 @@ type opened struct {
 	carry.File
 	st   unix.Statx_t
 	kept carry.Kept
+	// onVolume: it is on a volume or a bind mount, and not in a tmpfs or a file system of the kernel.
+	onVolume bool
 }
 
 func (o opened) isDir() bool { return o.st.Mode&unix.S_IFMT == unix.S_IFDIR }
@@ -39,7 +41,7 @@ func changing(g *carry.Guest) ([]opened, error) {
 			if o.st.Nlink == 0 || !o.isDir() && o.st.Mode&unix.S_IFMT != unix.S_IFREG {
 				return nil
 			}
-			if o.kept = keptOf(g, f.Link, deviceOf(&o.st)); o.kept != (carry.Kept{Inodes: true, Device: true, Order: true}) {
+			if o.kept, o.onVolume = keptOf(g, f.Link, deviceOf(&o.st)); o.kept != (carry.Kept{Inodes: true, Device: true, Order: true}) {
 				all = append(all, o)
 			}
 			return nil
@@ -50,7 +52,7 @@ func changing(g *carry.Guest) ([]opened, error) {
 
 // keptOf finds the volume of a file by its device. Directories of one host share that, so among those the longest mount point above the
 // path counts; if there is none, the guest has mounted it elsewhere, and only what all of them keep.
-func keptOf(g *carry.Guest, path string, device uint64) (kept carry.Kept) {
+func keptOf(g *carry.Guest, path string, device uint64) (kept carry.Kept, found bool) {
 	type key struct{}
 	mounts, _ := carry.Keep(g, key{}, func() (map[uint64][]string, error) {
 		byDevice := map[uint64][]string{}
@@ -72,7 +74,7 @@ func keptOf(g *carry.Guest, path string, device uint64) (kept carry.Kept) {
 		}
 	}
 	if above != "" {
-		return g.Kept[above]
+		return g.Kept[above], true
 	}
-	return kept
+	return kept, len(mounts[device]) > 0
 }

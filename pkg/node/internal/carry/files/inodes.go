@@ -15,6 +15,7 @@ import (
 )
 
 // Inodes is the unit that waits for, and then refuses, programs which are known to break when their files get new inode or device numbers.
+// It warns of all others that write.
 type Inodes struct{}
 
 // Name implements [carry.Unit].
@@ -33,11 +34,8 @@ func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		if f.kept.Inodes && f.kept.Device {
 			continue
 		}
-		change, remedy := "inode numbers change", "use `--layout image`"
-		if f.kept.Inodes {
-			change, remedy = "device number changes", "use an image whose loop device is free on both hosts"
-		}
-		remedy += ", " + carry.RestartRemedy + ", or accept that with `set --allow-inode-change yes`"
+		change, remedy := renumbering(!f.kept.Inodes)
+		remedy += ", " + acceptRemedy
 		var b cluster.Blocker
 		switch name := proc.Field(f.Process.Status, "Name"); {
 		case !f.kept.Inodes && isDatabase(f):
@@ -45,6 +43,8 @@ func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		case strings.HasPrefix(name, "smbd") && !isSambasOwn(f):
 			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has %q open for a client, and Samba loses its locks and share modes when the volume's %s", f.Link, change),
 				"have the client close it, "+remedy)
+		case isMailIndex(f):
+			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has the index %q open, which Dovecot takes for corrupt when the volume's %s", f.Link, change), remedy)
 		case f.isDir() && slices.Contains(walkers, name) && flagsOf(f)&unix.O_CLOEXEC != 0: // else it has inherited the descriptor
 			b = f.Process.Blocker(BlockerDirectory, "is walking a directory tree, and loses its position when the volume's "+change, "try again when it has ended, "+remedy)
 		default:
@@ -56,6 +56,16 @@ func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	return found, err
 }
+
+// renumbering says which numbers change, and what would keep them.
+func renumbering(inodes bool) (change, remedy string) {
+	if inodes {
+		return "inode numbers change", "use `--layout image`"
+	}
+	return "device number changes", "use an image whose loop device is free on both hosts"
+}
+
+const acceptRemedy = carry.RestartRemedy + ", or accept that with `set --allow-inode-change yes`"
 
 // flagsOf returns the flags of a descriptor; 0 if it was closed meanwhile.
 func flagsOf(f opened) int {
@@ -79,6 +89,12 @@ func isDatabase(f opened) bool {
 		return err
 	})
 	return string(head[:]) == magic
+}
+
+// isMailIndex finds the transaction logs of Dovecot's indexes. With other numbers the file of that name counts as a successor, which has the wrong sequence number.
+func isMailIndex(f opened) bool {
+	name := path.Base(f.Link)
+	return strings.HasPrefix(name, "dovecot.") && strings.HasSuffix(name, ".index.log") && flagsOf(f)&unix.O_ACCMODE == unix.O_RDWR
 }
 
 // isSambasOwn tells smbd's databases, logs and lock files from the files of its shares.
