@@ -79,14 +79,14 @@ RUNNER := bin/tools/runner
 $(RUNNER): FORCE
 	@CGO_ENABLED=0 go build -o $@ ./e2e/internal/runner
 
-# make test-real GOTEST_ARGS='-run Migrate', make test-corpus SERVICES=mariadb,jvm RELEASE=debian-13, make test-programs SEEDS=100 FIRST=501
+# make test-real GOTEST_ARGS='-run Migrate', make test-corpus-common SERVICES=mariadb,jvm RELEASE=debian-13, make test-programs SEEDS=100 FIRST=501
 option = $(if $(filter command,$(origin $2)),$1 $($2))
 ARGS = -- $(GOTEST_ARGS) $(call option,-services,SERVICES) $(call option,-release,RELEASE) $(call option,-seeds,SEEDS) $(call option,-first,FIRST)
 
 test: $(RUNNER) ## the tests that every change must pass, with real containers and CRIU (root)
 	@$(RUNNER) run test $(ARGS)
 
-test-%: $(RUNNER) ## one suite, or a group: unit (needs no root), race, long, vm
+test-%: $(RUNNER) ## one suite, or a group: unit (needs no root), race, long, corpus, outside, vm
 	@$(RUNNER) run $* $(ARGS)
 
 test-all: $(RUNNER) ## every suite that has not passed on this code; it can be stopped, and goes on where it was (root)

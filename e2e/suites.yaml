@@ -521,14 +521,70 @@ suites:
     guards: [internal/frontend/importer, internal/frontend/foreign, internal/frontend/openvz, cmd/vzctl-cluster/internal/origin, docs/switching.md, scripts/incus.sh]
 
   # Many cases.
-  - name: corpus
-    minutes: 8
+  - name: corpus-common
+    groups: [corpus]
+    minutes: 10
     load: alone
     packages: [./e2e/guests]
     again: true
     tests: [TestCorpus]
-    args: [-services, all]
+    args: [-services, common]
     needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: corpus-network
+    groups: [corpus]
+    minutes: 10
+    load: alone
+    packages: [./e2e/guests]
+    again: true
+    tests: [TestCorpus]
+    args: [-services, network]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: corpus-applications
+    groups: [corpus]
+    minutes: 10
+    load: alone
+    packages: [./e2e/guests]
+    again: true
+    tests: [TestCorpus]
+    args: [-services, applications]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: corpus-dovecot
+    groups: [corpus]
+    minutes: 2
+    load: computes
+    packages: [./e2e/guests]
+    tests: [TestDovecot]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [pkg/node/internal/carry/files, pkg/node/internal/storage]
+  - name: outside-python
+    groups: [outside]
+    minutes: 20
+    load: alone
+    packages: [./e2e/outside]
+    tests: [TestCPython]
+    args: [-moves, "100"]
+    needs: [lab, debian-13-outside]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: outside-stress
+    groups: [outside]
+    minutes: 20
+    load: alone
+    packages: [./e2e/outside]
+    tests: [TestStressNG]
+    args: [-moves, "100"]
+    needs: [lab, debian-13-outside]
+    guards: [pkg/node/internal/carry, third_party/criu/patches]
+  - name: outside-postgres
+    groups: [outside]
+    minutes: 20
+    load: alone
+    packages: [./e2e/outside]
+    tests: [TestPostgreSQL]
+    args: [-moves, "100"]
+    needs: [lab, debian-13-outside]
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: churn
     minutes: 28

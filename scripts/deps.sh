@@ -46,6 +46,7 @@ debian-12-systemd          | $bootstrap | template-systemd.sh debian-12-systemd
 debian-13-systemd          | $bootstrap | template-systemd.sh debian-13-systemd
 debian-12-systemd-postgres | $bootstrap | template-systemd.sh debian-12-systemd-postgres
 debian-12-systemd-nesting  | $bootstrap | template-systemd.sh debian-12-systemd-nesting
+debian-13-outside          | $bootstrap $compiler bzip2 | template-outside.sh
 vm-debian-12               | $bootstrap $qemu | vm-images.sh debian-12
 vm-debian-13               | $bootstrap $qemu | vm-images.sh debian-13
 storage-servers            | $bootstrap | storage-servers.sh

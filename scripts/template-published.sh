@@ -19,7 +19,7 @@ build() {
 	TMPDIR=$work quiet "$VZ_CACHE/log/template-$name.log" \
 		mmdebstrap --mode=root --variant=minbase --format=directory --aptopt='APT::Sandbox::User "root"' \
 		--aptopt="Acquire::Check-Valid-Until \"$expiry\"" --include="$packages",iproute2,procps,busybox \
-		--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
+		--dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/man/*/*' --dpkgopt='path-exclude=/usr/share/locale/*' \
 		--dpkgopt='path-exclude=/usr/share/doc/*' --dpkgopt='path-include=/usr/share/doc/*/copyright' \
 		"$suite" "$root" "deb $uri $suite main"
 	rm -f "$root/etc/apt/sources.list"

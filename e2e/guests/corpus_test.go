@@ -11,43 +11,77 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 var (
-	chosen   = flag.String("services", "redis,nginx", "services to migrate under load, or all")
+	chosen   = flag.String("services", "redis,nginx", "services to migrate under load, or their group")
 	release  = flag.String("release", "debian-12", "to take them from")
 	prebuilt = flag.String("template", "", "a tar that has the services, in place of template build")
 	churn    = flag.Int("churn", 2, "per cent of the 500 moves under constant forking and the 100 moves under wrk")
 )
 
-// build makes a template with the services, and from it a server and a client in which none of them runs.
-func build(t *testing.T, all []service) (server, client *guest) {
-	packages, disable := "curl,wrk", ""
+func packagesOf(all []service) string {
+	packages := []string{"curl", "wrk"}
 	for _, s := range all {
-		packages = strings.TrimSuffix(packages+","+s.packages, ",")
+		packages = append(packages, strings.FieldsFunc(s.packages, func(r rune) bool { return r == ',' })...)
 	}
-	for _, s := range services {
-		disable += "rm -f /etc/systemd/system/multi-user.target.wants/" + s.unit + ".service\n"
+	return strings.Join(packages, ",")
+}
+
+// template has the group's services. It is cached.
+func (g group) template() template {
+	return template{"corpus-" + g.name, g.suite, systemdPackages + "," + packagesOf(g.services)}
+}
+
+// choose returns the services of -services, and a template that has them.
+func choose(t *testing.T) (all []service, template string) {
+	names := strings.Split(*chosen, ",")
+	for _, g := range groups {
+		if g.name == *chosen {
+			return g.services, g.template().use(t)
+		}
+		all = append(all, slices.DeleteFunc(slices.Clone(g.services), func(s service) bool { return !slices.Contains(names, s.name) })...)
 	}
-	if *prebuilt != "" {
+	switch {
+	case len(all) < len(names):
+		t.Fatalf("-services %s is no group, and names an unknown service", *chosen)
+	case *prebuilt != "":
 		must(t, "template", "import", "corpus", *prebuilt)
-	} else {
-		must(t, "template", "build", *release, "--name", "corpus", "--include", packages)
+	default:
+		must(t, "template", "build", *release, "--name", "corpus", "--include", packagesOf(all))
 	}
-	// The boot pauses before the services: two want port 80, and BIND would look for the root servers.
-	args := []string{"--ram", "2G", "--cpus", "2", "--diskspace", "4G", "--init", "/sbin/init --unit=basic.target"}
+	return all, "corpus"
+}
+
+// createIdle starts a guest in which none of the template's services runs.
+func createIdle(t *testing.T, template, node string, args ...string) *guest {
+	// The boot pauses before the services: several want the same port, or would look for servers on the Internet.
+	g := create(t, template, node, append([]string{"--ram", "3G", "--cpus", "2", "--diskspace", "4G", "--init", "/sbin/init --unit=basic.target"}, args...)...)
+	g.until(t, "systemctl is-system-running --wait | grep -E 'running|degraded'")
+	g.sh(t, `find /etc/systemd/system/multi-user.target.wants -type l ! -name cron.service -delete; systemctl stop '*.path' timers.target; systemctl stop '*.timer'
+		systemctl daemon-reload; systemctl start multi-user.target ssh; systemctl stop ssh`)
+	return g
+}
+
+// build makes a server on an image, and its client.
+func build(t *testing.T, template string, all []service) (server, client *guest) {
+	var args []string
 	for _, s := range all {
-		if arg := createArgs[s.name]; arg != "" && !slices.Contains(args, arg) {
+		if arg := createArgs[s.name]; arg != "" {
 			args = append(args, arg)
 		}
 	}
-	server, client = create(t, "corpus", "n1", args...), create(t, "corpus", "n3", args...)
-	for _, g := range []*guest{server, client} {
-		g.booted(t)
-		g.sh(t, disable+"systemctl daemon-reload; systemctl start multi-user.target ssh; systemctl stop ssh")
+	client = createIdle(t, template, "n3", args...)
+	if slices.ContainsFunc(all, func(s service) bool { return s.name == "dovecot" }) {
+		mail := t.TempDir()
+		harness.Check(t, os.Chmod(mail, 0o777))
+		args = append(args, "--bind="+mail+":/mail,shared")
 	}
+	server = createIdle(t, template, "n1", append(args, "--layout=image")...)
 	for _, file := range []string{"/etc/machine-id", "/etc/ssh/ssh_host_ed25519_key.pub"} {
-		if server.sh(t, "cat "+file) == client.sh(t, "cat "+file) {
+		if template == "corpus" && *prebuilt == "" && server.sh(t, "cat "+file) == client.sh(t, "cat "+file) {
 			t.Errorf("two containers have the same %s", file)
 		}
 	}
@@ -77,14 +111,17 @@ func (g *guest) load(t *testing.T, ip string, s service) {
 	dir := "/run/load/" + s.name
 	must(t, "exec", g.name, "--", "sh", "-c", `mkdir -p $0; printf 'IP=%s\n%s\n' "$1" "$2" >$0/request`, dir, ip, s.request)
 	g.sh(t, "IP="+ip+"\n"+clientSetup[s.name])
-	g.sh(t, "cd "+dir+"; for i in $(seq 30); do bash -e request && break; sleep 1; done") // it may still be starting
+	const first = "for i in $(seq 30); do bash -e request >last 2>&1 && exit; test $SECONDS -lt 90 || break; sleep 1; done; cat last >&2; false" // it may still be starting
+	if _, err := c.Must(t.Context(), "exec", g.name, "--", "bash", "-c", "cd "+dir+"; "+first); err != nil {
+		t.Errorf("%s does not answer before any move: %v", s.name, err)
+	}
 	// A migration waits only 5 s for an ssh login to end. Beside the other loads the client would take longer to compute its keys.
 	nice := "10"
 	if s.name == "openssh" {
 		nice = "0"
 	}
 	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run --nice "+nice+" -u load-"+s.name+` --same-dir sh -c \
-		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; done'`)
+		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; sleep 0.05; done'`)
 }
 
 // progress waits until every load has begun and ended another request.
@@ -95,23 +132,24 @@ func (g *guest) progress(t *testing.T) {
 
 // All chosen services run in one guest, and move together.
 func TestCorpus(t *testing.T) {
-	names := strings.Split(*chosen, ",")
-	all := slices.DeleteFunc(slices.Clone(services), func(s service) bool { return *chosen != "all" && !slices.Contains(names, s.name) })
-	if len(all) < len(names) {
-		t.Fatalf("-services %s names one that services_test.go does not have", *chosen)
-	}
-	server, client := build(t, all)
+	all, template := choose(t)
+	server, client := build(t, template, all)
 	invocation := func(s service) string { return server.sh(t, "systemctl show -P InvocationID "+s.unit) }
 	started := map[string]string{}
 	for _, s := range all {
 		if s.name == "go" {
 			server.installServer(t)
 		}
-		server.sh(t, s.setup+"\nsystemctl start "+s.unit)
+		if _, err := c.Must(t.Context(), "exec", server.name, "--", "sh", "-ec", s.setup+"\nsystemctl start "+s.unit); err != nil {
+			t.Errorf("%s does not start: %v\n%s", s.name, err, server.sh(t, "journalctl -n 10 -u "+s.unit))
+		}
 		started[s.name] = invocation(s)
 	}
 	for _, s := range all {
 		client.load(t, server.ip, s)
+	}
+	if t.Failed() {
+		t.FailNow()
 	}
 	for range 4 {
 		t.Log("downtime", server.migrate(t))
@@ -129,7 +167,7 @@ func TestCorpus(t *testing.T) {
 	}
 	fmt.Print(table)
 	client.sh(t, "systemctl stop 'load-*'")
-	if slices.Contains(names, "nginx") {
+	if started["nginx"] != "" {
 		t.Run("wrk", func(t *testing.T) { underWrk(t, server, client) })
 	}
 }

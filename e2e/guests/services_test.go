@@ -11,7 +11,15 @@ func get(port string) string {
 	return `curl -fsS --fail-early -m 60 -H 'Connection: close' "http://$IP:` + port + `/?[1-20]"`
 }
 
-var services = []service{
+// A group of services shares a guest.
+type group struct {
+	name, suite string
+	services    []service
+}
+
+var groups = []group{{"common", "bookworm", commonServices}, {"network", "trixie", networkServices}, {"applications", "trixie", applications}}
+
+var commonServices = []service{
 	{
 		// The save takes hours, so every move finds the child with the memory that it shares.
 		"redis", "redis-server", "redis-server",
@@ -24,6 +32,12 @@ var services = []service{
 		`cd /etc/postgresql/*/main; echo "listen_addresses = '*'" >>postgresql.conf; echo 'host all all samenet trust' >>pg_hba.conf
 		systemctl start postgresql; runuser -u postgres -- pgbench -iq`,
 		`pgbench -h $IP -U postgres -nC -t 10 postgres`,
+	},
+	{
+		"pgbouncer", "pgbouncer,postgresql", "pgbouncer",
+		`cd /etc/pgbouncer; echo '"postgres" ""' >userlist.txt
+		sed -i 's/^listen_addr.*/listen_addr = */; s/^auth_type.*/auth_type = trust/; s/^\[databases\]/&\npostgres = host=\/run\/postgresql/' pgbouncer.ini`,
+		`psql -h $IP -p 6432 -U postgres -Atc 'select pg_sleep(0.5), 6 * 7' | grep 42`,
 	},
 	{
 		"mariadb", "mariadb-server", "mariadb",
@@ -103,12 +117,13 @@ func vpn(role, settings string) string {
 }
 
 // createArgs has what a service needs of both containers.
-var createArgs = map[string]string{"samba": "--layout=image", "sqlite": "--layout=image", "openvpn": "--device=tun"}
+var createArgs = map[string]string{"openvpn": "--device=tun"}
 
 // clientSetup runs in the client before a service's first request.
 var clientSetup = map[string]string{
 	// Whatever -t says, smbclient gives connect() 5 s, and all services together can pause for longer. The relay connects once, and waits
 	// as the other clients do.
 	"samba":   "systemd-run -u samba-relay socat TCP-LISTEN:445,bind=127.0.0.1,fork TCP:$IP:445,connect-timeout=60",
+	"krb5-kdc": realm("$IP"),
 	"openvpn": vpn("client", `ifconfig 172.30.0.2 172.30.0.1\nremote $IP`) + "\nip addr add 172.31.0.2 dev lo; systemctl start openvpn-client@vpn",
 }
