@@ -62,3 +62,11 @@ func TestTimersExpireInTheFreeze(t *testing.T) {
 		})
 	}
 }
+
+func TestFiredEntryOfAnIdleListener(t *testing.T) {
+	g := newGuest(t)
+	g.start("one_shot_listener")
+	g.migrate()
+	g.migrate()
+	g.finish("one_shot_listener")
+}

@@ -66,12 +66,12 @@ func TestDovecot(t *testing.T) {
 		fails(t, []string{"migrate", server.name, "--to", "n2"}, "Dovecot takes for corrupt when the volume's device number changes")
 		kept("a refusal")
 
+		must(t, "set", server.name, "--allow-inode-change", "yes")
 		must(t, "suspend", server.name)
 		must(t, "migrate", server.name, "--to", "n2")
 		must(t, "resume", server.name)
 		kept("a move of the saved memory")
 
-		must(t, "set", server.name, "--allow-inode-change", "yes")
 		client.until(t, ": >/pause; test -e /paused")
 		for _, server.destination = range []string{"n3", "n1"} {
 			server.migrate(t)

@@ -22,7 +22,8 @@ assert int(sessions[1].response('EXISTS')[1][-1]) == before + 15"`,
 	},
 	{
 		"rsyslog", "rsyslog,socat", "rsyslog",
-		`echo 'module(load="imtcp") input(type="imtcp" port="514") local3.* /var/log/remote' >/etc/rsyslog.d/test.conf; touch /var/log/remote` + publish("9002", "tail /var/log/remote"),
+		`printf '%s\n' 'module(load="imtcp")' 'input(type="imtcp" port="514")' 'local3.* /var/log/remote' >/etc/rsyslog.d/test.conf; systemctl try-restart rsyslog` +
+			publish("9002", "tail /var/log/remote"),
 		`mark=$(date +%s%N); logger -T -n $IP -P 514 -p local3.info $mark
 		` + eventually(`socat -t 60 - TCP:$IP:9002 </dev/null | grep $mark`),
 	},

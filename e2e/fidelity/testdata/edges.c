@@ -2,6 +2,7 @@
 #include "case.h"
 #include <linux/filter.h>
 #include <linux/if_packet.h>
+#include <sys/epoll.h>
 #include <sys/resource.h>
 
 static int window_is_behind_last_update(int fd)
@@ -73,4 +74,21 @@ FIXTURE(high_descriptor)
 	put(pair[1], "high");
 	migration();
 	CHECK(got(number, "high"));
+}
+
+/* As in Erlang between two accepts: the entry has fired, and its socket is ready for nothing. */
+FIXTURE(one_shot_listener)
+{
+	struct epoll_event once = { EPOLLIN | EPOLLONESHOT }, seen;
+	int set = SYS(epoll_create1(0)), listener = bound(SOCK_STREAM, "127.0.0.1", 0);
+
+	SYS(epoll_ctl(set, EPOLL_CTL_ADD, listener, &once));
+	connected(SOCK_STREAM, "127.0.0.1", port_of(listener));
+	CHECK(epoll_wait(set, &seen, 1, 10000) == 1);
+	accepted(listener);
+	migration();
+	connected(SOCK_STREAM, "127.0.0.1", port_of(listener));
+	CHECK(events(listener) == POLLIN && epoll_wait(set, &seen, 1, 0) == 0);
+	SYS(epoll_ctl(set, EPOLL_CTL_MOD, listener, &once));
+	CHECK(epoll_wait(set, &seen, 1, 0) == 1);
 }

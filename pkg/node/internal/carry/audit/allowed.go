@@ -43,6 +43,8 @@ var allowances = []allowance{
 	{fields: "timers/ClockID", only: namesItsThread, when: "a thread's CPU clock is named by the thread's id", reason: "The main thread creates all timers again."},
 	{fields: "ioctl/SIOCOUTQ ioctl/FIONREAD poll", only: ownConnection, when: "of a TCP connection within the container",
 		reason: "The kernel goes on delivering what was sent."},
+	{fields: "fdinfo/tfd/tfd:*", only: firedAndIdle, when: "of a fired one-shot entry whose file is ready for nothing",
+		reason: "**It [may report a hang-up](descriptors.md#epoll-and-inotify)**: only an event turns an entry off."},
 	{fields: "fdinfo/pos", only: tunDevice, when: "of a tun device", reason: "It is the size of the last packet read, and nothing uses it."},
 	{fields: "ioctl/SIOCOUTQ", only: unixStreamSending, when: "of a unix socket with unread data",
 		reason: "It counts the kernel's buffers, which are cut anew. The peer's unread bytes are compared."},

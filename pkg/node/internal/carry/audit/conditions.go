@@ -169,3 +169,15 @@ func ownConnection(d difference) bool {
 func unixStreamSending(d difference) bool {
 	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_UNIX) && d.was != "0" && d.is != "0"
 }
+
+// firedAndIdle accepts a one-shot entry that had fired, and could not be made to fire again. The field ends with the subject of its file.
+func firedAndIdle(d difference) bool {
+	var was, is uint32
+	var before, after string
+	_, _ = fmt.Sscanf(d.was, "events:%x %s", &was, &before)
+	_, _ = fmt.Sscanf(d.is, "events:%x %s", &is, &after)
+	_, file, _ := strings.Cut(d.field, " ")
+	ready := d.subjects[file]["poll"]
+	return was&unix.EPOLLONESHOT != 0 && uint16(was) == 0 && is == was|unix.EPOLLERR|unix.EPOLLHUP && before == after && !strings.Contains(d.was, ",") &&
+		(ready == "" || ready == "0")
+}
