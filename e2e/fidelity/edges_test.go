@@ -70,3 +70,10 @@ func TestFiredEntryOfAnIdleListener(t *testing.T) {
 	g.migrate()
 	g.finish("one_shot_listener")
 }
+
+func TestSocketTypeAndGroup(t *testing.T) {
+	g := newGuest(t)
+	g.start("socket_type_and_group")
+	g.migrate()
+	g.finish("socket_type_and_group")
+}

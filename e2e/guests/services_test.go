@@ -123,7 +123,7 @@ var createArgs = map[string]string{"openvpn": "--device=tun"}
 var clientSetup = map[string]string{
 	// Whatever -t says, smbclient gives connect() 5 s, and all services together can pause for longer. The relay connects once, and waits
 	// as the other clients do.
-	"samba":   "systemd-run -u samba-relay socat TCP-LISTEN:445,bind=127.0.0.1,fork TCP:$IP:445,connect-timeout=60",
+	"samba":    "systemd-run -u samba-relay socat TCP-LISTEN:445,bind=127.0.0.1,fork TCP:$IP:445,connect-timeout=60",
 	"krb5-kdc": realm("$IP"),
-	"openvpn": vpn("client", `ifconfig 172.30.0.2 172.30.0.1\nremote $IP`) + "\nip addr add 172.31.0.2 dev lo; systemctl start openvpn-client@vpn",
+	"openvpn":  vpn("client", `ifconfig 172.30.0.2 172.30.0.1\nremote $IP`) + "\nip addr add 172.31.0.2 dev lo; systemctl start openvpn-client@vpn",
 }

@@ -13,7 +13,7 @@ func TestCPython(t *testing.T) {
 		parts: strings.Fields(`os posix fileio io tempfile shutil glob mmap fcntl ioctl resource time
 			select selectors poll epoll socket ssl asyncio.test_events asyncio.test_unix_events asyncio.test_sendfile
 			signal threadsignals thread threading fork1 wait3 wait4 subprocess pty tty termios multiprocessing_fork.test_processes`),
-		cpus:   "1",
+		cpus: "1",
 		// Without any move, the first of these never ends, and the second breaks the report.
 		script: `python3 -m test --timeout 300 --randseed 1 --ignore test_print_exception_gh_102056 --ignore '*UDPLITE*' --tempdir $PWD/tmp --junit-xml $PWD/results.xml test_$1`,
 		results: func(t *testing.T, g guest, dir string) map[string]string {
@@ -49,8 +49,11 @@ func TestStressNG(t *testing.T) {
 		parts: strings.Fields(`sock sockpair sockfd udp epoll poll pipe fifo splice sendfile eventfd signalfd timerfd timer itimer
 			vm mmap mremap mprotect malloc memfd shm shm-sysv msg sem sem-sysv futex mutex pthread fork vfork wait zombie kill signal sigq
 			hdd seek fallocate copy-file dentry dir rename link symlink xattr flock lockf fcntl dup open pty cpu matrix vecmath`),
-		cpus:   "0.25",
-		script: `stress-ng --verify --timeout 5 --vm-bytes 64M --mmap-bytes 32M --mremap-bytes 32M --malloc-max 1024 --memfd-bytes 32M --hdd-bytes 32M --fallocate-bytes 32M --copy-file-bytes 128M --$1 1`,
+		cpus: "0.25",
+		// One run lasts through all moves. What a stressor sets up between a move's last check and its freeze cannot be refused before that.
+		script: `stress-ng --verify --timeout 0 --vm-bytes 64M --mmap-bytes 32M --mremap-bytes 32M --malloc-max 1024 --memfd-bytes 32M --hdd-bytes 32M \
+			--fallocate-bytes 32M --copy-file-bytes 128M --$1 1 &
+			sleep 3; until test -e /stop; do sleep 0.2; done; kill -ALRM $!; wait $!`,
 		results: func(t *testing.T, g guest, dir string) map[string]string {
 			log := g.sh(t, "head -n 40 "+dir+"/log")
 			if !strings.Contains(log, " passed: 1:") || strings.Contains(log, " fail: ") {

@@ -92,3 +92,17 @@ FIXTURE(one_shot_listener)
 	SYS(epoll_ctl(set, EPOLL_CTL_MOD, listener, &once));
 	CHECK(epoll_wait(set, &seen, 1, 0) == 1);
 }
+
+/* As in Squid, which opens sockets as root with its own group, and in programs that ask for a netlink socket of datagrams. */
+FIXTURE(socket_type_and_group)
+{
+	struct stat st;
+	int netlink = SYS(socket(AF_NETLINK, SOCK_DGRAM, 0)), listener;
+
+	SYS(bind(netlink, &(struct sockaddr){ AF_NETLINK }, sizeof(struct sockaddr)));
+	SYS(setegid(13));
+	listener = bound(SOCK_STREAM, "127.0.0.1", 0);
+	migration();
+	CHECK(get_option(netlink, SOL_SOCKET, SO_TYPE) == SOCK_DGRAM);
+	CHECK(!fstat(listener, &st) && st.st_uid == 0 && st.st_gid == 13);
+}

@@ -26,7 +26,7 @@ func (u *Owners) Save(g *carry.Guest) error {
 	seen := map[string]bool{}
 	sockets, err := g.Sockets()
 	for _, s := range sockets {
-		seen[s.Link] = s.IP() // their owners travel with their options
+		seen[s.Link] = s.IP() && (s.UID != g.IDBase() || s.GID == g.IDBase()) // their owners travel with their options, unless only the group is another
 	}
 	return errors.Join(err, g.EachFile("", func(f carry.File) error {
 		pipe := strings.HasPrefix(f.Link, "pipe:")
