@@ -22,7 +22,7 @@ type mailUser struct{ *guest }
 
 func startMail(t *testing.T, layout string) (server *guest, client mailUser) {
 	template := groups[1].template().use(t)
-	server, client = createIdle(t, template, "n1", "--layout", layout), mailUser{create(t, template, "n3", "--init", "/bin/sleep infinity")}
+	server, client = createIdle(t, template, "n1", "--layout="+layout), mailUser{create(t, template, "n3", "--init", "/bin/sleep infinity")}
 	server.sh(t, dovecotSetup+"\nsystemctl start dovecot")
 	must(t, "exec", client.name, "--", "sh", "-c", `: >/mail.log; setsid sh -c 'python3 -c "$0" $1; echo ended' "$0" $1 </dev/null >>/mail.log 2>&1 &`, mailClient, server.ip)
 	client.unharmed(t)

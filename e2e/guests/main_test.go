@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -43,6 +44,9 @@ func createWith(t *testing.T, template, node, address string, args ...string) *g
 	t.Helper()
 	guests++
 	g := &guest{fmt.Sprint("guest", guests), strings.TrimSuffix(address, "/16"), node, "n2"}
+	if slices.Contains(args, "--layout=image") { // its loop device follows from its CTID, and other labs share the kernel
+		g.name = fmt.Sprint(10000 + os.Getpid()%4000*100 + guests)
+	}
 	t.Cleanup(func() {
 		for _, args := range [][]string{{"stop", g.name, "--fast"}, {"destroy", g.name, "--yes"}} {
 			if _, err := c.Must(context.Background(), args...); err != nil {

@@ -84,7 +84,7 @@ type mover struct {
 }
 
 var (
-	refusalText = regexp.MustCompile(`cannot be moved live: (.*?): |(the estimated downtime is .*?);`)
+	refusalText = regexp.MustCompile(`(?:cannot be moved live|arm \d+): (.*?): |(the estimated downtime is .*?);`)
 	numbers     = regexp.MustCompile(`\d+`)
 )
 

@@ -72,12 +72,12 @@ func TestPostgreSQL(t *testing.T) {
 		parts: []string{"parallel_schedule"},
 		cpus:  "1",
 		script: `echo jit = off >settings; /usr/lib/postgresql/17/lib/pgxs/src/test/regress/pg_regress --bindir /usr/lib/postgresql/17/bin \
-			--inputdir /opt/regress --expecteddir /opt/regress --dlpath /opt/regress --temp-instance instance --temp-config settings --schedule /opt/regress/$1`,
+			--inputdir /opt/regress --expecteddir /opt/regress --dlpath /opt/regress --outputdir out --temp-instance instance --temp-config settings --schedule /opt/regress/$1`,
 		results: func(t *testing.T, g guest, dir string) map[string]string {
 			results := map[string]string{}
 			for _, found := range regressLine.FindAllStringSubmatch(g.sh(t, "cat "+dir+"/log"), -1) {
 				if results[found[2]] = passed; found[1] != "ok" {
-					results[found[2]] = "failed\n" + g.sh(t, `diff /opt/regress/expected/$1.out `+dir+`/results/$1.out | head -n 20`, found[2])
+					results[found[2]] = "failed\n" + g.sh(t, `diff /opt/regress/expected/$1.out `+dir+`/out/results/$1.out | head -n 20`, found[2])
 				}
 			}
 			return results
