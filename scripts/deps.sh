@@ -28,7 +28,7 @@ checks                     | $compiler $protoc $node shellcheck jq=jq | promtool
 runtime                    | iproute2 nftables rsync procps util-linux tar xz-utils ca-certificates kmod e2fsprogs lxcfs |
 criu                       | $criu | criu.sh
 criu-stock                 | $criu | criu.sh stock
-test-tools                 | $bootstrap $archives iptables ipset btrfs-progs xfsprogs busybox-static redis-tools openssh-client dropbear-bin runc libsqlite3-dev kmod curl=curl jq=jq | bridge-filter.sh
+test-tools                 | $bootstrap $archives iptables ipset ethtool btrfs-progs xfsprogs busybox-static redis-tools openssh-client dropbear-bin runc libsqlite3-dev kmod curl=curl jq=jq | bridge-filter.sh
 browser                    | $node chromium=chromium fonts-dejavu-core |
 ansible                    | ansible-core |
 tofu                       | | tofu.sh

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Prints the entries that only a running kernel tells. It runs as the root of new user, network, IPC, UTS and PID namespaces, and needs only BusyBox.
+# Prints the sysctls that a guest can write. It runs as the root of new user, network, IPC, UTS and PID namespaces, and needs only BusyBox.
 cd /proc/sys || exit
 find . -type f | while read -r file; do
 	if true 2>/dev/null >>"$file"; then

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
@@ -31,10 +32,17 @@ func isolated(t *testing.T, cmd *exec.Cmd) string {
 	return string(out)
 }
 
-func TestRunningKernelHasNoOtherSysctls(t *testing.T) {
+func TestRunningKernelHasNoOtherSysctlsOrExtensions(t *testing.T) {
 	listed, asked := entries(t), isolated(t, exec.Command("sh", "-c", read(t, "ask.sh")))
 	if !strings.Contains(asked, "sysctl net/ipv4/ip_forward\n") {
 		t.Fatalf("the kernel told only %q", asked)
+	}
+	files, _ := filepath.Glob("/proc/net/*_tables_[mt]*")
+	for _, file := range files {
+		names, _ := os.ReadFile(file) // only root may
+		for name := range strings.Lines(string(names)) {
+			asked += "firewall xtables/" + name
+		}
 	}
 	for line := range strings.Lines(asked) {
 		area, name, _ := strings.Cut(strings.TrimSpace(line), " ")

@@ -93,7 +93,7 @@ func (g *guest) refuseProbes(group string, probes []census.Probe) {
 		}
 	}
 	if len(found) > 0 {
-		g.refused(found[0].Code)
+		g.refused("cannot be moved live")
 	}
 	g.finish(programs...)
 }

@@ -20,6 +20,9 @@ var stateless = strings.Fields(`prepared wait-to-seize vfork shown-pages shown-m
 var elsewhere = map[string]string{
 	"mappings":        "it edits images only for a stock CRIU",
 	"exit-writes":     "it only refuses",
+	"device-settings": "the census has its probes",
+	"firewall-lists":  "the census has its probes",
+	"kernel-settings": "the census has its probes",
 	"listings":        "the end of a directory has another offset only on unlike file systems",
 	"service-dirs":    "it needs runit: see TestPublished",
 	"tcp-lock":        "it closes a race between two ends of a connection",

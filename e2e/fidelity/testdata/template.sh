@@ -13,14 +13,14 @@ if [[ -n ${PROBES:-} ]]; then
 fi
 gcc -static -pthread -Wall -o "$root/bin/cases" "${sources[@]}"
 
-for tool in ip tc nft ipset xtables-nft-multi xtables-legacy-multi; do
+for tool in ip tc bridge ethtool nft ipset xtables-nft-multi xtables-legacy-multi; do
 	cp "$(command -v "$tool")" "$root/tools/"
 done
-for tool in ip{,6}tables-{nft,legacy}; do
+for tool in ip{,6}tables-{nft,legacy} {arp,eb}tables-nft; do
 	ln -s "xtables-${tool#*-}-multi" "$root/tools/$tool"
 done
 ln -s /tools/nft "$root/bin/nft"
-extensions=(/usr/lib/*/xtables/lib*_{standard,tcp,udp,multiport,conntrack,comment,set,REJECT}.so)
+extensions=(/usr/lib/*/xtables/lib*.so)
 mapfile -t libraries < <(ldd "$root"/tools/* "${extensions[@]}" | grep -oP '/\S+(?= \(0x)' | sort -u)
 cp --parents -L "${extensions[@]}" "${libraries[@]}" "$root"
 tar -cf "$2/cases.tar" -C "$root" .

@@ -62,6 +62,9 @@ func Neighbours(pid int) ([]Neighbour, error) {
 	var out []Neighbour
 	for _, n := range all {
 		const known = netlink.NUD_REACHABLE | netlink.NUD_STALE | netlink.NUD_DELAY | netlink.NUD_PROBE | netlink.NUD_PERMANENT
+		if n.Flags&netlink.NTF_EXT_LEARNED != 0 || n.FlagsExt != 0 || n.State&netlink.NUD_PERMANENT != 0 && n.Flags != 0 {
+			continue // introduce would take away the flags with which it is restored
+		}
 		if device, ok := devices[n.LinkIndex]; ok && n.State&known != 0 && len(n.HardwareAddr) > 0 && len(out) < mostNeighbours {
 			out = append(out, Neighbour{n.IP.String(), n.HardwareAddr.String(), n.State&netlink.NUD_PERMANENT != 0, device})
 		}

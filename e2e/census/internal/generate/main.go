@@ -60,6 +60,12 @@ func list(root string) (numbers, error) {
 	for number, name := range strings.Fields(families) {
 		found[key{"family", "socket/AF_" + name}] = fmt.Sprint(number)
 	}
+	for _, name := range t.headers["linux/netfilter/nf_tables.h"].names {
+		if m := expression.FindStringSubmatch(name); m != nil && !notAnExpression.MatchString(m[1]) {
+			found[key{"firewall", "expression/" + cmp.Or(expressionNames[m[1]], strings.ToLower(m[1]))}] = "-"
+		}
+	}
+	found[key{"firewall", "expression/notrack"}] = "-" // it has no attributes
 	asked, err := os.ReadFile(filepath.Join(root, "asked.txt"))
 	if err != nil {
 		return nil, err

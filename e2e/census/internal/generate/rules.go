@@ -1,5 +1,7 @@
 package main
 
+import "regexp"
+
 // A rule takes names from a header: the constants that match name and not except, or the members of the enum that begins with first.
 // Of names with one number, the first stands for all.
 type rule struct {
@@ -71,6 +73,13 @@ var rules = []rule{
 }
 
 const netlinkOptions = `^NETLINK_((ADD|DROP)_MEMBERSHIP|PKTINFO|BROADCAST_ERROR|NO_ENOBUFS|[RT]X_RING|LIST.*|..._ACK|GET_STRICT_CHK)$`
+
+// An expression of nftables is known by the first of its attributes.
+var (
+	expression      = regexp.MustCompile(`^NFTA_(\w+)_UNSPEC$`)
+	expressionNames = map[string]string{"NG": "numgen", "FLOW": "flow_offload"}
+	notAnExpression = regexp.MustCompile(`^(LIST|HOOK|TABLE|CHAIN|RULE|SET|DATA|VERDICT|EXPR|GEN|OBJ$|FLOWTABLE|DEVICE|TRACE|CT_|TUNNEL_KEY|SECMARK)`)
+)
 
 // plainIoctls are the requests that no _IO macro makes. All that one makes are found without a rule.
 var plainIoctls = map[string]string{

@@ -37,6 +37,7 @@ type Guest struct {
 
 	ctx         context.Context // see Until; nil: no end
 	unsupported []string        // units that the target lacks
+	target      []string        // all that it carries
 	required    cluster.Blockers
 	snapshot    map[any]any
 	kept        map[any]any
@@ -84,6 +85,9 @@ func (g *Guest) Nested(p *Process) *Guest {
 
 // Supported tells whether the target has a unit.
 func (g *Guest) Supported(u Unit) bool { return !slices.Contains(g.unsupported, u.Name()) }
+
+// TargetCarries tells whether the target has named a kind of state beside its units.
+func (g *Guest) TargetCarries(kind string) bool { return slices.Contains(g.target, kind) }
 
 // CRIUHas tells whether a feature of our build of CRIU can be relied on: see [Guest.Features].
 func (g *Guest) CRIUHas(feature string) bool { return slices.Contains(g.Features, feature) }

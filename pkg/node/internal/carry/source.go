@@ -46,6 +46,7 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 	}()
 	defer g.Until(ctx)()
 	s := &Source{turn: make(chan struct{}, 1), guest: g, units: newUnits()}
+	g.target = peer
 	g.Features = slices.DeleteFunc(slices.Clone(g.Features), func(f string) bool { return !slices.Contains(peer, CRIUFeature(f)) })
 	for _, u := range s.units {
 		if slices.Contains(peer, u.Name()) {

@@ -11,6 +11,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/files"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/ipc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/kernelvars"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/lastpid"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mappings"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/mounts"
@@ -44,6 +45,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		tasks.NewExitWrites(func() []string { return b.SharedMountPoints() }),
 		&mappings.Kinds{},
 		&netstate.Tunnels{}, // before the units that configure devices
+		&netstate.Devices{},
 		&netstate.Sysctls{},
 		&netstate.Routing{},
 		&sockets.NonLocal{},
@@ -62,11 +64,13 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&tcp.Failed{},
 		&tcp.Unowned{},
 		&firewall.Unit{},
+		&firewall.Lists{},
 		&tcp.Lock{},
 		&ipc.MessageQueues{},
 		&ipc.SemUndo{},
 		&ipc.SystemV{},
 		&ipc.Nested{},
+		&kernelvars.Unit{},
 		&lastpid.Unit{},
 		&files.Inodes{},
 		&files.Listings{},
@@ -112,6 +116,7 @@ func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.
 // Carries names the kinds of state that this engine restores.
 func (e *Engine) Carries() []string {
 	kinds := append(carry.Names(e.units(nil)), extendedDevices)
+	kinds = append(kinds, kernelvars.Carries()...)
 	for _, f := range criu.Features(e.cfg.CRIU) {
 		if kinds = append(kinds, carry.CRIUFeature(f)); f == criu.FeatureHold {
 			kinds = append(kinds, audit.Name)

@@ -7,7 +7,11 @@ var allowances = []allowance{
 	{fields: "maps map_files mounts mountstats statm smaps_rollup cpuset oom_adj stat/vsize stat/signal stat/blocked stat/sigignore stat/sigcatch " +
 		"status/Cpus_allowed smaps/Size fdinfo/tfd/pos",
 		reason: "Another field, which is compared, says the same."},
-	{fields: "net", reason: "Addresses, routes, rules and firewall tables are compared in every migration, sockets by their descriptors."},
+	{fields: "net", reason: "The network namespace is read once, and sockets by their descriptors."},
+	{fields: "link/* sysctl/* object/*", only: ofOneKernel, when: "one kernel lacks the setting or attribute", reason: "Hosts have different kernels and modules."},
+	{fields: "sysctl/*.neigh.eth*.retrans_time_ms sysctl/*.neigh.eth*.mcast_solicit", reason: "The target asks faster for neighbours until the container runs."},
+	{fields: "presence", only: newLinkLocal, when: "of a link-local address that is added", reason: "**A device gets its automatic address again** when it comes up."},
+	{fields: "recent/*", only: expiring, when: "an address that is added, or whose hits count for less than a minute", reason: "Time passes, and packets arrive."},
 	{fields: "stack wchan stat/wchan stat/kstkesp stat/kstkeip status/TracerPid", reason: "They tell where and by whom the thread is held."},
 	{fields: "stat/exit_code", only: func(d difference) bool { return !zombie(d) }, when: "not of a zombie", reason: "It tells the tracer why the thread has stopped."},
 	{fields: "io sched schedstat stat/minflt stat/cminflt stat/majflt stat/cmajflt stat/utime stat/stime stat/cutime stat/cstime " +

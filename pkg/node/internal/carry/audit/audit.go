@@ -30,7 +30,9 @@ type Host struct {
 // Unit brings the source's facts to the target.
 type Unit struct {
 	Source Facts
-	host   func() Host
+	// Network has the facts that an agent of 8d99bff0 or earlier neither sends nor reads.
+	Network Facts
+	host    func() Host
 }
 
 // NewUnit calls host each time it reads the container.
@@ -41,7 +43,9 @@ func (*Unit) Name() string { return Name }
 
 // Seized implements [carry.Examiner].
 func (u *Unit) Seized(g *carry.Guest) (err error) {
-	u.Source, err = read(g, u.host())
+	if u.Source, err = read(g, u.host()); err == nil {
+		u.Network, err = readNetwork(g)
+	}
 	return uncarried(err)
 }
 
@@ -54,7 +58,14 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	if err != nil {
 		return uncarried(err)
 	}
-	if found := compare(u.Source, target); len(found) > 0 {
+	found := compare(u.Source, target)
+	if u.Network != nil {
+		if target, err = readNetwork(g); err != nil {
+			return uncarried(err)
+		}
+		found = append(found, compare(u.Network, target)...)
+	}
+	if len(found) > 0 {
 		return uncarried(found)
 	}
 	return nil

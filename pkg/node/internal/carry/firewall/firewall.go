@@ -3,8 +3,10 @@
 package firewall
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 
 	"github.com/vishvananda/netlink"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
@@ -22,6 +25,7 @@ type Unit struct {
 	Tables      []table
 	Legacy      []legacyTable
 	Connections []nlmsg.Message
+	Indexes     map[uint32]string // the source's devices
 }
 
 // Name implements [carry.Unit].
@@ -63,33 +67,61 @@ func readRules(g *carry.Guest) (Unit, error) {
 
 func (u *Unit) empty() bool { return len(u.IPSets)+len(u.Tables)+len(u.Legacy) == 0 }
 
-// load writes everything into the calling thread's namespace, to which c belongs.
-func (u *Unit) load(c *nlmsg.Conn) error {
+// load writes everything into a namespace. A task of the container sends the rules, unless that is nil.
+func (u *Unit) load(g *carry.Guest, task *inject.Task) error {
+	c, err := g.Netlink(unix.NETLINK_NETFILTER)
+	if err != nil {
+		return err
+	}
 	if err := loadIPSets(c, u.IPSets); err != nil {
 		return err
 	}
+	rules := c
+	if task != nil {
+		rules = c.Through(task.Write)
+	}
 	for _, t := range u.Tables {
-		if err := t.load(c); err != nil {
+		if err := t.load(rules); err != nil {
 			return fmt.Errorf("nftables table %q: %w", t.name(), err)
 		}
 	}
 	for _, t := range u.Legacy {
-		if err := t.load(); err != nil {
+		if err := t.loadInto(g, task); err != nil {
 			return fmt.Errorf("%s table %q: %w", t.Family, t.name(), err)
 		}
 	}
 	return loadConnections(c, u.Connections)
 }
 
-// Detect loads the rules into a scratch namespace: the kernel does not accept everything that it dumps.
+func blocker(reason string) cluster.Blocker {
+	return cluster.Blocker{Code: "firewall", Reason: reason, Remedy: "remove those rules, or " + carry.RestartRemedy}
+}
+
+// refusals finds what a replay would lose.
+func (u *Unit) refusals(g *carry.Guest) (found []cluster.Blocker, err error) {
+	for _, what := range u.uncarried() {
+		found = append(found, blocker("its firewall uses "+what+", whose state cannot be carried"))
+	}
+	changed, err := changedBridgeTables(g)
+	for _, name := range changed {
+		found = append(found, blocker(fmt.Sprintf("it has set up the table %q of ebtables-legacy", name)))
+	}
+	return found, err
+}
+
+// Detect also loads the rules into a scratch namespace: the kernel does not accept everything that it dumps.
 func (*Unit) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	rules, err := readRules(g)
+	if err == nil {
+		if found, err := rules.refusals(g); err != nil || len(found) > 0 {
+			return found, err
+		}
+	}
 	if err == nil && !rules.empty() {
 		err = thread.Do(func() error { return rules.trial(g.Container.Spec.Net.All()) })
 	}
 	if err != nil { // also if they were just being changed; the second look then finds nothing
-		reason := "its firewall cannot be restored: " + err.Error()
-		return []cluster.Blocker{{Code: "firewall", Reason: reason, Remedy: "remove those rules, or " + carry.RestartRemedy}}, nil
+		return []cluster.Blocker{blocker("its firewall cannot be restored: " + err.Error())}, nil
 	}
 	return nil, nil
 }
@@ -103,22 +135,32 @@ func (u *Unit) trial(interfaces []cluster.Interface) error {
 			return err
 		}
 	}
-	c, err := nlmsg.Open(unix.NETLINK_NETFILTER)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	return u.load(c)
+	return here(func(g *carry.Guest) error { return u.load(g, nil) })
 }
 
 // Save implements [carry.Saver].
 func (u *Unit) Save(g *carry.Guest) (err error) {
-	if *u, err = readRules(g); err != nil || u.empty() { // without rules nothing is tracked
+	if *u, err = readRules(g); err != nil {
+		return err
+	}
+	if err := carry.Refuse(u.refusals(g)); err != nil || u.empty() { // without rules nothing is tracked
 		return err
 	}
 	g.Require(u, "its firewall")
+	if u.Indexes, err = deviceNames(g); err != nil {
+		return err
+	}
 	u.Connections, err = readConnections(g)
 	return err
+}
+
+func deviceNames(g *carry.Guest) (map[uint32]string, error) {
+	all, err := g.Dump(unix.NETLINK_ROUTE, unix.RTM_GETLINK, make([]byte, unix.SizeofIfInfomsg))
+	names := map[uint32]string{}
+	for _, m := range all {
+		names[native.Uint32(m.Header[4:])] = m.Attrs.Text(unix.IFLA_IFNAME)
+	}
+	return names, err
 }
 
 // Restore comes late, because sockets are restored with packets that the rules might drop.
@@ -126,11 +168,21 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Restored || u.empty() {
 		return nil
 	}
-	c, err := g.Netlink(unix.NETLINK_NETFILTER)
+	names, err := deviceNames(g)
 	if err != nil {
 		return err
 	}
-	return g.Inside(func() error { return u.load(c) })
+	if !maps.Equal(names, u.Indexes) {
+		indexes := map[string]uint32{}
+		for index, name := range names {
+			indexes[name] = index
+		}
+		u.reindex(func(index uint32) uint32 { return cmp.Or(indexes[u.Indexes[index]], index) })
+	}
+	if g.IDBase() != 0 && u.namesOwners() {
+		return inject.AsInit(g, func(task *inject.Task) error { return u.load(g, task) })
+	}
+	return u.load(g, nil)
 }
 
 // Inventory implements [carry.Lister].

@@ -54,7 +54,7 @@ func HostVersion() (version [sha256.Size]byte, err error) {
 		slices.SortFunc(tables, func(a, b legacyTable) int { return strings.Compare(a.Family+a.name(), b.Family+b.name()) })
 		for _, t := range tables {
 			f := legacyFamilies[t.Family]
-			for e := t.Entries; len(e) >= f.countersAt+counterSize; e = e[min(max(int(native.Uint16(e[f.nextAt:])), f.countersAt), len(e)):] {
+			for e := range f.entries(t.Entries) {
 				clear(e[f.countersAt:][:counterSize])
 			}
 			sum.Write(t.Entries)
@@ -128,7 +128,7 @@ func (h Host) LoadSets() error {
 // Load writes the table into the calling thread's network namespace.
 func (t HostTable) Load() error {
 	if t.Legacy {
-		return t.legacy.load()
+		return here(func(g *carry.Guest) error { return t.legacy.loadInto(g, nil) })
 	}
 	return withNetfilter(t.nft.load)
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"runtime"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
@@ -85,13 +87,22 @@ func (t *legacyTable) read(g *carry.Guest, name string) error {
 	return err
 }
 
-func (t legacyTable) load() error {
-	f := legacyFamilies[t.Family]
-	fd, err := unix.Socket(f.domain, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
+// entries yields the rules of a table.
+func (f legacyFamily) entries(table []byte) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		for least := f.countersAt + counterSize; len(table) >= least; {
+			size := min(max(int(native.Uint16(table[f.nextAt:])), least), len(table))
+			if !yield(table[:size]) {
+				return
+			}
+			table = table[size:]
+		}
 	}
-	defer unix.Close(fd)
+}
+
+// load has a task of the container replace the table, unless that is nil.
+func (t legacyTable) load(fd int, task *inject.Task) error {
+	f := legacyFamilies[t.Family]
 	initial, err := f.info(fd, t.name()) // creates the table
 	if err != nil {
 		return err
@@ -101,17 +112,36 @@ func (t legacyTable) load() error {
 	}
 	countAt := len(t.Info) - 8
 	oldCounters := make([]byte, counterSize*native.Uint32(initial[countAt:]))
-	var pin runtime.Pinner
-	pin.Pin(&oldCounters[0])
-	defer pin.Unpin()
-	replace := slices.Concat(t.Info[:nameSize+4], t.Info[countAt:], t.Info[nameSize+4:countAt], initial[countAt:countAt+4],
-		native.AppendUint64(nil, uint64(uintptr(unsafe.Pointer(&oldCounters[0])))), t.Entries)
-	if err := carry.SetOption(fd, f.level, f.option, replace); err != nil {
+	replacement := func(oldCounters uintptr) []byte {
+		return slices.Concat(t.Info[:nameSize+4], t.Info[countAt:], t.Info[nameSize+4:countAt], initial[countAt:countAt+4],
+			native.AppendUint64(nil, uint64(oldCounters)), t.Entries)
+	}
+	if task == nil {
+		var pin runtime.Pinner
+		pin.Pin(&oldCounters[0])
+		defer pin.Unpin()
+		err = carry.SetOption(fd, f.level, f.option, replacement(uintptr(unsafe.Pointer(&oldCounters[0]))))
+	} else {
+		err = task.WithCopy(oldCounters, func(address int) error {
+			return task.SetLongOption(fd, f.level, f.option, replacement(uintptr(address)))
+		})
+	}
+	if err != nil {
 		return err
 	}
 	counters := slices.Concat(t.Info[:nameSize], t.Info[countAt:countAt+4], make([]byte, 4))
-	for e := t.Entries; len(e) >= f.countersAt+counterSize; e = e[min(max(int(native.Uint16(e[f.nextAt:])), f.countersAt), len(e)):] {
+	for e := range f.entries(t.Entries) {
 		counters = append(counters, e[f.countersAt:][:counterSize]...)
 	}
 	return carry.SetOption(fd, f.level, f.option+1, counters)
+}
+
+// loadInto writes the table into a container's network namespace.
+func (t legacyTable) loadInto(g *carry.Guest, task *inject.Task) error {
+	fd, err := g.Socket(legacyFamilies[t.Family].domain, unix.SOCK_DGRAM, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(fd)
+	return t.load(fd, task)
 }

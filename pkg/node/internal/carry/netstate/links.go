@@ -14,7 +14,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 var native = binary.NativeEndian
@@ -39,6 +38,9 @@ type link struct {
 	carrier  bool
 	index    uint32
 	mac      []byte
+
+	raw       nlmsg.Attrs
+	rareFlags uint32
 }
 
 func links(g *carry.Guest) ([]link, error) {
@@ -49,6 +51,7 @@ func links(g *carry.Guest) ([]link, error) {
 			l := link{
 				Name: m.Attrs.Text(unix.IFLA_IFNAME), Flags: native.Uint32(m.Header[8:]) & linkFlags,
 				Settings: m.Attrs, index: native.Uint32(m.Header[4:]), mac: m.Attrs.Get(unix.IFLA_ADDRESS),
+				raw: m.Attrs, rareFlags: native.Uint32(m.Header[8:]) & rareFlags,
 			}
 			l.Settings = l.settings()
 			if info := m.Attrs.Get(unix.IFLA_LINKINFO); info.Text(unix.IFLA_INFO_KIND) == "tun" {
@@ -63,9 +66,7 @@ func links(g *carry.Guest) ([]link, error) {
 	})
 }
 
-func (l link) settings() nlmsg.Attrs {
-	return l.Settings.Only(unix.IFLA_MTU, unix.IFLA_TXQLEN, unix.IFLA_IFALIAS, unix.IFLA_GROUP)
-}
+func (l link) settings() nlmsg.Attrs { return l.Settings.Only(commonAttrs...) }
 
 func (l link) restore(c *nlmsg.Conn) error {
 	header := native.AppendUint32(native.AppendUint32(make([]byte, 8), l.Flags), linkFlags)
@@ -145,33 +146,21 @@ func (*Routing) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			block("the MAC address of %s was changed, and is not %s", l.Name, mac)
 		}
 	}
-	const sizeofTcmsg, tcaKind = 20, 1
-	qdiscs, err := g.Dump(unix.NETLINK_ROUTE, unix.RTM_GETQDISC, make([]byte, sizeofTcmsg))
+	used, err := objects(g)
 	if err != nil {
 		return nil, err
 	}
-	for _, q := range qdiscs {
-		if handle := native.Uint32(q.Header[8:]); handle != 0 { // the kernel's defaults have none
-			block("it has set up traffic control (qdisc %s)", q.Attrs.Text(tcaKind))
+	for _, m := range used {
+		for _, field := range kindOf(m).indexes(m) {
+			if len(field) >= 4 && native.Uint32(field) > 0 && native.Uint32(field) < savedIndex && len(found) == 0 &&
+				!slices.ContainsFunc(all, func(l link) bool { return l.index == native.Uint32(field) }) {
+				block("it has %s on one of the kernel's own tunnel devices", kindOf(m).name)
+			}
 		}
 	}
-	const xfrmGetSA, xfrmGetPolicy = 0x12, 0x15
-	for _, request := range []uint16{xfrmGetSA, xfrmGetPolicy} {
-		entries, err := g.Dump(unix.NETLINK_XFRM, request, nil)
-		if err != nil {
-			return nil, err
-		}
-		if len(entries) > 0 {
-			block("it has set up IPsec")
-		}
+	rest, err := uncarried(g)
+	for _, what := range rest {
+		block("it has %s", what)
 	}
-	for _, table := range []struct {
-		file, what string
-		headLines  int
-	}{{"ip_vs", "IPVS services", 3}, {"ip_mr_vif", "multicast routing", 1}, {"ip6_mr_vif", "IPv6 multicast routing", 1}} {
-		if text, _ := proc.ReadFile(g.Proc("net/" + table.file)); strings.Count(text, "\n") > table.headLines {
-			block("it has set up %s", table.what)
-		}
-	}
-	return found, nil
+	return found, err
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"fmt"
 	"net"
+	"slices"
 
 	"golang.org/x/sys/unix"
 
@@ -13,8 +14,10 @@ import (
 
 // kind is a type of rtnetlink object. Its requests to delete and to list follow add in number.
 type kind struct {
+	name       string
 	add        uint16
 	headerSize int
+	further    bool // its objects are in [Routing.Further]
 	// request turns a dumped object into the request that creates it; false skips the object.
 	request func(*nlmsg.Message) bool
 	// indexes returns the fields that hold a device index.
@@ -25,6 +28,8 @@ type kind struct {
 
 const (
 	rtaNexthopID = 30
+	ndaProtocol  = 12
+	ndaFlagsExt  = 15
 	userHZ       = 100
 )
 
@@ -42,7 +47,7 @@ func ip(b []byte) string {
 }
 
 var addresses = kind{
-	add: unix.RTM_NEWADDR, headerSize: unix.SizeofIfAddrmsg, indexes: indexInHeader,
+	name: "addresses", add: unix.RTM_NEWADDR, headerSize: unix.SizeofIfAddrmsg, indexes: indexInHeader,
 	request: func(m *nlmsg.Message) bool {
 		flags := m.Attrs.Uint32(unix.IFA_FLAGS)
 		if m.Header[0] == unix.AF_INET6 { // sockets are about to be bound to it
@@ -56,12 +61,18 @@ var addresses = kind{
 }
 
 var nexthops = kind{
-	add: unix.RTM_NEWNEXTHOP, headerSize: 8,
+	name: "nexthops", add: unix.RTM_NEWNEXTHOP, headerSize: 8,
 	request: func(m *nlmsg.Message) bool {
-		const nhaOpFlags = 14
+		const nhaResilient, unbalancedFor, nhaOpFlags = 12, 4, 14
 		m.Header[1] = 0 // scope
 		mask(m.Header[4:], unix.RTNH_F_ONLINK)
 		m.Attrs = m.Attrs.Without(nhaOpFlags)
+		if encap := m.Attrs.Get(unix.NHA_ENCAP); encap != nil { // a dump lacks the flag
+			m.Attrs = m.Attrs.Without(unix.NHA_ENCAP).Nest(unix.NHA_ENCAP, encap)
+		}
+		if group := m.Attrs.Get(nhaResilient); group != nil {
+			m.Attrs = m.Attrs.Without(nhaResilient).Nest(nhaResilient, group.Without(unbalancedFor))
+		}
 		return true
 	},
 	indexes: func(m nlmsg.Message) [][]byte { return [][]byte{m.Attrs.Get(unix.NHA_OIF)} },
@@ -69,27 +80,11 @@ var nexthops = kind{
 }
 
 var routes = kind{
-	add: unix.RTM_NEWROUTE, headerSize: unix.SizeofRtMsg,
+	name: "routes", add: unix.RTM_NEWROUTE, headerSize: unix.SizeofRtMsg,
 	request: func(m *nlmsg.Message) bool {
-		// These follow from the addresses, and IPv6 adds them asynchronously.
+		// These follow from the addresses, or are prefixRoutes.
 		automatic := m.Header[5] == unix.RTPROT_KERNEL && (m.Header[0] == unix.AF_INET6 || m.Header[4] == unix.RT_TABLE_LOCAL)
-		if !isIP(m) || automatic || native.Uint32(m.Header[8:])&unix.RTM_F_CLONED != 0 {
-			return false
-		}
-		mask(m.Header[8:], unix.RTNH_F_ONLINK)
-		for _, hop := range multipath(*m) {
-			hop[2] &= unix.RTNH_F_ONLINK
-		}
-		if cache := m.Attrs.Get(unix.RTA_CACHEINFO); len(cache) >= 12 {
-			if ticks := int32(native.Uint32(cache[8:])); ticks != 0 {
-				m.Attrs = m.Attrs.AddUint32(unix.RTA_EXPIRES, uint32(max(ticks/userHZ, 1)))
-			}
-		}
-		m.Attrs = m.Attrs.Without(unix.RTA_CACHEINFO)
-		if m.Attrs.Get(rtaNexthopID) != nil {
-			m.Attrs = m.Attrs.Without(unix.RTA_OIF, unix.RTA_GATEWAY, unix.RTA_VIA, unix.RTA_MULTIPATH, unix.RTA_ENCAP, unix.RTA_ENCAP_TYPE)
-		}
-		return true
+		return !automatic && routeRequest(m)
 	},
 	indexes: func(m nlmsg.Message) [][]byte {
 		fields := [][]byte{m.Attrs.Get(unix.RTA_OIF)}
@@ -104,6 +99,26 @@ var routes = kind{
 	},
 }
 
+func routeRequest(m *nlmsg.Message) bool {
+	if !isIP(m) || native.Uint32(m.Header[8:])&unix.RTM_F_CLONED != 0 {
+		return false
+	}
+	mask(m.Header[8:], unix.RTNH_F_ONLINK)
+	for _, hop := range multipath(*m) {
+		hop[2] &= unix.RTNH_F_ONLINK
+	}
+	if cache := m.Attrs.Get(unix.RTA_CACHEINFO); len(cache) >= 12 {
+		if ticks := int32(native.Uint32(cache[8:])); ticks != 0 {
+			m.Attrs = m.Attrs.AddUint32(unix.RTA_EXPIRES, uint32(max(ticks/userHZ, 1)))
+		}
+	}
+	m.Attrs = m.Attrs.Without(unix.RTA_CACHEINFO)
+	if m.Attrs.Get(rtaNexthopID) != nil {
+		m.Attrs = m.Attrs.Without(unix.RTA_OIF, unix.RTA_GATEWAY, unix.RTA_VIA, unix.RTA_MULTIPATH, unix.RTA_ENCAP, unix.RTA_ENCAP_TYPE)
+	}
+	return true
+}
+
 // multipath returns each struct rtnexthop of a route. They begin with their length, as attributes do.
 func multipath(m nlmsg.Message) (hops [][]byte) {
 	for hop := range m.Attrs.Get(unix.RTA_MULTIPATH).All {
@@ -115,7 +130,7 @@ func multipath(m nlmsg.Message) (hops [][]byte) {
 }
 
 var rules = kind{
-	add: unix.RTM_NEWRULE, headerSize: 12,
+	name: "routing rules", add: unix.RTM_NEWRULE, headerSize: 12,
 	request: func(m *nlmsg.Message) bool {
 		mask(m.Header[8:], unix.FIB_RULE_INVERT)
 		// A dump omits priority 0, and a request without one has the kernel choose.
@@ -130,16 +145,18 @@ var rules = kind{
 }
 
 var addressLabels = kind{
-	add: unix.RTM_NEWADDRLABEL, headerSize: 12, indexes: indexInHeader,
+	name: "address labels", add: unix.RTM_NEWADDRLABEL, headerSize: 12, indexes: indexInHeader,
 	request: func(m *nlmsg.Message) bool { clear(m.Header[8:]); return true },
 	key:     func(m nlmsg.Message) string { return fmt.Sprintf("address label %x %x", m.Header, m.Attrs) },
 }
 
+var neighbourAttrs = []uint16{unix.NDA_DST, unix.NDA_LLADDR, ndaProtocol, ndaFlagsExt}
+
 // neighbours are the static and proxy entries. Learned ones travel with the network device.
 var neighbours = kind{
-	add: unix.RTM_NEWNEIGH, headerSize: unix.SizeofNdMsg, indexes: indexInHeader,
+	name: "neighbours", add: unix.RTM_NEWNEIGH, headerSize: unix.SizeofNdMsg, indexes: indexInHeader,
 	request: func(m *nlmsg.Message) bool {
-		m.Attrs = m.Attrs.Only(unix.NDA_DST, unix.NDA_LLADDR)
+		m.Attrs = m.Attrs.Only(neighbourAttrs...)
 		return isIP(m) && (native.Uint16(m.Header[8:])&unix.NUD_PERMANENT != 0 || m.Header[10]&unix.NTF_PROXY != 0)
 	},
 	key: func(m nlmsg.Message) string {
@@ -149,6 +166,12 @@ var neighbours = kind{
 
 // kinds are in the order of their dependencies.
 var kinds = []kind{addresses, rules, nexthops, routes, addressLabels, neighbours}
+
+var furtherKinds = []kind{prefixRoutes, otherNeighbours}
+
+func kindOf(m nlmsg.Message) kind {
+	return kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.add == m.Type })]
+}
 
 // queries returns the headers of the dump requests that together list all objects.
 func (k kind) queries() [][]byte {

@@ -1,6 +1,7 @@
 package netstate
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/netip"
@@ -17,26 +18,45 @@ import (
 type Routing struct {
 	Links   []link
 	Objects []nlmsg.Message
+	// Further are the objects that agents without [Devices] neither save nor expect in an inventory.
+	Further    []nlmsg.Message
+	HasFurther bool
 }
 
 // Name implements [carry.Unit].
 func (*Routing) Name() string { return "routing" }
 
-func list(g *carry.Guest, kinds ...kind) (all []nlmsg.Message, err error) {
+// dump returns all that the kernel lists of a kind's type.
+func dump(g *carry.Guest, k kind) (all []nlmsg.Message, err error) {
+	for _, query := range k.queries() {
+		part, err := g.Dump(unix.NETLINK_ROUTE, k.add+2, query)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, part...)
+	}
+	return all, nil
+}
+
+func sharedDump(g *carry.Guest, k kind) ([]nlmsg.Message, error) {
+	type key uint16
+	return carry.Snapshot(g, key(k.add), func() ([]nlmsg.Message, error) { return dump(g, k) })
+}
+
+func list(g *carry.Guest, dump func(*carry.Guest, kind) ([]nlmsg.Message, error), kinds ...kind) (all []nlmsg.Message, err error) {
 	toSaved, _, err := routedIndexes(g)
 	if err != nil {
 		return nil, err
 	}
 	for _, k := range kinds {
-		for _, query := range k.queries() {
-			dump, err := g.Dump(unix.NETLINK_ROUTE, k.add+2, query)
-			if err != nil {
-				return nil, err
-			}
-			for _, m := range dump {
-				if m.Type = k.add; k.request(&m) {
-					all = append(all, k.reindex(m, toSaved))
-				}
+		dumped, err := dump(g, k)
+		if err != nil {
+			return nil, err
+		}
+		for _, m := range dumped {
+			if m = k.reindex(m, toSaved); k.request(&m) {
+				m.Type = k.add
+				all = append(all, m)
 			}
 		}
 	}
@@ -45,7 +65,7 @@ func list(g *carry.Guest, kinds ...kind) (all []nlmsg.Message, err error) {
 
 func objects(g *carry.Guest) ([]nlmsg.Message, error) {
 	type key struct{}
-	return carry.Snapshot(g, key{}, func() ([]nlmsg.Message, error) { return list(g, kinds...) })
+	return carry.Snapshot(g, key{}, func() ([]nlmsg.Message, error) { return list(g, sharedDump, kinds...) })
 }
 
 // Save implements [carry.Saver].
@@ -56,6 +76,10 @@ func (u *Routing) Save(g *carry.Guest) (err error) {
 	if u.Links, err = links(g); err != nil {
 		return err
 	}
+	if u.Further, err = list(g, sharedDump, furtherKinds...); err != nil {
+		return err
+	}
+	u.HasFurther = true
 	u.Objects, err = objects(g)
 	if slices.ContainsFunc(u.Objects, func(m nlmsg.Message) bool { return madeInside(m, g.Container.Spec.Net) }) {
 		g.Require(u, "addresses, routes and rules that were added inside")
@@ -81,6 +105,9 @@ func madeInside(m nlmsg.Message, record cluster.Network) bool {
 
 // Restore implements [carry.Restorer].
 func (u *Routing) Restore(g *carry.Guest, stage carry.Stage) error {
+	if stage == carry.Restored {
+		return u.restoreLateRules(g)
+	}
 	if stage != carry.Network {
 		return nil
 	}
@@ -107,6 +134,9 @@ func (u *Routing) Restore(g *carry.Guest, stage carry.Stage) error {
 			}
 		}
 	}
+	if u.HasFurther { // before the routes, which may lead through these
+		return u.reconcile(g, c, slices.Concat(furtherKinds, kinds[1:]))
+	}
 	return u.reconcile(g, c, kinds[1:])
 }
 
@@ -125,7 +155,7 @@ func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
 	}
 	var steps []func() error
 	for _, k := range kinds {
-		have, err := list(g, k)
+		have, err := list(g, dump, k)
 		if err != nil {
 			return err
 		}
@@ -139,6 +169,9 @@ func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
 			})
 		}
 		want := u.of(k)
+		if k.add == unix.RTM_NEWRULE {
+			want, _ = splitRules(g, want)
+		}
 		for _, m := range k.subtract(have, want) {
 			step(m, k.add+1, 0)
 		}
@@ -148,9 +181,10 @@ func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
 	}
 	// A route may need another one, to its gateway: repeat while that gets further.
 	for len(steps) > 0 {
+		var first error
 		before := len(steps)
-		if steps = slices.DeleteFunc(steps, func(step func() error) bool { err = step(); return err == nil }); len(steps) == before {
-			return err
+		if steps = slices.DeleteFunc(steps, func(step func() error) bool { err = step(); first = cmp.Or(first, err); return err == nil }); len(steps) == before {
+			return first
 		}
 	}
 	return nil
@@ -158,7 +192,11 @@ func (u *Routing) reconcile(g *carry.Guest, c *nlmsg.Conn, kinds []kind) error {
 
 // of returns the saved objects of a kind, in the order in which to add them.
 func (u *Routing) of(k kind) (all []nlmsg.Message) {
-	for _, m := range u.Objects {
+	saved := u.Objects
+	if k.further {
+		saved = u.Further
+	}
+	for _, m := range saved {
 		switch {
 		case m.Type != k.add || len(m.Header) != k.headerSize:
 		case m.Type == unix.RTM_NEWADDR && m.Header[0] == unix.AF_INET6: // the kernel prepends these
@@ -182,7 +220,7 @@ func (k kind) subtract(a, b []nlmsg.Message) []nlmsg.Message {
 func (*Routing) Inventory(g *carry.Guest) (lines []string, err error) {
 	all, err := objects(g)
 	for _, m := range all {
-		lines = append(lines, kinds[slices.IndexFunc(kinds, func(k kind) bool { return k.add == m.Type })].key(m))
+		lines = append(lines, kindOf(m).key(m))
 	}
 	return lines, err
 }

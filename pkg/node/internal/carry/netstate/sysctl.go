@@ -30,6 +30,7 @@ type Sysctls struct {
 	Values []setting // "all" before "default" before the devices, since each can overwrite the later ones
 
 	files    []sysctlFile
+	devices  []link // whose files those are
 	defaults map[string]string
 	changed  bool
 }
@@ -48,7 +49,7 @@ type sysctlFile struct {
 func (*Sysctls) Name() string { return "sysctls" }
 
 // skipped are deprecated aliases, and settings that belong to the host.
-var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max", "tcp_child_ehash_entries"}
+var skipped = []string{"base_reachable_time", "retrans_time", "nf_hooks_lwtunnel", "nf_conntrack_max"}
 
 // openSysctls opens the writable settings of the calling thread's namespace.
 func openSysctls() (files []sysctlFile, err error) {
@@ -133,14 +134,28 @@ func (u *Sysctls) Prepare() error {
 // Arm opens the files, which takes several times as long as reading them.
 func (u *Sysctls) Arm(g *carry.Guest) error {
 	g.Defer(func() { closeSysctls(u.files); u.files = nil })
-	return errors.Join(u.Prepare(), g.Inside(func() (err error) {
+	return errors.Join(u.Prepare(), u.open(g))
+}
+
+// open does nothing unless a device has come, gone or been renamed.
+func (u *Sysctls) open(g *carry.Guest) error {
+	all, err := links(g)
+	if err != nil || slices.EqualFunc(all, u.devices, func(a, b link) bool { return a.index == b.index && a.Name == b.Name }) {
+		return err
+	}
+	closeSysctls(u.files)
+	u.devices = all
+	return g.Inside(func() (err error) {
 		u.files, err = openSysctls()
 		return err
-	}))
+	})
 }
 
 // Save implements [carry.Saver].
 func (u *Sysctls) Save(g *carry.Guest) error {
+	if err := u.open(g); err != nil {
+		return err
+	}
 	return g.Inside(func() error { // some handlers look at the reader's namespace
 		u.Values = readSysctls(u.files)
 		for i, s := range u.Values {
@@ -175,7 +190,7 @@ func (s setting) stage() carry.Stage {
 		return carry.Mounted
 	case base == "addr_gen_mode" && s.Value == "3\n": // random, as for a tun device: setting stable_secret resets it
 		return carry.Mounted
-	case s.Name == pingGroups:
+	case s.Name == pingGroups, s.Name == "ipv6/bindv6only": // CRIU sets IPV6_V6ONLY, and never clears it
 		return carry.Restored
 	case (base == "retrans_time_ms" || base == "mcast_solicit") && strings.Contains(s.asEth0(), "/neigh/"+device+"/"):
 		return carry.Released // package network uses them until then
@@ -198,6 +213,8 @@ func (u *Sysctls) Restore(g *carry.Guest, stage carry.Stage) error {
 		switch {
 		case s.Name == pingGroups && stage == carry.Network && u.differs(s): // CRIU creates ping sockets as the container's root
 			todo = append(todo, setting{Name: s.Name, Value: "0 2147483647"})
+		case s.stage() == stage && s.Custom && path.Base(s.Name) == "stable_secret": // it sets addr_gen_mode
+			todo = slices.Insert(todo, 0, s)
 		case s.stage() == stage && (u.differs(s) || stage == carry.Released || spreads && strings.Contains(s.Name, "/conf/")):
 			todo = append(todo, s)
 		}

@@ -172,11 +172,15 @@ func (u *Tunnels) Restore(g *carry.Guest, stage carry.Stage) error {
 	return nil
 }
 
-// create makes the device persistent: CRIU undoes that where it was not. It keeps its index if that is free.
 func (t *tunnel) create(g *carry.Guest) error {
 	if !slices.Contains(g.Container.Spec.Devices, cluster.DeviceTun) {
 		return errors.New("the container lacks --device tun")
 	}
+	return t.make(g)
+}
+
+// make makes the device persistent: CRIU undoes that where it was not. It keeps its index if that is free.
+func (t *tunnel) make(g *carry.Guest) error {
 	defer g.Refresh()
 	all, err := g.Dump(unix.NETLINK_ROUTE, unix.RTM_GETLINK, make([]byte, unix.SizeofIfInfomsg))
 	if err != nil {

@@ -18,8 +18,9 @@ type Message struct {
 
 // Conn is a netlink socket. The kernel answers within the system calls, so nothing here blocks.
 type Conn struct {
-	fd  int
-	buf []byte
+	fd    int
+	buf   []byte
+	write func(fd int, data []byte) error
 }
 
 // Open connects to a protocol in the calling thread's network namespace.
@@ -31,8 +32,16 @@ func Open(protocol int) (*Conn, error) {
 	const largestBatch = 256 << 20
 	_ = unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_SNDBUFFORCE, largestBatch) // else Do reports EMSGSIZE
 	_ = unix.SetsockoptInt(fd, unix.SOL_NETLINK, unix.NETLINK_CAP_ACK, 1)
-	return &Conn{fd, make([]byte, 32<<10)}, nil
+	return &Conn{fd, make([]byte, 32<<10), write}, nil
 }
+
+func write(fd int, data []byte) error {
+	_, err := unix.Write(fd, data)
+	return err
+}
+
+// Through returns the same connection, whose requests another function writes.
+func (c *Conn) Through(write func(fd int, data []byte) error) *Conn { return &Conn{c.fd, c.buf, write} }
 
 // Close closes the socket.
 func (c *Conn) Close() { unix.Close(c.fd) }
@@ -49,7 +58,13 @@ func (c *Conn) Do(requests ...Message) error {
 
 // Dump lists objects whose messages have a fixed header of headerSize bytes.
 func (c *Conn) Dump(request Message, headerSize int) (all []Message, err error) {
-	err = c.Visit(request, headerSize, func(m Message) error { all = append(all, m); return nil })
+	request.Flags |= unix.NLM_F_DUMP
+	return c.Ask(request, headerSize)
+}
+
+// Ask returns the answers to any request.
+func (c *Conn) Ask(request Message, headerSize int) (all []Message, err error) {
+	err = c.exchange([]Message{request}, headerSize, func(m Message) error { all = append(all, m); return nil })
 	return all, err
 }
 
@@ -67,7 +82,7 @@ func (c *Conn) exchange(requests []Message, headerSize int, visit func(Message) 
 		out = append(append(native.AppendUint64(out, 0), m.Header...), m.Attrs...)
 		out = append(out, make([]byte, align(len(out))-len(out))...)
 	}
-	if _, err := unix.Write(c.fd, out); err != nil {
+	if err := c.write(c.fd, out); err != nil {
 		return os.NewSyscallError("netlink write", err)
 	}
 	for {

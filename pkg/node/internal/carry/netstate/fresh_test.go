@@ -1,0 +1,99 @@
+package netstate
+
+import (
+	"os"
+	"slices"
+	"testing"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
+)
+
+// inUse calls f in a namespace whose devices are up.
+func inUse(t testing.TB, f func(*carry.Guest) error) {
+	if os.Getuid() != 0 {
+		t.Skip("needs root")
+	}
+	err := thread.Do(func() error {
+		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+			return err
+		}
+		attrs := netlink.NewLinkAttrs()
+		attrs.Name = "eth1"
+		if err := netlink.LinkAdd(&netlink.Veth{LinkAttrs: attrs, PeerName: device}); err != nil {
+			return err
+		}
+		for _, name := range []string{"lo", "eth1", device} {
+			l, err := netlink.LinkByName(name)
+			if err == nil {
+				err = netlink.LinkSetUp(l)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		g := &carry.Guest{Init: unix.Gettid(), Here: true}
+		defer g.Close()
+		return f(g)
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestUsedNamespaceIsLikeANewOne(t *testing.T) {
+	inUse(t, func(g *carry.Guest) error {
+		found, err := uncarried(g)
+		if len(found) > 0 {
+			t.Errorf("it has %q", found)
+		}
+		var u Devices
+		if err := u.Save(g); err != nil || len(u.Changed) > 0 {
+			t.Errorf("its devices have %+v, %v", u.Changed, err)
+		}
+		return err
+	})
+}
+
+// Nothing here names these, as nothing names what a later kernel adds.
+func TestUnknownStateDiffers(t *testing.T) {
+	inUse(t, func(g *carry.Guest) error {
+		before := accountedTables
+		defer func() { accountedTables, freshCache.fresh = before, nil }()
+		accountedTables = slices.DeleteFunc(slices.Clone(before), func(name string) bool { return name == "packet" })
+		fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_RAW|unix.SOCK_CLOEXEC, 0)
+		if err != nil {
+			return err
+		}
+		defer unix.Close(fd)
+		all, err := links(g)
+		if err != nil {
+			return err
+		}
+		all[0].raw = all[0].raw.AddUint32(999, 0)
+		found, err := uncarried(g)
+		if want := []string{"set up entries in /proc/net/packet", `changed the attribute 999 of "lo"`}; !slices.Equal(found, want) {
+			t.Errorf("it has %q, want %q", found, want)
+		}
+		return err
+	})
+}
+
+// BenchmarkConfirmation is what runs beside the dump.
+func BenchmarkConfirmation(b *testing.B) {
+	inUse(b, func(g *carry.Guest) error {
+		for b.Loop() {
+			g.Refresh()
+			if _, err := uncarried(g); err != nil {
+				return err
+			}
+			if err := new(Devices).Save(g); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
