@@ -86,6 +86,8 @@ func (g *Gateways) Serve(h *Host, n cluster.NodeNetwork, until time.Duration, co
 	}
 	if begins && n.NAT {
 		lost = takeConnections(n.NetworkDef, connections)
+	} else if begins {
+		lost = forgetTransit(n.NetworkDef)
 	} else if changed && len(former) > 0 {
 		if _, err := dropConnections(func(f conntrack.Flow) bool { return outdated(n, former, f) }); err != nil {
 			return nil, err
@@ -184,6 +186,15 @@ func (g *Gateways) KeepRules(ctx context.Context) error {
 	return watchRuleset(ctx, func() {
 		wait.TrySend(news, struct{}{})
 	})
+}
+
+// forgetTransit is for a gateway without NAT: what it tracks of the network may be from an earlier turn.
+func forgetTransit(n cluster.NetworkDef) error {
+	var subnets []netip.Prefix
+	for _, s := range n.Subnets {
+		subnets = append(subnets, s.Prefix)
+	}
+	return conntrack.Forget(subnets)
 }
 
 // takeConnections replaces what the host tracks of a network: that is from an earlier turn as its gateway, or from bridged frames.

@@ -40,9 +40,7 @@ func connectionRequest(entry nlmsg.Attrs) nlmsg.Attrs {
 	out := entry.Only(nl.CTA_TUPLE_ORIG, nl.CTA_TIMEOUT, nl.CTA_MARK, nl.CTA_ZONE, ctaHelp, ctaSeqAdjOrig, ctaSeqAdjReply).
 		AddBE32(nl.CTA_STATUS, status&^(statusExpected|statusDying))
 	if tcp := entry.Get(nl.CTA_PROTOINFO).Get(nl.CTA_PROTOINFO_TCP); tcp != nil {
-		liberal := []byte{tcpBeLiberal, tcpBeLiberal} // a dump lacks the windows that a strict check needs
-		out = out.Nest(nl.CTA_PROTOINFO, none.Nest(nl.CTA_PROTOINFO_TCP, tcp.Only(nl.CTA_PROTOINFO_TCP_STATE).
-			Add(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, liberal).Add(nl.CTA_PROTOINFO_TCP_FLAGS_REPLY, liberal)))
+		out = out.Nest(nl.CTA_PROTOINFO, unchecked(tcp.Only(nl.CTA_PROTOINFO_TCP_STATE))) // a dump lacks the windows that a strict check needs
 	}
 	reply := entry.Get(nl.CTA_TUPLE_REPLY)
 	if status&statusSourceNAT != 0 {
@@ -55,6 +53,12 @@ func connectionRequest(entry nlmsg.Attrs) nlmsg.Attrs {
 		reply = untranslated(entry.Get(nl.CTA_TUPLE_ORIG), reply)
 	}
 	return out.Nest(nl.CTA_TUPLE_REPLY, reply)
+}
+
+// unchecked is the protocol's part of an entry whose sequence numbers are not checked.
+func unchecked(tcp nlmsg.Attrs) nlmsg.Attrs {
+	liberal := []byte{tcpBeLiberal, tcpBeLiberal} // the flags and their mask
+	return none.Nest(nl.CTA_PROTOINFO_TCP, tcp.Add(nl.CTA_PROTOINFO_TCP_FLAGS_ORIGINAL, liberal).Add(nl.CTA_PROTOINFO_TCP_FLAGS_REPLY, liberal))
 }
 
 // natRange is the range with only one end of a tuple in it.

@@ -10,11 +10,10 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/firewall"
 )
 
-// explain says that a table drops a path, and which commands would let it pass.
-func explain(t firewall.HostTable, p Path) string {
-	what := "packets"
+// explain says that a table drops something on a path, and which commands would let it pass.
+func explain(t firewall.HostTable, p Path, what string) string {
 	if p.Near.Is6() {
-		what = "IPv6 packets"
+		what = "IPv6 " + what
 	}
 	switch p.Kind {
 	case Bridged:

@@ -72,13 +72,22 @@ type attempt struct {
 
 func (a attempt) same(o attempt) bool { return reflect.DeepEqual(a, o) }
 
+// hostVersion changes with all that the test depends on.
+func hostVersion() ([sha256.Size]byte, error) {
+	version, err := firewall.HostVersion()
+	if !picksUp() {
+		version = sha256.Sum256(version[:])
+	}
+	return version, err
+}
+
 func ours(table string) bool { return strings.HasPrefix(table, "vzcluster-") }
 
 // Sync makes the agent's rules those that admit the paths in open, and tests those in test.
 func (k *Keeper) Sync(open, test []Path) (Result, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	version, err := firewall.HostVersion()
+	version, err := hostVersion()
 	if err == nil && !k.admitted.same(attempt{version, open}) {
 		var host firewall.Host
 		if host, err = firewall.ReadHost(ours); err == nil {
@@ -89,7 +98,7 @@ func (k *Keeper) Sync(open, test []Path) (Result, error) {
 		if err == nil { // a change by another program during ours shows in the next call
 			k.admitted = attempt{version, open}
 		}
-		version, _ = firewall.HostVersion()
+		version, _ = hostVersion()
 	}
 	if k.tested.same(attempt{version, test}) || reflect.DeepEqual(k.tested.paths, test) && time.Now().Before(k.rest) {
 		return k.result, err
@@ -112,7 +121,7 @@ const (
 func (k *Keeper) Stale() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	version, err := firewall.HostVersion()
+	version, err := hostVersion()
 	return err == nil && version != k.tested.version && time.Now().After(k.rest)
 }
 
@@ -152,12 +161,17 @@ func (r *Result) test(replica *replica, host firewall.Host, paths, open []Path) 
 			if r.Dropped[i] != "" {
 				continue
 			}
+			what := "packets"
 			passes, err := replica.passes(p)
+			if passes {
+				what = "TCP connections that have begun on another host,"
+				passes, err = replica.continues(p)
+			}
 			if err != nil {
 				return err
 			}
 			if !passes {
-				r.Dropped[i] = explain(t, p)
+				r.Dropped[i] = explain(t, p, what)
 			}
 		}
 	}

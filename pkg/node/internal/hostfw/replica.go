@@ -50,6 +50,7 @@ const servicePort = 47890
 
 // inReplica calls f on a thread in a replica that has the devices of the paths.
 func inReplica(paths []Path, f func(*replica) error) error {
+	loose := picksUp()
 	return thread.Do(func() error {
 		if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 			return os.NewSyscallError("unshare", err)
@@ -60,7 +61,11 @@ func inReplica(paths []Path, f func(*replica) error) error {
 				unix.Close(fd)
 			}
 		}()
-		if err := r.build(paths); err != nil {
+		err := r.build(paths)
+		if err == nil && !loose {
+			err = os.WriteFile(pickUp, []byte("0"), 0)
+		}
+		if err != nil {
 			return fmt.Errorf("create a namespace for the test: %w", err)
 		}
 		return f(r)
@@ -142,15 +147,46 @@ func (r *replica) addPort(br netlink.Link, name string, mac net.HardwareAddr) (e
 // passes sends a datagram along a path to each of its far ends, and the answer back.
 func (r *replica) passes(p Path) (bool, error) {
 	for _, far := range p.Far {
-		r.port = max(r.port+1, 32768)
-		if passes, err := r.exchange(p, far); err != nil || !passes {
+		if passes, err := r.exchange(p, far, unix.IPPROTO_UDP); err != nil || !passes {
 			return false, err
 		}
 	}
 	return true, nil
 }
 
-func (r *replica) exchange(p Path, farIP netip.Addr) (bool, error) {
+// continues sends a TCP segment from the middle of a connection, as after a container has arrived, and the answer back. Either end may be
+// the first to send. A translated connection brings its entry along, and a network without translation has an Inward path.
+func (r *replica) continues(p Path) (bool, error) {
+	if p.Kind != Bridged && p.Kind != Inward {
+		return true, nil
+	}
+	reverse := p
+	if p.Kind == Inward {
+		reverse.Kind = Outward
+	} else {
+		reverse.Kind = bridgedInward
+	}
+	for _, way := range []Path{p, reverse} {
+		if passes, err := r.exchange(way, p.Far[0], unix.IPPROTO_TCP); err != nil || !passes {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// bridgedInward is Bridged, begun by the other port.
+const bridgedInward Kind = -1
+
+// pickUp says whether connection tracking takes up a connection whose beginning it has not seen.
+const pickUp = "/proc/sys/net/netfilter/nf_conntrack_tcp_loose"
+
+func picksUp() bool {
+	value, _ := os.ReadFile(pickUp) // without the module no rule asks
+	return string(value) != "0\n"
+}
+
+func (r *replica) exchange(p Path, farIP netip.Addr, protocol byte) (bool, error) {
+	r.port = max(r.port+1, 32768)
 	if p.Kind == Tunnel {
 		return r.tunnel(r.devices[p.Uplink.Name], p.Near, farIP)
 	}
@@ -159,13 +195,13 @@ func (r *replica) exchange(p Path, farIP netip.Addr) (bool, error) {
 		return false, err
 	}
 	client, server, clientIP, serverIP := inner.container, outer.wire, p.Near, farIP
-	if p.Kind == Inward || p.Kind == Forwarded {
+	if p.Kind == Inward || p.Kind == Forwarded || p.Kind == bridgedInward {
 		client, server, clientIP, serverIP = server, client, serverIP, clientIP
 	}
 	from, to := netip.AddrPortFrom(clientIP, r.port), netip.AddrPortFrom(serverIP, servicePort)
 	asked, back := to, via
 	switch p.Kind {
-	case Bridged:
+	case Bridged, bridgedInward:
 		via, back = server.mac, client.mac
 	case Forwarded:
 		asked = netip.AddrPortFrom(serverIP, servicePort+1)
@@ -173,7 +209,7 @@ func (r *replica) exchange(p Path, farIP netip.Addr) (bool, error) {
 			return false, err
 		}
 	}
-	return client.send(via, from, asked, r.mark()) && server.received(r.mark()) && server.send(back, to, from, r.mark()) && client.received(r.mark()), nil
+	return client.send(protocol, via, from, asked, r.mark()) && server.received(r.mark()) && server.send(protocol, back, to, from, r.mark()) && client.received(r.mark()), nil
 }
 
 // translate forwards the port after servicePort to it.
@@ -208,7 +244,7 @@ func (r *replica) tunnel(uplink *standIn, own, peer netip.Addr) (bool, error) {
 	if err := cmp.Or(unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_FREEBIND, 1), unix.Bind(fd, address(own))); err != nil {
 		return false, err
 	}
-	return uplink.wire.send(hostMAC, netip.AddrPortFrom(peer, r.port), netip.AddrPortFrom(own, vxlanPort), r.mark()) && end{fd: fd}.received(r.mark()) &&
+	return uplink.wire.send(unix.IPPROTO_UDP, hostMAC, netip.AddrPortFrom(peer, r.port), netip.AddrPortFrom(own, vxlanPort), r.mark()) && end{fd: fd}.received(r.mark()) &&
 		unix.Sendto(fd, r.mark(), 0, address(peer)) == nil && uplink.wire.received(r.mark()), nil
 }
 
@@ -224,20 +260,24 @@ func (d *standIn) know(ip netip.Addr, mac net.HardwareAddr) error {
 		netlink.NeighSet(&netlink.Neigh{LinkIndex: d.Attrs().Index, IP: ip.AsSlice(), HardwareAddr: mac, State: netlink.NUD_PERMANENT}))
 }
 
-// send writes a UDP datagram, whose payload has an even length, after discarding what has arrived so far.
-func (e end) send(next net.HardwareAddr, from, to netip.AddrPort, payload []byte) bool {
+// send writes a UDP datagram or a TCP segment, whose payload has an even length, after discarding what has arrived so far.
+func (e end) send(protocol byte, next net.HardwareAddr, from, to netip.AddrPort, payload []byte) bool {
 	e.received(nil)
-	const hops = 64
+	const hops, ack = 64, 0x10
 	be := binary.BigEndian
-	size, addresses := be.AppendUint16(nil, uint16(8+len(payload))), slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice())
-	udp := slices.Concat(be.AppendUint16(be.AppendUint16(nil, from.Port()), to.Port()), size, []byte{0, 0}, payload)
-	be.PutUint16(udp[6:], cmp.Or(checksum(slices.Concat(addresses, []byte{0, unix.IPPROTO_UDP}, size, udp)), 0xffff))
-	header := slices.Concat([]byte{0x86, 0xdd, 0x60, 0, 0, 0}, size, []byte{unix.IPPROTO_UDP, hops}, addresses)
+	rest, sumAt := append(be.AppendUint16(nil, uint16(8+len(payload))), 0, 0), 6
+	if protocol == unix.IPPROTO_TCP { // both directions begin at sequence number 1
+		rest, sumAt = []byte{0, 0, 0, 1, 0, 0, 0, 1, 5 << 4, ack, 0xff, 0xff, 0, 0, 0, 0}, 16
+	}
+	body := slices.Concat(be.AppendUint16(be.AppendUint16(nil, from.Port()), to.Port()), rest, payload)
+	size, addresses := be.AppendUint16(nil, uint16(len(body))), slices.Concat(from.Addr().AsSlice(), to.Addr().AsSlice())
+	be.PutUint16(body[sumAt:], cmp.Or(checksum(slices.Concat(addresses, []byte{0, protocol}, size, body)), 0xffff))
+	header := slices.Concat([]byte{0x86, 0xdd, 0x60, 0, 0, 0}, size, []byte{protocol, hops}, addresses)
 	if from.Addr().Is4() {
-		header = slices.Concat(be.AppendUint16([]byte{8, 0, 0x45, 0}, uint16(20+len(udp))), []byte{0, 0, 0, 0, hops, unix.IPPROTO_UDP, 0, 0}, addresses)
+		header = slices.Concat(be.AppendUint16([]byte{8, 0, 0x45, 0}, uint16(20+len(body))), []byte{0, 0, 0, 0, hops, protocol, 0, 0}, addresses)
 		be.PutUint16(header[12:], checksum(header[2:]))
 	}
-	_, err := unix.Write(e.fd, slices.Concat(next, e.mac, header, udp))
+	_, err := unix.Write(e.fd, slices.Concat(next, e.mac, header, body))
 	return err == nil
 }
 
