@@ -12,6 +12,13 @@ var allowances = []allowance{
 	{fields: "sysctl/*.neigh.eth*.retrans_time_ms sysctl/*.neigh.eth*.mcast_solicit", reason: "The target asks faster for neighbours until the container runs."},
 	{fields: "presence", only: newLinkLocal, when: "of a link-local address that is added", reason: "**A device gets its automatic address again** when it comes up."},
 	{fields: "recent/*", only: expiring, when: "an address that is added, or whose hits count for less than a minute", reason: "Time passes, and packets arrive."},
+	{fields: "sched_getattr/runtime status/Cpus_allowed_list", only: hostsDefault, when: "each host's default",
+		reason: "**A thread that has chosen no time slice or CPUs gets those of its host.**"},
+	{fields: "numa_maps/policy", only: otherNodes, when: "the hosts have different NUMA nodes", reason: "**A policy keeps those of its nodes that the target has.**"},
+	{fields: "status/Specul*", only: notPerThread, when: "a host offers no choice", reason: "**The host decides**, by its processor and its kernel's options."},
+	{fields: "* */* */*/*", only: oneKernelShows, when: "only one of two kernels has it, with the value of a new thread, mapping or socket",
+		reason: "Nobody has set it."},
+	{fields: "fdinfo/*", only: newLine, when: "only the target's kernel shows it", reason: "The source has nothing to compare."},
 	{fields: "stack wchan stat/wchan stat/kstkesp stat/kstkeip status/TracerPid", reason: "They tell where and by whom the thread is held."},
 	{fields: "stat/exit_code", only: func(d difference) bool { return !zombie(d) }, when: "not of a zombie", reason: "It tells the tracer why the thread has stopped."},
 	{fields: "io sched schedstat stat/minflt stat/cminflt stat/majflt stat/cmajflt stat/utime stat/stime stat/cutime stat/cstime " +

@@ -32,6 +32,7 @@ type Unit struct {
 	Source Facts
 	// Network has the facts that an agent of 8d99bff0 or earlier neither sends nor reads.
 	Network Facts
+	Usual   Usual // of the source
 	host    func() Host
 }
 
@@ -43,7 +44,7 @@ func (*Unit) Name() string { return Name }
 
 // Seized implements [carry.Examiner].
 func (u *Unit) Seized(g *carry.Guest) (err error) {
-	if u.Source, err = read(g, u.host()); err == nil {
+	if u.Source, u.Usual, err = read(g, u.host()); err == nil {
 		u.Network, err = readNetwork(g)
 	}
 	return uncarried(err)
@@ -54,16 +55,16 @@ func (u *Unit) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage != carry.Finished {
 		return nil
 	}
-	target, err := read(g, u.host())
+	target, usual, err := read(g, u.host())
 	if err != nil {
 		return uncarried(err)
 	}
-	found := compare(u.Source, target)
+	found := compare(u.Source, target, [2]Usual{u.Usual, usual})
 	if u.Network != nil {
 		if target, err = readNetwork(g); err != nil {
 			return uncarried(err)
 		}
-		found = append(found, compare(u.Network, target)...)
+		found = append(found, compare(u.Network, target, [2]Usual{})...)
 	}
 	if len(found) > 0 {
 		return uncarried(found)
@@ -82,6 +83,7 @@ type difference struct {
 	was, is        string
 	source, target map[string]string // all fields of the subject
 	subjects       Facts             // all of the source
+	usual          [2]Usual          // of the source and of the target
 }
 
 const (
@@ -133,9 +135,9 @@ func (all differences) Error() string {
 	return fmt.Sprintf("the restored container has %d difference(s): %s", len(all), strings.Join(shown, "; "))
 }
 
-func compare(source, target Facts) (found differences) {
+func compare(source, target Facts, usual [2]Usual) (found differences) {
 	for _, subject := range union(source, target) {
-		d := difference{subject: subject, source: source[subject], target: target[subject], subjects: source}
+		d := difference{subject: subject, source: source[subject], target: target[subject], subjects: source, usual: usual}
 		if d.source == nil || d.target == nil {
 			if d.field = presence; !allowed(d) {
 				found = append(found, d)

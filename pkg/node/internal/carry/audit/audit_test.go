@@ -33,12 +33,12 @@ func TestCompare(t *testing.T) {
 		{"fdinfo", "ticks: 0\nit_value: (9, 0)\nit_interval: (0, 0)\n", "ticks: 0\nit_value: (0, 0)\nit_interval: (0, 0)\n", "fdinfo/it_value"},
 		{"fdinfo", "ticks: 0\nit_value: (9, 0)\nit_interval: (0, 0)\n", "ticks: 0\nit_value: (90, 0)\nit_interval: (0, 0)\n", "fdinfo/it_value"},
 	} {
-		found := compare(facts(c.file, c.source), facts(c.file, c.target))
+		found := compare(facts(c.file, c.source), facts(c.file, c.target), [2]Usual{})
 		if (len(found) == 0) != (c.want == "") || !strings.Contains(found.Error(), c.want) {
 			t.Errorf("%q to %q: %v, want %q", c.source, c.target, found, c.want)
 		}
 	}
-	found := compare(Facts{"thread 1": {}, "thread 2": {}}, Facts{"thread 1": {}, "thread 3": {}})
+	found := compare(Facts{"thread 1": {}, "thread 2": {}}, Facts{"thread 1": {}, "thread 3": {}}, [2]Usual{})
 	if got := found.Error(); !strings.Contains(got, `"thread 2" is missing (""); "thread 3" is new`) {
 		t.Error(got)
 	}
@@ -49,7 +49,7 @@ func TestOnlyAPeerThatHasExitedMayChange(t *testing.T) {
 		with := func(peer string) Facts {
 			return Facts{"thread 1 descriptor 3": {"getsockopt/SO_PEERCRED/pid": peer}, "thread 2": {"stat/state": state}}
 		}
-		if found := compare(with("2"), with("1")); len(found) != want {
+		if found := compare(with("2"), with("1"), [2]Usual{}); len(found) != want {
 			t.Errorf("a peer in state %s: %v", state, found)
 		}
 	}
@@ -66,10 +66,10 @@ func TestOnlyRoutingSocketsMayBecomeReadable(t *testing.T) {
 		unix.Close(fd)
 		readable := maps.Clone(s)
 		readable["poll"] = "1"
-		if found := compare(Facts{"": s}, Facts{"": readable}); (len(found) == 0) != (want == "") || !strings.Contains(found.Error(), want) {
+		if found := compare(Facts{"": s}, Facts{"": readable}, [2]Usual{}); (len(found) == 0) != (want == "") || !strings.Contains(found.Error(), want) {
 			t.Errorf("protocol %d: %v, want %q", protocol, found, want)
 		}
-		if len(compare(Facts{"": readable}, Facts{"": s})) == 0 {
+		if len(compare(Facts{"": readable}, Facts{"": s}, [2]Usual{})) == 0 {
 			t.Errorf("protocol %d: a lost message is allowed", protocol)
 		}
 	}
@@ -97,7 +97,7 @@ func TestReadsAProcess(t *testing.T) {
 		t.Fatal(err)
 	}
 	look := func() Facts {
-		all, err := read(&carry.Guest{Init: pid}, Host{})
+		all, _, err := read(&carry.Guest{Init: pid}, Host{})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +113,7 @@ func TestReadsAProcess(t *testing.T) {
 		if err := change(); err != nil {
 			t.Fatal(err)
 		}
-		if found := compare(before, look()); !strings.Contains(found.Error(), field) {
+		if found := compare(before, look(), [2]Usual{}); !strings.Contains(found.Error(), field) {
 			t.Errorf("%s: %v", field, found)
 		}
 	}
@@ -142,7 +142,7 @@ func FuzzFilesOfProc(f *testing.F) {
 			}
 			return r.facts
 		}
-		if found := compare(parse(), parse()); len(found) > 0 {
+		if found := compare(parse(), parse(), [2]Usual{}); len(found) > 0 {
 			t.Error(found)
 		}
 	})

@@ -31,28 +31,33 @@ type reader struct {
 	later    []func()          // what refers to objects that may not have their names yet
 }
 
-func read(g *carry.Guest, host Host) (Facts, error) {
+func newReader(g *carry.Guest, host Host) *reader {
 	if host.CPUs == "" {
 		online, _ := proc.ReadFile("/sys/devices/system/cpu/online") // else lists are compared as they are
 		host.CPUs = strings.TrimSpace(online)
 	}
 	r := &reader{guest: g, host: host, facts: Facts{}, names: map[any]string{}, shared: map[int][]holder{}, mounts: map[string]string{}}
 	r.mapped = map[[3]string]inode{}
+	return r
+}
+
+func read(g *carry.Guest, host Host) (Facts, Usual, error) {
+	r := newReader(g, host)
 	threads, err := r.findThreads()
 	if err != nil {
-		return nil, err
+		return nil, Usual{}, err
 	}
 	for _, step := range []func(thread) error{r.readNamespaces, r.readThread} {
 		for _, t := range threads {
 			if err := step(t); err != nil {
-				return nil, fmt.Errorf("%s: %w", t.name, err)
+				return nil, Usual{}, fmt.Errorf("%s: %w", t.name, err)
 			}
 		}
 	}
 	for _, f := range r.later {
 		f()
 	}
-	return r.facts, nil
+	return r.facts, r.readUsual(), nil
 }
 
 // subject is the fields of one thing.
