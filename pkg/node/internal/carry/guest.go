@@ -89,6 +89,9 @@ func (g *Guest) Supported(u Unit) bool { return !slices.Contains(g.unsupported, 
 // TargetCarries tells whether the target has named a kind of state beside its units.
 func (g *Guest) TargetCarries(kind string) bool { return slices.Contains(g.target, kind) }
 
+// TargetWords is all that the target has said of itself; nil until it is known.
+func (g *Guest) TargetWords() []string { return g.target }
+
 // CRIUHas tells whether a feature of our build of CRIU can be relied on: see [Guest.Features].
 func (g *Guest) CRIUHas(feature string) bool { return slices.Contains(g.Features, feature) }
 

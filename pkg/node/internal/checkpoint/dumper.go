@@ -40,11 +40,12 @@ type Dumper struct {
 	memory *memcopy.Copier // nil: all memory comes with the dump. The caller closes it
 	dump   *dump           // nil: none is prepared, or under way
 	holder network.Holders
-	calls  blocked.Calls // that the freeze has interrupted
-	cpuUse int64         // before it was slowed down, in microseconds per period; 0: it was not
-	carry  *carry.Source // nil: not armed
-	growth *growth       // nil: it is not frozen for a dump
-	sound  bool          // it has nothing left of a CRIU
+	leased network.Interfaces // with the addresses that it had when it was armed
+	calls  blocked.Calls      // that the freeze has interrupted
+	cpuUse int64              // before it was slowed down, in microseconds per period; 0: it was not
+	carry  *carry.Source      // nil: not armed
+	growth *growth            // nil: it is not frozen for a dump
+	sound  bool               // it has nothing left of a CRIU
 }
 
 // Dumper does nothing yet.
@@ -122,7 +123,8 @@ func (s *Dumper) arm(ctx context.Context) (err error) {
 		return err
 	}
 	if n, ok := s.net.Of(s.c); ok && s.holder == nil {
-		s.holder, err = n.WithLeases(s.dump.box.Init).Hold()
+		s.leased = n.WithLeases(s.dump.box.Init)
+		s.holder, err = s.leased.Hold()
 	}
 	return err
 }
@@ -306,6 +308,7 @@ func (s *Dumper) Forward() error {
 		s.log.Debug("frames forwarded", "held", held, "dropped", dropped)
 	}
 	s.Abandon()
+	go s.forgetConnections(s.leased) // a large table takes a second
 	if err != nil {
 		return fmt.Errorf("forward frames of %s: %w", s.c.CTID, err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/numa"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -98,10 +99,20 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	}
 	if networked {
 		calm(t.box.Init, t.log)
+		go func(init int) {
+			if err := n.PickUpConnections(init); err != nil {
+				t.log.Warn("a stateful firewall on this host may drop the end of an idle connection", "err", err)
+			}
+		}(t.box.Init)
 	}
 	if err := t.carry.Restore(t.box.Init, carry.Released); err != nil { // that cannot undo the release
 		t.log.Error("the container runs, but some of its settings were not restored", "err", err)
 	}
+	go func(m cgroups.Manager) {
+		if err := numa.Settle(func() ([]int, error) { return cgroup.Pids(m) }); err != nil {
+			t.log.Warn("some memory is not on the NUMA nodes that its policy names", "err", err)
+		}
+	}(t.box.Cgroups)
 	if err := failpoint.Do(ctx, failpoint.HostAdopt, t.box.Adopt); err != nil {
 		return fmt.Errorf("its files are live and its processes run, init is %d: %w", t.box.Init, err)
 	}

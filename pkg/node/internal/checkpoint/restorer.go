@@ -67,6 +67,9 @@ func (e *Engine) Restorer(ctx context.Context, id string, b *sandbox.Box, memory
 	if err := b.SetUp(ctx); err != nil {
 		return nil, err
 	}
+	if n, ok := e.net.Of(b.Container); ok {
+		t.forgetConnections(n)
+	}
 	if t.carry, err = carry.Prepare(e.guest(b, stableUnless(false)), append(e.units(b), e.auditUnit(b))); err != nil {
 		return nil, err
 	}
@@ -103,6 +106,13 @@ func (e *Engine) Restorer(ctx context.Context, id string, b *sandbox.Box, memory
 	return t, nil
 }
 
+// forgetConnections is for both hosts: the source knows leased addresses, and the target may have been left in a crash or under an older agent.
+func (j job) forgetConnections(n network.Interfaces) {
+	if err := n.ForgetConnections(); err != nil {
+		j.log.Warn("a stateful firewall on this host may break the connections of a container that returns", "err", err)
+	}
+}
+
 // Restoring tells whether Restore has made a process.
 func (t *Restorer) Restoring() bool { return t.box.Init != 0 }
 
@@ -125,13 +135,6 @@ func (t *Restorer) startRestorer(ctx context.Context) (err error) {
 		cfg.Inherit = t.inheritFile()
 	}
 	t.worker, err = t.job.worker(ctx, t.id, roleTarget, cfg)
-	if err != nil || sandbox.OOMScoreAdj() == nil {
-		return err
-	}
-	// CRIU does not restore a value of 0, so the tasks would inherit the agent's protection from the OOM killer.
-	if err = os.WriteFile(fmt.Sprintf("/proc/%d/oom_score_adj", t.worker.Pid()), []byte("0"), 0); err != nil {
-		t.worker.Kill()
-	}
 	return err
 }
 

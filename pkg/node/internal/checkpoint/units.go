@@ -21,6 +21,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tcp"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cglimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/rlimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 )
@@ -113,10 +114,11 @@ func (e *Engine) guest(b *sandbox.Box, stable func(storage.Volume) bool) *carry.
 	return g
 }
 
-// Carries names the kinds of state that this engine restores.
+// Carries names the kinds of state that this engine restores, and the highest resource limits that it can give.
 func (e *Engine) Carries() []string {
 	kinds := append(carry.Names(e.units(nil)), extendedDevices)
 	kinds = append(kinds, kernelvars.Carries()...)
+	kinds = append(kinds, rlimit.Here().Words()...)
 	for _, f := range criu.Features(e.cfg.CRIU) {
 		if kinds = append(kinds, carry.CRIUFeature(f)); f == criu.FeatureHold {
 			kinds = append(kinds, audit.Name)

@@ -10,3 +10,13 @@ func xsaveSize() uint32 {
 	size, _ := cpuid(0xd)
 	return size
 }
+
+func xcr0() (low, high uint32)
+
+func components() uint64 {
+	if xsaveSize() == 512 {
+		return 0
+	}
+	low, high := xcr0()
+	return uint64(high)<<32 | uint64(low)
+}

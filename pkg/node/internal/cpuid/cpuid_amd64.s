@@ -8,3 +8,11 @@ TEXT ·cpuid(SB), NOSPLIT, $0-16
 	MOVL BX, ebx+8(FP)
 	MOVL CX, ecx+12(FP)
 	RET
+
+// func xcr0() (low, high uint32)
+TEXT ·xcr0(SB), NOSPLIT, $0-8
+	XORL CX, CX
+	XGETBV
+	MOVL AX, low+0(FP)
+	MOVL DX, high+4(FP)
+	RET

@@ -3,3 +3,5 @@
 package cpuid
 
 func xsaveSize() uint32 { return 0 }
+
+func components() uint64 { return 0 }

@@ -19,6 +19,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -75,6 +76,7 @@ func start(lc *libcontainer.Container, p *libcontainer.Process) error {
 		return err
 	}
 	return thread.Do(func() error {
+		monitor.ResetThread()
 		if err := apparmor.Join(s.InitProcessPid); err != nil {
 			return err
 		}

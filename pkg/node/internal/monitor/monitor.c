@@ -16,6 +16,8 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "settings.h"
+
 static const char name[] = "vz-monitor";
 
 static void fail(int report, const char *what)
@@ -39,6 +41,7 @@ static void run(int report, int cgroup_ns, char **cgroups)
 {
 	char **env = split(cgroups), **command = split(env);
 
+	vz_reset_process();
 	for (; *cgroups; cgroups++) {
 		int fd = open(*cgroups, O_WRONLY | O_CLOEXEC);
 

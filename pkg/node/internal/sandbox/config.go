@@ -31,7 +31,7 @@ func (b *Box) config() *configs.Config {
 		Capabilities: capabilities(c.Spec.Privileged),
 		Seccomp:      seccompFilter(c.Spec.FullSandbox),
 		Cgroups:      &cgroups.Cgroup{Path: b.host.cgroups.TaskPath(c), Resources: cgroup.Resources(c.Spec)},
-		Rlimits:      rlimits(),
+		Rlimits:      b.host.rlimits(),
 		OomScoreAdj:  OOMScoreAdj(),
 	}
 	if c.Spec.Privileged { // in a user namespace the kernel refuses such writes itself

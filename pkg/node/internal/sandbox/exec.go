@@ -62,7 +62,7 @@ func (h *Host) exec(ctx context.Context, ctid string, e node.ExecSpec) (int, err
 		return 0, err
 	}
 	_, before := dirs.PidEvents()
-	code, err := enter.Run(ctx, lc, e, rlimits(), entered)
+	code, err := enter.Run(ctx, lc, e, h.rlimits(), entered)
 	if _, refused := dirs.PidEvents(); err != nil && ctx.Err() == nil && refused > before { // a command starts in a helper with several threads
 		err = fmt.Errorf("the container is at its limit of processes and threads; raise it with 'set %s --numproc': %w", ctid, err)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostconfig"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/lxcfs"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/rlimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -59,8 +60,8 @@ func New(cfg hostconfig.Config, copies *copies.Store, net *hostnet.Links, consol
 	h = &Host{cfg: cfg, log: cfg.Log, copies: copies, net: net, consoles: consoles, names: guestnames.Writer{Nameservers: cfg.Nameservers},
 		watch: newWatcher(), sessions: map[string]int{}}
 	h.resources = newResources(h)
-	if _, err := liftQueueLimit(); err != nil {
-		h.log.Info("all containers share this agent's limit on POSIX message queues", "err", err)
+	if err := rlimit.Lift(); err != nil {
+		h.log.Info("containers get no higher resource limits than this agent has, and share some of them", "err", err)
 	}
 	if err := errors.Join(sys.MakeDirs(0o700, h.MountPoint(""), h.StateRoot()), sys.MakeDirs(0o711, h.DeviceDir(""), h.entranceDir(""))); err != nil {
 		return nil, err

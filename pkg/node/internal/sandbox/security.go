@@ -5,14 +5,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/moby/sys/capability"
 	"github.com/opencontainers/runc/libcontainer/configs"
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/imagecheck"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/rlimit"
 )
 
 // capabilities is what init and exec'd processes may have. They are relative to the container's user namespace. Left out is what
@@ -51,26 +50,13 @@ func (b *Box) Allowed() imagecheck.Allowed {
 	return a
 }
 
-// rlimits gives containers the classic soft limit of open files, with the agent's hard limit: without CAP_SYS_RESOURCE none can be
-// raised, and CRIU would fail to restore a higher one.
-func rlimits() []configs.Rlimit {
-	var l unix.Rlimit
-	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &l); err != nil {
-		return nil
+// rlimits are those of init, and of each exec.
+func (h *Host) rlimits() (all []configs.Rlimit) {
+	for resource, l := range rlimit.ForGuests(h.agentsFormat.Load() >= cluster.Format6) {
+		all = append(all, configs.Rlimit{Type: resource, Soft: l.Soft, Hard: l.Hard})
 	}
-	queues, _ := liftQueueLimit() // New has reported the error
-	return append([]configs.Rlimit{{Type: unix.RLIMIT_NOFILE, Soft: min(1024, l.Max), Hard: l.Max}}, queues...)
+	return all
 }
-
-// liftQueueLimit takes this process's limit on POSIX message queues away, and returns it for containers. The limit of whoever makes a user
-// namespace applies to the sum of all namespaces of that user, so the default would give all containers together nine queues.
-var liftQueueLimit = sync.OnceValues(func() ([]configs.Rlimit, error) {
-	var old unix.Rlimit
-	if err := unix.Prlimit(0, unix.RLIMIT_MSGQUEUE, &unix.Rlimit{Cur: unix.RLIM_INFINITY, Max: unix.RLIM_INFINITY}, &old); err != nil {
-		return nil, err
-	}
-	return []configs.Rlimit{{Type: unix.RLIMIT_MSGQUEUE, Soft: old.Cur, Hard: old.Max}}, nil
-})
 
 // OOMScoreAdj is 0 if the agent itself is protected from the OOM killer: containers must not inherit that.
 func OOMScoreAdj() *int {

@@ -10,11 +10,13 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
 // Settings is the unit for the settings of threads and processes that can be made from outside. Only those travel that differ from what a
-// container inherits from its agent. So a thread that nobody has pinned may use all CPUs that the target gives to the container.
+// container inherits from its monitor. So a thread that nobody has pinned may use all CPUs that the target gives to the container.
 type Settings struct {
 	Threads []threadSettings
 
@@ -50,13 +52,14 @@ func ioPriority(tid int) int {
 type procFile struct {
 	name      string
 	ofProcess bool
+	inherited string
 	value     func(text string) string
 }
 
 var procFiles = []procFile{
-	{"timerslack_ns", false, strings.TrimSpace},
-	{"coredump_filter", true, func(text string) string { return "0x" + strings.TrimSpace(text) }},
-	{"autogroup", true, func(text string) string { _, nice, _ := strings.Cut(text, " nice "); return strings.TrimSpace(nice) }},
+	{"timerslack_ns", false, "50000", strings.TrimSpace},
+	{"coredump_filter", true, monitor.CoredumpFilter, func(text string) string { return "0x" + strings.TrimSpace(text) }},
+	{"autogroup", true, "0", func(text string) string { _, nice, _ := strings.Cut(text, " nice "); return strings.TrimSpace(nice) }},
 }
 
 func (f procFile) read(tid int) string {
@@ -72,26 +75,26 @@ type inherited struct {
 	cpuset, cpus unix.CPUSet // cpus: the part of the cpuset that the agent itself may use
 	ioPriority   int
 	scheduling   unix.SchedAttr
-	files        map[string]string
 }
 
 func (u *Settings) inherited() (in inherited, err error) {
-	agent := os.Getpid()
-	attr, err := unix.SchedGetAttr(agent, 0)
+	err = thread.Do(func() error {
+		monitor.ResetThread()
+		attr, err := unix.SchedGetAttr(0, 0)
+		if err == nil {
+			in.ioPriority, in.scheduling = ioPriority(0), *attr
+		}
+		return os.NewSyscallError("sched_getattr", err)
+	})
 	if err != nil {
-		return in, os.NewSyscallError("sched_getattr", err)
+		return in, err
 	}
-	in = inherited{ioPriority: ioPriority(agent), scheduling: *attr, files: map[string]string{}}
-	for _, f := range procFiles {
-		in.files[f.name] = f.read(agent)
-	}
-	in.files["autogroup"] = "0"
 	online, _ := proc.ReadFile("/sys/devices/system/cpu/online")
 	in.cpuset = parseCPUs(online)
 	if list := u.cpus(); list != "" {
 		in.cpuset = both(in.cpuset, parseCPUs(list))
 	}
-	err = unix.SchedGetaffinity(agent, &in.cpus)
+	err = unix.SchedGetaffinity(os.Getpid(), &in.cpus)
 	in.cpus = both(in.cpus, in.cpuset)
 	return in, os.NewSyscallError("sched_getaffinity", err)
 }
@@ -168,7 +171,7 @@ func (in *inherited) differences(p *carry.Process, tid int) (s threadSettings, w
 		if f.ofProcess && tid != p.Host || realtime && !f.ofProcess { // a real-time thread has no timer slack
 			continue
 		}
-		if value := f.read(tid); value != "" && value != in.files[f.name] {
+		if value := f.read(tid); value != "" && value != f.inherited {
 			if s.Files == nil {
 				s.Files = map[string]string{}
 			}

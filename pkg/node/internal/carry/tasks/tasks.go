@@ -2,6 +2,8 @@
 package tasks
 
 import (
+	"slices"
+
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -31,7 +33,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 		}
 		found = append(found, checkTimers(g, p, threads)...)
 	}
-	found = append(found, checkSharing(all)...)
+	found = slices.Concat(found, checkSharing(all), checkLimits(g, all), checkRegisters(g, all))
 	return append(found, checkSessions(g, all)...), err
 }
 

@@ -20,6 +20,7 @@ type view struct {
 	older, program, classic, length      field // from a filter to its length
 	table, descriptors, inode, ino       field // from a task's files to the number of an inode
 	pipe, head, tail, slots, ring, bytes field // from an inode to the length of a buffer
+	permitted                            field // see [Tasks.Components]
 	bufferSize                           uint64
 }
 
@@ -39,6 +40,7 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.head, v.tail = k.field("pipe_inode_info", "head"), k.field("pipe_inode_info", "tail")
 		v.slots, v.ring = k.field("pipe_inode_info", "ring_size"), k.field("pipe_inode_info", "bufs")
 		v.bytes, v.bufferSize = k.field("pipe_buffer", "len"), uint64(k.Size("pipe_buffer"))
+		v.permitted = k.permission()
 		return k.listTasks()
 	})
 	return v, err
