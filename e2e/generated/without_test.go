@@ -18,15 +18,16 @@ var stateless = strings.Fields(`prepared wait-to-seize vfork shown-pages shown-m
 
 // elsewhere are those whose loss no program here can show, and the reason.
 var elsewhere = map[string]string{
-	"mappings":        "it edits images only for a stock CRIU",
-	"exit-writes":     "it only refuses",
-	"device-settings": "the census has its probes",
-	"firewall-lists":  "the census has its probes",
-	"kernel-settings": "the census has its probes",
-	"listings":        "the end of a directory has another offset only on unlike file systems",
-	"service-dirs":    "it needs runit: see TestPublished",
-	"tcp-lock":        "it closes a race between two ends of a connection",
-	"inotify-handles": "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
+	"mappings":         "it edits images only for a stock CRIU",
+	"exit-writes":      "it only refuses",
+	"device-settings":  "the census has its probes",
+	"firewall-lists":   "the census has its probes",
+	"kernel-settings":  "the census has its probes",
+	"listings":         "the end of a directory has another offset only on unlike file systems",
+	"service-dirs":     "it needs runit: see TestPublished",
+	"xsave-components": "few processors have such registers: see TestRegistersThatCRIUHasNoFieldFor",
+	"tcp-lock":         "it closes a race between two ends of a connection",
+	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }
 
 func trapFile(t *testing.T, node, name string) string {

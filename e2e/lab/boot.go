@@ -70,7 +70,7 @@ func (l *Lab) spawnKeeper(s *state, h *Host) (pid int, start uint64, err error) 
 	if err := closeStrayOnExec(); err != nil {
 		return 0, 0, err
 	}
-	spec := keeperSpec{Lab: s.Name, Dir: l.dir, Host: h.Name, Env: s.Env, OwnRoot: h.Kind != lanHost, Disk: h.Disk, Hosts: map[string]string{"gateway": Gateway}}
+	spec := keeperSpec{Lab: s.Name, Dir: l.dir, Host: h.Name, Env: s.Env, OwnRoot: h.Kind != lanHost, Disk: h.Disk, Defaults: h.Defaults, Hosts: map[string]string{"gateway": Gateway}}
 	for _, o := range s.Hosts {
 		if o.Kind != lanHost {
 			spec.Hosts[o.Name] = o.IP

@@ -70,7 +70,7 @@ type Config struct {
 	SharedStorage bool
 	// DiskSize is the size of the file system that each node has for its /vz, in bytes; default [DefaultDiskSize].
 	DiskSize int64
-	// Unlike gives n1 ext4, n2 XFS and Docker's firewall, and n3 btrfs, each with other capacities, and so on from n4. Without it all nodes are like n1.
+	// Unlike gives n1 ext4, n2 XFS and n3 btrfs, each with other capacities, limits and firewalls, and so on from n4. Without it all nodes are like n1.
 	Unlike bool
 	// Web has the masters serve the REST API and the web page, each at a port of the machine's loopback.
 	Web bool
@@ -97,9 +97,10 @@ type Host struct {
 	Daemons []Daemon `json:"daemons,omitempty"`
 	Rate    string   `json:"rate,omitempty"` // as given to Rate; empty: no limit
 	Disk    Disk     `json:"disk,omitzero"`  // of a node; the /vz of other hosts is a directory of the machine
-	// Docker: it boots with the firewall that Docker leaves, which drops forwarded and bridged packets.
-	Docker bool   `json:"docker,omitempty"`
-	Web    string `json:"web,omitempty"` // the machine's address that leads to its web page
+	// Firewall is a script that it runs at each boot.
+	Firewall string   `json:"firewall,omitempty"`
+	Defaults Defaults `json:"defaults,omitzero"`
+	Web      string   `json:"web,omitempty"` // the machine's address that leads to its web page
 	// Pid and PidStart name the keeper as the machine sees it; Pid 0: powered off.
 	Pid      int    `json:"pid,omitempty"`
 	PidStart uint64 `json:"pid_start,omitempty"`
@@ -176,7 +177,9 @@ func (c Config) hosts() []Host {
 	}
 	for i := range hs {
 		if hs[i].Kind != lanHost {
-			hs[i].Disk, hs[i].Docker = c.disk(hs[i]), hs[i].Kind == RoleNode && c.model(hs[i]).docker
+			if hs[i].Disk = c.disk(hs[i]); hs[i].Kind == RoleNode {
+				hs[i].Firewall, hs[i].Defaults = c.model(hs[i]).firewall, c.model(hs[i]).defaults
+			}
 			hs[i].Daemons = c.Daemons(hs[i])
 		}
 	}

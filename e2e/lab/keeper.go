@@ -44,7 +44,8 @@ type keeperSpec struct {
 	// OwnRoot gives the host a root of its own; the LAN has none, since nothing but the bridge lives there.
 	OwnRoot bool
 	// Disk is what becomes /vz; zero: a directory of the machine.
-	Disk Disk
+	Disk     Disk
+	Defaults Defaults
 }
 
 // HostInit is the body of the hidden command "host-init": pid 1 of a lab host. It is to be called first thing in main, before
@@ -97,7 +98,7 @@ func runKeeper(in *bufio.Reader, status io.WriteCloser) error {
 			return err
 		}
 	}
-	if err := os.Chdir("/"); err != nil {
+	if err := errors.Join(os.Chdir("/"), spec.Defaults.apply()); err != nil {
 		return err
 	}
 

@@ -155,10 +155,10 @@ func (n *hostNet) basics(s *state, h *Host) error {
 		if err := enter(n.pidfd, unix.CLONE_NEWNET); err != nil {
 			return err
 		}
-		if err := netSysctls(); err != nil || !h.Docker {
+		if err := netSysctls(); err != nil || h.Firewall == "" {
 			return err
 		}
-		return dockerFirewall()
+		return raiseFirewall(h.Firewall)
 	}); err != nil {
 		return err
 	}

@@ -199,7 +199,7 @@ func TestGateway(t *testing.T) {
 		}
 	})
 	t.Run("a flushed ruleset is repaired", func(t *testing.T) {
-		before := sh(t, "n1", "nft list ruleset; nft flush ruleset")
+		before := sh(t, "n1", "nft list ruleset; nft flush ruleset; "+lab.RouterFirewall)
 		eventually(t, "the rules are back", func() bool { return len(sh(t, "n1", "nft list ruleset")) == len(before) })
 		allWork(t)
 	})

@@ -44,7 +44,7 @@ func upCommand(t *target) *cobra.Command {
 	f.IntVar(&cfg.Nodes, "nodes", 3, "how many nodes")
 	f.StringVar(&cfg.Store, "store", lab.StoreRaft, "where the masters keep the state: raft, or etcd (a member of it runs on each master's host)")
 	f.BoolVar(&cfg.SharedStorage, "shared-storage", false, "give the nodes a directory that all of them reach: the storage '"+lab.SharedStorageName+"'")
-	f.BoolVar(&cfg.Unlike, "unlike", false, "give n1 ext4, n2 XFS and n3 btrfs, and different capacities of disk, memory and CPU")
+	f.BoolVar(&cfg.Unlike, "unlike", false, "give n1 ext4, n2 XFS and n3 btrfs, and different capacities, resource limits and firewalls")
 	f.Int64Var(&diskMiB, "disk-mib", lab.DefaultDiskSize>>20, "size of each node's disk, a sparse file")
 	f.BoolVar(&cfg.Web, "web", true, "serve the REST API and the web page on the machine's loopback; 'vzctl-cluster ui' prints a link")
 	f.StringVar(&cfg.BinDir, "bin", "", "directory of vzmaster and vznode (default: that of vzlab)")
