@@ -1,8 +1,14 @@
 package numa
 
 import (
+	"os"
 	"slices"
 	"testing"
+	"unsafe"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 var lines = map[string]struct {
@@ -37,4 +43,24 @@ func FuzzRegion(f *testing.F) {
 			t.Errorf("%+v", r)
 		}
 	})
+}
+
+// With one node no page can move, but the kernel tells whether it was asked to move any.
+func TestOnlyMisplacedPagesAreMoved(t *testing.T) {
+	const pages = 5000
+	area, err := unix.Mmap(-1, 0, pages*os.Getpagesize(), unix.PROT_READ|unix.PROT_WRITE, unix.MAP_PRIVATE|unix.MAP_ANONYMOUS)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Munmap(area)
+	area[len(area)-1] = 1
+	start := uint64(uintptr(unsafe.Pointer(&area[0])))
+	m := proc.Mapping{Start: start, End: start + uint64(len(area))}
+	online, _ := proc.ReadFile("/sys/devices/system/node/online")
+	if err := (region{nodes: parseNodes(online), total: 1}).move(os.Getpid(), m); err != nil {
+		t.Errorf("to the nodes that there are: %v", err)
+	}
+	if err := (region{nodes: []int32{maxNode}, total: 1}).move(os.Getpid(), m); err != unix.ENODEV {
+		t.Errorf("to a node that is missing: %v", err)
+	}
 }

@@ -17,7 +17,7 @@ func TestComponents(t *testing.T) {
 		t.Fatal(errno)
 	}
 	const supervisor = 1<<8 | 0x7f<<10 | locked // the call leaves them out
-	if got, known := ownTasks(t).Components(os.Getpid()); !known || got&^supervisor != want {
+	if got, known := ownTasks(t).Components(os.Getpid()); known != (want != 0) || got&^supervisor != want {
 		t.Errorf("got %#x, %v; want %#x", got, known, want)
 	}
 }
