@@ -42,7 +42,7 @@ stage_criu() {
 	install -D "$VZ_CRIU_PREFIX/bin/criu" "$root/opt/vz/criu/bin/criu"
 	install -D -m 0644 -t "$root/$source" "$archive"
 	install -D -m 0644 -t "$root/$source/third_party/criu/patches" third_party/criu/patches/*
-	install -m 0644 -t "$root/$source/third_party/criu" third_party/criu/{COPYING,README.md}
+	install -m 0644 -t "$root/$source/third_party/criu" third_party/criu/{COPYING,README.md,kinds.txt}
 	install -t "$root/$source/third_party/criu" third_party/criu/pkg-config.sh
 	install -D -t "$root/$source/scripts" scripts/{common,criu,criu-source}.sh
 	mkdir -p "$doc"
