@@ -25,12 +25,17 @@ func (k *Types) field(structure, name string) field {
 	return field{uint64(m.Offset.Bytes()), uint64(size)}
 }
 
+// ownTask is no address of the kernel's. The word there is the address of the calling thread's task.
+const ownTask address = 8
+
 // peeker is a program that replaces an address by the word that is there.
 type peeker struct{ *ebpf.Program }
 
 func loadPeeker() (peeker, error) {
-	code := append(asm.Instructions{asm.Mov.Reg(asm.R6, asm.R1), asm.LoadMem(asm.R0, asm.R6, 0, asm.DWord)}, Read(asm.R0, asm.R0, 0, asm.DWord)...)
-	code = append(code, asm.StoreMem(asm.R6, 0, asm.R0, asm.DWord), asm.Mov.Imm(asm.R0, 0), asm.Return())
+	code := append(asm.Instructions{
+		asm.Mov.Reg(asm.R6, asm.R1), asm.FnGetCurrentTask.Call(), asm.LoadMem(asm.R7, asm.R6, 0, asm.DWord), asm.JEq.Imm(asm.R7, int32(ownTask), "done"),
+	}, Read(asm.R0, asm.R7, 0, asm.DWord)...)
+	code = append(code, asm.StoreMem(asm.R6, 0, asm.R0, asm.DWord).WithSymbol("done"), asm.Mov.Imm(asm.R0, 0), asm.Return())
 	p, err := ebpf.NewProgram(&ebpf.ProgramSpec{Name: "vz_peek", Type: ebpf.Syscall, Flags: unix.BPF_F_SLEEPABLE, Instructions: code, License: license})
 	return peeker{p}, err
 }

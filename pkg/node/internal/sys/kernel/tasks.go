@@ -2,9 +2,11 @@ package kernel
 
 import (
 	"encoding/binary"
+	"fmt"
 	"io"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 
 	"github.com/cilium/ebpf/asm"
@@ -22,6 +24,9 @@ type view struct {
 	pipe, head, tail, slots, ring, bytes field // from an inode to the length of a buffer
 	permitted                            field // see [Tasks.Components]
 	bufferSize                           uint64
+
+	layout  layout   // of sockets and their queues
+	missing []string // in it; then no socket is read
 }
 
 var loadView = sync.OnceValues(func() (v *view, err error) {
@@ -41,14 +46,18 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.slots, v.ring = k.field("pipe_inode_info", "ring_size"), k.field("pipe_inode_info", "bufs")
 		v.bytes, v.bufferSize = k.field("pipe_buffer", "len"), uint64(k.Size("pipe_buffer"))
 		v.permitted = k.permission()
+		v.findSockets(k.spec)
 		return k.listTasks()
 	})
 	return v, err
 })
 
-// Prepare does the slow part of the first [TasksIn], and tells why this kernel's tasks cannot be read.
+// Prepare does the slow part of the first [TasksIn], and tells why this kernel's tasks or sockets cannot be read.
 func Prepare() error {
-	_, err := loadView()
+	v, err := loadView()
+	if err == nil && len(v.missing) > 0 {
+		return fmt.Errorf("this kernel has no %s", strings.Join(v.missing, ", "))
+	}
 	return err
 }
 
