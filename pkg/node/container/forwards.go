@@ -39,7 +39,7 @@ func (r *Runtime) Run(ctx context.Context) error {
 	defer r.standby.Close()
 	go func() { // it would else take the time of the first check
 		if err := kernel.Prepare(); err != nil {
-			r.log.Warn("cannot read the kernel with BPF, so checks count neither seccomp filters nor the bytes in pipes", "err", err)
+			r.log.Warn("cannot read the kernel with BPF, so checks miss some options of sockets, seccomp filters and the bytes in pipes", "err", err)
 		}
 	}()
 	return r.boxes.Run(ctx)

@@ -62,6 +62,8 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&descriptors.MemfdTimes{},
 		&descriptors.Epoll{},
 		&sockets.Queues{},
+		&sockets.Errors{},
+		&sockets.LogGroups{},
 		&tcp.Failed{},
 		&tcp.Unowned{},
 		&firewall.Unit{},
@@ -119,6 +121,7 @@ func (e *Engine) Carries() []string {
 	kinds := append(carry.Names(e.units(nil)), extendedDevices)
 	kinds = append(kinds, kernelvars.Carries()...)
 	kinds = append(kinds, rlimit.Here().Words()...)
+	kinds = append(kinds, sockets.KernelLacks()...)
 	for _, f := range criu.Features(e.cfg.CRIU) {
 		if kinds = append(kinds, carry.CRIUFeature(f)); f == criu.FeatureHold {
 			kinds = append(kinds, audit.Name)

@@ -10,11 +10,15 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/sockets"
 )
 
 const flowLabelManager = 32 // IPV6_FLOWLABEL_MGR
 
-// level is a level of socket options. All up to last are read: a later one might not be a mere question.
+// level is a level of socket options. All up to last are read. A later one counts only if a new socket has it otherwise, so that
+// kernels and agents that lack it agree.
 type level struct {
 	name         string
 	number, last int
@@ -87,6 +91,16 @@ func (r *reader) readSocket(s subject, fd int) {
 				r.readOption(s, fd, l, option, buf[:])
 			}
 		}
+	}
+	later := func(number, option int) bool {
+		return slices.ContainsFunc(levels, func(l level) bool { return l.number == number && option > l.last })
+	}
+	typ, _ := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE)
+	err := sockets.Unusual(r.guest, carry.Kind{Family: family, Type: typ, Protocol: protocol}, fd, later, func(level, option int, value []byte) {
+		s.set(fmt.Sprintf("setsockopt/%d %d", level, option), hex.EncodeToString(value))
+	})
+	if err != nil {
+		s.set("setsockopt", err.Error())
 	}
 	for name, call := range map[string]uintptr{"getsockname": unix.SYS_GETSOCKNAME, "getpeername": unix.SYS_GETPEERNAME} {
 		size := uint32(unix.SizeofSockaddrAny)

@@ -76,11 +76,7 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 }
 
 // Busy implements [carry.Waiter].
-func (*Kinds) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
-	found, err := inFlight(g, false)
-	if err != nil {
-		return nil, err
-	}
+func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	err = g.EachFile("/", func(f carry.File) error {
 		if strings.HasPrefix(f.Link, "/proc/") {
 			found = append(found, openInProc(g, f).against(f.Process)...)
@@ -91,9 +87,6 @@ func (*Kinds) Busy(g *carry.Guest) ([]cluster.Blocker, error) {
 	})
 	return found, err
 }
-
-// Frozen implements [carry.Freezer]. Only now can all messages of a socket be looked at.
-func (*Kinds) Frozen(g *carry.Guest) error { return carry.Refuse(inFlight(g, true)) }
 
 // open is the agent's duplicate of a descriptor.
 type open struct {

@@ -104,7 +104,7 @@ func (*Kinds) Seized(g *carry.Guest) error {
 			err = f.With(func(fd int) error { size, held, err = ask(fd); return err })
 			return size, held, err
 		})
-	}), sockets.EachInFlight(g, true, func(s *carry.Socket, fd int) {
+	}), sockets.EachInFlight(g, func(s *carry.Socket, fd int) {
 		link, err := os.Readlink(carry.OwnPath(fd))
 		inFlight = cmp.Or(inFlight, err, all.add(s.Process, carry.OwnPath(fd), link, func(uint64) (int, int, error) { return ask(fd) }))
 	}))

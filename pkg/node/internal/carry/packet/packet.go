@@ -3,6 +3,7 @@
 package packet
 
 import (
+	"cmp"
 	"encoding/binary"
 	"net/netip"
 	"slices"
@@ -98,17 +99,58 @@ func (f Flow) udp(data []byte) []byte {
 	return f.incoming(unix.IPPROTO_UDP, append(h, data...), 6)
 }
 
-// incoming fills in the ports and the checksum, and prepends the IP header. The kernel computes IPv4's checksum.
-func (f Flow) incoming(protocol byte, payload []byte, checksumAt int) []byte {
-	const ttl = 255
-	be.PutUint16(payload, f.Peer.Port())
-	be.PutUint16(payload[2:], f.Local.Port())
-	addresses := append(f.Peer.Addr().AsSlice(), f.Local.Addr().AsSlice()...)
-	sum := uint64(protocol) + uint64(len(payload))
-	for i, b := range slices.Concat(addresses, payload) {
+// Header is what a receiver can ask of a datagram's IP header. Without Hops it has the most.
+type Header struct {
+	Hops, Class byte
+	Label       uint32 // of IPv6
+}
+
+func (h Header) put(packet []byte) []byte {
+	hops := &packet[8]
+	if packet[0]>>4 == 4 {
+		packet[1] = h.Class
+	} else {
+		hops = &packet[7]
+		be.PutUint32(packet, 6<<28|uint32(h.Class)<<20|h.Label)
+	}
+	*hops = cmp.Or(h.Hops, *hops)
+	return packet
+}
+
+func (f Flow) unreachable(code byte) []byte {
+	sent := Flow{Local: f.Peer, Peer: f.Local}.udp(nil)
+	if f.Family() == unix.AF_INET {
+		message := append([]byte{3, code, 0, 0, 0, 0, 0, 0}, sent...)
+		be.PutUint16(message[2:], checksum(0, message))
+		return f.wrap(unix.IPPROTO_ICMP, message)
+	}
+	return f.sealed(unix.IPPROTO_ICMPV6, append([]byte{1, code, 0, 0, 0, 0, 0, 0}, sent...), 2)
+}
+
+func checksum(sum uint64, data []byte) uint16 {
+	for i, b := range data {
 		sum += uint64(b) << (8 * (1 - i%2))
 	}
-	be.PutUint16(payload[checksumAt:], ^uint16(sum%0xffff))
+	return ^uint16(sum % 0xffff)
+}
+
+// incoming fills in the ports and the checksum, and prepends the IP header. The kernel computes IPv4's checksum.
+func (f Flow) incoming(protocol byte, payload []byte, checksumAt int) []byte {
+	be.PutUint16(payload, f.Peer.Port())
+	be.PutUint16(payload[2:], f.Local.Port())
+	return f.sealed(protocol, payload, checksumAt)
+}
+
+func (f Flow) addresses() []byte { return append(f.Peer.Addr().AsSlice(), f.Local.Addr().AsSlice()...) }
+
+func (f Flow) sealed(protocol byte, payload []byte, checksumAt int) []byte {
+	be.PutUint16(payload[checksumAt:], checksum(uint64(protocol)+uint64(len(payload)), append(f.addresses(), payload...)))
+	return f.wrap(protocol, payload)
+}
+
+func (f Flow) wrap(protocol byte, payload []byte) []byte {
+	const ttl = 255
+	addresses := f.addresses()
 	if f.Family() == unix.AF_INET {
 		return slices.Concat(be.AppendUint16([]byte{0x45, 0}, uint16(ipv4Len+len(payload))), []byte{0, 0, 0, 0, ttl, protocol, 0, 0}, addresses, payload)
 	}

@@ -17,7 +17,12 @@ import (
 func (f Flow) SendTCP(g *carry.Guest, s Segment) error { return f.send(g, f.tcp(s)) }
 
 // SendUDP delivers a datagram from the peer.
-func (f Flow) SendUDP(g *carry.Guest, data []byte) error { return f.send(g, f.udp(data)) }
+func (f Flow) SendUDP(g *carry.Guest, h Header, data []byte) error {
+	return f.send(g, h.put(f.udp(data)))
+}
+
+// SendUnreachable delivers the peer's ICMP message "destination unreachable" about a datagram.
+func (f Flow) SendUnreachable(g *carry.Guest, code byte) error { return f.send(g, f.unreachable(code)) }
 
 func (f Flow) send(g *carry.Guest, packet []byte) error {
 	type key int

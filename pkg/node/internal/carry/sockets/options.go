@@ -1,7 +1,6 @@
 package sockets
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"math/bits"
@@ -21,7 +20,6 @@ type Options struct {
 	Device  uint32           // the index of the container's device on the source
 	Devices netstate.Indexes // of all interfaces; an older source sends only Device
 
-	defaults    map[carry.Kind][]option
 	peekOffsets map[uint64][]byte
 }
 
@@ -41,14 +39,14 @@ type option struct {
 // Name implements [carry.Unit].
 func (*Options) Name() string { return "socket-options" }
 
-const longestOption = 2048
-
-// Detect finds the kinds of socket that CRIU does not know.
+// Detect finds the kinds of socket that CRIU does not know, and the options that nothing carries.
 func (*Options) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Sockets()
+	unknown := map[carry.Kind]bool{}
 	for _, s := range all {
+		before := len(found)
 		switch {
-		case isUnix(s), s.Family == unix.AF_NETLINK, s.Family == unix.AF_PACKET, s.TCP(), s.IP() && s.Type == unix.SOCK_RAW:
+		case isUnix(s), s.Family == unix.AF_NETLINK && slices.Contains(netlinkProtocols, s.Protocol), s.Family == unix.AF_PACKET, s.TCP(), s.IP() && s.Type == unix.SOCK_RAW:
 		case isUDP(s), isPing(s.Kind), s.IP() && s.Protocol == unix.IPPROTO_UDPLITE:
 		case s.IP() && s.Protocol == unix.IPPROTO_MPTCP:
 			remedy := "set net.mptcp.enabled=0 in the container and restart the process, or " + carry.RestartRemedy
@@ -57,56 +55,34 @@ func (*Options) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			reason := fmt.Sprintf("has a socket of family %d and protocol %d, which cannot be dumped", s.Family, s.Protocol)
 			found = append(found, s.Process.Blocker("socket", reason, "end it, or "+carry.RestartRemedy))
 		}
+		unknown[s.Kind] = len(found) > before
 	}
-	err = errors.Join(err, g.EachSocket(func(s *carry.Socket) bool { return s.Family == unix.AF_NETLINK }, func(s *carry.Socket, fd int) error {
-		name, err := unix.Getsockname(fd)
+	err = errors.Join(err, g.EachSocket(func(s *carry.Socket) bool { return !unknown[s.Kind] }, func(s *carry.Socket, fd int) error {
+		what, err := uncarried(g, s.Kind, fd, false)
+		if what != "" {
+			found = append(found, optionBlocker(s, what))
+		}
+		name, _ := unix.Getsockname(fd) // a netlink socket has one
 		if n, ok := name.(*unix.SockaddrNetlink); ok && n.Pid == 0 && n.Groups != 0 {
-			found = append(found, s.Process.Blocker("socket", "has joined netlink groups with an unbound socket", "end it, or "+carry.RestartRemedy))
+			found = append(found, s.Process.Blocker("socket", "has joined netlink groups with an unbound socket", endIt))
 		}
 		return err
 	}))
 	return found, err
 }
 
-func isPing(k carry.Kind) bool {
-	return k.IP() && k.Type == unix.SOCK_DGRAM && (k.Protocol == unix.IPPROTO_ICMP || k.Protocol == unix.IPPROTO_ICMPV6)
+func optionBlocker(s *carry.Socket, what string) cluster.Blocker {
+	return s.Process.Blocker("socket", fmt.Sprintf("has a socket with %s (descriptor %d)", what, s.FD), "have it close the socket, or "+carry.RestartRemedy)
 }
 
-// defaultsOf reads the options of a new socket, leaving out those that this kernel lacks.
-func (u *Options) defaultsOf(g *carry.Guest, k carry.Kind) (all []option, err error) {
-	if all, ok := u.defaults[k]; ok {
-		return all, nil
-	}
-	like := k
-	if isPing(k) || k.Family == unix.AF_PACKET { // the agent may not create the first, and the second is slow to close
-		like = carry.Kind{Family: unix.AF_INET, Type: unix.SOCK_DGRAM}
-		if k.IP() {
-			like.Family = k.Family
-		}
-	}
-	fd, err := g.Socket(like.Family, like.Type, like.Protocol)
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(fd)
-	buf := make([]byte, longestOption)
-	for _, level := range slices.Compact(levels(k)) { // IPPROTO_ICMP equals SOL_SOCKET
-		for _, name := range optionNames[level] {
-			if v, err := carry.GetOption(fd, level, name, buf); err == nil {
-				all = append(all, option{level, name, bytes.Clone(v)})
-			}
-		}
-	}
-	if k.Family == unix.AF_PACKET {
-		for _, name := range optionNames[unix.SOL_PACKET] {
-			all = append(all, option{unix.SOL_PACKET, name, make([]byte, 4)})
-		}
-	}
-	if u.defaults == nil {
-		u.defaults = map[carry.Kind][]option{}
-	}
-	u.defaults[k] = all
-	return all, nil
+// netlinkProtocols are those in which a container's socket has only its groups, or what [LogGroups] looks for.
+var netlinkProtocols = []int{
+	unix.NETLINK_ROUTE, unix.NETLINK_USERSOCK, unix.NETLINK_SOCK_DIAG, unix.NETLINK_XFRM, unix.NETLINK_SELINUX, unix.NETLINK_AUDIT,
+	unix.NETLINK_FIB_LOOKUP, unix.NETLINK_CONNECTOR, unix.NETLINK_NETFILTER, unix.NETLINK_KOBJECT_UEVENT, unix.NETLINK_GENERIC,
+}
+
+func isPing(k carry.Kind) bool {
+	return k.IP() && k.Type == unix.SOCK_DGRAM && (k.Protocol == unix.IPPROTO_ICMP || k.Protocol == unix.IPPROTO_ICMPV6)
 }
 
 // Frozen notes SO_PEEK_OFF, which CRIU changes while it dumps.
@@ -127,27 +103,25 @@ func (u *Options) Save(g *carry.Guest) (err error) {
 		return err
 	}
 	u.Device = u.Devices[0]
-	buf := make([]byte, longestOption)
 	return g.EachSocket(func(*carry.Socket) bool { return true }, func(s *carry.Socket, fd int) error {
-		defaults, err := u.defaultsOf(g, s.Kind)
-		if err != nil {
+		if what, err := uncarried(g, s.Kind, fd, true); err != nil {
 			return err
+		} else if what != "" {
+			return cluster.Blockers{optionBlocker(s, what)}
 		}
 		saved := settings{Ref: s.Ref(), UID: s.UID, GID: s.GID}
 		var state [1]byte
+		var err error
 		if s.TCP() {
 			_, err = carry.GetOption(fd, unix.SOL_TCP, unix.TCP_INFO, state[:])
 		} else if s.IP() {
 			saved.Options, err = memberships(g, fd)
 		}
-		for _, o := range defaults {
-			if s.TCP() && o.derived(state[0]) {
-				continue
-			}
-			if v, err := carry.GetOption(fd, o.Level, o.Name, buf); err == nil && !bytes.Equal(v, o.Value) {
-				saved.Options = append(saved.Options, option{o.Level, o.Name, bytes.Clone(v)})
-			}
+		if err != nil {
+			return err
 		}
+		changed, err := differences(g, s.Kind, fd, func(o option) bool { return o.carried() && !(s.TCP() && o.derived(state[0])) })
+		saved.Options = slices.Concat(saved.Options, changed, unreadable(s.Kind, fd))
 		if offset := u.peekOffsets[s.Inode]; offset != nil {
 			saved.Options = append(saved.Options, option{unix.SOL_SOCKET, unix.SO_PEEK_OFF, offset})
 		}
@@ -194,7 +168,7 @@ func (u *Options) Restore(g *carry.Guest, stage carry.Stage) error {
 	return nil
 }
 
-// reindex adapts an option whose value begins with a device index.
+// reindex adapts an option whose value has a device index.
 func (o option) reindex(from, to netstate.Indexes) {
 	switch [2]int{o.Level, o.Name} {
 	case [2]int{unix.SOL_IP, unix.IP_UNICAST_IF}, [2]int{unix.SOL_IPV6, unix.IPV6_UNICAST_IF}:
@@ -204,6 +178,10 @@ func (o option) reindex(from, to netstate.Indexes) {
 	case [2]int{unix.SOL_IP, unix.MCAST_JOIN_GROUP}, [2]int{unix.SOL_IPV6, unix.MCAST_JOIN_GROUP}:
 	case [2]int{unix.SOL_IP, unix.MCAST_MSFILTER}, [2]int{unix.SOL_IPV6, unix.MCAST_MSFILTER}:
 	case [2]int{unix.SOL_IPV6, unix.IPV6_MULTICAST_IF}:
+	case [2]int{unix.SOL_IP, unix.IP_MULTICAST_IF}:
+		o.Value = o.Value[min(8, len(o.Value)):]
+	case [2]int{unix.SOL_IPV6, unix.IPV6_PKTINFO}:
+		o.Value = o.Value[min(16, len(o.Value)):]
 	default:
 		return
 	}

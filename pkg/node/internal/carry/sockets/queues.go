@@ -6,13 +6,13 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 )
 
 var native = binary.NativeEndian
@@ -21,8 +21,9 @@ var native = binary.NativeEndian
 type Queues struct{ Datagrams []datagram }
 
 type datagram struct {
-	Flow packet.Flow
-	Data []byte
+	Flow   packet.Flow
+	Data   []byte
+	Header packet.Header
 }
 
 // Name implements [carry.Unit].
@@ -46,87 +47,45 @@ func queued(fd int, request uint) bool {
 
 // Busy implements [carry.Waiter].
 func (*Queues) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
-	suspect := func(s *carry.Socket) bool {
-		return isUDP(s) || s.Events&unix.POLLPRI != 0 || !s.IP() && s.Events&(unix.POLLIN|unix.POLLERR) != 0
-	}
+	suspect := func(s *carry.Socket) bool { return !isUnix(s) || s.Events&(unix.POLLIN|unix.POLLPRI|unix.POLLERR) != 0 }
 	err = g.EachSocket(suspect, func(s *carry.Socket, fd int) error {
-		if reason := undumpable(g, s, fd); reason != "" && (!g.CRIUHas("parked-descriptor") || !parksNamespace(s, fd)) {
+		reason, err := undumpable(g, s, fd)
+		if reason != "" {
 			reason = fmt.Sprintf("%s (descriptor %d)", reason, s.FD)
 			found = append(found, s.Process.Blocker("socket-busy", reason, "try again when it has caught up, or "+carry.RestartRemedy))
 		}
-		return nil
+		return err
 	})
 	return found, err
 }
 
-// CarriedInFlight tells whether CRIU carries a unix socket that no process holds, with what waits in it. Its peer must not be closed.
-func CarriedInFlight(g *carry.Guest, fd int) bool {
-	s := &carry.Socket{Kind: carry.Kind{Family: unix.AF_UNIX}, Events: carry.Poll(fd, 0)}
-	s.Type, _ = unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_TYPE) // each socket has one
-	if _, unconnected := unix.Getpeername(fd); unconnected == nil {
-		type key struct{}
-		var st unix.Stat_t
-		peers, err := carry.Snapshot(g, key{}, func() (map[uint64]uint64, error) { return unixPeers(g) })
-		if s.Events&unix.POLLHUP != 0 || s.Type == unix.SOCK_DGRAM && (err != nil || unix.Fstat(fd, &st) != nil || peers[st.Ino] == 0) {
-			return false
-		}
+func undumpable(g *carry.Guest, s *carry.Socket, fd int) (string, error) {
+	if s.Type == unix.SOCK_STREAM && s.Events&unix.POLLPRI != 0 && (s.Events&unix.POLLERR == 0 || isUnix(s)) {
+		return "has unread urgent data", nil
 	}
-	return s.Events&(unix.POLLIN|unix.POLLPRI|unix.POLLERR) == 0 || undumpable(g, s, fd) == ""
-}
-
-func undumpable(g *carry.Guest, s *carry.Socket, fd int) string {
+	if isUnix(s) {
+		return unreadInUnix(g, s, fd)
+	}
+	failed := s.Events&unix.POLLERR != 0
+	if s.Family == unix.AF_NETLINK && (failed || s.Events&unix.POLLIN != 0) {
+		return "has unread netlink messages", nil
+	}
+	if s.Family == unix.AF_NETLINK || s.TCP() && !failed {
+		return "", nil
+	}
+	inside, _ := kernel.SocketOf(fd) // without it, every error but that of an ended connection waits
 	switch {
-	case s.Family == unix.AF_NETLINK:
-		return "has unread netlink messages"
-	case s.Type == unix.SOCK_STREAM && s.Events&unix.POLLPRI != 0:
-		return "has unread urgent data"
+	case failed && (inside.Number(kernel.ErrorQueue) > 0 || s.TCP() && s.Events&unix.POLLHUP == 0):
+		return "has unread timestamps, notices or errors in the error queue of a socket", nil
+	case s.TCP():
 	case isUDP(s) && enabled(fd, unix.SOL_UDP, unix.UDP_CORK):
-		return "has a corked UDP socket"
-	case !isUnix(s):
-	case enabled(fd, unix.SOL_SOCKET, unix.SO_ACCEPTCONN):
-		return fmt.Sprintf("has not accepted a connection on the unix socket %q", unixName(fd))
-	case !queued(fd, unix.SIOCINQ):
-		if s.Type != unix.SOCK_STREAM && s.Events == unix.POLLIN && !readsEnd(fd) { // CRIU would drop it, and all that follows
-			return fmt.Sprintf("has an unread empty message on the unix socket %q", unixName(fd))
-		}
-	case s.Events&unix.POLLERR != 0 && (s.Type != unix.SOCK_STREAM || !g.CRIUHas("unix-queues")): // reading the data would fetch the error
-		return fmt.Sprintf("has unread messages and an error on the unix socket %q", unixName(fd))
-	case slices.ContainsFunc([]int{unix.SO_PASSCRED, unix.SO_PASSPIDFD, unix.SO_TIMESTAMP, unix.SO_TIMESTAMPNS}, func(name int) bool {
-		return enabled(fd, unix.SOL_SOCKET, name)
-	}):
-		return fmt.Sprintf("has unread messages with credentials or timestamps on the unix socket %q", unixName(fd))
-	case s.Type == unix.SOCK_SEQPACKET && readsEnd(fd):
-		if n, _, err := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_TRUNC|unix.MSG_DONTWAIT); n == 0 && err == nil { // CRIU takes it for the end
-			return fmt.Sprintf("has an unread empty message on the unix socket %q", unixName(fd))
-		}
-	case s.Type == unix.SOCK_DGRAM:
-		_, from, _ := unix.Recvfrom(fd, nil, unix.MSG_PEEK|unix.MSG_DONTWAIT)
-		if sender, ok := from.(*unix.SockaddrUnix); ok && len(sender.Name) > 1 { // CRIU would drop the return address
-			return fmt.Sprintf("has an unread request on the unix socket %q", unixName(fd))
-		}
+		return "has a corked UDP socket", nil
+	case inside.Number(kernel.SendQueue) > 0:
+		return "has not finished a datagram (MSG_MORE)", nil
+	case failed && reportFor(s, fd) == nil:
+		return "has not fetched the error of a socket", nil
 	}
-	return ""
-}
-
-// parksNamespace tells whether a socket's first message is empty and carries a namespace. systemd keeps that of a service so.
-func parksNamespace(s *carry.Socket, fd int) bool {
-	if !isUnix(s) || s.Type != unix.SOCK_DGRAM || queued(fd, unix.SIOCINQ) {
-		return false
-	}
-	oob := make([]byte, unix.CmsgSpace(4))
-	_, n, flags, from, err := unix.Recvmsg(fd, make([]byte, 1), oob, unix.MSG_PEEK|unix.MSG_DONTWAIT|unix.MSG_CMSG_CLOEXEC)
-	if err != nil {
-		return false
-	}
-	var m message
-	m.control, _ = unix.ParseSocketControlMessage(oob[:n]) // none if it is cut
-	defer m.closeRights()
-	if sender, ok := from.(*unix.SockaddrUnix); len(m.control) != 1 || flags&unix.MSG_CTRUNC != 0 || ok && len(sender.Name) > 1 {
-		return false
-	}
-	var fs unix.Statfs_t
-	rights, _ := unix.ParseUnixRights(&m.control[0])
-	return len(rights) == 1 && unix.Fstatfs(rights[0], &fs) == nil && fs.Type == unix.NSFS_MAGIC
+	return "", nil
 }
 
 // readsEnd tells whether a socket was shut down for reading.
@@ -196,26 +155,47 @@ func (m message) closeRights() {
 	}
 }
 
-// Frozen copies the unread unicast datagrams. A socket with a pending error is skipped, since reading would clear it.
+// Frozen copies the unread unicast datagrams. A socket with an error has none, or it would be busy.
 func (u *Queues) Frozen(g *carry.Guest) error {
 	return g.EachSocket(func(s *carry.Socket) bool { return isUDP(s) && s.Events == unix.POLLIN }, func(s *carry.Socket, fd int) error {
-		read := func() error {
-			return withOption(fd, unix.SOL_IP, unix.IP_RECVORIGDSTADDR, 1, func() error { return peek(fd, s.Type, u.add) })
-		}
+		read := func() error { return peek(fd, s.Type, u.add) }
+		asked := [][2]int{{unix.SOL_IP, unix.IP_RECVORIGDSTADDR}, {unix.SOL_IP, unix.IP_RECVTTL}, {unix.SOL_IP, unix.IP_RECVTOS}}
 		if s.Family == unix.AF_INET6 {
-			return withOption(fd, unix.SOL_IPV6, unix.IPV6_RECVORIGDSTADDR, 1, read)
+			asked = append(asked, [2]int{unix.SOL_IPV6, unix.IPV6_RECVORIGDSTADDR}, [2]int{unix.SOL_IPV6, unix.IPV6_RECVHOPLIMIT}, [2]int{unix.SOL_IPV6, ipv6FlowInfo})
+		}
+		for _, o := range asked {
+			inner := read
+			read = func() error { return withOption(fd, o[0], o[1], 1, inner) }
 		}
 		return read()
 	})
 }
 
 func (u *Queues) add(m message) error {
+	d, size := datagram{Flow: packet.Flow{Peer: packet.AddrPort(m.from)}}, len(m.data)
 	for _, c := range m.control {
-		to, _ := unix.ParseOrigDstAddr(&c)
-		if local := packet.AddrPort(to); local.Addr().IsGlobalUnicast() || local.Addr().IsLoopback() {
-			u.Datagrams = append(u.Datagrams, datagram{packet.Flow{Local: local, Peer: packet.AddrPort(m.from)}, m.data})
-			break
+		switch [2]int32{c.Header.Level, c.Header.Type} {
+		case [2]int32{unix.SOL_IP, unix.IP_TTL}, [2]int32{unix.SOL_IPV6, unix.IPV6_HOPLIMIT}:
+			d.Header.Hops = byte(native.Uint32(c.Data))
+		case [2]int32{unix.SOL_IP, unix.IP_TOS}:
+			d.Header.Class = c.Data[0]
+		case [2]int32{unix.SOL_IPV6, ipv6FlowInfo}:
+			info := binary.BigEndian.Uint32(c.Data)
+			d.Header.Class, d.Header.Label = byte(info>>20), info&0xfffff
+		case [2]int32{unix.SOL_UDP, unix.UDP_GRO}: // it is several
+			size = int(native.Uint32(c.Data))
+		default:
+			if to, other := unix.ParseOrigDstAddr(&c); other == nil {
+				d.Flow.Local = packet.AddrPort(to)
+			}
 		}
+	}
+	if local := d.Flow.Local.Addr(); !local.IsGlobalUnicast() && !local.IsLoopback() {
+		return nil
+	}
+	for at := 0; at == 0 || at < len(m.data); at += max(size, 1) {
+		d.Data = m.data[at:min(at+size, len(m.data))]
+		u.Datagrams = append(u.Datagrams, d)
 	}
 	return nil
 }
@@ -224,7 +204,7 @@ func (u *Queues) add(m message) error {
 func (u *Queues) Restore(g *carry.Guest, stage carry.Stage) error {
 	if stage == carry.Restored {
 		for _, d := range u.Datagrams {
-			_ = d.Flow.SendUDP(g, d.Data) // fails for a broadcast, which is then lost as UDP allows
+			_ = d.Flow.SendUDP(g, d.Header, d.Data) // fails for a broadcast, which is then lost as UDP allows
 		}
 	}
 	return nil

@@ -32,7 +32,7 @@ func (*States) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if found, err = packetSockets(g); err != nil {
+	if found, err = unnoticed(g); err != nil {
 		return nil, err
 	}
 	err = g.EachSocket(func(s *carry.Socket) bool { return slices.Contains(own, s.Process) }, func(s *carry.Socket, fd int) error {
@@ -46,7 +46,17 @@ func (*States) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 }
 
 // Save implements [carry.Saver]. CRIU itself fails on the other states.
-func (*States) Save(g *carry.Guest) error { return carry.Refuse(packetSockets(g)) }
+func (*States) Save(g *carry.Guest) error { return carry.Refuse(unnoticed(g)) }
+
+// unnoticed finds the states that CRIU would drop without a word.
+func unnoticed(g *carry.Guest) ([]cluster.Blocker, error) {
+	packets, err := packetSockets(g)
+	if err != nil {
+		return nil, err
+	}
+	ports, err := sharedPorts(g)
+	return append(packets, ports...), err
+}
 
 // look is what the sockets are compared with.
 type look struct {
