@@ -86,7 +86,7 @@ var notCompared = map[int][]int{
 		unix.TCP_ULP, unix.TCP_SAVED_SYN, tcpAddKey, tcpDeleteKey, tcpKeyInfo, tcpKeys, tcpKeyRepair, // refused in other ways
 		unix.TCP_ZEROCOPY_RECEIVE,
 	},
-	unix.SOL_RAW:     {rawFilter},
+	unix.SOL_RAW:     {rawFilter, unix.IPV6_CHECKSUM, unix.IPV6_HDRINCL}, // as of SOL_IPV6
 	unix.SOL_ICMPV6:  {rawFilter},
 	unix.SOL_NETLINK: {unix.NETLINK_LIST_MEMBERSHIPS},
 	unix.SOL_PACKET: {
