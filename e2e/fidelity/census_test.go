@@ -86,7 +86,9 @@ func (g *guest) refuseProbes(group string, probes []census.Probe) {
 	programs := g.startProbes(group, probes)
 	found := g.check(g.name)
 	for _, p := range probes {
-		if !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
+		if g.sh("ls /cases/"+p.Name+"/absent 2>/dev/null || true") != "" {
+			g.t.Logf("%s: this kernel lacks the feature", p.Name)
+		} else if !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
 			return b.Code == p.Code && strings.Contains(b.Reason, p.Reason) && b.Remedy != ""
 		}) {
 			g.t.Errorf("%s: no blocker %s with %q is among %+v", p.Name, p.Code, p.Reason, []cluster.Blocker(found))

@@ -3,6 +3,7 @@
 #include <linux/if_ether.h>
 #include <linux/if_packet.h>
 #include <linux/net_tstamp.h>
+#include <linux/netfilter_bridge/ebtables.h>
 #include <linux/netlink.h>
 #include <linux/xfrm.h>
 #include <netinet/udp.h>
@@ -396,8 +397,35 @@ REFUSED(multicast_router, "network", "multicast routing")
 	struct { uint16_t number; uint8_t flags, threshold; uint32_t rate, device, remote; } vif = { 0, BY_INDEX, 1, 0, if_nametoindex("eth0") };
 	int fd = SYS(socket(AF_INET, SOCK_RAW, IPPROTO_IGMP));
 
-	if (!setsockopt(fd, SOL_IP, INIT, &(int){ 1 }, sizeof(int)))
-		SET(fd, SOL_IP, ADD_VIF, vif);
+	NEEDS(setsockopt(fd, SOL_IP, INIT, &(int){ 1 }, sizeof(int)));
+	SET(fd, SOL_IP, ADD_VIF, vif);
+}
+
+REFUSED(virtual_server, "network", "IPVS")
+{
+	enum { ADD = 64 + 1024 + 64 + 2 };
+	struct { uint16_t protocol; uint32_t address; uint16_t port; uint32_t mark; char scheduler[16]; uint32_t flags, timeout, mask; } service = {
+		IPPROTO_TCP, inet_addr("192.0.2.1"), htons(80), 0, "rr"
+	};
+
+	NEEDS(setsockopt(make(RAW4), SOL_IP, ADD, &service, sizeof service));
+}
+
+REFUSED(upper_layer, "socket", "tls layer") { NEEDS(setsockopt(make(CLIENT4), SOL_TCP, TCP_ULP, "tls", 3)); }
+
+REFUSED(legacy_ebtables, "firewall", "ebtables-legacy")
+{
+	static char entries[4096];
+	struct ebt_replace table = { "filter" };
+	int fd = make(RAW4);
+
+	NEEDS(getsockopt(fd, SOL_IP, EBT_SO_GET_INFO, &table, &(socklen_t){ sizeof table }));
+	table.entries = entries, table.num_counters = 0;
+	SYS(getsockopt(fd, SOL_IP, EBT_SO_GET_ENTRIES, &table, &(socklen_t){ sizeof table + table.entries_size }));
+	for (int hook = 0, chain = 0; hook < NF_BR_NUMHOOKS; hook++)
+		table.hook_entry[hook] = table.valid_hooks & 1 << hook ? (struct ebt_entries *)entries + chain++ : NULL;
+	((struct ebt_entries *)entries)->policy = EBT_DROP;
+	SYS(setsockopt(fd, SOL_IP, EBT_SO_SET_ENTRIES, &table, sizeof table + table.entries_size));
 }
 
 DENIED(options_of_the_host)
@@ -429,5 +457,5 @@ CARRIED(families)
 	CHECK(lite < 0 || get_option(lite, SOL_SOCKET, SO_PROTOCOL) == IPPROTO_UDPLITE);
 }
 
-/* Of the others, those that need no module. The agent refuses all by the same test. */
-REFUSED(other_family, "socket", "family 40") { SYS(socket(AF_VSOCK, SOCK_STREAM, 0)); }
+/* The agent refuses all others by the same test. */
+REFUSED(other_family, "socket", "family 40") { NEEDS(socket(AF_VSOCK, SOCK_STREAM, 0)); }

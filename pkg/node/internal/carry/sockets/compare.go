@@ -83,13 +83,23 @@ func differences(g *carry.Guest, k carry.Kind, fd int, wanted func(option) bool)
 		if !wanted(o) {
 			continue
 		}
-		v, err := carry.GetOption(fd, o.Level, o.Name, buf[:])
-		const usualHeader = 10 // what PACKET_VNET_HDR sets, also where the option for the size is missing
-		if err == nil && !bytes.Equal(v, o.Value) && !(o.is(option{Level: unix.SOL_PACKET, Name: unix.PACKET_VNET_HDR_SZ}) && v[0] == usualHeader) {
+		if v, err := carry.GetOption(fd, o.Level, o.Name, buf[:]); err == nil && !bytes.Equal(v, o.Value) && !o.sideEffect(v) {
 			all = append(all, option{o.Level, o.Name, bytes.Clone(v)})
 		}
 	}
 	return all, err
+}
+
+// sideEffect tells whether a value comes from another option, and might not be accepted.
+func (o option) sideEffect(value []byte) bool {
+	const usualHeader, leastSegment = 10, 88
+	switch [2]int{o.Level, o.Name} {
+	case [2]int{unix.SOL_PACKET, unix.PACKET_VNET_HDR_SZ}: // of PACKET_VNET_HDR
+		return native.Uint32(value) == usualHeader
+	case [2]int{unix.SOL_TCP, unix.TCP_MAXSEG}: // of IP_OPTIONS, before a route is known
+		return native.Uint32(value) < leastSegment
+	}
+	return false
 }
 
 // unreadable returns the options that are carried although getsockopt does not give them back.
