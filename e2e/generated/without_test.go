@@ -26,6 +26,9 @@ var elsewhere = map[string]string{
 	"listings":         "the end of a directory has another offset only on unlike file systems",
 	"service-dirs":     "it needs runit: see TestPublished",
 	"xsave-components": "few processors have such registers: see TestRegistersThatCRIUHasNoFieldFor",
+	"udp-errors":       "see the probes of the census",
+	"log-groups":       "see the probes of the census",
+	"shared-ports":     "see the probes of the census",
 	"tcp-lock":         "it closes a race between two ends of a connection",
 	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }

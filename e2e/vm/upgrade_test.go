@@ -11,7 +11,7 @@ func TestKernelUpgrade(t *testing.T) {
 	l, n1, n2 := newCluster(t, debian12)
 	defer l.finish()
 	// A guest's check would show the same, but with a blocker it can outlast its limit under emulation.
-	run(t, "go", "test", "-C", repo, "-c", "-o", n1.root+"/root/kernel.test", "./pkg/node/internal/sys/kernel")
+	run(t, "go", "test", "-C", repo, "-c", "-o", n1.root+"/root/kernel.test", "./internal/kernel")
 	readsKernel := func(t *testing.T) {
 		if out := n1.sh(t, "/root/kernel.test -test.v"); !strings.Contains(out, "--- PASS: TestPipe") {
 			t.Error(out)

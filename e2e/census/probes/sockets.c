@@ -43,7 +43,9 @@ static int is_apart(int kind, int level, int name)
 	int connection = kind == CLIENT4 || kind == CLIENT6;
 
 	switch (level) {
-	case SOL_SOCKET: return name == SO_ERROR || name == SO_INCOMING_CPU || name == SO_RESERVE_MEM || name == 77 /* SO_PEERPIDFD */ || name == SO_MEMINFO || name == SO_BINDTODEVICE;
+	case SOL_SOCKET:
+		return (name == SO_PEEK_OFF && kind >= LISTENER4 && kind <= UNCONNECTED) || name == SO_ERROR || name == SO_INCOMING_CPU ||
+		       name == SO_RESERVE_MEM || name == 77 /* SO_PEERPIDFD */ || name == SO_MEMINFO || name == SO_BINDTODEVICE;
 	case SOL_IP: return name == IP_ROUTER_ALERT || name >= 64 || (connection && name == IP_MULTICAST_TTL);
 	case SOL_IPV6: return name == IPV6_ROUTER_ALERT || name == IPV6_ADDRFORM || name == 64 || name == 65;
 	case SOL_UDP: return name == UDP_ENCAP || name == UDP_CORK;
@@ -113,7 +115,7 @@ static struct sock_filter drop_all = BPF_STMT(BPF_RET, 0);
 /* The options that take more than a number. */
 CARRIED(option_structures)
 {
-	static const char header[8] = { 0, 0, 1, 4 }, route[24] = { 0, 2, 4 }, filter[32] = { 5 };
+	static const char header[8] = { 0, 0, 1, 4 }, route[24] = { 0, 2, 4 }, filter[32] = { [0 ... 31] = -1 };
 	int udp = make(UDP4), six = make(UDP6), listener = make(LISTENER4), filtered = make(UDP4);
 	int icmp = SYS(socket(AF_INET, SOCK_RAW, IPPROTO_ICMP)), icmp6 = SYS(socket(AF_INET6, SOCK_RAW, IPPROTO_ICMPV6));
 	struct { int fd, level, name; const void *value; socklen_t size; } all[] = {
@@ -239,6 +241,7 @@ CARRIED(name_server_workers)
 REFUSED(udp_workers, "socket", "divides the UDP clients") { sharing(443), sharing(443); }
 REFUSED(port_program, "socket", "SO_REUSEPORT program") { SET(sharing(444), SOL_SOCKET, SO_ATTACH_REUSEPORT_CBPF, (struct sock_fprog){ 1, &drop_all }); }
 REFUSED(repair_mode, "socket", "option 19 of level 6") { with_option(UNCONNECTED, SOL_TCP, TCP_REPAIR, 1); }
+REFUSED(tcp_peek_offset, "socket", "option 42 of level 1") { NEEDS(setsockopt(make(CLIENT4), SOL_SOCKET, SO_PEEK_OFF, &(int){ 0 }, sizeof(int))); }
 REFUSED(encapsulation, "socket", "option 100 of level 17") { with_option(UDP4, SOL_UDP, UDP_ENCAP, UDP_ENCAP_L2TPINUDP); }
 REFUSED(router_alert, "socket", "option 5 of level 0") { with_option(RAW4, SOL_IP, IP_ROUTER_ALERT, 1); }
 REFUSED(numbered_timestamps, "socket", "numbered timestamps") { with_option(CLIENT4, SOL_SOCKET, SO_TIMESTAMPING, SOF_TIMESTAMPING_OPT_ID); }
@@ -390,6 +393,9 @@ CARRIED(packet_fanout)
 }
 
 REFUSED(fanout_program, "socket", "fanout program") { SET(fanout(8, PACKET_FANOUT_CBPF), SOL_PACKET, PACKET_FANOUT_DATA, (struct sock_fprog){ 1, &drop_all }); }
+
+REFUSED(ring, "socket", "a ring") { SET(make(PACKET), SOL_PACKET, PACKET_TX_RING, (struct tpacket_req){ 4096, 1, 4096, 1 }); }
+REFUSED(multipath, "socket", "MPTCP") { CHECK(!system("echo 1 >/proc/sys/net/mptcp/enabled")), SYS(socket(AF_INET, SOCK_STREAM, IPPROTO_MPTCP)); }
 
 REFUSED(multicast_router, "network", "multicast routing")
 {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/backup"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node"
@@ -13,7 +14,6 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/usage"
 )
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 
+	kernelmemory "github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/container"
 	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
@@ -69,6 +70,7 @@ func Run(ctx context.Context, cfg container.Config) []Result {
 	add("bridge", bridge(root, cfg.Bridge))
 	add("firewall", firewall(cfg))
 	add("frame filter", frameFilter())
+	add("btf", kernelTypes())
 	add("tun", device("/dev/net/tun", "modprobe tun"))
 	add("userfaultfd", userfaultfd(root))
 	add("kernel limits", kernelLimits(root))
@@ -87,6 +89,13 @@ func frameFilter() Result {
 		return fail(err.Error(), "run it as root, on a stock kernel; 'modprobe -a sch_ingress cls_bpf'")
 	}
 	return ok("guests cannot claim the hosts' addresses")
+}
+
+func kernelTypes() Result {
+	if err := kernelmemory.Prepare(); err != nil {
+		return warn("live migrations miss some options of sockets, and wait for each unix message: "+err.Error(), "use a stock kernel that this release supports, without lockdown=confidentiality")
+	}
+	return ok("the agent can read what no system call shows")
 }
 
 // read returns a file's trimmed content; empty if it cannot be read.

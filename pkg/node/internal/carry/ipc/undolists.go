@@ -12,7 +12,7 @@ import (
 	"github.com/cilium/ebpf/btf"
 	"github.com/cilium/ebpf/link"
 
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
+	"github.com/vzcluster/vzcluster/internal/kernel"
 )
 
 // No system call or file shows undo lists, so a BPF task iterator reads them. For each process and set it writes a record:

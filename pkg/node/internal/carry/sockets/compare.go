@@ -9,8 +9,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 )
 
 const longestOption = 2048
@@ -36,6 +36,9 @@ func optionsOf(k carry.Kind, fd int) (all []option) {
 			if !slices.Contains(optionNames[level], name) && !slices.Contains(notCompared[level], name) {
 				names = append(names, name)
 			}
+		}
+		if level == unix.SOL_SOCKET && k.TCP() { // CRIU would read its queue from there on
+			names = append(names, unix.SO_PEEK_OFF)
 		}
 		for _, name := range names {
 			if _, err := carry.GetOption(fd, level, name, buf[:]); err != unix.ENOPROTOOPT && err != unix.EOPNOTSUPP {

@@ -6,9 +6,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/packet"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 )
 
 // Errors is the unit for connected UDP sockets with an error that their owner has not fetched. The target repeats the ICMP message.

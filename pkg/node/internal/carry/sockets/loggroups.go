@@ -9,10 +9,10 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/nlmsg"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/kernel"
 )
 
 // unreadInUnix tells why CRIU, which keeps only the bytes and the descriptors of each message, must not dump a unix socket now.
