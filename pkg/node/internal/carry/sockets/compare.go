@@ -139,7 +139,7 @@ func zero(b []byte) bool { return len(bytes.Trim(b, "\x00")) == 0 }
 // uncarried names what a socket has that a new one lacks, and that neither CRIU nor [Options] would give it on the target.
 // dumping: CRIU may have put it into repair mode.
 func uncarried(g *carry.Guest, k carry.Kind, fd int, dumping bool) (string, error) {
-	lacking := func(o option) bool { return slices.ContainsFunc(optional, o.is) && g.TargetSays(lacks(o)) }
+	lacking := func(o option) bool { return slices.ContainsFunc(optional, o.is) && g.TargetCarries(lacks(o)) }
 	repair := option{Level: unix.SOL_TCP, Name: unix.TCP_REPAIR}
 	changed, err := differences(g, k, fd, func(o option) bool { return !o.carried() && !(dumping && o.is(repair)) || lacking(o) })
 	if k.Family == unix.AF_UNIX && slices.ContainsFunc(optional, lacking) {
