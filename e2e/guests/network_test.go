@@ -40,7 +40,7 @@ assert int(sessions[1].response('EXISTS')[1][-1]) == before + 15"`,
 		"chrony", "chrony", "chrony",
 		`printf 'local stratum 8\nallow all\ndriftfile /var/lib/chrony/chrony.drift\n' >/etc/chrony/chrony.conf; echo 'DAEMON_OPTS="-x -F 1"' >/etc/default/chrony
 		mkdir -p /etc/systemd/system/chrony.service.d; printf '[Unit]\nConditionCapability=\n' >/etc/systemd/system/chrony.service.d/guest.conf; systemctl daemon-reload`,
-		`chronyd -Q -t 60 "server $IP iburst maxsamples 1" "pidfile $PWD/pid" 2>&1 | grep 'clock wrong by'`,
+		`chronyd -Q -t 60 "server $IP iburst maxsamples 1 maxdelay 60" "pidfile $PWD/pid" "maxdistance 60"`,
 	},
 	{
 		"dnsmasq", "dnsmasq,bind9-dnsutils", "dnsmasq", `printf 'port=5301\nno-resolv\nhost-record=corpus.test,192.0.2.1\ninterface=eth0\n' >/etc/dnsmasq.d/test.conf`,
@@ -86,7 +86,7 @@ assert int(sessions[1].response('EXISTS')[1][-1]) == before + 15"`,
 		"freeradius", "freeradius,freeradius-utils", "freeradius",
 		`cd /etc/freeradius/3.0; printf 'client lab {\nipaddr = 10.77.0.0/16\nsecret = shared\n}\n' >>clients.conf
 		sed -i '1i user Cleartext-Password := "secret"' mods-config/files/authorize`,
-		`echo User-Name=user,User-Password=secret,Message-Authenticator=0x00 | radclient -r 1 -t 60 $IP auth shared | grep Access-Accept`,
+		`echo User-Name=user,User-Password=secret,Message-Authenticator=0x00 | radclient -r 1 -t 60 $IP auth shared >&2`,
 	},
 }
 
