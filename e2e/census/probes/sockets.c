@@ -298,12 +298,11 @@ REFUSED(named_client, "socket-busy", "wrong return address")
 	bound(SOCK_DGRAM, "@quiet", 0), send_to(make(DATAGRAMS), "@quiet"), SYS(connect(bound(SOCK_DGRAM, "@client", 0), &to.any, to.size));
 }
 
-/* The kernel adds credentials to what is sent before accept. */
-REFUSED(early_message, "socket-busy", "credentials")
+REFUSED(earlier_credentials, "socket-busy", "credentials")
 {
-	int listener = bound(SOCK_STREAM, "@early", 0);
+	int fd = bound(SOCK_DGRAM, "@earlier", 0);
 
-	put(connected(SOCK_STREAM, "@early", 0), "x"), accepted(listener);
+	set_option(fd, SOL_SOCKET, SO_PASSCRED, 1), send_to(make(DATAGRAMS), "@earlier"), set_option(fd, SOL_SOCKET, SO_PASSCRED, 0);
 }
 
 REFUSED(later_empty_message, "socket-busy", "empty message")

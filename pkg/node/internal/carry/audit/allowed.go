@@ -77,6 +77,7 @@ var allowances = []allowance{
 	{fields: "getsockopt/SO_RCVBUF getsockopt/SO_SNDBUF", only: roundedDown, when: "an odd size by one byte", reason: "The kernel doubles what is set."},
 	{fields: "getsockopt/IPV6_V6ONLY", only: boundToOne, when: "set on a socket with one IPv6 address", reason: "`bind` sets it, and no IPv4 packet has that address."},
 	{fields: "getsockopt/IP_PROTOCOL ioctl/SIOCOUTQ", only: failedConnection, when: "of a TCP connection that has failed", reason: "It sends nothing any more."},
+	{fields: "ioctl/FIONREAD", only: joinsDatagrams, when: "of a socket with `UDP_GRO`, unless it becomes 0", reason: "Datagrams that the kernel had joined arrive one by one."},
 	{fields: "ioctl/SIOCOUTQ", only: unixWithData, when: "of a unix socket, unless it becomes 0", reason: "It counts the kernel's buffers; the peer's unread bytes are compared."},
 	{fields: "poll", only: listener, when: "of a TCP listener", reason: "The source takes unaccepted connections out of the queue before the audit."},
 	{fields: "poll", only: routingNews, when: "a routing netlink socket becomes readable",

@@ -139,6 +139,10 @@ func unixWithData(d difference) bool {
 	return d.source["getsockopt/SO_DOMAIN"] == strconv.Itoa(unix.AF_UNIX) && d.was != "0" && d.is != "0"
 }
 
+func joinsDatagrams(d difference) bool {
+	return d.source["getsockopt/SOL_UDP "+strconv.Itoa(unix.UDP_GRO)] != "" && d.is != "0"
+}
+
 // routingNews relies on NETLINK_ROUTE being protocol 0, which is recorded as none.
 func routingNews(d difference) bool {
 	protocol := d.source["getsockopt/SOL_SOCKET "+strconv.Itoa(unix.SO_PROTOCOL)]

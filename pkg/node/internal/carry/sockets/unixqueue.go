@@ -34,8 +34,10 @@ func unreadInUnix(g *carry.Guest, s *carry.Socket, fd int) (reason string, err e
 		}
 		// systemd keeps the namespace of a service so.
 		parked := s.Type == unix.SOCK_DGRAM && len(m.Files) == 1 && m.Files[0].FileSystem == unix.NSFS_MAGIC && g.CRIUHas("parked-descriptor")
+		// All that is sent before accept has credentials. A server that wants them asks at once, and others may leave the data for long.
+		credentials := m.Credentials && (s.Type == unix.SOCK_DGRAM || g.Patient)
 		switch {
-		case m.Credentials || m.Timestamp || first && asksForMore(fd):
+		case credentials || m.Timestamp || first && asksForMore(fd):
 			return says("unread messages with credentials or timestamps")
 		case m.SenderNamed && s.Type == unix.SOCK_DGRAM: // it would lose its return address
 			return says("an unread request")
