@@ -7,8 +7,9 @@ import (
 	"net"
 
 	"github.com/vishvananda/netlink"
-	"github.com/vishvananda/netlink/nl"
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostfw"
 )
 
 // CheckBridge tells why containers on a bridge cannot be fenced, nil if they can.
@@ -31,34 +32,8 @@ func CheckBridge(name string) error {
 }
 
 func runsSTP(index int) (bool, error) {
-	value, err := bridgeOption(index, unix.IFLA_BR_STP_STATE)
+	value, err := hostfw.BridgeOption(index, unix.IFLA_BR_STP_STATE)
 	return len(value) == 4 && binary.NativeEndian.Uint32(value) != 0, err
-}
-
-// bridgeOption asks netlink, because /sys may belong to another network namespace.
-func bridgeOption(index int, option uint16) ([]byte, error) {
-	req := nl.NewNetlinkRequest(unix.RTM_GETLINK, unix.NLM_F_ACK)
-	msg := nl.NewIfInfomsg(unix.AF_UNSPEC)
-	msg.Index = int32(index)
-	req.AddData(msg)
-	replies, err := req.Execute(unix.NETLINK_ROUTE, unix.RTM_NEWLINK)
-	if err != nil || len(replies) == 0 {
-		return nil, err
-	}
-	value := replies[0][unix.SizeofIfInfomsg:]
-	for _, nested := range []uint16{unix.IFLA_LINKINFO, unix.IFLA_INFO_DATA, option} {
-		attrs, err := nl.ParseRouteAttr(value)
-		if err != nil {
-			return nil, err
-		}
-		value = nil
-		for _, a := range attrs {
-			if a.Attr.Type&nl.NLA_TYPE_MASK == nested {
-				value = a.Value
-			}
-		}
-	}
-	return value, nil
 }
 
 // portMAC returns a random address that sorts after those of real devices. A bridge without a fixed address takes the lowest of its ports, and the host's

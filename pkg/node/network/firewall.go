@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"github.com/vishvananda/netlink"
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/hostfw"
@@ -136,7 +135,7 @@ func (n *needs) bridged(in *map[string]string, key, bridge string, subnets []clu
 	}
 	for _, s := range subnets {
 		near, far := n.samples(s)
-		n.add(in, cluster.FamilyKey(key, near), hostfw.Path{Kind: hostfw.Bridged, Device: deviceOf(br), Near: near, Far: []netip.Addr{far}})
+		n.add(in, cluster.FamilyKey(key, near), hostfw.Path{Kind: hostfw.Bridged, Device: hostfw.DeviceOf(br), Near: near, Far: []netip.Addr{far}})
 	}
 }
 
@@ -147,7 +146,7 @@ func (n *needs) routed(in *map[string]string, key, bridge string, uplink netlink
 	}
 	near, _ := n.samples(s)
 	for _, kind := range kinds {
-		n.add(in, key, hostfw.Path{Kind: kind, Device: deviceOf(br), Uplink: deviceOf(uplink), Near: near, Far: []netip.Addr{sampleOutside[near.Is6()]}})
+		n.add(in, key, hostfw.Path{Kind: kind, Device: hostfw.DeviceOf(br), Uplink: hostfw.DeviceOf(uplink), Near: near, Far: []netip.Addr{sampleOutside[near.Is6()]}})
 	}
 }
 
@@ -155,7 +154,7 @@ func (n *needs) routed(in *map[string]string, key, bridge string, uplink netlink
 func (n *needs) overlay(report *cluster.HostNet, def cluster.NodeNetwork, underlay netip.Addr) {
 	peers := slices.DeleteFunc(slices.Clone(def.Peers), func(p netip.Addr) bool { return p.Is4() != underlay.Is4() || p == underlay })
 	if link, err := linkWith(underlay); err == nil && len(peers) > 0 {
-		n.add(&report.Blocked, def.Name, hostfw.Path{Kind: hostfw.Tunnel, Uplink: deviceOf(link), Near: underlay, Far: peers})
+		n.add(&report.Blocked, def.Name, hostfw.Path{Kind: hostfw.Tunnel, Uplink: hostfw.DeviceOf(link), Near: underlay, Far: peers})
 	}
 	if def.GatewayNode == "" && !def.NAT {
 		return
@@ -182,27 +181,13 @@ func (n *needs) multicast(report *cluster.HostNet, own netip.Addr, subnets []clu
 	for _, lan := range prefixesOf(link.Attrs().Name) {
 		if lan.Addr() == own {
 			peer, _ := n.samples(cluster.Subnet{Prefix: lan.Masked()})
-			n.add(&report.Unusable, report.DefaultBridge, hostfw.Path{Kind: hostfw.Tunnel, Uplink: deviceOf(link), Near: own, Far: []netip.Addr{peer}, From: lan})
+			n.add(&report.Unusable, report.DefaultBridge, hostfw.Path{Kind: hostfw.Tunnel, Uplink: hostfw.DeviceOf(link), Near: own, Far: []netip.Addr{peer}, From: lan})
 		}
 	}
 	if report.Gateway.IsValid() {
 		uplink, _ := findUplink("", own)
 		n.routed(&report.NoRouting, cluster.DefaultNetwork, report.DefaultBridge, uplink, subnets[0], hostfw.Outward)
 	}
-}
-
-func deviceOf(l netlink.Link) hostfw.Device {
-	d := hostfw.Device{Name: l.Attrs().Name, Index: l.Attrs().Index}
-	filtered := func(sysctl string, option uint16) bool {
-		all, err := os.ReadFile("/proc/sys/net/bridge/bridge-nf-call-" + sysctl)
-		if err != nil || l.Type() != "bridge" { // br_netfilter is not loaded
-			return false
-		}
-		own, _ := bridgeOption(d.Index, option)
-		return string(all) == "1\n" || slices.Equal(own, []byte{1})
-	}
-	d.Filtered4, d.Filtered6 = filtered("iptables", unix.IFLA_BR_NF_CALL_IPTABLES), filtered("ip6tables", unix.IFLA_BR_NF_CALL_IP6TABLES)
-	return d
 }
 
 // keepFirewall does what the mode says, and adds what the firewall drops to the report.

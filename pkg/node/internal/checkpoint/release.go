@@ -100,7 +100,7 @@ func (t *Restorer) Release(ctx context.Context, commit func() error, announced f
 	if networked {
 		calm(t.box.Init, t.log)
 		go func(init int) {
-			if err := n.PickUpConnections(init); err != nil {
+			if err := hostnet.PickUpConnections(n, init); err != nil {
 				t.log.Warn("a stateful firewall on this host may drop the end of an idle connection", "err", err)
 			}
 		}(t.box.Init)

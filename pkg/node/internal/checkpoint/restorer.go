@@ -18,6 +18,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/inherit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostnet"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/monitor"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/prepared"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
@@ -108,7 +109,7 @@ func (e *Engine) Restorer(ctx context.Context, id string, b *sandbox.Box, memory
 
 // forgetConnections is for both hosts: the source knows leased addresses, and the target may have been left in a crash or under an older agent.
 func (j job) forgetConnections(n network.Interfaces) {
-	if err := n.ForgetConnections(); err != nil {
+	if err := hostnet.ForgetConnections(n); err != nil {
 		j.log.Warn("a stateful firewall on this host may break the connections of a container that returns", "err", err)
 	}
 }

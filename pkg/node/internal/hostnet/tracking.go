@@ -1,4 +1,4 @@
-package network
+package hostnet
 
 import (
 	"net/netip"
@@ -10,9 +10,11 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/conntrack"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/hostfw"
+	"github.com/vzcluster/vzcluster/pkg/node/network"
 )
 
-func (c Config) addresses() (all []netip.Addr) {
+func addressesOf(c network.Config) (all []netip.Addr) {
 	for _, a := range c.Addresses {
 		if p, err := netip.ParsePrefix(a); err == nil { // Attach refuses another
 			all = append(all, p.Addr())
@@ -22,10 +24,10 @@ func (c Config) addresses() (all []netip.Addr) {
 }
 
 // ForgetConnections is [conntrack.Forget] for the container's addresses.
-func (all Interfaces) ForgetConnections() error {
+func ForgetConnections(all network.Interfaces) error {
 	var addresses []netip.Prefix
 	for _, c := range all {
-		for _, ip := range c.addresses() {
+		for _, ip := range addressesOf(c) {
 			addresses = append(addresses, netip.PrefixFrom(ip, ip.BitLen()))
 		}
 	}
@@ -33,11 +35,11 @@ func (all Interfaces) ForgetConnections() error {
 }
 
 // tracked lists the addresses whose packets pass the host's IP firewall.
-func (all Interfaces) tracked() (addresses []netip.Addr) {
+func tracked(all network.Interfaces) (addresses []netip.Addr) {
 	for _, c := range all {
 		if br, err := netlink.LinkByName(c.Bridge); err == nil { // else none pass
-			d := deviceOf(br)
-			addresses = append(addresses, slices.DeleteFunc(c.addresses(), func(ip netip.Addr) bool {
+			d := hostfw.DeviceOf(br)
+			addresses = append(addresses, slices.DeleteFunc(addressesOf(c), func(ip netip.Addr) bool {
 				return c.Driver != cluster.DriverRouted && !(ip.Is4() && d.Filtered4 || ip.Is6() && d.Filtered6)
 			})...)
 		}
@@ -46,11 +48,11 @@ func (all Interfaces) tracked() (addresses []netip.Addr) {
 }
 
 // PickUpConnections is [conntrack.PickUp] for those of a container that has arrived, in the network namespace of pid.
-func (all Interfaces) PickUpConnections(pid int) error {
+func PickUpConnections(all network.Interfaces, pid int) error {
 	if !conntrack.InUse() {
 		return nil
 	}
-	own := all.WithLeases(pid).tracked()
+	own := tracked(all.WithLeases(pid))
 	if len(own) == 0 {
 		return nil
 	}
@@ -72,7 +74,9 @@ func (all Interfaces) PickUpConnections(pid int) error {
 			return err
 		}
 		for _, s := range sockets {
-			from, to := addrOf(s.ID.Source), addrOf(s.ID.Destination)
+			from, _ := netip.AddrFromSlice(s.ID.Source) // else it is not among own
+			to, _ := netip.AddrFromSlice(s.ID.Destination)
+			from, to = from.Unmap(), to.Unmap()
 			if slices.Contains(open, s.State) && slices.Contains(own, from) && !slices.Contains(own, to) && !to.IsLoopback() {
 				connections = append(connections, conntrack.Tuple{Source: netip.AddrPortFrom(from, s.ID.SourcePort), Destination: netip.AddrPortFrom(to, s.ID.DestinationPort)})
 			}
