@@ -62,7 +62,7 @@ func TestOnlyRoutingSocketsMayBecomeReadable(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := subject{"fd": "socket"}
-		new(reader).readSocket(s, fd)
+		newReader(&carry.Guest{Init: os.Getpid(), Here: true}, Host{}).readSocket(s, fd)
 		unix.Close(fd)
 		readable := maps.Clone(s)
 		readable["poll"] = "1"
