@@ -235,3 +235,17 @@ FIXTURE(unix_linked)
 	bound(SOCK_STREAM, "first", 0), SYS(link("first", "second"));
 	migration();
 }
+
+CASE(directory_times)
+{
+	const char *names[] = { "sockets", "sockets/s", "spool" };
+	struct stat st;
+
+	mkdir("sockets", 0755), mkdir("spool", 0755), bound(SOCK_STREAM, "sockets/s", 0);
+	SYS(creat("spool/f", 0644)), SYS(unlink("spool/f"));
+	for (int i = 0; i < 3; i++)
+		SYS(utimensat(AT_FDCWD, names[i], (struct timespec[]){ { 1000000000 }, { 1000000000, 7 } }, 0));
+	migration();
+	for (int i = 0; i < 3; i++)
+		CHECK(!stat(names[i], &st) && st.st_mtim.tv_sec == 1000000000 && st.st_mtim.tv_nsec == 7);
+}

@@ -98,7 +98,7 @@ type open struct {
 func (o *open) is(fileType uint16) bool { return o.stat.Mode&unix.S_IFMT == fileType }
 
 func statx(dir int, name string) (st unix.Statx_t, err error) {
-	err = unix.Statx(dir, name, unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO|unix.STATX_NLINK|unix.STATX_MNT_ID, &st)
+	err = unix.Statx(dir, name, unix.AT_EMPTY_PATH|unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_MODE|unix.STATX_INO|unix.STATX_NLINK|unix.STATX_MNT_ID, &st)
 	return st, err
 }
 

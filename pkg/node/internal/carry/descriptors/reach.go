@@ -35,7 +35,10 @@ type mount struct {
 	children []*mount
 }
 
-type mapped struct{ namespace, device, inode, path string }
+type mapped struct {
+	namespace, device, inode, path string
+	executed                       bool
+}
 
 func newView(g *carry.Guest) (*view, error) {
 	v := &view{guest: g, mounts: map[uint64]*mount{}, mapped: map[mapped]bool{}}
@@ -102,6 +105,18 @@ func (v *view) reach(use, link string, st unix.Statx_t) objection {
 	return objection{}
 }
 
+// execute judges whether the kernel would still let a reachable file be mapped as code, or be made a process's program.
+func (v *view) execute(use, link string, st unix.Statx_t, program bool) objection {
+	has := fmt.Sprintf("has %s %s", fstree.Quote(link), use)
+	switch m := v.mounts[st.Mnt_id]; {
+	case slices.Contains(strings.Split(m.Options, ","), "noexec"):
+		return objection{"mount", fmt.Sprintf("%s, and %s has since been mounted noexec", has, fstree.Quote(m.Mountpoint)), "mount it with exec, or " + endIt}
+	case program && st.Mode&0o111 == 0:
+		return objection{"path", has + ", which is no longer executable", "make it executable again, or " + endIt}
+	}
+	return objection{}
+}
+
 func leadsTo(p *carry.Process, name string, file unix.Statx_t) bool {
 	st, err := p.Lstat(name)
 	return err == nil && st.Ino == file.Ino && st.Dev == unix.Mkdev(file.Dev_major, file.Dev_minor)
@@ -116,21 +131,25 @@ func isMemory(link string) bool {
 
 // otherFiles judges the files that a process uses without a descriptor.
 func (v *view) otherFiles(p *carry.Process) (found []cluster.Blocker) {
-	look := func(use, entry string) {
+	look := func(use, entry string, executed bool) {
 		link, err := os.Readlink(p.Proc(entry))
 		if st, serr := statx(unix.AT_FDCWD, p.Proc(entry)); err == nil && serr == nil && !isMemory(link) { // else it has exited
-			found = append(found, v.reach(use, link, st).against(p)...)
+			no := v.reach(use, link, st)
+			if no.reason == "" && executed {
+				no = v.execute(use, link, st, entry == "exe")
+			}
+			found = append(found, no.against(p)...)
 		}
 	}
-	look("as its working directory", "cwd")
-	look("as its root directory", "root")
-	look("as its program", "exe")
+	look("as its working directory", "cwd", false)
+	look("as its root directory", "root", false)
+	look("as its program", "exe", true)
 	namespace, _ := os.Readlink(p.Proc("ns/mnt"))
 	maps, _ := proc.Maps(p.Host)
 	for m := range maps {
-		if id := (mapped{namespace, m.Device, m.Inode, m.Path}); strings.HasPrefix(m.Path, "/") && !v.mapped[id] {
+		if id := (mapped{namespace, m.Device, m.Inode, m.Path, strings.Contains(m.Permissions, "x")}); strings.HasPrefix(m.Path, "/") && !v.mapped[id] {
 			before := len(found)
-			look("mapped", m.Link())
+			look("mapped", m.Link(), id.executed)
 			v.mapped[id] = len(found) == before // so that the same process is blamed at each look
 		}
 	}

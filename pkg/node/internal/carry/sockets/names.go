@@ -58,6 +58,16 @@ func socketFile(fd int) (name string, st unix.Stat_t, err error) {
 	return name, st, err
 }
 
+// EachBoundFile visits the paths of the sockets that are bound to a file: the one that was given to bind, and the present one.
+func EachBoundFile(g *carry.Guest, visit func(holder *carry.Process, first, now string)) error {
+	return g.EachSocket(isUnix, func(s *carry.Socket, fd int) error {
+		if now, _, nameless := socketFile(fd); nameless == nil {
+			visit(s.Process, unixName(fd), strings.TrimSuffix(now, " (deleted)"))
+		}
+		return nil
+	})
+}
+
 // Detect also collects the renames that can be repeated.
 func (u *Names) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	u.Renames = nil
