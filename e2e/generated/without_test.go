@@ -29,6 +29,8 @@ var elsewhere = map[string]string{
 	"udp-errors":       "see the probes of the census",
 	"log-groups":       "see the probes of the census",
 	"shared-ports":     "see the probes of the census",
+	"file-times":       "see the case directory_times",
+	"flight-locks":     "see the probes of the census",
 	"tcp-lock":         "it closes a race between two ends of a connection",
 	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",
 }

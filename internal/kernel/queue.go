@@ -65,7 +65,8 @@ type File struct {
 	Flags        int
 	Offset       int64
 	Deleted      bool
-	Locked       bool   // by any of its open files
+	Flocked      bool   // by any of its open files
+	Locked       bool   // likewise, in a range or by a lease
 	Signals      bool   // it has an owner, as by F_SETOWN
 	Name         string // the first 16 bytes of the last element of its path
 	Semaphore    bool   // it is an eventfd with EFD_SEMAPHORE
@@ -112,9 +113,8 @@ func (v *view) file(at address) File {
 		f.Signals = v.along(at, fileOwner, ownerPID) != 0
 	}
 	if locks := v.along(inode, inodeLocks); locks != 0 {
-		for _, list := range []Field{locksWhole, locksRanges, locksLeases} {
-			f.Locked = f.Locked || v.along(locks, list) != locks+address(v.layout[list].offset)
-		}
+		has := func(list Field) bool { return v.along(locks, list) != locks+address(v.layout[list].offset) }
+		f.Flocked, f.Locked = has(locksWhole), has(locksRanges) || has(locksLeases)
 	}
 	var name []byte
 	for text := v.along(at, fileName, nameText); text != 0 && len(name) < 16; {

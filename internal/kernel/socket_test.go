@@ -63,7 +63,7 @@ func TestMessages(t *testing.T) {
 	if len(all) != 2 || !all[0].Empty || all[0].Credentials || all[1].Empty || !all[1].Credentials || !all[1].SenderNamed || len(all[1].Files) != 2 {
 		t.Fatalf("%+v", all)
 	}
-	if a, b := all[1].Files[0], all[1].Files[1]; !a.Semaphore || a.Locked || a.Signals || b.Name != "sent" || !b.Locked || !b.Signals || b.Deleted || b.Mode != unix.S_IFREG|0o600 {
+	if a, b := all[1].Files[0], all[1].Files[1]; !a.Semaphore || a.Flocked || a.Signals || b.Name != "sent" || !b.Flocked || b.Locked || !b.Signals || b.Deleted || b.Mode != unix.S_IFREG|0o600 {
 		t.Errorf("%+v, %+v", a, b)
 	}
 }

@@ -7,6 +7,7 @@
 #include <linux/netlink.h>
 #include <linux/xfrm.h>
 #include <netinet/udp.h>
+#include <sys/file.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
 
@@ -329,6 +330,15 @@ REFUSED(lock_in_flight, "socket-busy", "the locked file")
 	int fd = SYS(creat("file", 0600));
 
 	SYS(fcntl(fd, F_OFD_SETLK, &(struct flock){ F_WRLCK })), send_second(fd);
+}
+
+CARRIED(flock_in_flight)
+{
+	int fd = SYS(creat("file", 0600));
+
+	SYS(flock(fd, LOCK_EX)), send_second(fd);
+	migration();
+	FAILS(EWOULDBLOCK, flock(SYS(open("file", O_RDONLY)), LOCK_SH | LOCK_NB));
 }
 
 /* Sends a command to a subsystem of the firewall, about its group or queue 2. */

@@ -14,6 +14,7 @@
 #include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/timerfd.h>
+#include <time.h>
 #include <sys/xattr.h>
 
 static void watch(int set, int op, int fd, int wanted, long data)
@@ -422,3 +423,15 @@ OWN_MOUNTS(deleted_nested, "mkdir -p a/d b c; mount --bind a/d b; mount --bind a
 OWN_MOUNTS(process_mounted, "mkdir m; mount --bind /proc/1 m")
 OWN_MOUNTS(namespace_mounted, ": >n; mount --bind /proc/self/ns/uts n")
 OWN_MOUNTS(unrelated_peers, "mkdir m a b w; mount -t tmpfs t m; mount --bind m w; mkdir m/a m/b; mount --make-shared m; mount --bind m/a a; mount --bind m/b b; umount m")
+
+CASE(timer_for_a_time_of_day)
+{
+	struct itimerspec due = { .it_value = { time(NULL) + 3600 } }, left;
+	struct timespec now;
+	int fd = SYS(timerfd_create(CLOCK_REALTIME, 0));
+
+	SYS(timerfd_settime(fd, TFD_TIMER_ABSTIME, &due, NULL));
+	migration();
+	SYS(clock_gettime(CLOCK_REALTIME, &now)), SYS(timerfd_gettime(fd, &left));
+	CHECK(now.tv_sec - due.it_value.tv_sec + left.it_value.tv_sec + (now.tv_nsec + left.it_value.tv_nsec) / 1e9 < 0.1);
+}

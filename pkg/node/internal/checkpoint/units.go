@@ -63,6 +63,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		&descriptors.Epoll{},
 		&sockets.Queues{},
 		&sockets.Errors{},
+		&sockets.FlightLocks{},
 		&sockets.LogGroups{},
 		&tcp.Failed{},
 		&tcp.Unowned{},
@@ -84,6 +85,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 		files.NFSAccess{},
 		&files.UnnamedAttributes{},
 		&files.Tmpfs{},
+		&files.Times{},
 		&files.LinkWatches{},
 		&files.Inotify{},
 	})

@@ -62,7 +62,7 @@ func uncarriedInFlight(g *carry.Guest, f kernel.File) string {
 		}
 	case f.FileSystem == unix.ANON_INODE_FS_MAGIC && f.Name == "[eventfd]" && !f.Semaphore:
 	case kind == unix.S_IFCHR && f.Major == memMajor && slices.Contains([]uint32{3, 5, 7, 8, 9}, f.Minor):
-	case f.Locked:
+	case f.Locked || f.Flocked && (kind != unix.S_IFREG || f.FileSystem == unix.NFS_SUPER_MAGIC || f.FileSystem == unix.CEPH_SUPER_MAGIC || !g.Supported(&FlightLocks{})):
 		return "the locked file " + fstree.Quote(f.Name)
 	case f.Deleted || slices.Contains(pseudoFileSystems, f.FileSystem) || kind != unix.S_IFREG && kind != unix.S_IFIFO && (kind != unix.S_IFDIR || f.Offset != 0):
 		return fstree.Quote(f.Name)
