@@ -1,8 +1,16 @@
 package guests
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
 	"strings"
 	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/e2e/harness"
 )
 
 // mailClient keeps two sessions on one mailbox, and appends five messages a second while there is no /pause.
@@ -63,19 +71,32 @@ func TestDovecot(t *testing.T) {
 			}
 			client.unharmed(t)
 		}
+		// A source removes its copy after the migration has ended.
+		released := func() {
+			device, _ := strconv.ParseUint(strings.Fields(before)[0], 10, 64)
+			harness.Await(t, t.Context(), "the source has given up the loop device", func() error {
+				if _, err := os.Stat(fmt.Sprintf("/sys/dev/block/%d:%d/loop", unix.Major(device), unix.Minor(device))); err == nil {
+					return errors.New("it is attached")
+				}
+				return nil
+			})
+		}
 		fails(t, []string{"migrate", server.name, "--to", "n2"}, "Dovecot takes for corrupt when the volume's device number changes")
 		kept("a refusal")
 
 		must(t, "set", server.name, "--allow-inode-change", "yes")
 		must(t, "suspend", server.name)
 		must(t, "migrate", server.name, "--to", "n2")
+		released()
 		must(t, "resume", server.name)
 		kept("a move of the saved memory")
 
 		client.until(t, ": >/pause; test -e /paused")
-		for _, server.destination = range []string{"n3", "n1"} {
-			server.migrate(t)
-		}
+		server.destination = "n3"
+		server.migrate(t)
+		released()
+		server.destination = "n1"
+		server.migrate(t)
 		kept("two live moves")
 
 		server.destination = "n2"
