@@ -93,14 +93,14 @@ func differences(g *carry.Guest, k carry.Kind, fd int, wanted func(option) bool)
 	return all, err
 }
 
-// sideEffect tells whether a value comes from another option, and might not be accepted.
+// sideEffect tells whether a value comes from something else, and might not be accepted.
 func (o option) sideEffect(value []byte) bool {
-	const usualHeader, leastSegment = 10, 88
+	const usualHeader, leastSegment, mostSegment = 10, 88, 32767
 	switch [2]int{o.Level, o.Name} {
 	case [2]int{unix.SOL_PACKET, unix.PACKET_VNET_HDR_SZ}: // of PACKET_VNET_HDR
 		return native.Uint32(value) == usualHeader
-	case [2]int{unix.SOL_TCP, unix.TCP_MAXSEG}: // of IP_OPTIONS, before a route is known
-		return native.Uint32(value) < leastSegment
+	case [2]int{unix.SOL_TCP, unix.TCP_MAXSEG}: // of IP_OPTIONS before a route is known, or of a connection that has failed
+		return native.Uint32(value) < leastSegment || native.Uint32(value) > mostSegment
 	}
 	return false
 }

@@ -114,6 +114,9 @@ func (u *Options) Save(g *carry.Guest) (err error) {
 		var err error
 		if s.TCP() {
 			_, err = carry.GetOption(fd, unix.SOL_TCP, unix.TCP_INFO, state[:])
+			if state[0] == unix.BPF_TCP_CLOSE && !hasHadPeer(fd) { // nothing is derived yet, as in a listener
+				state[0] = unix.BPF_TCP_LISTEN
+			}
 		} else if s.IP() {
 			saved.Options, err = memberships(g, fd)
 		}
@@ -139,6 +142,11 @@ func (u *Options) Save(g *carry.Guest) (err error) {
 		}
 		return err
 	})
+}
+
+func hasHadPeer(fd int) bool {
+	_, err := carry.GetOption(fd, unix.SOL_SOCKET, unix.SO_PEERNAME, make([]byte, 2))
+	return err != unix.ENOTCONN
 }
 
 // Restore implements [carry.Restorer].
