@@ -30,7 +30,7 @@ var refusals = []struct{ fixture, shell, code, reason string }{
 	{fixture: "unlinked_beyond_ram", code: "deleted-file", reason: "RAM"},
 	{shell: "setsid sh -c 'ulimit -n 3; exec sleep 999' </dev/null >/dev/null 2>&1 &", code: "limits", reason: "open files"},
 	{shell: "mkdir /a; cp /bin/busybox /a/sleep; setsid /a/sleep 999 </dev/null >/dev/null 2>&1 & until [ /proc/$!/exe -ef /a/sleep ]; do :; done; chmod -x /a/sleep", code: "path", reason: "no longer executable"},
-	{shell: "mkdir /b; mount -t tmpfs none /b; cp /bin/busybox /b/sleep; setsid /b/sleep 999 </dev/null >/dev/null 2>&1 & until [ /proc/$!/exe -ef /b/sleep ]; do :; done; mount -o remount,noexec /b", code: "mount", reason: "noexec"},
+	{shell: "mkdir /b; mount -t tmpfs none /b; cp /bin/busybox /b/sleep; setsid /b/sleep 999 </dev/null >/dev/null 2>&1 & until [ /proc/$!/exe -ef /b/sleep ]; do :; done; mount -o remount,bind,noexec /b", code: "mount", reason: "noexec"},
 	{shell: "mkdir /ram; mount -t ramfs none /ram", code: "mount", reason: "ramfs"},
 	{shell: "mkdir /mq; mount -t mqueue none /mq", code: "mqueue", reason: `"/mq" mounted`},
 	{shell: "ip link add own type veth", code: "network", reason: `"own"`},

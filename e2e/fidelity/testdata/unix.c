@@ -247,5 +247,6 @@ CASE(directory_times)
 		SYS(utimensat(AT_FDCWD, names[i], (struct timespec[]){ { 1000000000 }, { 1000000000, 7 } }, 0));
 	migration();
 	for (int i = 0; i < 3; i++)
-		CHECK(!stat(names[i], &st) && st.st_mtim.tv_sec == 1000000000 && st.st_mtim.tv_nsec == 7);
+		if (stat(names[i], &st) || st.st_mtim.tv_sec != 1000000000 || st.st_mtim.tv_nsec != 7)
+			failed(__FILE__, __LINE__, names[i]);
 }
