@@ -523,7 +523,7 @@ suites:
   # Many cases.
   - name: corpus-common
     groups: [corpus]
-    minutes: 10
+    minutes: 15 # with the building of its template
     load: alone
     packages: [./e2e/guests]
     again: true
@@ -533,7 +533,7 @@ suites:
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: corpus-network
     groups: [corpus]
-    minutes: 10
+    minutes: 15 # with the building of its template
     load: alone
     packages: [./e2e/guests]
     again: true
@@ -543,7 +543,7 @@ suites:
     guards: [pkg/node/internal/carry, third_party/criu/patches]
   - name: corpus-applications
     groups: [corpus]
-    minutes: 10
+    minutes: 15 # with the building of its template
     load: alone
     packages: [./e2e/guests]
     again: true
