@@ -71,7 +71,7 @@ func (all Trees) EndRound(ctx context.Context, end *vzpb.TransferRoundEnd) error
 	if len(last) != len(all) {
 		return fmt.Errorf("the end of a round of %d trees, and there are %d", len(last), len(all))
 	}
-	return sideBySide(ctx, len(all), func(ctx context.Context, i int) error { return all[i].EndRound(ctx, last[i]) })
+	return sideBySide(ctx, len(all), func(ctx context.Context, i int) error { return about(all[i].Name, all[i].EndRound(ctx, last[i])) })
 }
 
 // CheckInodes tells of a file that has not got its inode number.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/migrate/rootsync"
 	"github.com/vzcluster/vzcluster/pkg/migrate/treetest"
+	"github.com/vzcluster/vzcluster/proto/vzpb"
 )
 
 // withVolumes fills the root and two volumes with 12 MiB each.
@@ -64,6 +65,19 @@ func TestVolumeOverLimit(t *testing.T) {
 	l.taker.Volumes[1].Limits = rootsync.Limits{Bytes: 6 << 20, Volume: true}
 	var refused *RefusedError
 	if _, err := Copy(t.Context(), cfg); !errors.As(err, &refused) || !strings.Contains(refused.Reason, "volume bb: ") {
+		t.Errorf("got %v", err)
+	}
+}
+
+// The end of a round may hear of a lane's failure before the lane has reported it.
+func TestEndOfRoundNamesTheVolume(t *testing.T) {
+	trees, err := openTrees([]Place{{Dir: t.TempDir()}, {Name: "b", Dir: t.TempDir()}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer trees.close()
+	trees[1].Fail(errors.New("full"))
+	if err := trees.EndRound(t.Context(), &vzpb.TransferRoundEnd{Volumes: []uint64{1}}); err == nil || err.Error() != "volume b: full" {
 		t.Errorf("got %v", err)
 	}
 }
