@@ -76,23 +76,15 @@ func (d *Daemon) runs() bool {
 func (d *Daemon) Start(ctx context.Context) (dev uint64, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	ended := make(chan error, 1)
-	if !d.runs() {
-		_ = unix.Unmount(d.mountPoint(), unix.MNT_DETACH) // of a dead one
-		if err := os.MkdirAll(d.mountPoint(), 0o700); err != nil {
-			return 0, err
-		}
-		// The distribution's service lacks --enable-cfs, without which CPU quotas do not show.
-		cmd := exec.Command(d.program, "--foreground", "--enable-cfs", "--enable-pidfd", "--pidfile", d.pidFile(), d.mountPoint())
-		cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, &syscall.SysProcAttr{Setsid: true}
-		if err := cmd.Start(); err != nil {
-			return 0, err
-		}
-		go func() { ended <- cmd.Wait() }()
-	}
 	ctx, cancel := context.WithTimeout(ctx, startLimit)
 	defer cancel()
+	var ended <-chan error
 	for {
+		if ended == nil && !d.runs() { // one that is dying still has its lock
+			if ended, err = d.spawn(); err != nil {
+				return 0, err
+			}
+		}
 		var st unix.Stat_t
 		if unix.Stat(d.mountPoint()+"/proc", &st) == nil {
 			return st.Dev, nil
@@ -105,6 +97,22 @@ func (d *Daemon) Start(ctx context.Context) (dev uint64, err error) {
 		case <-time.After(5 * time.Millisecond):
 		}
 	}
+}
+
+func (d *Daemon) spawn() (<-chan error, error) {
+	_ = unix.Unmount(d.mountPoint(), unix.MNT_DETACH) // of a dead one
+	if err := os.MkdirAll(d.mountPoint(), 0o700); err != nil {
+		return nil, err
+	}
+	// The distribution's service lacks --enable-cfs, without which CPU quotas do not show.
+	cmd := exec.Command(d.program, "--foreground", "--enable-cfs", "--enable-pidfd", "--pidfile", d.pidFile(), d.mountPoint())
+	cmd.Dir, cmd.Env, cmd.SysProcAttr = "/", []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin"}, &syscall.SysProcAttr{Setsid: true}
+	if err := cmd.Start(); err != nil {
+		return nil, err
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- cmd.Wait() }()
+	return ended, nil
 }
 
 // Detached prepares the mounts for one container.
