@@ -47,6 +47,18 @@ func TestEveryKind(t *testing.T) {
 	}
 }
 
+func TestEveryKindResumes(t *testing.T) {
+	t.Parallel()
+	for _, args := range []string{"1 all", "2 all"} {
+		result, why := tryWith(t, args, func(g guest) (outcome, string) {
+			g.must("suspend", g.name)
+			g.must("resume", g.name)
+			return moved, ""
+		})
+		report(t, result, why)
+	}
+}
+
 func rareKinds(t *testing.T) []string {
 	g, remove := newGuest(t, "generated")
 	defer remove()

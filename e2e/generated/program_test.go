@@ -106,6 +106,12 @@ var observed sync.Map
 // try runs a program in a new container with a journey, and without one unless that has been done.
 func try(t *testing.T, args string, journey [][]string, create ...string) (outcome, string) {
 	t.Helper()
+	return tryWith(t, args, func(g guest) (outcome, string) { return g.travel(journey) }, create...)
+}
+
+// tryWith is try for anything else that is done to the container.
+func tryWith(t *testing.T, args string, disturb func(guest) (outcome, string), create ...string) (outcome, string) {
+	t.Helper()
 	g, remove := newGuest(t, "generated", create...)
 	defer remove()
 	want, known := observed.Load(args)
@@ -120,7 +126,7 @@ func try(t *testing.T, args string, journey [][]string, create ...string) (outco
 		g.must("start", g.name)
 	}
 	g.start(args)
-	result, why := g.travel(journey)
+	result, why := disturb(g)
 	if result == failed {
 		return result, why
 	}

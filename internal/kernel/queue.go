@@ -98,6 +98,13 @@ func (s Socket) Messages() iter.Seq[Message] {
 	}
 }
 
+func (v *view) owned(file address) bool {
+	if _, inline := v.layout[fileOwnerInline]; inline {
+		return v.along(file, fileOwnerInline) != 0
+	}
+	return v.along(file, fileOwner, ownerPID) != 0
+}
+
 func (v *view) file(at address) File {
 	const minorBits = 20
 	inode := v.along(at, fileInode)
@@ -105,12 +112,7 @@ func (v *view) file(at address) File {
 	f := File{
 		FileSystem: int64(v.along(inode, inodeSuper, superType)), Inode: uint64(v.along(inode, inodeNumber)),
 		Mode: uint32(v.along(inode, inodeMode)), User: uint32(v.along(inode, inodeUser)), Major: device >> minorBits, Minor: device & (1<<minorBits - 1),
-		Flags: int(v.along(at, fileFlags)), Offset: int64(v.along(at, fileOffset)), Deleted: v.along(inode, inodeLinks) == 0,
-	}
-	if _, inline := v.layout[fileOwnerInline]; inline {
-		f.Signals = v.along(at, fileOwnerInline) != 0
-	} else {
-		f.Signals = v.along(at, fileOwner, ownerPID) != 0
+		Flags: int(v.along(at, fileFlags)), Offset: int64(v.along(at, fileOffset)), Deleted: v.along(inode, inodeLinks) == 0, Signals: v.owned(at),
 	}
 	if locks := v.along(inode, inodeLocks); locks != 0 {
 		has := func(list Field) bool { return v.along(locks, list) != locks+address(v.layout[list].offset) }

@@ -61,7 +61,7 @@ func SocketOf(fd int) (Socket, bool) {
 	if err != nil || len(v.missing) > 0 {
 		return Socket{}, false
 	}
-	file := v.follow(ownTask, field{0, 8}, v.files, v.table, v.descriptors, field{8 * uint64(fd), 8})
+	file := v.fileAt(v.follow(ownTask, field{0, 8}), fd)
 	at := v.along(file, fileData, socketSock)
 	return Socket{v, at}, at != 0
 }

@@ -1,6 +1,6 @@
 // generated SEED [all | rare=N | KIND]: see program.h. It makes /g/ready, goes on when /g/go exists, and then makes /g/done.
 // With "all", every ordinary kind is made several times. With "rare=N", the Nth rare kind is made too. With a kind, only that is made.
-// Without a seed it lists the rare kinds.
+// Without a seed it lists the rare kinds. "generated restless NAME" is a program of restless.c.
 #include "program.h"
 
 #include <grp.h>
@@ -215,6 +215,7 @@ int main(int argc, char **argv) {
 			if (k->flags & RARE) puts(k->name);
 		return 0;
 	}
+	if (argc == 3 && !strcmp(argv[1], "restless")) restless(argv[2]);
 	world = (void *)MUST(mmap(0, sizeof *world, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0));
 	world->random = seed, world->turn = world->done = -1;
 	world->all = argc > 2 && !strcmp(argv[2], "all");

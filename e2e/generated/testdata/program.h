@@ -86,6 +86,8 @@ void prepare_wait(struct wait *w);
 void block(struct wait *w);
 void wake(struct wait *w);
 
+void restless(const char *name) __attribute__((noreturn));
+
 void see_thread(void);
 void see_descriptors(void);
 void enter_namespaces(void);

@@ -2,6 +2,7 @@ package fswatch
 
 import (
 	"crypto/rand"
+	"fmt"
 	"io"
 	"math"
 	"os"
@@ -25,6 +26,9 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 	if p.last.quiet[i] == st.Ctime {
 		return true
 	}
+	if flags, ok := flagsOf(tid, name); ok && flags&unix.O_DIRECT == 0 { // a duplicate would outlast its close
+		return true
+	}
 	// Opening it for writing would raise events in the container, and break its leases.
 	if p.pidfd < 0 {
 		p.pidfd, _ = unix.PidfdOpen(tid, 0) // the next call fails too
@@ -41,6 +45,20 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 	}
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	return err == nil && (flags&unix.O_DIRECT == 0 || flags&unix.O_ACCMODE == unix.O_RDONLY || p.barrier.wait(fd, &now))
+}
+
+// flagsOf reads those of a descriptor.
+func flagsOf(tid int, name string) (flags int, ok bool) {
+	info, err := openProc(procDir(tid)+"/fdinfo/"+name, unix.O_RDONLY)
+	if err != nil {
+		return 0, false
+	}
+	defer unix.Close(info)
+	var head [64]byte
+	n, _ := reader(info).Read(head[:]) // it may be closed by now
+	var offset int64
+	_, err = fmt.Sscanf(string(head[:n]), "pos: %d\nflags: %o", &offset, &flags)
+	return flags, err == nil
 }
 
 // barrier waits for direct writes. No system call is made for that, but those that exchange or share blocks do it before they find out that

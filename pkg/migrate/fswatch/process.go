@@ -8,6 +8,8 @@ import (
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/procfd"
 )
 
 // process is one look at the files of a process.
@@ -101,7 +103,7 @@ func (p *process) descriptors(tid int) error {
 			unix.Close(p.pidfd)
 		}
 	}()
-	return p.each(procDir(tid)+"/fd", func(dir int, name string) {
+	return procfd.Each(tid, func(dir int, name string) {
 		var st unix.Statx_t
 		if !follow(dir, name, &st) {
 			return

@@ -32,6 +32,7 @@ type Copier struct {
 	spaces map[memory.Space]*space
 	shared []segment // as the last round has seen them, with open files
 
+	releaser  *releaser // nil: nothing closes them meanwhile
 	writers   writers
 	read      bool // the last round has read all that it should
 	confirmed bool // and the target has it
@@ -74,6 +75,7 @@ func (c *Copier) Close() {
 	}
 	c.track.Close()
 	c.writers.close()
+	c.endReleasing()
 	closeAll(c.shared)
 	c.shared = nil
 }

@@ -42,6 +42,7 @@ func (c *Copier) Begin(ctx context.Context, r *memory.Round, v Viewer) {
 	l := &last{ctx: ctx, w: &worker{c: c, r: r, buf: wire.Buffer(memory.BatchPages * memory.PageSize)}, looked: make(chan struct{}),
 		begun: make(chan struct{}), hidden: map[memory.Space]*memory.Pages{}}
 	c.last = l
+	c.endReleasing()
 	go func() {
 		defer close(l.begun)
 		var work []piece

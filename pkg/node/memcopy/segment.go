@@ -37,6 +37,7 @@ func ownPath(f *os.File) string { return fmt.Sprintf("/proc/self/fd/%d", f.Fd())
 
 // findSegments replaces the previous round's segments, and tells the target of the new ones.
 func (c *Copier) findSegments(ctx context.Context, r *memory.Round, pids []int) error {
+	c.endReleasing()
 	before := c.shared
 	defer closeAll(before)
 	c.shared = segments(pids, before, c.log)
@@ -70,6 +71,7 @@ func (c *Copier) findSegments(ctx context.Context, r *memory.Round, pids []int) 
 		}
 		c.beginWatch(g, watches[g.id])
 	}
+	c.beginReleasing(homes)
 	return r.List(ctx, list)
 }
 
@@ -131,13 +133,7 @@ func segments(pids []int, before []segment, log *slog.Logger) (all []segment) {
 				open(fmt.Sprintf("/proc/%d/%s", pid, m.Link()))
 			}
 		}
-		dir := fmt.Sprintf("/proc/%d/fd/", pid)
-		fds, _ := os.ReadDir(dir)
-		for _, fd := range fds {
-			if to, err := os.Readlink(dir + fd.Name()); err == nil && strings.HasPrefix(to, memfd) {
-				open(dir + fd.Name())
-			}
-		}
+		eachMemfd(pid, open)
 	}
 	for _, v := range table {
 		if v.state.Mappings == 0 {

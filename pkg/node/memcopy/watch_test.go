@@ -113,6 +113,7 @@ func (r *rig) round() {
 
 // freeze does the last round, and returns how many pages of each segment that has compared.
 func (r *rig) freeze() map[uint64]uint64 {
+	r.endReleasing()
 	compared := map[uint64]uint64{}
 	for _, g := range r.shared {
 		compared[g.id.ID] = must(r.changed(&g, must(r.pids()))).Len()

@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
@@ -75,9 +76,8 @@ func openForWriting(pids []int) map[identity]bool {
 		}
 	}
 	for _, pid := range pids {
-		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fd", pid))
-		for _, fd := range fds {
-			note(pid, "fd/"+fd.Name())
+		for _, fd := range procfd.Names(pid) {
+			note(pid, "fd/"+fd)
 		}
 		maps, _ := proc.Maps(pid)
 		for m := range maps {

@@ -80,6 +80,9 @@ func stopAll(pid int) (held []int, anew bool, err error) {
 			return held, anew, nil
 		}
 		before, from := blocked.Observe(fresh), len(held)
+		if before.Lingering() != 0 {
+			return held, anew, ptrace.ErrBusy
+		}
 		fresh = slices.DeleteFunc(fresh, func(tid int) bool {
 			seen[tid] = true
 			e := ptrace.Seize(tid, unix.PTRACE_O_SUSPEND_SECCOMP) // the container's filter refuses what we need

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
@@ -347,13 +348,8 @@ func startOf(pid int) (uint64, error) {
 
 // readsDirectly tells whether the process has a file open with O_DIRECT.
 func readsDirectly(pid int) bool {
-	dir := fmt.Sprintf("/proc/%d/fdinfo", pid)
-	fds, err := os.ReadDir(dir)
-	if err != nil {
-		return false // it has ended
-	}
-	for _, fd := range fds {
-		b, err := os.ReadFile(dir + "/" + fd.Name())
+	for _, fd := range procfd.Names(pid) {
+		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd))
 		if err != nil {
 			continue
 		}

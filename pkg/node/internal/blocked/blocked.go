@@ -77,6 +77,8 @@ type sleeper struct {
 	sched    schedule
 	whole    bool      // any result of the call is right
 	since    time.Time // it has been in the call since then at least; zero: unknown
+	deadline deadline
+	lingers  bool
 }
 
 // Observe looks at running threads.
@@ -87,7 +89,8 @@ func Observe(tids []int) Sleepers {
 		if !ok {
 			continue
 		}
-		s := sleeper{position: p, original: p.nr}
+		s := sleeper{position: p, original: p.nr, lingers: lingers(tid, p)}
+		s.noteDeadline(tid)
 		r := restOf(tid, p)
 		if s.whole = r.goal == 0; !s.whole && !r.peeks && r.code == 0 && !Stopped(tid) {
 			makeRoom(tid)
@@ -96,15 +99,20 @@ func Observe(tids []int) Sleepers {
 			s.original = restarted(read(tid, "wchan"), p.args)
 		}
 		if t, ok := timeoutOf(s.original, p.args); ok && t.form != asIs {
-			s.sched = parseSchedule(read(tid, "sched"))
-			stat, err := proc.ReadStat(tid)
-			if again, _ := parsePosition(read(tid, "syscall")); err == nil && again == p && parseSchedule(read(tid, "sched")) == s.sched { // else it woke meanwhile
-				s.since = cpuClocks.notBefore(stat.CPU, s.sched.ran)
-			}
+			s.noteSleep(tid)
 		}
 		all[tid] = s
 	}
 	return all
+}
+
+// noteSleep finds out since when the thread sleeps.
+func (s *sleeper) noteSleep(tid int) {
+	s.sched = parseSchedule(read(tid, "sched"))
+	stat, err := proc.ReadStat(tid)
+	if again, _ := parsePosition(read(tid, "syscall")); err == nil && again == s.position && parseSchedule(read(tid, "sched")) == s.sched { // else it woke meanwhile
+		s.since = cpuClocks.notBefore(stat.CPU, s.sched.ran)
+	}
 }
 
 // Calls says, by thread, how to restart interrupted calls.
@@ -116,6 +124,7 @@ type call struct {
 	id       int    // of the thread in its container
 	repeats  bool   // it may be made again
 	rest     rest
+	deadline deadline
 	anew     bool // its timeout would start again, however long it has waited
 }
 
@@ -171,7 +180,7 @@ func (before Sleepers) interrupted(tid int, line string, v1Freezer bool) *call {
 	}
 	var slept time.Duration
 	if t.form != remainder && s.position == p && !s.since.IsZero() && parseSchedule(read(tid, "sched")).switches-s.sched.switches <= wakes {
-		slept = time.Since(s.since)
+		slept, c.deadline = time.Since(s.since), s.deadline
 	}
 	c.shorten(tid, t, slept, wakes == 0)
 	c.anew = c.anew || t.form != asIs && s.position == p && s.sched == schedule{}

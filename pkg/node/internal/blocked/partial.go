@@ -198,17 +198,25 @@ func (d descriptor) look() (c channel) {
 	if kind != unix.S_IFIFO && kind != unix.S_IFSOCK && kind != unix.S_IFCHR {
 		return c
 	}
+	d.with(func(fd int) { c = describe(fd, kind, device) })
+	return c
+}
+
+// with lends use a duplicate, unless the descriptor was closed.
+func (d descriptor) with(use func(fd int)) {
 	pid, _ := strconv.Atoi(proc.Field(read(d.tid, "status"), "Tgid"))
 	process, err := unix.PidfdOpen(pid, 0)
 	if err != nil {
-		return c
+		return
 	}
 	defer unix.Close(process)
-	fd, err := unix.PidfdGetfd(process, d.fd, 0)
-	if err != nil {
-		return c
+	if fd, err := unix.PidfdGetfd(process, d.fd, 0); err == nil {
+		defer unix.Close(fd)
+		use(fd)
 	}
-	defer unix.Close(fd)
+}
+
+func describe(fd int, kind uint16, device uint64) (c channel) {
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	c.kind, c.blocks = kind, err == nil && flags&unix.O_NONBLOCK == 0
 	const ttyMajor, ptsMajor, ptmxMinor = 5, 136, 2

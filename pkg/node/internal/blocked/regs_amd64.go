@@ -20,3 +20,14 @@ func (calls Calls) Restart(tid int) (anew bool) {
 	_ = unix.PtraceSetRegs(tid, &r) // fails if it was killed
 	return anew
 }
+
+// fail is Restart for a call that is to end with an error. It returns false unless the thread was interrupted in it.
+func (calls Calls) fail(tid int, errno unix.Errno) bool {
+	var r unix.PtraceRegs
+	c, ok := calls[tid]
+	if !ok || unix.PtraceGetRegs(tid, &r) != nil || !c.matches(r.Cs, r.Orig_rax, r.Rax, r.Rip) {
+		return false
+	}
+	r.Rax = -uint64(errno)
+	return unix.PtraceSetRegs(tid, &r) == nil
+}

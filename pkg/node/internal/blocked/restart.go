@@ -12,6 +12,7 @@ import (
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/criuimg"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/thread"
 )
 
@@ -94,6 +95,8 @@ func (calls Calls) Thaw(thaw func() error) error {
 	seized, done := make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(done)
+		t := thawing{calls, map[int]int{}}
+		defer t.awaitDetached()
 		_ = thread.Do(func() error { // its end detaches what is left
 			var traced []int
 			for tid := range calls {
@@ -104,7 +107,7 @@ func (calls Calls) Thaw(thaw func() error) error {
 			}
 			close(seized)
 			for end := time.Now().Add(traceLimit); len(traced) > 0 && time.Now().Before(end); {
-				traced = slices.DeleteFunc(traced, calls.release)
+				traced = slices.DeleteFunc(traced, t.release)
 				_ = unix.Nanosleep(&unix.Timespec{Nsec: 50_000}, nil)
 			}
 			return nil
@@ -121,20 +124,53 @@ func (calls Calls) Thaw(thaw func() error) error {
 	return err
 }
 
+// thawing counts, for each thread whose call has a deadline, how often it was let run to its next stop at a system call.
+type thawing struct {
+	Calls
+	steps map[int]int
+}
+
 // release restarts and detaches a traced thread. It returns false if the thread has not stopped yet.
-func (calls Calls) release(tid int) bool {
+// One with a deadline is followed into its call instead, and stays traced: to detach it would interrupt it again.
+func (t thawing) release(tid int) bool {
+	const restarted, entered, syscallStop = 1, 2, unix.SIGTRAP | 0x80
 	var ws unix.WaitStatus
 	if got, err := unix.Wait4(tid, &ws, unix.WALL|unix.WNOHANG, nil); got != tid {
-		return err != nil
+		return err != nil || t.steps[tid] == entered && t.Calls[tid].arm(tid)
 	}
 	if !ws.Stopped() {
 		return true
 	}
-	calls.Restart(tid)
 	var pass unix.Signal
-	if ws>>16 != unix.PTRACE_EVENT_STOP {
-		pass = ws.StopSignal()
+	follow := false
+	switch signal := ws.StopSignal(); {
+	case signal == syscallStop:
+		follow = t.steps[tid] == restarted
+	case t.steps[tid] == 0:
+		// Without that option, the end of the tracer would turn a stop at a system call into a SIGTRAP.
+		follow = t.Restart(tid) && !t.Calls[tid].deadline.at.IsZero() && signal == unix.SIGTRAP && ws>>16 == unix.PTRACE_EVENT_STOP &&
+			unix.PtraceSetOptions(tid, unix.PTRACE_O_TRACESYSGOOD) == nil
+		fallthrough
+	default:
+		if ws>>16 != unix.PTRACE_EVENT_STOP {
+			pass = signal
+		}
 	}
+	if follow {
+		t.steps[tid]++
+		return unix.PtraceSyscall(tid, 0) != nil
+	}
+	delete(t.steps, tid)
 	_, _, _ = unix.Syscall6(unix.SYS_PTRACE, unix.PTRACE_DETACH, uintptr(tid), 0, uintptr(pass), 0, 0) // fails if it was killed
 	return true
+}
+
+// awaitDetached waits until the end of the tracing thread has let go of those that were followed.
+func (t thawing) awaitDetached() {
+	end := time.Now().Add(traceLimit)
+	for tid := range t.steps {
+		for time.Now().Before(end) && !slices.Contains([]string{"", "0"}, proc.Field(read(tid, "status"), "TracerPid")) {
+			_ = unix.Nanosleep(&unix.Timespec{Nsec: 50_000}, nil)
+		}
+	}
 }

@@ -27,6 +27,7 @@ func each[Step any](g *Guest, units []Unit, call func(Step) error) error {
 // Count adds what the container has to counts, up to the first limit.
 func Count(ctx context.Context, g *Guest, units []Unit, counts *census.Counts) error {
 	defer g.Until(ctx)()
+	defer g.running(settled)()
 	return each(g, units, func(u Counter) error { return u.Count(g, counts) })
 }
 
@@ -65,6 +66,7 @@ const maxSuccessors = 3
 // other is confirmed by a second look, because a process that is starting or exiting can resemble one. A warning goes to [caution.Listen].
 func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) (cluster.Blockers, error) {
 	defer g.Until(ctx)()
+	defer g.running(settled)()
 	look := func() (cluster.Blockers, error) {
 		transient, err := busy(g, units)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"iter"
 	"os"
 	"slices"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -36,6 +37,7 @@ type Guest struct {
 	Features []string
 
 	ctx         context.Context // see Until; nil: no end
+	settled     time.Duration   // see running; 0: it is frozen, or being restored
 	unsupported []string        // units that the target lacks
 	target      []string        // all that it carries
 	required    cluster.Blockers
@@ -58,6 +60,20 @@ func (g *Guest) Until(ctx context.Context) (end func()) {
 	g.ctx = ctx
 	return func() { g.ctx = before }
 }
+
+// settled is how long a socket of a running container must have existed before it is looked at.
+const settled = 10 * time.Millisecond
+
+// running says that the container runs, until end is called. A duplicate of a descriptor would then outlast the process's close, with its locks, its
+// port and its epoll entries. So units ask /proc or [Guest.Tasks] where those can answer, and leave sockets that are younger than age to the freeze.
+func (g *Guest) running(age time.Duration) (end func()) {
+	before := g.settled
+	g.settled = age
+	return func() { g.settled = before }
+}
+
+// Running tells whether the container runs during this step.
+func (g *Guest) Running() bool { return g.settled > 0 }
 
 // Err tells why the work on the guest is to end, or nil. A loop whose length the guest chooses asks for it, as those of this package do.
 func (g *Guest) Err() error {

@@ -6,10 +6,12 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
@@ -24,6 +26,7 @@ type Process struct {
 	// LongPaths: one of its files has a path of more than [MaxPath] bytes. Files lacks those that the kernel does not name.
 	LongPaths bool
 	pidfd     int
+	listed    time.Time // its files
 }
 
 // MaxPath is the longest path that is restored, in bytes. CRIU adds to it, within PATH_MAX.
@@ -89,22 +92,16 @@ func (g *Guest) readProcess(pid, depth int) (p *Process, err error) {
 		return nil, unix.ESRCH
 	}
 	p.PID = ids[depth-1]
-	dir, err := unix.Open(p.Proc("fd"), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil, err
-	}
-	defer unix.Close(dir)
-	names, err := ReadDir(dir)
-	if err != nil {
-		return nil, err
-	}
 	var buf [unix.PathMax]byte
-	for _, name := range names {
+	err = procfd.Each(pid, func(dir int, name string) {
 		n, err := unix.Readlinkat(dir, name, buf[:])
 		if p.LongPaths = p.LongPaths || n > MaxPath || err == unix.ENAMETOOLONG; err == nil { // else it was closed meanwhile
 			fd, _ := strconv.Atoi(name)
 			p.Files = append(p.Files, File{p, fd, string(buf[:n])})
 		}
+	})
+	if p.listed = time.Now(); err != nil {
+		return nil, err
 	}
 	if p.pidfd, err = unix.PidfdOpen(pid, 0); err == unix.EINVAL { // it is being reaped
 		err = unix.ESRCH
@@ -211,6 +208,22 @@ func (f File) Ref() Ref { return Ref{f.Process.PID, f.FD} }
 // Path is the descriptor's link in /proc.
 func (f File) Path() string { return f.Process.Proc("fd/" + strconv.Itoa(f.FD)) }
 
+// Unchanged tells whether the descriptor still has its link.
+func (f File) Unchanged() bool {
+	link, err := os.Readlink(f.Path())
+	return err == nil && link == f.Link
+}
+
+// State returns the flags of an open file, and whether it may have an owner for signals. It takes no duplicate.
+func (g *Guest) State(f File) (kernel.Descriptor, error) {
+	if d, ok := g.Tasks().Descriptor(f.Process.PID, f.FD); ok {
+		return d, nil
+	}
+	info, err := f.Info()
+	flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 64)
+	return kernel.Descriptor{Flags: int(flags) &^ unix.O_CLOEXEC, Signals: true}, err
+}
+
 // Info reads the descriptor's fdinfo.
 func (f File) Info() (string, error) {
 	return proc.ReadFile(f.Process.Proc("fdinfo/" + strconv.Itoa(f.FD)))
@@ -226,7 +239,7 @@ func (f File) Compare(other File) int {
 	return int(order)
 }
 
-// With lends use a duplicate of the descriptor, which shares its offset and flags.
+// With lends use a duplicate of the descriptor, which shares its offset and flags. See [Guest.running] for its harm.
 func (f File) With(use func(fd int) error) error {
 	fd, err := f.Process.Dup(f.FD)
 	if err == nil {

@@ -2,6 +2,7 @@ package carry
 
 import (
 	"errors"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
@@ -29,7 +30,7 @@ func (k Kind) TCP() bool {
 	return k.IP() && k.Type == unix.SOCK_STREAM && k.Protocol == unix.IPPROTO_TCP
 }
 
-// Sockets is a snapshot of the open sockets.
+// Sockets is a snapshot of the open sockets. While the container runs, it lacks those that come and go.
 func (g *Guest) Sockets() ([]*Socket, error) {
 	type key struct{}
 	return Snapshot(g, key{}, func() (all []*Socket, err error) {
@@ -37,6 +38,11 @@ func (g *Guest) Sockets() ([]*Socket, error) {
 		err = g.EachFile("socket:", func(f File) error {
 			s := byLink[f.Link]
 			if s == nil {
+				if g.Running() {
+					if time.Sleep(g.settled - time.Since(f.Process.listed)); !f.Unchanged() {
+						return nil
+					}
+				}
 				s = &Socket{File: f}
 				if err := f.With(s.read); err != nil {
 					return err

@@ -45,6 +45,7 @@ func Arm(ctx context.Context, g *Guest, newUnits func() []Unit, peer []string) (
 		}
 	}()
 	defer g.Until(ctx)()
+	defer g.running(settled)()
 	s := &Source{turn: make(chan struct{}, 1), guest: g, units: newUnits()}
 	g.target = peer
 	g.Features = slices.DeleteFunc(slices.Clone(g.Features), func(f string) bool { return !slices.Contains(peer, CRIUFeature(f)) })
@@ -103,9 +104,10 @@ func (s *Source) do(ctx context.Context, f func() error) error {
 // Quiet freezes the container at a moment when no unit is busy. drain undoes freeze, but keeps new connections waiting.
 func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 	start := time.Now()
-	look := func() (cluster.Blockers, error) {
+	look := func(age time.Duration) (cluster.Blockers, error) {
 		return wait.OrLeave(ctx, func() (found cluster.Blockers, err error) {
 			err = s.do(ctx, func() (err error) {
+				defer s.guest.running(age)()
 				s.guest.Patient = time.Since(start) < patience
 				found, err = busy(s.guest, s.units)
 				return err
@@ -117,7 +119,7 @@ func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 		if err := freeze(); err != nil {
 			return err
 		}
-		found, err := look()
+		found, err := look(0)
 		if err != nil || len(found) == 0 {
 			return err
 		}
@@ -131,7 +133,7 @@ func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 			if err := wait.Sleep(ctx, time.Millisecond+time.Since(start)/20); err != nil {
 				return err
 			}
-			if found, err = look(); err != nil {
+			if found, err = look(time.Millisecond); err != nil {
 				return err
 			}
 		}

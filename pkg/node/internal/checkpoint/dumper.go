@@ -171,7 +171,10 @@ func (s *Dumper) Freeze(ctx context.Context) error {
 	// First nothing comes in any more, so that the kernel acknowledges nothing that no process will see. Then the tasks stop. Then nothing
 	// goes out: what they had sent has left, for the frames of a device pair are handed over as they are sent.
 	stop := func() error {
-		before := blocked.Observe(cgroup.Threads(s.dump.cgroup))
+		before, err := observe(ctx, s.dump.cgroup)
+		if err != nil {
+			return err
+		}
 		if networked {
 			if err := failpoint.Do(ctx, failpoint.HostFence, s.holder.Redirect); err != nil {
 				return err

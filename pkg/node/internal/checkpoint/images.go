@@ -34,8 +34,21 @@ type copiedFiles func(dev, inode uint64) (segment uint64, pages *memory.Pages, o
 // largeDevices opens the large files in a device directory.
 func largeDevices(dir string) (files []*os.File) {
 	for _, tree := range devicesTrees {
-		eachLarge(filepath.Join(dir, tree), func(_ string, f *os.File, _ *unix.Stat_t) { files = appendLarge(files, f) })
+		files = openLarge(files, filepath.Join(dir, tree))
 	}
+	return files
+}
+
+// leastRoom is what a container cannot fill before the agent has let go of a file that it has deleted.
+const leastRoom = 32 << 20
+
+// openLarge adds the large files of a mount. It leaves a small tmpfs that has less room to the freeze.
+func openLarge(files []*os.File, dir string) []*os.File {
+	var fs unix.Statfs_t
+	if unix.Statfs(dir, &fs) != nil || fs.Blocks > 0 && max(fs.Bfree, fs.Blocks-fs.Bfree)*uint64(fs.Bsize) < leastRoom {
+		return files
+	}
+	eachLarge(dir, func(_ string, f *os.File, _ *unix.Stat_t) { files = appendLarge(files, f) })
 	return files
 }
 

@@ -6,9 +6,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/opencontainers/cgroups"
+
 	"github.com/vzcluster/vzcluster/internal/wait"
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/failpoint"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/tasks"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 )
 
@@ -23,9 +27,13 @@ func (s *Dumper) WhileFrozen(ctx context.Context, recurring bool, f func() error
 	if err != nil {
 		return 0, err
 	}
+	before, err := observe(ctx, m)
+	if err != nil {
+		return 0, err
+	}
 	fr.KeepFrozen()
 	defer fr.DropFrozen()
-	before, start := blocked.Observe(cgroup.Threads(m)), time.Now()
+	start := time.Now()
 	if err = failpoint.Do(ctx, failpoint.HostFreeze, func() error { return fr.Freeze(ctx) }); err == nil {
 		var noted sync.WaitGroup
 		noted.Go(func() {
@@ -40,6 +48,23 @@ func (s *Dumper) WhileFrozen(ctx context.Context, recurring bool, f func() error
 	}
 	err = errors.Join(err, s.thawTasks(fr, m))
 	return time.Since(start), err
+}
+
+// observe precedes a freeze. It waits for a moment when no thread is in a call that the freeze would cut short.
+func observe(ctx context.Context, m cgroups.Manager) (blocked.Sleepers, error) {
+	for start := time.Now(); ; {
+		before := blocked.Observe(cgroup.Threads(m))
+		tid := before.Lingering()
+		if tid == 0 {
+			return before, nil
+		}
+		if time.Since(start) > DumpPatience {
+			return nil, cluster.Blockers{tasks.Lingering(tid)}
+		}
+		if err := wait.Sleep(ctx, time.Millisecond+time.Since(start)/20); err != nil {
+			return nil, err
+		}
+	}
 }
 
 // noteCalls returns none if the look at the threads hangs, as it can on a page of theirs, and ctx has ended. Their calls then end with EINTR.

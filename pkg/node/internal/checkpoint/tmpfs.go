@@ -14,6 +14,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/migrate/memory"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/guest"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/prepared"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
 )
@@ -58,6 +59,7 @@ func (o ownTmpfs) homes(pid int) map[uint32]memory.Segment {
 		all[unix.Minor(agents.Dev)] = memory.Segment{Kind: memory.DeviceFile}
 	}
 	for dev, m := range o.list(pid) {
+		all[unix.Minor(dev)] = memory.Segment{Kind: memory.OtherSegment}
 		if prepared.CanMake(m.Source, m.VFSOptions) {
 			all[unix.Minor(dev)] = memory.Segment{Kind: memory.TmpfsFile, Source: m.Source, Options: m.VFSOptions}
 		}
@@ -65,8 +67,8 @@ func (o ownTmpfs) homes(pid int) map[uint32]memory.Segment {
 	return all
 }
 
-// eachLarge visits their large files. mount is relative to the container's root, and path to mount.
-func (o ownTmpfs) eachLarge(pid int, visit func(mount, path string, f *os.File, st *unix.Stat_t)) error {
+// each opens their mount points, which are relative to the container's root.
+func (o ownTmpfs) each(pid int, visit func(mount string, top int)) error {
 	root, err := rootOf(pid)
 	if err != nil {
 		return err
@@ -80,16 +82,32 @@ func (o ownTmpfs) eachLarge(pid int, visit func(mount, path string, f *os.File, 
 		}
 		var st unix.Stat_t
 		if fd := int(top.Fd()); unix.Fstat(fd, &st) == nil && st.Dev == dev {
-			eachLarge(carry.OwnPath(fd), func(p string, f *os.File, st *unix.Stat_t) { visit(tree, p, f, st) })
+			visit(tree, fd)
 		}
 		top.Close()
 	}
 	return nil
 }
 
-// large opens them.
+// eachLarge visits their large files. path is relative to mount.
+func (o ownTmpfs) eachLarge(pid int, visit func(mount, path string, f *os.File, st *unix.Stat_t)) error {
+	return o.each(pid, func(mount string, top int) {
+		eachLarge(carry.OwnPath(top), func(p string, f *os.File, st *unix.Stat_t) { visit(mount, p, f, st) })
+	})
+}
+
+// large opens them in copies of the mounts, so that the container can still unmount its own.
 func (o ownTmpfs) large(pid int) (files []*os.File) {
-	_ = o.eachLarge(pid, func(_, _ string, f *os.File, _ *unix.Stat_t) { files = appendLarge(files, f) }) // it has ended
+	_ = o.each(pid, func(_ string, top int) { // it has ended
+		if fs := new(unix.Statfs_t); unix.Fstatfs(top, fs) == nil && fs.Blocks > 0 && (fs.Blocks-fs.Bfree)*uint64(fs.Bsize) < largeFile {
+			return // a copy takes milliseconds
+		}
+		if clone, err := guest.WritableClone(pid, top); err == nil { // there is none of an unbindable one
+			defer unix.Close(clone)
+			top = clone
+		}
+		files = openLarge(files, carry.OwnPath(top))
+	})
 	return files
 }
 

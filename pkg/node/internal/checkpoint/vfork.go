@@ -62,7 +62,9 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		if sys.Sleep(ctx, min(time.Duration(try), 10)*vforkPause); ctx.Err() != nil {
 			return ctx.Err()
 		}
-		before = blocked.Observe(cgroup.Threads(m))
+		if before, err = observe(ctx, m); err != nil {
+			return err
+		}
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/nfs"
@@ -97,12 +98,11 @@ func checkShared(shared, mountPoint string, init int, all []int) error {
 	}
 	dev := fmt.Sprintf("%02x:%02x:", unix.Major(root.Dev), unix.Minor(root.Dev))
 	for _, pid := range all {
-		fds, _ := os.ReadDir(fmt.Sprintf("/proc/%d/fdinfo", pid)) // it may have ended
-		for _, fd := range fds {
-			b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd.Name()))
+		for _, fd := range procfd.Names(pid) {
+			b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd)) // it may be closed
 			for line := range strings.Lines(string(b)) {
 				if strings.HasPrefix(line, "lock:") && strings.Contains(line, " "+dev) {
-					to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd.Name()))
+					to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd))
 					if mountPoint != "/" && !strings.HasPrefix(to, mountPoint+"/") { // elsewhere on the same file system
 						continue
 					}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -60,16 +61,22 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	for p := range carry.While(g, all) {
 		for f := range carry.While(g, p.Files) {
-			err := f.With(func(fd int) error {
-				o, err := v.descriptor(f, fd)
-				found = append(found, o.against(p)...)
-				return err
-			})
-			if err != nil && !carry.Gone(err) {
-				return nil, err
+			if no := v.descriptor(f); no.reason != "" && f.Unchanged() { // else its number was reused
+				found = append(found, no.against(p)...)
 			}
 		}
 		found = append(found, slices.Concat(v.otherFiles(p), controllingTerminal(g, p).against(p))...)
+	}
+	own := map[*carry.Process]bool{}
+	for _, p := range all {
+		own[p] = true
+	}
+	err = g.EachSocket(func(s *carry.Socket) bool { return s.Family == unix.AF_UNIX && own[s.Process] }, func(s *carry.Socket, fd int) error {
+		found = append(found, v.socketFile(s, fd).against(s.Process)...)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	pipes, err := runningPipes(g)
 	return append(found, pipes.objections(g)...), err
@@ -88,11 +95,19 @@ func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	return found, err
 }
 
-// open is the agent's duplicate of a descriptor.
+// open is a descriptor, and what can be known of it without a duplicate.
 type open struct {
 	carry.File
-	fd, flags int
-	stat      unix.Statx_t
+	kernel.Descriptor
+	stat unix.Statx_t
+}
+
+// ask lends judge a duplicate, for what only the file itself can tell.
+func (o *open) ask(judge func(fd int) objection) (no objection) {
+	if err := o.With(func(fd int) error { no = judge(fd); return nil }); err != nil && !carry.Gone(err) {
+		return refuse("has a file that cannot be examined: %v", err)
+	}
+	return no
 }
 
 func (o *open) is(fileType uint16) bool { return o.stat.Mode&unix.S_IFMT == fileType }
@@ -102,34 +117,33 @@ func statx(dir int, name string) (st unix.Statx_t, err error) {
 	return st, err
 }
 
-func (v *view) descriptor(f carry.File, fd int) (_ objection, err error) {
-	o := &open{File: f, fd: fd}
-	if o.Link, err = os.Readlink(carry.OwnPath(fd)); err != nil || o.Link != f.Link { // the number was reused
-		return objection{}, nil
+func (v *view) descriptor(f carry.File) objection {
+	o := &open{File: f}
+	var err error
+	if o.Descriptor, err = v.guest.State(f); err != nil { // it was closed
+		return objection{}
 	}
-	if o.stat, err = statx(fd, ""); err != nil {
-		return objection{}, nil // its file system is at fault, as the copy of files will report
+	kind, _, _ := strings.Cut(o.Link, ":")
+	if kind != "pipe" && kind != "socket" {
+		if o.stat, err = statx(unix.AT_FDCWD, f.Path()); err != nil {
+			return objection{} // likewise, or its file system is at fault, as the copy of files will report
+		}
 	}
-	if o.flags, err = unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0); err != nil {
-		return objection{}, err
+	if o.Flags&unix.O_PATH != 0 {
+		return v.pathOnly(o)
 	}
-	if o.flags&unix.O_PATH != 0 {
-		return v.pathOnly(o), nil
+	if no := signals(o, kind); no.reason != "" {
+		return no
 	}
-	if no := signals(o); no.reason != "" {
-		return no, nil
-	}
-	switch kind, _, _ := strings.Cut(o.Link, ":"); {
+	switch {
 	case strings.HasPrefix(o.Link, "/"):
-		return v.named(o), nil
-	case kind == "pipe": // package ipc finds those in packet mode
-		return objection{}, nil
-	case kind == "socket":
-		return v.socketFile(o), nil
+		return v.named(o)
+	case kind == "pipe", kind == "socket": // package ipc finds pipes in packet mode
+		return objection{}
 	case kind == "anon_inode":
-		return v.anonymous(o), nil
+		return v.anonymous(o)
 	}
-	return namespace(v.guest, o.Link), nil
+	return namespace(v.guest, o.Link)
 }
 
 // pathOnly judges a descriptor with O_PATH.
@@ -145,13 +159,22 @@ func (v *view) pathOnly(o *open) objection {
 }
 
 // signals judges what a descriptor was told about signals.
-func signals(o *open) objection {
+func signals(o *open, kind string) objection {
+	if o.Flags&unix.O_ASYNC != 0 && kind != "socket" && kind != "pipe" && !o.is(unix.S_IFREG) {
+		return refuse("uses signal-driven I/O (O_ASYNC) on %s", fstree.Quote(o.Link))
+	}
+	if !o.Signals {
+		return objection{}
+	}
+	return o.ask(func(fd int) objection { return receiver(o, fd) })
+}
+
+// receiver judges who gets a descriptor's signals.
+func receiver(o *open, fd int) objection {
 	const ownerThread = 0
 	var owner struct{ kind, pid int32 }
-	_, _, _ = unix.Syscall(unix.SYS_FCNTL, uintptr(o.fd), unix.F_GETOWN_EX, uintptr(unsafe.Pointer(&owner))) // it has none then
+	_, _, _ = unix.Syscall(unix.SYS_FCNTL, uintptr(fd), unix.F_GETOWN_EX, uintptr(unsafe.Pointer(&owner))) // it has none then
 	switch {
-	case o.flags&unix.O_ASYNC != 0 && !o.is(unix.S_IFSOCK) && !o.is(unix.S_IFREG) && !strings.HasPrefix(o.Link, "pipe:"):
-		return refuse("uses signal-driven I/O (O_ASYNC) on %s", fstree.Quote(o.Link))
 	case owner.pid == 0:
 	case o.is(unix.S_IFDIR):
 		return refuse("watches the directory %s with F_NOTIFY", fstree.Quote(o.Link))
@@ -167,7 +190,7 @@ func signals(o *open) objection {
 func (v *view) named(o *open) objection {
 	if v.mounts[o.stat.Mnt_id] == nil {
 		var fs unix.Statfs_t
-		_ = unix.Fstatfs(o.fd, &fs) // then it is none of these
+		_ = unix.Statfs(o.Path(), &fs) // then it is none of these
 		switch {
 		case fs.Type == unix.TMPFS_MAGIC && strings.HasPrefix(o.Link, "/memfd:"), fs.Type == mqueueMagic: // the second is for package ipc
 			return objection{}
@@ -185,11 +208,11 @@ func (v *view) named(o *open) objection {
 		return objection{"descriptor", fmt.Sprintf("has a pressure trigger (PSI) on %s, which cannot be read back", fstree.Quote(o.Link)), closeIt}
 	case o.is(unix.S_IFCHR):
 		return v.device(o)
-	case o.is(unix.S_IFIFO) && o.flags&unix.O_DIRECT != 0:
+	case o.is(unix.S_IFIFO) && o.Flags&unix.O_DIRECT != 0:
 		return refuse("has the FIFO %s in packet mode", fstree.Quote(o.Link))
 	case o.is(unix.S_IFBLK):
 		return refuse("has the block device %s open", fstree.Quote(o.Link))
-	case o.flags&unix.O_TMPFILE == unix.O_TMPFILE && o.stat.Nlink == 0 && !v.guest.CRIUHas("tmpfile"):
+	case o.Flags&unix.O_TMPFILE == unix.O_TMPFILE && o.stat.Nlink == 0 && !v.guest.CRIUHas("tmpfile"):
 		return needsCRIU("has the O_TMPFILE file %s open", fstree.Quote(o.Link))
 	}
 	return objection{}
@@ -199,7 +222,7 @@ func (v *view) named(o *open) objection {
 // restored file would report an error to every poll.
 func (v *view) mayBeTrigger(o *open) bool {
 	m := v.mounts[o.stat.Mnt_id]
-	if m == nil || o.flags&unix.O_ACCMODE == unix.O_RDONLY {
+	if m == nil || o.Flags&unix.O_ACCMODE == unix.O_RDONLY {
 		return false
 	}
 	name := path.Join(m.Root, strings.TrimPrefix(o.Link, m.Mountpoint))
@@ -228,7 +251,7 @@ func (v *view) device(o *open) objection {
 	case stateless(o.stat), major == miscMajor && (minor == tun || minor == fuse): // whoever grants these two judges them
 		return objection{}
 	case major == ptsMajor, major == ttyMajor && (minor == ttyMinor || minor == ptmxMinor):
-		return v.terminal(o)
+		return o.ask(func(fd int) objection { return v.terminal(o, fd) })
 	}
 	return objection{"device", fmt.Sprintf("has the device %s open", fstree.Quote(o.Link)), closeIt}
 }
@@ -244,7 +267,7 @@ func (v *view) anonymous(o *open) objection {
 		}
 	case "[pidfd]":
 		const pidfdThread = unix.O_EXCL
-		if o.flags&pidfdThread != 0 {
+		if o.Flags&pidfdThread != 0 {
 			return refuse("has a pidfd of a thread")
 		}
 		info, _ := o.Info()

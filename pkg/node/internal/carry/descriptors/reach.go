@@ -157,16 +157,12 @@ func (v *view) otherFiles(p *carry.Process) (found []cluster.Blocker) {
 }
 
 // socketFile judges the file that a unix socket is bound to.
-func (v *view) socketFile(o *open) objection {
+func (v *view) socketFile(s *carry.Socket, fd int) objection {
 	const siocUnixFile = unix.SIOCPROTOPRIVATE
-	if family, _ := unix.GetsockoptInt(o.fd, unix.SOL_SOCKET, unix.SO_DOMAIN); family != unix.AF_UNIX {
+	if _, err := unix.Getpeername(fd); err == nil && s.Type != unix.SOCK_DGRAM { // it has the name of its listener
 		return objection{}
 	}
-	typ, _ := unix.GetsockoptInt(o.fd, unix.SOL_SOCKET, unix.SO_TYPE)
-	if _, err := unix.Getpeername(o.fd); err == nil && typ != unix.SOCK_DGRAM { // it has the name of its listener
-		return objection{}
-	}
-	file, err := unix.IoctlRetInt(o.fd, siocUnixFile)
+	file, err := unix.IoctlRetInt(fd, siocUnixFile)
 	if err != nil { // it has none
 		return objection{}
 	}
@@ -180,7 +176,7 @@ func (v *view) socketFile(o *open) objection {
 		return no
 	}
 	// CRIU makes the missing directories of an absolute path for a moment.
-	address, _ := unix.Getsockname(o.fd)
+	address, _ := unix.Getsockname(fd)
 	bound, _ := address.(*unix.SockaddrUnix)
 	dir, err := v.mounts[st.Mnt_id].root.Lstat(path.Dir(link))
 	if err == nil && dir.Mode&unix.S_IFMT == unix.S_IFDIR || errors.Is(err, unix.ENOENT) && bound != nil && path.IsAbs(bound.Name) {

@@ -18,18 +18,18 @@ const highestPty = 1000
 func isPty(link string) bool { return link == "/dev/ptmx" || strings.HasPrefix(link, "/dev/pts/") }
 
 // terminal judges either side of a pseudo terminal, or /dev/tty.
-func (v *view) terminal(o *open) objection {
+func (v *view) terminal(o *open, fd int) objection {
 	name := fstree.Quote(o.Link)
 	controlling := o.stat.Rdev_major == ttyMajor && o.stat.Rdev_minor == ttyMinor
-	device, err := unix.IoctlGetUint32(o.fd, unix.TIOCGDEV)
+	device, err := unix.IoctlGetUint32(fd, unix.TIOCGDEV)
 	switch {
 	case err != nil && controlling:
 		return refuse("has %s open, a terminal that was hung up", name)
 	case err != nil:
 		return objection{}
 	}
-	discipline, _ := unix.IoctlGetUint32(o.fd, unix.TIOCGETD)
-	exclusive, _ := unix.IoctlGetUint32(o.fd, unix.TIOCGEXCL)
+	discipline, _ := unix.IoctlGetUint32(fd, unix.TIOCGETD)
+	exclusive, _ := unix.IoctlGetUint32(fd, unix.TIOCGEXCL)
 	switch {
 	case discipline != 0:
 		return refuse("has set line discipline %d on the terminal %s", discipline, name)
@@ -39,7 +39,7 @@ func (v *view) terminal(o *open) objection {
 		return refuse("has the terminal %s, whose number is above %d", name, highestPty)
 	case !controlling && !v.inFirstDevpts(o):
 		return refuse("has the terminal %s of a second devpts file system", name)
-	case !controlling && o.stat.Rdev_major == ttyMajor && v.awaitsSlave(o, unix.Minor(uint64(device))):
+	case !controlling && o.stat.Rdev_major == ttyMajor && v.awaitsSlave(fd, unix.Minor(uint64(device))):
 		return refuse("has typed into a terminal (descriptor %d) whose slave was never opened", o.FD)
 	case controlling:
 		if own, _, ok := sessionOf(o.Process); ok && own != device {
@@ -50,9 +50,9 @@ func (v *view) terminal(o *open) objection {
 }
 
 // awaitsSlave tells whether a master holds echo although nobody has had its slave. Reading the input would hang the master up.
-func (v *view) awaitsSlave(master *open, number uint32) bool {
-	_, noSession := unix.IoctlGetUint32(master.fd, unix.TIOCGSID)
-	if carry.Poll(master.fd, 0) != unix.POLLIN || noSession == nil {
+func (v *view) awaitsSlave(master int, number uint32) bool {
+	_, noSession := unix.IoctlGetUint32(master, unix.TIOCGSID)
+	if carry.Poll(master, 0) != unix.POLLIN || noSession == nil {
 		return false
 	}
 	slave, held := fmt.Sprint("/dev/pts/", number), false

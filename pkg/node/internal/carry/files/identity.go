@@ -19,6 +19,19 @@ type opened struct {
 
 func (o opened) isDir() bool { return o.st.Mode&unix.S_IFMT == unix.S_IFDIR }
 
+// reopen opens the same regular file for reading. By now the descriptor may be another one, which must not be opened.
+func (o opened) reopen() (int, error) {
+	path, err := unix.Open(o.Path(), unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return -1, err
+	}
+	defer unix.Close(path)
+	if st := new(unix.Statx_t); quickStat(carry.OwnPath(path), st) != nil || st.Ino != o.st.Ino || deviceOf(st) != deviceOf(&o.st) || st.Mode != o.st.Mode {
+		return -1, unix.EBADF
+	}
+	return unix.Open(carry.OwnPath(path), unix.O_RDONLY|unix.O_NOATIME|unix.O_NONBLOCK|unix.O_CLOEXEC, 0)
+}
+
 func deviceOf(st *unix.Statx_t) uint64 { return unix.Mkdev(st.Dev_major, st.Dev_minor) }
 
 // quickStat asks no file server.

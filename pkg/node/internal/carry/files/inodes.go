@@ -38,7 +38,7 @@ func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		remedy += ", " + acceptRemedy
 		var b cluster.Blocker
 		switch name := proc.Field(f.Process.Status, "Name"); {
-		case !f.kept.Inodes && isDatabase(f):
+		case !f.kept.Inodes && isDatabase(g, f):
 			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has the SQLite database %q open, which becomes read-only when its inode number changes", f.Link), remedy)
 		case strings.HasPrefix(name, "smbd") && !isSambasOwn(f):
 			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has %q open for a client, and Samba loses its locks and share modes when the volume's %s", f.Link, change),
@@ -75,19 +75,23 @@ func flagsOf(f opened) int {
 }
 
 // isDatabase finds SQLite databases that are open for writing. SQLite takes a new inode number for a replaced file, and stops writing.
-func isDatabase(f opened) bool {
+func isDatabase(g *carry.Guest, f opened) bool {
 	const magic, smallestPage = "SQLite format 3\x00", 512
 	if f.isDir() || f.st.Blocks == 0 || f.st.Size%smallestPage != 0 { // files of /sys have no blocks
 		return false
 	}
+	if flagsOf(f)&unix.O_ACCMODE != unix.O_RDWR {
+		return false
+	}
 	var head [len(magic)]byte
-	_ = f.With(func(fd int) error { // it may be closed by now
-		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
-		if err == nil && flags&unix.O_ACCMODE == unix.O_RDWR {
-			_, err = unix.Pread(fd, head[:], 0)
-		}
-		return err
-	})
+	read := func(fd int) error { _, err := unix.Pread(fd, head[:], 0); return err }
+	// A duplicate would keep its locks beyond a close. To open it would break a lease, and leave an event that a frozen watcher cannot read.
+	if info, _ := f.Info(); !g.Running() || strings.Contains(info, " LEASE ") {
+		_ = f.With(read) // it may be closed by now
+	} else if fd, err := f.reopen(); err == nil {
+		_ = read(fd)
+		unix.Close(fd)
+	}
 	return string(head[:]) == magic
 }
 

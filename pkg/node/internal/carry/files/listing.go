@@ -1,14 +1,17 @@
 package files
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"math"
+	"strconv"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // BlockerDirectory is the code of a listing or a walk that is under way.
@@ -43,25 +46,10 @@ func listings(g *carry.Guest) (all []listing, err error) {
 		if !f.isDir() || f.kept.Order {
 			continue
 		}
-		err := f.With(func(fd int) error {
-			offset, err := unix.Seek(fd, 0, io.SeekCurrent) // EBADF with O_PATH
-			if err != nil || offset == 0 {
-				return err
-			}
-			var fs unix.Statfs_t
-			if err := unix.Fstatfs(fd, &fs); err != nil {
-				return err
-			}
-			l := listing{File: f.File, empty: fs.Type == unix.RAMFS_MAGIC && offset == 2}
-			switch {
-			case offset == math.MaxInt32 || offset == math.MaxInt64:
-				l.ended, l.marked = true, fs.Type
-			case fs.Type != unix.EXT4_SUPER_MAGIC || offset <= math.MaxUint32: // else a hash, and ext4 would have marked the end
-				l.ended, err = endsAt(g, f, fd, offset)
-			}
-			all = append(all, l)
-			return err
-		})
+		l, err := listingOf(g, f)
+		if l != nil {
+			all = append(all, *l)
+		}
 		if err != nil && !carry.Gone(err) {
 			return nil, err
 		}
@@ -69,15 +57,45 @@ func listings(g *carry.Guest) (all []listing, err error) {
 	return all, err
 }
 
+// listingOf returns nil for a directory that is at its beginning.
+func listingOf(g *carry.Guest, f opened) (_ *listing, err error) {
+	offset := offsetOf(f)
+	if offset == 0 {
+		return nil, nil
+	}
+	var fs unix.Statfs_t
+	if err := unix.Statfs(f.Path(), &fs); err != nil {
+		return nil, err
+	}
+	l := &listing{File: f.File, empty: fs.Type == unix.RAMFS_MAGIC && offset == 2}
+	switch {
+	case offset == math.MaxInt32 || offset == math.MaxInt64:
+		l.ended, l.marked = true, fs.Type
+	case fs.Type != unix.EXT4_SUPER_MAGIC || offset <= math.MaxUint32: // else a hash, and ext4 would have marked the end
+		l.ended, err = endsAt(g, f, offset)
+	}
+	if errors.Is(err, unix.ENOTDIR) { // its number was reused
+		return nil, nil
+	}
+	return l, err
+}
+
+// offsetOf returns 0 for a descriptor that was closed meanwhile.
+func offsetOf(f opened) int64 {
+	info, _ := f.Info()
+	offset, _ := strconv.ParseInt(proc.Field(info, "pos"), 10, 64)
+	return offset
+}
+
 // endsAt reads a directory from an offset on, with a descriptor of its own. Watches see that, so it is done once for each state of the directory.
-func endsAt(g *carry.Guest, f opened, dir int, offset int64) (bool, error) {
+func endsAt(g *carry.Guest, f opened, offset int64) (bool, error) {
 	type key struct {
 		device, inode uint64
 		changed       unix.StatxTimestamp
 		offset        int64
 	}
 	return carry.Keep(g, key{deviceOf(&f.st), f.st.Ino, f.st.Ctime, offset}, func() (bool, error) {
-		fd, err := unix.Openat(dir, ".", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOATIME|unix.O_CLOEXEC, 0)
+		fd, err := unix.Open(f.Path(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOATIME|unix.O_CLOEXEC, 0)
 		if err != nil {
 			return false, err
 		}

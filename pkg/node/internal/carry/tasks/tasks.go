@@ -3,10 +3,13 @@ package tasks
 
 import (
 	"slices"
+	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
@@ -37,15 +40,28 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	return append(found, checkSessions(g, all)...), err
 }
 
-// Busy implements [carry.Waiter]: a process that was killed just before the freeze would end during the dump.
+// Busy implements [carry.Waiter]: a process that was killed just before the freeze would end during the dump, and a close would not wait.
 func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Processes()
 	for p := range carry.While(g, all) {
 		if proc.Mask(p.Status, "SigPnd")&(1<<(unix.SIGKILL-1)) != 0 {
 			found = append(found, p.Blocker("process", "was killed and has not ended", "try again when it has"))
 		}
+		if g.Running() && slices.ContainsFunc(threadsOf(g, p), blocked.Lingers) {
+			found = append(found, Lingering(p.Host))
+		}
 	}
 	return found, err
+}
+
+// Lingering is the blocker of a thread for which [blocked.Lingers] holds.
+func Lingering(tid int) cluster.Blocker {
+	var p carry.Process
+	p.Status, _ = proc.Read(tid, "status") // it has just ended
+	if ids := strings.Fields(proc.Field(p.Status, "NStgid")); len(ids) > 1 {
+		p.PID, _ = strconv.Atoi(ids[len(ids)-1])
+	}
+	return passing(p.Blocker("tcp-busy", "has closed a socket and waits until its peer has the data (SO_LINGER), which a freeze would cut short", "try again later"))
 }
 
 // Save implements [carry.Saver].
