@@ -26,6 +26,7 @@ func TestTasksRefused(t *testing.T) {
 		{"shared_undo_list", "semaphore", "shares its undo list"},
 		{"other_exit_signal", "process", "exit signal"},
 		{"pending_trap", "process", "SIGTRAP"},
+		{"pending_fault", "process", "SIGSEGV"},
 		{"segment_with_hole", "mapping", "part of a System V segment"},
 		{"timer_of_exited_thread", "timer", "exited"},
 		{"mounted_socket_hidden_master", "mount", "no mount that can be reached"},

@@ -645,6 +645,18 @@ FIXTURE(pending_trap)
 	migration();
 }
 
+/* As for a thread that is frozen between a fault and its handler. */
+FIXTURE(pending_fault)
+{
+	siginfo_t info = { .si_signo = SIGSEGV, .si_code = SEGV_ACCERR };
+	sigset_t all;
+
+	sigfillset(&all);
+	sigprocmask(SIG_BLOCK, &all, NULL);
+	SYS(syscall(SYS_rt_tgsigqueueinfo, getpid(), gettid(), SIGSEGV, &info));
+	migration();
+}
+
 FIXTURE(groups_crossed)
 {
 	pid_t first = CHILD(SYS(setpgid(0, 0))), second = CHILD(SYS(setpgid(0, 0))), keeper = CHILD();

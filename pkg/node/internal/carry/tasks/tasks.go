@@ -40,7 +40,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	return append(found, checkSessions(g, all)...), err
 }
 
-// Busy implements [carry.Waiter]: a process that was killed just before the freeze would end during the dump, and a close would not wait.
+// Busy implements [carry.Waiter]: a process that was killed just before the freeze would end during the dump, and a close would not wait. See also [faults].
 func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := g.Processes()
 	for p := range carry.While(g, all) {
@@ -49,6 +49,9 @@ func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		}
 		if g.Running() && slices.ContainsFunc(threadsOf(g, p), blocked.Lingers) {
 			found = append(found, Lingering(p.Host))
+		}
+		if sig := pendingFault(g, p); sig != 0 {
+			found = append(found, p.Blocker("process", "has "+unix.SignalName(sig)+" pending, which CRIU would take for its own trap", endIt))
 		}
 	}
 	return found, err

@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
 
 // threadsOf is a snapshot of the threads of a process, by their ids on this host.
@@ -59,6 +60,24 @@ func checkGroups(status string) error {
 	return nil
 }
 
+// faults are the signals that an instruction can raise. CRIU ends each injection with SIGTRAP, in whose place the kernel delivers an earlier one
+// of these, blocked or not. The dump then fails, and the thread is left with CRIU's SIGTRAP and dies of it.
+var faults = []unix.Signal{unix.SIGTRAP, unix.SIGSEGV, unix.SIGBUS, unix.SIGILL, unix.SIGFPE, unix.SIGSYS}
+
+// pendingFault returns one of those that a thread of the process has yet to take, or 0.
+func pendingFault(g *carry.Guest, p *carry.Process) unix.Signal {
+	pending := proc.Mask(p.Status, "ShdPnd") & (1 << (unix.SIGTRAP - 1))
+	for _, own := range quick.Map(threadsOf(g, p), func(tid int) uint64 { return proc.Mask(statusOf(p, tid), "SigPnd") }) {
+		pending |= own
+	}
+	for _, sig := range faults {
+		if pending&(1<<(sig-1)) != 0 {
+			return sig
+		}
+	}
+	return 0
+}
+
 // carriedPolicies are the scheduling policies that CRIU restores.
 var carriedPolicies = []uint32{unix.SCHED_NORMAL, unix.SCHED_FIFO, unix.SCHED_RR, unix.SCHED_BATCH, unix.SCHED_IDLE}
 
@@ -72,9 +91,6 @@ func checkThread(g *carry.Guest, p *carry.Process, tid int) (found []cluster.Blo
 		if by, _ := proc.Read(tracer, "status"); len(proc.IDs(by)) >= len(proc.IDs(status)) { // not the agent
 			found = append(found, p.Blocker("process", "has a thread that is being traced", "detach the debugger"))
 		}
-	}
-	if (proc.Mask(status, "SigPnd")|proc.Mask(status, "ShdPnd"))&(1<<(unix.SIGTRAP-1)) != 0 {
-		found = append(found, passing(p.Blocker("process", "has SIGTRAP pending, which CRIU needs for itself", endIt)))
 	}
 	if err := checkGroups(status); err != nil {
 		found = append(found, p.Blocker("process", err.Error(), endIt))
