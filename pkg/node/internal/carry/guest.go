@@ -41,6 +41,7 @@ type Guest struct {
 	unsupported []string        // units that the target lacks
 	target      []string        // all that it carries
 	required    cluster.Blockers
+	cleared     uint64 // the outline at the last look of a check; 0: that look found a blocker
 	snapshot    map[any]any
 	kept        map[any]any
 	onRefresh   []func()

@@ -33,6 +33,7 @@ type Source struct {
 	stuck       chan struct{} // closed when what waits for such a step is done; nil: nothing waits
 	guest       *Guest
 	units, sent []Unit
+	again       []Unit // see DetectAgain
 	inventory   []string
 	sockets     atomic.Pointer[[]*Socket] // as they were before CRIU came
 }
@@ -101,6 +102,11 @@ func (s *Source) do(ctx context.Context, f func() error) error {
 	return f()
 }
 
+// DetectAgain selects the units whose blockers Quiet also waits for, if processes or descriptors have changed since Arm.
+func (s *Source) DetectAgain(selects func(Unit) bool) {
+	s.again = slices.DeleteFunc(slices.Clone(s.units), func(u Unit) bool { return !selects(u) })
+}
+
 // Quiet freezes the container at a moment when no unit is busy. drain undoes freeze, but keeps new connections waiting.
 func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 	start := time.Now()
@@ -109,7 +115,7 @@ func (s *Source) Quiet(ctx context.Context, freeze, drain func() error) error {
 			err = s.do(ctx, func() (err error) {
 				defer s.guest.running(age)()
 				s.guest.Patient = time.Since(start) < patience
-				found, err = busy(s.guest, s.units)
+				found, err = s.obstacles()
 				return err
 			})
 			return found, err

@@ -4,7 +4,7 @@
 // themselves are in its subpackages. The steps of a migration, in order:
 //
 //	source, running:  Count, Detect, Busy, Warn, Arm
-//	source, frozen:   Busy (thaw and retry while it reports anything), Frozen, Seized, then beside CRIU: Save, Inventory; Dumped
+//	source, frozen:   Busy, and Detect after a change (thaw and retry while they report anything), Frozen, Seized, then beside CRIU: Save, Inventory; Dumped
 //	target:           Prepare (before the freeze), Restore at each Stage, Inventory (compared before the vote)
 package carry
 
@@ -24,7 +24,7 @@ type Counter interface {
 	Count(*Guest, *census.Counts) error
 }
 
-// Detector reports state that cannot be migrated. The container runs.
+// Detector reports state that cannot be migrated. The container runs, but see [Source.DetectAgain].
 type Detector interface {
 	Detect(*Guest) ([]cluster.Blocker, error)
 }

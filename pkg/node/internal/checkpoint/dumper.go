@@ -147,6 +147,9 @@ func (s *Dumper) armUnits(ctx context.Context, b *sandbox.Box) (err error) {
 			readers := s.Readers
 			s.carry, err = look(ctx, s.Engine, b, func(ctx context.Context) (*carry.Source, error) { return carry.Arm(ctx, g, units, readers) })
 		}
+		if err == nil {
+			s.carry.DetectAgain(judgesProcesses)
+		}
 	}
 	s.dump.carry = s.carry
 	return err

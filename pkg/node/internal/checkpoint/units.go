@@ -91,6 +91,16 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 	})
 }
 
+// judgesProcesses tells whether a unit finds blockers that come and go with a process or a descriptor.
+func judgesProcesses(u carry.Unit) bool {
+	switch u.(type) {
+	case *dumpable, *tasks.Kinds, *descriptors.Kinds, *descriptors.Epoll, *sockets.Options, *sockets.States, *ipc.Modes, *ipc.MessageQueues,
+		*files.Locks, *files.Unlinked, *files.Inotify:
+		return true
+	}
+	return false
+}
+
 // resourceUnit reports the blockers of a container's resources.
 type resourceUnit struct{ box *sandbox.Box }
 
