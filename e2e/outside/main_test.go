@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -24,7 +26,22 @@ var (
 )
 
 func TestMain(m *testing.M) {
-	harness.Suite{Lab: lab.Config{Name: fmt.Sprint("outside", os.Getpid()), Masters: 1, Nodes: 3, Unlike: true}, Templates: []string{template}}.Main(m, &c)
+	harness.Suite{Lab: lab.Config{Name: fmt.Sprint("outside", os.Getpid()), Masters: 1, Nodes: 3, Unlike: true}}.Main(m, &c)
+}
+
+// split imports the template without its libraries and data, and returns the arguments of create that mount those. Each move reads all of a guest's
+// own files, and would spend most of its time on them.
+func split(t *testing.T) (args []string) {
+	shared, own := t.TempDir(), filepath.Join(t.TempDir(), "own.tar")
+	const script = `tar -xf "$0" --numeric-owner -C "$1"; tar -cf "$2" --numeric-owner -C "$1" --exclude './usr/lib/*' --exclude './usr/share/*' .`
+	if out, err := exec.CommandContext(t.Context(), "sh", "-ec", script, filepath.Join(harness.TemplateDir(), template+".tar"), shared, own).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
+	}
+	c.Run(t, t.Context(), "template", "import", strings.ToLower(t.Name()), own)
+	for _, dir := range []string{"/usr/lib", "/usr/share"} {
+		args = append(args, "--bind", shared+dir+":"+dir+":ro,shared")
+	}
+	return append(args, "--ostemplate", strings.ToLower(t.Name()))
 }
 
 // A suite is run part by part, each time in both guests at once.
@@ -43,15 +60,15 @@ const workDir = "/home/user/work"
 
 var guests int
 
-func create(t *testing.T, node, cpus string) guest {
+func create(t *testing.T, node string, args []string) guest {
 	guests++
 	name := fmt.Sprint("guest", guests)
 	t.Cleanup(func() {
 		c.Run(t, context.Background(), "stop", name, "--fast")
 		c.Run(t, context.Background(), "destroy", name, "--yes")
 	})
-	c.Run(t, t.Context(), "create", name, "--ostemplate", template, "--on", node, "--ipadd", fmt.Sprintf("10.77.1.%d/16", guests), "--hostname", "localhost",
-		"--layout", "image", "--diskspace", "3G", "--ram", "2G", "--cpus", cpus, "--start")
+	c.Run(t, t.Context(), append([]string{"create", name, "--on", node, "--ipadd", fmt.Sprintf("10.77.1.%d/16", guests), "--hostname", "localhost",
+		"--layout", "image", "--diskspace", "3G", "--ram", "2G", "--start"}, args...)...)
 	return guest(name)
 }
 
@@ -84,8 +101,10 @@ type mover struct {
 }
 
 var (
-	refusalText = regexp.MustCompile(`(?:cannot be moved live|arm \d+): (.*?): |(the estimated downtime is .*?);`)
-	numbers     = regexp.MustCompile(`\d+`)
+	refusalText = regexp.MustCompile(`(?:cannot be moved live|arm \d+): (.*?): |(it has more than .*?): |(the estimated downtime is .*?);`)
+	// waitedText is of a blocker that the freeze has found, and has waited for in vain while the guest ran on.
+	waitedText = regexp.MustCompile(`freeze \d+: (process \d+ \(.*?\) .*?|it has .*?): `)
+	numbers    = regexp.MustCompile(`\d+`)
 )
 
 func (m *mover) move(t *testing.T) (moved bool) {
@@ -94,13 +113,18 @@ func (m *mover) move(t *testing.T) (moved bool) {
 	var history []cluster.Migration
 	harness.Check(t, c.JSON(t.Context(), &history, "history", string(m.guest)))
 	last := slices.MaxFunc(history, func(a, b cluster.Migration) int { return a.Created.Compare(b.Created) })
-	frozen := slices.ContainsFunc(last.From.Stages, func(s cluster.StageTime) bool { return s.Stage == "freeze" })
+	reached := func(stage string) bool {
+		return slices.ContainsFunc(last.From.Stages, func(s cluster.StageTime) bool { return s.Stage == stage })
+	}
+	frozen := reached("freeze")
 	refusal := refusalText.FindStringSubmatch(last.Reason)
 	switch {
 	case r.Code == 0 && cluster.Live(last.Mode):
 		m.at, m.to = m.to, m.at
 	case last.Phase == cluster.PhaseFailed && !frozen && refusal != nil:
-		m.refusals[numbers.ReplaceAllString(refusal[1]+refusal[2], "N")]++
+		m.refusals[numbers.ReplaceAllString(strings.Join(refusal[1:], ""), "N")]++
+	case last.Phase == cluster.PhaseFailed && !reached("dump") && waitedText.MatchString(last.Reason):
+		m.refusals["at the freeze: "+numbers.ReplaceAllString(waitedText.FindStringSubmatch(last.Reason)[1], "N")]++
 	case last.Phase == cluster.PhaseFailed:
 		t.Errorf("a move has failed (frozen: %v): %s", frozen, last.Reason)
 	default:
@@ -110,11 +134,15 @@ func (m *mover) move(t *testing.T) (moved bool) {
 }
 
 func (s suite) run(t *testing.T) {
-	m, still := &mover{guest: create(t, "n1", s.cpus), at: "n1", to: "n2", refusals: map[string]int{}}, create(t, "n3", s.cpus)
+	args := append(split(t), "--cpus", s.cpus)
+	m, still := &mover{guest: create(t, "n1", args), at: "n1", to: "n2", refusals: map[string]int{}}, create(t, "n3", args)
 	compared := 0
 	for before := -1; m.moves < *least && m.moves > before && !t.Failed(); {
 		before = m.moves
 		for _, part := range s.parts {
+			if before > 0 && m.moves >= *least { // each has run once
+				break
+			}
 			t.Run(part, func(t *testing.T) { compared += s.compare(t, m, still, part) })
 		}
 	}
@@ -144,7 +172,9 @@ func (s suite) compare(t *testing.T, m *mover, still guest, part string) (compar
 			m.moves++
 		}
 		if n == attempts {
-			m.stop(t)
+			if m.stop(t); m.sh(t, "for i in $(seq 10); do test -e /ended && exit; sleep 0.1; done; echo runs") == "" { // it needs no further move
+				break
+			}
 		}
 	}
 	harness.Await(t, t.Context(), "the guest that stays", func() error {

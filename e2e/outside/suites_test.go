@@ -46,7 +46,7 @@ func TestCPython(t *testing.T) {
 // Each stressor checks what its system calls return.
 func TestStressNG(t *testing.T) {
 	suite{
-		parts: strings.Fields(`sock sockpair sockfd udp epoll poll pipe fifo splice sendfile eventfd signalfd timerfd timer itimer
+		parts: strings.Fields(`sock sockpair sockfd udp epoll poll pipe fifo splice sendfile eventfd sigfd timerfd timer itimer
 			vm mmap mremap mprotect malloc memfd shm shm-sysv msg sem sem-sysv futex mutex pthread fork vfork wait zombie kill signal sigq
 			hdd seek fallocate copy-file dentry dir rename link symlink xattr flock lockf fcntl dup open pty cpu matrix vecmath`),
 		cpus: "0.25",
