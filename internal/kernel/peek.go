@@ -43,7 +43,12 @@ func loadPeeker() (peeker, error) {
 // number reads a field of the structure at a. It is 0 where nothing is mapped.
 func (p peeker) number(a address, f field) uint64 {
 	at := uint64(a) + f.offset
-	word := at &^ 7 // a field is aligned, so its word is in the same page
+	word := replace(p.Program, at&^7)                   // a field is aligned, so its word is in the same page
+	return word >> (8 * (at & 7)) & (1<<(8*f.size) - 1) // all supported processors are little-endian
+}
+
+// replace runs a program on a word, and returns what it has made of it; 0 if it cannot run.
+func replace(p *ebpf.Program, word uint64) uint64 {
 	attr := struct {
 		program         uint32
 		_               [9]uint32
@@ -54,7 +59,7 @@ func (p peeker) number(a address, f field) uint64 {
 	if runtime.KeepAlive(&word); errno != 0 {
 		return 0
 	}
-	return word >> (8 * (at & 7)) & (1<<(8*f.size) - 1) // all supported processors are little-endian
+	return word
 }
 
 // follow reads a path of pointers.

@@ -25,8 +25,9 @@ type view struct {
 	permitted                            field // see [Tasks.Components]
 	bufferSize                           uint64
 
-	layout  layout   // of sockets and their queues
-	missing []string // in it; then no socket is read
+	layout  layout           // of sockets and their queues
+	missing []string         // in it; then no socket is read
+	bits    map[Field]uint64 // the masks of its fields that are one bit
 }
 
 var loadView = sync.OnceValues(func() (v *view, err error) {
@@ -47,6 +48,8 @@ var loadView = sync.OnceValues(func() (v *view, err error) {
 		v.bytes, v.bufferSize = k.field("pipe_buffer", "len"), uint64(k.Size("pipe_buffer"))
 		v.permitted = k.permission()
 		v.findSockets(k.spec)
+		v.findMarks(k.spec)
+		v.layout.add(k.spec, aioFields...) // a kernel may lack asynchronous I/O
 		return k.listTasks()
 	})
 	return v, err

@@ -93,7 +93,7 @@ func frameFilter() Result {
 
 func kernelTypes() Result {
 	if err := kernelmemory.Prepare(); err != nil {
-		return warn("live migrations miss some options of sockets, and wait for each unix message: "+err.Error(), "use a stock kernel that this release supports, without lockdown=confidentiality")
+		return warn("live migrations miss some options of sockets and asynchronous I/O that is under way, and wait for each unix message: "+err.Error(), "use a stock kernel that this release supports, without lockdown=confidentiality")
 	}
 	return ok("the agent can read what no system call shows")
 }

@@ -35,6 +35,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 			found = append(found, checkThread(g, p, tid)...)
 		}
 		found = append(found, checkTimers(g, p, threads)...)
+		found = append(found, checkMarks(g, p)...)
 	}
 	found = slices.Concat(found, checkSharing(all), checkLimits(g, all), checkRegisters(g, all))
 	return append(found, checkSessions(g, all)...), err
@@ -54,7 +55,7 @@ func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 			found = append(found, p.Blocker("process", "has "+unix.SignalName(sig)+" pending, which CRIU would take for its own trap", endIt))
 		}
 	}
-	return found, err
+	return append(found, polling(g, all)...), err
 }
 
 // Lingering is the blocker of a thread for which [blocked.Lingers] holds.
