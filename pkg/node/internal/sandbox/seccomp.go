@@ -42,16 +42,22 @@ func seccompFilter(fullSandbox bool) *configs.Seccomp {
 		}
 	}
 	deny(deniedSyscalls, unix.EPERM)
-	// EXT4_IOC_MOVE_EXT and XFS_IOC_SWAPEXT exchange the blocks of two files without an event or a time stamp, so no copy would follow.
-	for _, request := range []uint64{0xc000660f, 0xc000586d} {
-		const anySize = 0xc000ffff
-		deny([]string{"ioctl"}, unix.EPERM)
-		f.Syscalls[len(f.Syscalls)-1].Args = []*configs.Arg{{Index: 1, Op: configs.MaskEqualTo, Value: anySize, ValueTwo: request}}
+	denyIoctls := func(errno unix.Errno, requests ...uint64) {
+		for _, request := range requests {
+			const anySize = 0xc000ffff
+			deny([]string{"ioctl"}, errno)
+			f.Syscalls[len(f.Syscalls)-1].Args = []*configs.Arg{{Index: 1, Op: configs.MaskEqualTo, Value: anySize, ValueTwo: request & anySize}}
+		}
 	}
+	// EXT4_IOC_MOVE_EXT and XFS_IOC_SWAPEXT exchange the blocks of two files without an event or a time stamp, so no copy would follow.
+	denyIoctls(unix.EPERM, 0xc000660f, 0xc000586d)
 	if fullSandbox {
 		return f
 	}
 	deny(missingSyscalls, unix.ENOSYS)
+	// A copy of a file would lack its encryption, its verity, or F2FS's open transaction. The error is that of a file system without the feature.
+	const atomicWrite, volatileWrite, atomicReplace = 0xf501, 0xf503, 0xf519
+	denyIoctls(unix.EOPNOTSUPP, unix.FS_IOC_SET_ENCRYPTION_POLICY, unix.FS_IOC_ENABLE_VERITY, atomicWrite, volatileWrite, atomicReplace)
 	// CRIU would drop PR_SET_MDWE too. On EINVAL systemd enforces MemoryDenyWriteExecute= with a seccomp filter, which is restored.
 	// Syscall user dispatch shows nowhere, and would trap the code that CRIU injects.
 	for _, option := range []uint64{unix.PR_SET_MDWE, unix.PR_SET_SYSCALL_USER_DISPATCH} {

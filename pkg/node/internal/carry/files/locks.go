@@ -21,7 +21,7 @@ type Locks struct{ Held []lock }
 
 type lock struct {
 	Ref        carry.Ref
-	Kind       string // POSIX, OFDLCK, FLOCK or LEASE
+	Kind       string // POSIX, OFDLCK, FLOCK, LEASE or DELEG
 	Mode       string // READ or WRITE; UNLCK for a lease that is being broken
 	Start, Len int64
 
@@ -62,13 +62,15 @@ func readLocks(g *carry.Guest, match func(carry.File) bool) (all []lock, err err
 
 func lockable(f carry.File) bool { return f.Link != "/dev/null" }
 
-// Detect finds write leases. Copying the file would break them, and signal the holder.
+// Detect finds write leases, and delegations, which CRIU does not know. Copying the file would break a write lease, and signal the holder.
 func (*Locks) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	all, err := readLocks(g, lockable)
 	for _, l := range all {
 		if f, err := g.File(l.Ref); err == nil && l.Kind == "LEASE" && l.Mode != "READ" {
 			reason := fmt.Sprintf("holds a write lease on %q, which copying the file would break", f.Link)
 			found = append(found, f.Process.Blocker("lock", reason, "have it release the lease, or stop the container first"))
+		} else if err == nil && l.Kind == "DELEG" {
+			found = append(found, f.Process.Blocker("lock", fmt.Sprintf("holds a delegation of %q", f.Link), "have it return that, or "+carry.RestartRemedy))
 		}
 	}
 	return found, err

@@ -2,6 +2,7 @@ package mappings
 
 import (
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 
@@ -21,13 +22,16 @@ func (*Kinds) Name() string { return "mapping-kinds" }
 
 // carriedFlags are the VmFlags that any CRIU restores, or that follow from the kind of mapping. Only the agent can register memory with a
 // userfaultfd (um, uw, ui).
-var carriedFlags = strings.Fields("rd wr ex sh mr mw me ms gd dw lo sr rr dc de ac nr ht ar wf dd sd mm hg nh mg bt um uw ui dp gu")
+var carriedFlags = strings.Fields("rd wr ex sh mr mw me ms gd dw lo sr rr dc de ac nr ar wf dd sd mm hg nh mg bt um uw ui dp gu")
 
 // patchedFlags are those that only our CRIU restores.
 var patchedFlags = map[string]string{"sl": "sealed memory", "lf": "memory that is locked on fault"}
 
 // refusedFlags explains some of the rest.
-var refusedFlags = map[string]string{"io": "device memory", "pf": "device memory", "ss": "a shadow stack", "sf": "persistent memory with MAP_SYNC"}
+var refusedFlags = map[string]string{
+	"io": "device memory", "pf": "device memory", "ss": "a shadow stack", "sf": "persistent memory with MAP_SYNC",
+	"ht": "huge pages of the host's pool (MAP_HUGETLB)", // CRIU needs free ones on both hosts
+}
 
 // kernelMappings are made anew on the target.
 var kernelMappings = []string{"[vdso]", "[vvar]", "[vvar_vclock]", "[vsyscall]"}
@@ -82,6 +86,9 @@ func (s *survey) check(m proc.Mapping) {
 			s.add("has shared or execute-only code as its lowest executable mapping, where a stock CRIU cannot dump it", carry.NeedsCRIU)
 		}
 	}
+	if m.Path == "[vdso]" && is32Bit(s.process.Proc("mem"), m.Start) && !is32Bit(s.process.Proc("exe"), 0) {
+		s.refuse("has mapped a 32-bit vDSO into a 64-bit program")
+	}
 	if slices.Contains(kernelMappings, m.Path) {
 		return
 	}
@@ -108,6 +115,18 @@ func (s *survey) check(m proc.Mapping) {
 	if key := proc.Field(m.Details, "ProtectionKey"); !s.settings && key != "" && key != "0" && m.Permissions[:3] != "--x" {
 		s.needsCRIU("has memory with a protection key")
 	}
+}
+
+// is32Bit reads the ELF header at an offset. It is false for a process that has exited.
+func is32Bit(path string, offset uint64) bool {
+	f, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer f.Close()
+	var header [5]byte
+	_, _ = f.ReadAt(header[:], int64(offset))
+	return string(header[:]) == "\x7fELF\x01"
 }
 
 func (s *survey) checkBacking(m proc.Mapping) {

@@ -114,11 +114,7 @@ func readSettings(g *carry.Guest) (map[string]settings, error) {
 	if err != nil {
 		return nil, err
 	}
-	generic, err := families(g)
-	if err != nil {
-		return nil, err
-	}
-	offloads, err := askEthtool(g, named(generic, ethtool), unix.ETHTOOL_MSG_FEATURES_GET)
+	offloads, err := readOffloads(g)
 	if err != nil {
 		return nil, err
 	}

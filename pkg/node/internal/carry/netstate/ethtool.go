@@ -47,6 +47,15 @@ func askEthtool(g *carry.Guest, f family, command byte) (map[string]nlmsg.Attrs,
 	return answers, err
 }
 
+// readOffloads returns the sets of them by device.
+func readOffloads(g *carry.Guest) (map[string]nlmsg.Attrs, error) {
+	all, err := families(g)
+	if err != nil {
+		return nil, err
+	}
+	return askEthtool(g, named(all, ethtool), unix.ETHTOOL_MSG_FEATURES_GET)
+}
+
 // bitNames lists the bits that are set. Their numbers differ between kernels.
 func bitNames(set nlmsg.Attrs) (names []string) {
 	for bit := range set.Get(unix.ETHTOOL_A_BITSET_BITS).All {

@@ -97,6 +97,10 @@ func (*Tunnels) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if err != nil {
 		return nil, err
 	}
+	offloads, err := readOffloads(g)
+	if err != nil {
+		return nil, err
+	}
 	for _, l := range all {
 		f, held := flags[l.Name]
 		why, remedy := l.oddTunnel(), "remove it, or "+carry.RestartRemedy
@@ -106,6 +110,8 @@ func (*Tunnels) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 			why, remedy = "is a tun device", carry.NeedsCRIU
 		case f&(unix.IFF_NAPI|unix.IFF_NAPI_FRAGS) != 0:
 			why = "uses NAPI"
+		case slices.Contains(bitNames(offloads[l.Name].Get(unix.ETHTOOL_A_FEATURES_ACTIVE)), "tx-checksum-ip-generic"): // each of them needs that one
+			why = "has the offloads of TUNSETOFFLOAD"
 		case !held && (l.carrier || !l.tunIs(unix.IFLA_TUN_PERSIST)):
 			why = "is attached to a descriptor that no process has open as " + TunPath
 		case held && !l.carrier:
