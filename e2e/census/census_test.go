@@ -1,10 +1,8 @@
 package census
 
 import (
-	"errors"
 	"flag"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -15,9 +13,6 @@ import (
 )
 
 var update = flag.Bool("update", false, "write the reference into the manual")
-
-// everyArea makes an area without a file of verdicts a failure.
-const everyArea = false
 
 func read(t *testing.T, pattern string) string {
 	t.Helper()
@@ -50,7 +45,7 @@ func rulings(t *testing.T) map[string][]*Ruling {
 	t.Helper()
 	all := map[string][]*Ruling{}
 	files, err := os.ReadDir("verdicts")
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err != nil {
 		t.Fatal(err)
 	}
 	for _, file := range files {
@@ -64,7 +59,7 @@ func rulings(t *testing.T) map[string][]*Ruling {
 func TestEachEntryHasOneVerdict(t *testing.T) {
 	entries, rulings := entries(t), rulings(t)
 	for area := range entries {
-		if everyArea && rulings[area] == nil {
+		if rulings[area] == nil {
 			t.Errorf("verdicts/%s.txt is missing", area)
 		}
 	}
@@ -89,13 +84,14 @@ func TestVerdictsHaveProbes(t *testing.T) {
 	cases, tests := read(t, "../fidelity/testdata/*.c"), read(t, "../fidelity/*_test.go")
 	borrow := func(text, pattern string, verdicts ...Verdict) {
 		for _, m := range regexp.MustCompile("(?m)"+pattern).FindAllStringSubmatch(text, -1) {
-			if !strings.HasPrefix(m[0], "FIXTURE") || strings.Contains(tests, `"`+m[1]+`"`) {
+			if fixture := strings.HasPrefix(m[0], "FIXTURE") || strings.HasPrefix(m[0], "HOLDS"); !fixture || strings.Contains(tests, `"`+m[1]+`"`) {
 				probes["fidelity:"+m[1]] = append(probes["fidelity:"+m[1]], verdicts...)
 			}
 		}
 	}
 	borrow(cases, `^CASE\((\w+)\)`, Carried, Denied)
 	borrow(cases, `^FIXTURE\((\w+)\)`, Carried, Refused)
+	borrow(cases, `^HOLDS\((\w+),`, Refused)
 	borrow(tests, `^func (Test\w+)\(t `, Carried, Refused, Denied)
 	borrow(regexp.MustCompile(`(?s)\nvar shellCases = .*?\n}\n`).FindString(tests), `^\t\t"(\w+)", `, Carried)
 	for area, all := range rulings(t) {

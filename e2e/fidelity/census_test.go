@@ -35,6 +35,15 @@ func (g *guest) startProbes(group string, probes []census.Probe) (programs []str
 	return programs
 }
 
+// absentProbes logs and returns those that have found their feature missing.
+func (g *guest) absentProbes() []string {
+	names := strings.Fields(g.sh(`for file in /cases/*/absent; do [ ! -e "$file" ] || basename "${file%/*}"; done`))
+	if len(names) > 0 {
+		g.t.Logf("this kernel lacks the features of %v", names)
+	}
+	return names
+}
+
 func TestCensus(t *testing.T) {
 	if !*withCensus {
 		t.Skip("needs -census")
@@ -57,6 +66,7 @@ func TestCensus(t *testing.T) {
 
 func (g *guest) moveProbes(group string, probes []census.Probe) {
 	programs := g.startProbes(group, probes)
+	g.absentProbes()
 	before := map[string]string{}
 	for _, p := range probes {
 		if p.Shell && p.Verdict == census.Carried {
@@ -84,11 +94,9 @@ func (g *guest) moveProbes(group string, probes []census.Probe) {
 
 func (g *guest) refuseProbes(group string, probes []census.Probe) {
 	programs := g.startProbes(group, probes)
-	found := g.check(g.name)
+	found, absent := g.check(g.name), g.absentProbes()
 	for _, p := range probes {
-		if g.sh("ls /cases/"+p.Name+"/absent 2>/dev/null || true") != "" {
-			g.t.Logf("%s: this kernel lacks the feature", p.Name)
-		} else if !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
+		if !slices.Contains(absent, p.Name) && !slices.ContainsFunc(found, func(b cluster.Blocker) bool {
 			return b.Code == p.Code && strings.Contains(b.Reason, p.Reason) && b.Remedy != ""
 		}) {
 			g.t.Errorf("%s: no blocker %s with %q is among %+v", p.Name, p.Code, p.Reason, []cluster.Blocker(found))

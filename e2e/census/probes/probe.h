@@ -20,3 +20,9 @@
 #define NEEDS(call) do { if ((long)(call) == -1) { SYS(creat("absent", 0600)); return; } } while (0)
 
 #define FAILS(error, call) CHECK((long)(call) == -1 && errno == (error))
+
+/* The same in a CARRIED probe. */
+#define IF_PRESENT(call) do { if ((long)(call) == -1) { SYS(creat("absent", 0600)), migration(); return; } } while (0)
+
+/* An expression has the same value after the moves. */
+#define STAYS(value) do { long before = (value); migration(); CHECK((long)(value) == before); } while (0)

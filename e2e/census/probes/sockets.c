@@ -474,3 +474,20 @@ CARRIED(families)
 
 /* The agent refuses all others by the same test. */
 REFUSED(other_family, "socket", "family 40") { NEEDS(socket(AF_VSOCK, SOCK_STREAM, 0)); }
+
+/* A socket takes this option from a sysctl when it is made. */
+CARRIED(rehashing)
+{
+	int fds[6], setting = open("/proc/sys/net/core/txrehash", O_WRONLY);
+
+	IF_PRESENT(setting);
+	for (int i = 0; i < 6; i++) {
+		if (i == 3)
+			put(setting, "0"), close(setting);
+		fds[i] = make((int[]){ UNCONNECTED, LISTENER4, CLIENT6 }[i % 3]);
+		CHECK(get_option(fds[i], SOL_SOCKET, SO_TXREHASH) == (i < 3));
+	}
+	migration();
+	for (int i = 0; i < 6; i++)
+		CHECK(get_option(fds[i], SOL_SOCKET, SO_TXREHASH) == (i < 3));
+}
