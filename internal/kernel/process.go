@@ -14,16 +14,18 @@ var (
 	LocalDescriptors = Mark{taskMemory, "mm_struct.context.ldt"}                   // from modify_ldt
 	ChoosesTimerIDs  = Mark{taskSignals, "signal_struct.timer_create_restore_ids"} // PR_TIMER_CREATE_RESTORE_IDS
 	ReapedByKernel   = Mark{taskSignals, "signal_struct.autoreap"}                 // CLONE_AUTOREAP
+	HoldsParent      = Mark{taskLeader, "task_struct.vfork_done"}                  // CLONE_VFORK, until its execve
 )
 
 const (
+	taskLeader  Field = "task_struct.group_leader"
 	taskMemory  Field = "task_struct.mm"
 	taskSignals Field = "task_struct.signal"
 )
 
 // findMarks leaves out those that this kernel lacks: no process can have them.
 func (v *view) findMarks(spec *btf.Spec) {
-	v.layout.add(spec, taskMemory, taskSignals, LocalDescriptors.is)
+	v.layout.add(spec, taskLeader, taskMemory, taskSignals, LocalDescriptors.is, HoldsParent.is)
 	v.bits = map[Field]uint64{}
 	for _, m := range []Mark{ChoosesTimerIDs, ReapedByKernel} {
 		k := Types{spec: spec}

@@ -245,6 +245,18 @@ CARRIED(newer_mounts)
 		dprintf(1, "%s%s%s%s", made, mount_options("/made "), cloned, mount_options("/cloned ")), CHECK(!"the same options");
 }
 
+CARRIED(file_system_options)
+{
+	const char *types[] = { "tmpfs", "proc", "devpts" }, *points[] = { "options/tmpfs ", "options/proc ", "options/devpts " };
+	const char *options[] = { "huge=within_size,inode64", "hidepid=2,gid=5,subset=pid", "mode=0611,ptmxmode=0642,max=7,uid=3" }, *before[3];
+
+	for (int i = 0; i < 3; i++)
+		SYS(mkdir(types[i], 0700)), SYS(mount("none", types[i], types[i], 0, options[i])), before[i] = mount_options(points[i]);
+	migration();
+	for (int i = 0; i < 3; i++)
+		CHECK(!strcmp(before[i], mount_options(points[i])));
+}
+
 REFUSED(pivoted_root, "mount", "another root directory")
 {
 	SYS(mkdir("root", 0700));

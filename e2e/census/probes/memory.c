@@ -1,8 +1,10 @@
 /* Mappings, and advice about them. */
 #include "probe.h"
 #include <asm/prctl.h>
+#include <linux/mempolicy.h>
 #include <sys/auxv.h>
 #include <sys/prctl.h>
+#include <sys/shm.h>
 #include <sys/syscall.h>
 #include <sys/uio.h>
 
@@ -153,6 +155,50 @@ CARRIED(rearranged)
 	shared[PAGE] = 'a', file[PAGE + 1] = 'b';
 	CHECK(*alias == 'a' && file[0] == 'y' && file[1] == 'b' && !*moved && *to == 'x' && heap[3 * PAGE] == 'h');
 	((char *)SYS(sbrk(PAGE)))[PAGE - 1] = 1;
+}
+
+CARRIED(odd_backings)
+{
+	int fd = SYS(memfd_create("m", 0)), id = SYS(shmget(IPC_PRIVATE, PAGE, 0600 | SHM_NORESERVE));
+	char *zero = (char *)SYS(mmap(NULL, PAGE, RW, MAP_PRIVATE, SYS(open("/dev/zero", O_RDWR)), 0)), *beyond = (char *)SYS(mmap(NULL, 3 * PAGE, RW, MAP_SHARED, fd, PAGE));
+	char *part = (char *)SYS(mmap(NULL, 3 * PAGE, RW, MAP_SHARED | MAP_ANONYMOUS, -1, 0)), *segment = (char *)SYS(shmat(id, NULL, SHM_RDONLY));
+
+	*zero = 1, part[PAGE] = 2, part[2 * PAGE] = 3, SYS(munmap(part, PAGE)), SYS(munmap(part + 2 * PAGE, PAGE));
+	migration();
+	CHECK(*zero == 1 && !lseek(fd, 0, SEEK_END) && pwrite(fd, "x", 1, PAGE) == 1 && *beyond == 'x' && part[PAGE] == 2);
+	FAILS(EACCES, mprotect(segment, PAGE, RW));
+}
+
+CARRIED(all_sealed)
+{
+	char line[512], *start, *end;
+	FILE *f = fopen("/proc/self/maps", "r");
+
+	while (fgets(line, sizeof line, f))
+		if (sscanf(line, "%p-%p", &start, &end) == 2 && !strstr(line, "[vsyscall]"))
+			IF_PRESENT(syscall(462 /* mseal */, start, end - start, 0));
+	fclose(f);
+	migration();
+	FAILS(EPERM, mprotect((void *)((long)line & -PAGE), PAGE, RW));
+}
+
+CARRIED(policies)
+{
+	const int modes[] = {
+		MPOL_LOCAL, MPOL_PREFERRED_MANY, 6 /* MPOL_WEIGHTED_INTERLEAVE */,
+		MPOL_BIND | MPOL_F_STATIC_NODES, MPOL_INTERLEAVE | MPOL_F_RELATIVE_NODES, MPOL_BIND | MPOL_F_NUMA_BALANCING,
+	};
+	char *at[12];
+	int before[12], now;
+
+	for (int i = 0; i < 12; i++) {
+		at[i] = (char *)SYS(mmap(NULL, PAGE, RW, (i % 2 ? MAP_SHARED : MAP_PRIVATE) | MAP_ANONYMOUS, -1, 0)), *at[i] = 1;
+		syscall(SYS_mbind, at[i], PAGE, modes[i / 2], &(long){ i / 2 ? 1 : 0 }, 2, 0);
+		IF_PRESENT(syscall(SYS_get_mempolicy, &before[i], NULL, 0, at[i], MPOL_F_ADDR));
+	}
+	migration();
+	for (int i = 0; i < 12; i++)
+		CHECK(!syscall(SYS_get_mempolicy, &now, NULL, 0, at[i], MPOL_F_ADDR) && now == before[i]);
 }
 
 CARRIED(memory_map)

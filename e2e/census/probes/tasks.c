@@ -79,6 +79,15 @@ CARRIED(inheritable_beyond_bounds)
 	CHECK(!syscall(SYS_capget, &header, caps) && caps[0].inheritable == 1 << CAP_KILL && !PRCTL(PR_CAPBSET_READ, CAP_KILL));
 }
 
+CARRIED(odd_name)
+{
+	char name[16];
+
+	SYS(prctl(PR_SET_NAME, "a\n\\\xff b)"));
+	migration();
+	CHECK(!prctl(PR_GET_NAME, name) && !strcmp(name, "a\n\\\xff b)"));
+}
+
 CARRIED(not_dumpable)
 {
 	SYS(PRCTL(PR_SET_DUMPABLE, 0));
@@ -163,6 +172,29 @@ CARRIED(signal_actions)
 	CHECK(!sigaltstack(NULL, &shown) && shown.ss_sp == stack.ss_sp && shown.ss_size == stack.ss_size && shown.ss_flags == AUTODISARM);
 	for (int i = 0; i < 3; i++)
 		CHECK(sigtimedwait(&blocked, &info, &(struct timespec){ 0 }) > 0 && info.si_value.sival_int == (i ?: 3) && info.si_pid == getpid());
+}
+
+CARRIED(pending_signals)
+{
+	sigset_t all, before, now;
+
+	sigfillset(&all), SYS(sigprocmask(SIG_BLOCK, &all, NULL)), signal(SIGUSR1, SIG_IGN);
+	for (int i = 1; i < 32; i++)
+		if (!strchr((char[]){ SIGKILL, SIGSTOP, SIGCONT, SIGTRAP, SIGILL, SIGBUS, SIGFPE, SIGSEGV, SIGSYS, 0 }, i))
+			SYS(kill(getpid(), i));
+	SYS(sigpending(&before));
+	migration();
+	SYS(sigpending(&now));
+	CHECK(!memcmp(&now, &before, 8));
+}
+
+CARRIED(pending_continue)
+{
+	sigset_t set;
+
+	sigemptyset(&set), sigaddset(&set, SIGCONT), SYS(sigprocmask(SIG_BLOCK, &set, NULL)), raise(SIGCONT);
+	migration();
+	CHECK(sigtimedwait(&set, NULL, &(struct timespec){ 0 }) == SIGCONT);
 }
 
 CARRIED(interval_timers)
@@ -288,6 +320,17 @@ REFUSED(reaped_by_kernel, "process", "CLONE_AUTOREAP")
 	if (!child)
 		execlp("sleep", "sleep", "9999", NULL);
 	NEEDS(child);
+}
+
+REFUSED(lasting_vfork, "process", "CLONE_VFORK")
+{
+	int ends[2];
+
+	SYS(pipe(ends));
+	if (!SYS(fork()))
+		for (SYS(syscall(SYS_clone, CLONE_VFORK | SIGCHLD, 0, 0, 0, 0)), put(ends[1], ".");;)
+			pause();
+	CHECK(got(ends[0], "."));
 }
 
 static int filter(int call, int action, int flags)

@@ -43,6 +43,13 @@ CARRIED(terminal_lock)
 	CHECK(got(master, "x"));
 }
 
+CARRIED(terminal_hung_up)
+{
+	open_terminal(), close(master);
+	migration();
+	CHECK(got(slave, "")), FAILS(EIO, write(slave, "x", 1));
+}
+
 CARRIED(terminal_owner)
 {
 	struct stat st;

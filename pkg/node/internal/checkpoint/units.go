@@ -134,6 +134,7 @@ func (e *Engine) Carries() []string {
 	kinds = append(kinds, kernelvars.Carries()...)
 	kinds = append(kinds, rlimit.Here().Words()...)
 	kinds = append(kinds, sockets.KernelLacks()...)
+	kinds = append(kinds, mappings.PossibleCPUs())
 	for _, f := range criu.Features(e.cfg.CRIU) {
 		if kinds = append(kinds, carry.CRIUFeature(f)); f == criu.FeatureHold {
 			kinds = append(kinds, audit.Name)

@@ -44,7 +44,7 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	for p := range carry.While(g, all) {
 		smaps, _ := proc.Smaps(p.Host) // none if it has exited
-		s := survey{process: p, settings: g.CRIUHas("memory-settings"), anyCode: g.CRIUHas("shared-code")}
+		s := survey{process: p, settings: g.CRIUHas("memory-settings"), anyCode: g.CRIUHas("shared-code"), targetCPUs: targetCPUs(g.TargetWords())}
 		for m := range smaps {
 			s.check(m)
 		}
@@ -65,6 +65,7 @@ type survey struct {
 	settings, anyCode bool         // features of CRIU
 	segment           proc.Mapping // the System V segment that the last mapping belongs to, as far as it was seen
 	segmentLink       string
+	targetCPUs        uint64
 	found             []cluster.Blocker
 }
 
@@ -135,6 +136,8 @@ func (s *survey) checkBacking(m proc.Mapping) {
 	}
 	switch {
 	case m.Path == "", m.Path == "[heap]", m.Path == "[stack]", has("[anon:", "[anon_shmem:", "/dev/zero", "/dev/shm/"):
+	case m.Path == "/[aio] (deleted)":
+		s.checkRing(m)
 	case has("/SYSV") && strings.HasSuffix(m.Path, " (deleted)"):
 		s.checkSegment(m)
 	case !has("/"), m.Path == "/secretmem (deleted)":

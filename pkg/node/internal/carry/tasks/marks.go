@@ -25,6 +25,9 @@ func checkMarks(g *carry.Guest, p *carry.Process) (found []cluster.Blocker) {
 			found = append(found, p.Blocker(m.code, m.reason, endIt))
 		}
 	}
+	if g.Tasks().Has(p.PID, kernel.HoldsParent) { // the freeze would wait for that
+		found = append(found, passing(p.Blocker("process", "keeps its parent waiting (CLONE_VFORK)", endIt)))
+	}
 	if strings.Trim(strings.TrimPrefix(proc.Field(p.Status, "untag_mask"), "0x"), "f") != "" {
 		found = append(found, p.Blocker("process", "uses tagged addresses", endIt))
 	}
