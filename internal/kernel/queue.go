@@ -58,16 +58,13 @@ type Message struct {
 
 // File is an open file in a message.
 type File struct {
+	Descriptor
 	FileSystem   int64 // the type, as in statfs
 	Inode        uint64
 	Mode, User   uint32
 	Major, Minor uint32 // of a device
-	Flags        int
 	Offset       int64
 	Deleted      bool
-	Flocked      bool   // by any of its open files
-	Locked       bool   // likewise, in a range or by a lease
-	Signals      bool   // it has an owner, as by F_SETOWN
 	Name         string // the first 16 bytes of the last element of its path
 	Semaphore    bool   // it is an eventfd with EFD_SEMAPHORE
 }
@@ -98,13 +95,6 @@ func (s Socket) Messages() iter.Seq[Message] {
 	}
 }
 
-func (v *view) owned(file address) bool {
-	if _, inline := v.layout[fileOwnerInline]; inline {
-		return v.along(file, fileOwnerInline) != 0
-	}
-	return v.along(file, fileOwner, ownerPID) != 0
-}
-
 func (v *view) file(at address) File {
 	const minorBits = 20
 	inode := v.along(at, fileInode)
@@ -112,11 +102,7 @@ func (v *view) file(at address) File {
 	f := File{
 		FileSystem: int64(v.along(inode, inodeSuper, superType)), Inode: uint64(v.along(inode, inodeNumber)),
 		Mode: uint32(v.along(inode, inodeMode)), User: uint32(v.along(inode, inodeUser)), Major: device >> minorBits, Minor: device & (1<<minorBits - 1),
-		Flags: int(v.along(at, fileFlags)), Offset: int64(v.along(at, fileOffset)), Deleted: v.along(inode, inodeLinks) == 0, Signals: v.owned(at),
-	}
-	if locks := v.along(inode, inodeLocks); locks != 0 {
-		has := func(list Field) bool { return v.along(locks, list) != locks+address(v.layout[list].offset) }
-		f.Flocked, f.Locked = has(locksWhole), has(locksRanges) || has(locksLeases)
+		Descriptor: v.descriptor(at), Offset: int64(v.along(at, fileOffset)), Deleted: v.along(inode, inodeLinks) == 0,
 	}
 	var name []byte
 	for text := v.along(at, fileName, nameText); text != 0 && len(name) < 16; {

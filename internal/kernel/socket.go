@@ -43,6 +43,7 @@ func (v *view) findSockets(spec *btf.Spec) {
 	v.missing = v.layout.add(spec, fileData, socketSock, sockIPv6, sockPortPeer, PendingError, ErrorQueue, SendQueue, TimestampCounter,
 		ZeroCopyCounter, PortProgram, MulticastDevice, FragmentSize, AnycastGroups, PacketInfo, SavedSYN)
 	v.missing = append(v.missing, v.layout.add(spec, queueFields...)...)
+	v.missing = append(v.missing, v.layout.add(spec, procInode, procPID, pidTasks, taskLinks, tableSize)...)
 	v.layout.add(spec, PollBudget, IPsecPolicies, MD5Keys, AOKeys, TellsUnread, KeepsRights, fileOwnerInline) // by version or configuration
 	if len(v.layout.add(spec, FlowLabels, OlderFlowLabels)) == 2 {
 		v.missing = append(v.missing, string(FlowLabels))
@@ -61,7 +62,7 @@ func SocketOf(fd int) (Socket, bool) {
 	if err != nil || len(v.missing) > 0 {
 		return Socket{}, false
 	}
-	file := v.fileAt(v.follow(ownTask, field{0, 8}), fd)
+	file := v.ownFile(fd)
 	at := v.along(file, fileData, socketSock)
 	return Socket{v, at}, at != 0
 }

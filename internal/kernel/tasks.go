@@ -165,25 +165,6 @@ func (t Tasks) instructions(filter address) (sum int) {
 	return min(sum, most)
 }
 
-// Descriptor is the state of an open file.
-type Descriptor struct {
-	Flags   int
-	Signals bool // it has an owner, as by F_SETOWN
-}
-
-// Descriptor returns false if that is closed, or cannot be read.
-func (t Tasks) Descriptor(pid, fd int) (Descriptor, bool) {
-	if t.at[pid] == 0 || len(t.missing) > 0 {
-		return Descriptor{}, false
-	}
-	file := t.fileAt(t.at[pid], fd)
-	return Descriptor{int(t.along(file, fileFlags)), t.owned(file)}, file != 0
-}
-
-func (v *view) fileAt(task address, fd int) address {
-	return v.follow(task, v.files, v.table, v.descriptors, field{8 * uint64(fd), 8})
-}
-
 // Pipe returns the size of the pipe behind a descriptor, and what it holds; each of its buffers counts as a page at least. Both are 0 unless the
 // descriptor leads to that inode. FIONREAD and F_GETPIPE_SZ would take the pipe's lock, which a splice holds while it waits: not even SIGKILL
 // ends a wait for that.
@@ -192,7 +173,7 @@ func (t Tasks) Pipe(pid, fd int, inode uint64) (size, held int) {
 		return 0, 0
 	}
 	find := func() address {
-		found := t.follow(t.fileAt(t.at[pid], fd), t.inode)
+		found := t.follow(t.at[pid], t.files, t.table, t.descriptors, field{8 * uint64(fd), 8}, t.inode)
 		if found == 0 || t.number(found, t.ino) != inode {
 			return 0
 		}

@@ -1,13 +1,17 @@
-// Package procfd lists the descriptors of a running process.
+// Package procfd reads the descriptors of a running process.
 //
 // Every read below /proc/PID/fd holds the open file for an instant. If the process closes it just then, the file stays open, with its locks, until
-// the reader's system call returns. So each call here is a short one.
+// the reader's system call returns. So each call here is a short one, and fdinfo, which holds it longest, is avoided.
 package procfd
 
 import (
+	"fmt"
+	"os"
 	"strconv"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/kernel"
 )
 
 // Each calls visit with the open directory /proc/TID/fd, and each name in it.
@@ -37,4 +41,28 @@ func Each(tid int, visit func(dir int, name string)) error {
 func Names(tid int) (names []string) {
 	_ = Each(tid, func(_ int, name string) { names = append(names, name) })
 	return names
+}
+
+// State fails for a descriptor that is closed. On a kernel without BPF and BTF it knows only the flags, and the rest reads as true.
+func State(tid, fd int) (kernel.Descriptor, error) {
+	if d, ok := kernel.DescriptorOf(tid, fd); ok {
+		return d, nil
+	}
+	return fromInfo(tid, fd)
+}
+
+func fromInfo(tid, fd int) (kernel.Descriptor, error) {
+	d := kernel.Descriptor{Signals: true, Flocked: true, Locked: true}
+	info, err := os.Open(fmt.Sprintf("/proc/%d/fdinfo/%d", tid, fd))
+	if err != nil {
+		return d, err
+	}
+	defer info.Close()
+	var head [64]byte
+	n, err := info.Read(head[:])
+	if err == nil {
+		_, err = fmt.Sscanf(string(head[:n]), "pos: %d\nflags: %o", new(int64), &d.Flags)
+	}
+	d.Flags &^= unix.O_CLOEXEC
+	return d, err
 }

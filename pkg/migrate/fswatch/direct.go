@@ -2,7 +2,6 @@ package fswatch
 
 import (
 	"crypto/rand"
-	"fmt"
 	"io"
 	"math"
 	"os"
@@ -12,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/procfd"
 )
 
 // writesEnded waits for the direct writes through a descriptor. They move the time stamp when they begin; an asynchronous one ends without an
@@ -26,14 +27,14 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 	if p.last.quiet[i] == st.Ctime {
 		return true
 	}
-	if flags, ok := flagsOf(tid, name); ok && flags&unix.O_DIRECT == 0 { // a duplicate would outlast its close
+	number, _ := strconv.Atoi(name)
+	if state, err := procfd.State(tid, number); err == nil && state.Flags&unix.O_DIRECT == 0 { // a duplicate would outlast its close
 		return true
 	}
 	// Opening it for writing would raise events in the container, and break its leases.
 	if p.pidfd < 0 {
 		p.pidfd, _ = unix.PidfdOpen(tid, 0) // the next call fails too
 	}
-	number, _ := strconv.Atoi(name)
 	fd, err := unix.PidfdGetfd(p.pidfd, number, 0)
 	if err != nil {
 		return false
@@ -45,20 +46,6 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 	}
 	flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFL, 0)
 	return err == nil && (flags&unix.O_DIRECT == 0 || flags&unix.O_ACCMODE == unix.O_RDONLY || p.barrier.wait(fd, &now))
-}
-
-// flagsOf reads those of a descriptor.
-func flagsOf(tid int, name string) (flags int, ok bool) {
-	info, err := openProc(procDir(tid)+"/fdinfo/"+name, unix.O_RDONLY)
-	if err != nil {
-		return 0, false
-	}
-	defer unix.Close(info)
-	var head [64]byte
-	n, _ := reader(info).Read(head[:]) // it may be closed by now
-	var offset int64
-	_, err = fmt.Sscanf(string(head[:n]), "pos: %d\nflags: %o", &offset, &flags)
-	return flags, err == nil
 }
 
 // barrier waits for direct writes. No system call is made for that, but those that exchange or share blocks do it before they find out that

@@ -3,12 +3,9 @@ package memtrack
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -348,18 +345,10 @@ func startOf(pid int) (uint64, error) {
 
 // readsDirectly tells whether the process has a file open with O_DIRECT.
 func readsDirectly(pid int) bool {
-	for _, fd := range procfd.Names(pid) {
-		b, err := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd))
-		if err != nil {
-			continue
-		}
-		for line := range strings.Lines(string(b)) {
-			if v, ok := strings.CutPrefix(line, "flags:"); ok {
-				flags, err := strconv.ParseUint(strings.TrimSpace(v), 8, 64)
-				if err == nil && flags&unix.O_DIRECT != 0 {
-					return true
-				}
-			}
+	for _, name := range procfd.Names(pid) {
+		fd, _ := strconv.Atoi(name)
+		if state, err := procfd.State(pid, fd); err == nil && state.Flags&unix.O_DIRECT != 0 {
+			return true
 		}
 	}
 	return false

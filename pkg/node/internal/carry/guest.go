@@ -66,7 +66,7 @@ func (g *Guest) Until(ctx context.Context) (end func()) {
 const settled = 10 * time.Millisecond
 
 // running says that the container runs, until end is called. A duplicate of a descriptor would then outlast the process's close, with its locks, its
-// port and its epoll entries. So units ask /proc or [Guest.Tasks] where those can answer, and leave sockets that are younger than age to the freeze.
+// port and its epoll entries. So units ask [File.State] or /proc where those can answer, and leave sockets that are younger than age to the freeze.
 func (g *Guest) running(age time.Duration) (end func()) {
 	before := g.settled
 	g.settled = age

@@ -214,15 +214,8 @@ func (f File) Unchanged() bool {
 	return err == nil && link == f.Link
 }
 
-// State returns the flags of an open file, and whether it may have an owner for signals. It takes no duplicate.
-func (g *Guest) State(f File) (kernel.Descriptor, error) {
-	if d, ok := g.Tasks().Descriptor(f.Process.PID, f.FD); ok {
-		return d, nil
-	}
-	info, err := f.Info()
-	flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 64)
-	return kernel.Descriptor{Flags: int(flags) &^ unix.O_CLOEXEC, Signals: true}, err
-}
+// State takes no duplicate, and disturbs a running process less than Info.
+func (f File) State() (kernel.Descriptor, error) { return procfd.State(f.Process.Host, f.FD) }
 
 // Info reads the descriptor's fdinfo.
 func (f File) Info() (string, error) {

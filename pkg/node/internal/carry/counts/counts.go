@@ -235,8 +235,12 @@ func (t *tally) descriptor(f carry.File) error {
 	case !strings.HasPrefix(f.Link, "/"):
 		return nil
 	default:
-		if err := t.file(f); err != nil {
+		state, _ := f.State() // it was closed
+		switch err := t.file(f); {
+		case err != nil, !state.Locked && !state.Flocked:
 			return err
+		case !state.Locked && t.first(census.Locks, f.Link):
+			return t.Add(census.Locks, 1) // most have only one descriptor
 		}
 	}
 	return t.lines(f.Process.Proc("fdinfo/"+strconv.Itoa(f.FD)), func(line []byte) error {

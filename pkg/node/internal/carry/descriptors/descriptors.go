@@ -120,7 +120,7 @@ func statx(dir int, name string) (st unix.Statx_t, err error) {
 func (v *view) descriptor(f carry.File) objection {
 	o := &open{File: f}
 	var err error
-	if o.Descriptor, err = v.guest.State(f); err != nil { // it was closed
+	if o.Descriptor, err = f.State(); err != nil { // it was closed
 		return objection{}
 	}
 	kind, _, _ := strings.Cut(o.Link, ":")

@@ -45,7 +45,7 @@ func (*Inodes) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 				"have the client close it, "+remedy)
 		case isMailIndex(f):
 			b = f.Process.Blocker(cluster.BlockerInode, fmt.Sprintf("has the index %q open, which Dovecot takes for corrupt when the volume's %s", f.Link, change), remedy)
-		case f.isDir() && slices.Contains(walkers, name) && flagsOf(f)&unix.O_CLOEXEC != 0: // else it has inherited the descriptor
+		case f.isDir() && slices.Contains(walkers, name) && closesOnExec(f): // else it has inherited the descriptor
 			b = f.Process.Blocker(BlockerDirectory, "is walking a directory tree, and loses its position when the volume's "+change, "try again when it has ended, "+remedy)
 		default:
 			continue
@@ -69,9 +69,14 @@ const acceptRemedy = carry.RestartRemedy + ", or accept that with `set --allow-i
 
 // flagsOf returns the flags of a descriptor; 0 if it was closed meanwhile.
 func flagsOf(f opened) int {
-	info, _ := f.Info()
+	state, _ := f.State()
+	return state.Flags
+}
+
+func closesOnExec(f opened) bool {
+	info, _ := f.Info() // it was closed
 	flags, _ := strconv.ParseInt(proc.Field(info, "flags"), 8, 64)
-	return int(flags)
+	return flags&unix.O_CLOEXEC != 0
 }
 
 // isDatabase finds SQLite databases that are open for writing. SQLite takes a new inode number for a replaced file, and stops writing.
@@ -86,7 +91,7 @@ func isDatabase(g *carry.Guest, f opened) bool {
 	var head [len(magic)]byte
 	read := func(fd int) error { _, err := unix.Pread(fd, head[:], 0); return err }
 	// A duplicate would keep its locks beyond a close. To open it would break a lease, and leave an event that a frozen watcher cannot read.
-	if info, _ := f.Info(); !g.Running() || strings.Contains(info, " LEASE ") {
+	if !g.Running() || isLeased(f.File) {
 		_ = f.With(read) // it may be closed by now
 	} else if fd, err := f.reopen(); err == nil {
 		_ = read(fd)

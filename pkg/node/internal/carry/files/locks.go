@@ -60,11 +60,19 @@ func readLocks(g *carry.Guest, match func(carry.File) bool) (all []lock, err err
 	return all, err
 }
 
+func isLeased(f carry.File) bool {
+	if state, _ := f.State(); !state.Locked { // or it was closed
+		return false
+	}
+	info, _ := f.Info()
+	return strings.Contains(info, " LEASE ")
+}
+
 func lockable(f carry.File) bool { return f.Link != "/dev/null" }
 
 // Detect finds write leases, and delegations, which CRIU does not know. Copying the file would break a write lease, and signal the holder.
 func (*Locks) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
-	all, err := readLocks(g, lockable)
+	all, err := readLocks(g, isLeased)
 	for _, l := range all {
 		if f, err := g.File(l.Ref); err == nil && l.Kind == "LEASE" && l.Mode != "READ" {
 			reason := fmt.Sprintf("holds a write lease on %q, which copying the file would break", f.Link)

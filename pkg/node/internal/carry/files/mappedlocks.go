@@ -44,19 +44,23 @@ func (m mapping) link(p *carry.Process) string {
 // Name implements [carry.Unit].
 func (*MappedLocks) Name() string { return "mapped-locks" }
 
-// withoutDescriptor returns the host's locks on files that no descriptor of the container has a lock on.
-func withoutDescriptor(g *carry.Guest) ([]lock, error) {
+// withoutDescriptor returns the host's locks on mapped files that no descriptor of the container has a lock on.
+func withoutDescriptor(g *carry.Guest, processes []*carry.Process) ([]lock, map[string][]mapping, error) {
 	table, err := proc.ReadFile("/proc/locks")
-	if err != nil {
-		return nil, err
+	all := parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: "))
+	if all = slices.DeleteFunc(all, func(l lock) bool { return l.Kind != "FLOCK" && l.Kind != "OFDLCK" }); err != nil || len(all) == 0 {
+		return nil, nil, err
+	}
+	byFile := mappingsOf(processes, all)
+	if all = slices.DeleteFunc(all, func(l lock) bool { return len(byFile[l.file]) == 0 }); len(all) == 0 {
+		return nil, nil, nil
 	}
 	known, err := readLocks(g, lockable)
 	explained := map[string]bool{}
 	for _, l := range known {
 		explained[l.Kind+l.file] = true
 	}
-	all := parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: "))
-	return slices.DeleteFunc(all, func(l lock) bool { return l.Kind != "FLOCK" && l.Kind != "OFDLCK" || explained[l.Kind+l.file] }), err
+	return slices.DeleteFunc(all, func(l lock) bool { return explained[l.Kind+l.file] }), byFile, err
 }
 
 // mappingsOf returns the mappings of locked files, by device and inode.
@@ -87,19 +91,15 @@ func (u *MappedLocks) Detect(g *carry.Guest) (found []cluster.Blocker, err error
 	for _, p := range processes {
 		u.checked[p.Host] = true
 	}
-	locks, err := withoutDescriptor(g)
-	if err != nil || len(locks) == 0 {
+	locks, byFile, err := withoutDescriptor(g, processes)
+	if err != nil {
 		return nil, err
 	}
-	byFile := mappingsOf(processes, locks)
 	for _, l := range locks {
 		// Nothing tells which mapping has the lock: those of the process that took it, or else of its heirs.
 		all := slices.DeleteFunc(slices.Clone(byFile[l.file]), func(m mapping) bool { return strconv.Itoa(m.process.Host) != l.owner })
 		if len(all) == 0 {
 			all = byFile[l.file]
-		}
-		if len(all) == 0 {
-			continue
 		}
 		shared := slices.DeleteFunc(slices.Clone(all), func(m mapping) bool { return !strings.HasSuffix(m.Permissions, "s") })
 		if m := all[0]; l.Kind != "FLOCK" || len(shared) == 0 || onSharedStorage(g, m) {

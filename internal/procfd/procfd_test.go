@@ -1,0 +1,37 @@
+package procfd
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"testing"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/kernel"
+)
+
+func TestState(t *testing.T) {
+	fd, err := unix.Open(filepath.Join(t.TempDir(), "file"), unix.O_CREAT|unix.O_WRONLY|unix.O_APPEND|unix.O_CLOEXEC, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := unix.Flock(fd, unix.LOCK_EX); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.Contains(Names(os.Getpid()), strconv.Itoa(fd)) {
+		t.Errorf("%d is not among %v", fd, Names(os.Getpid()))
+	}
+	shown, err := fromInfo(os.Getpid(), fd)
+	if err != nil || shown.Flags&^0o100000 != unix.O_WRONLY|unix.O_APPEND || !shown.Flocked {
+		t.Errorf("fdinfo: %+v, %v", shown, err)
+	}
+	if d, ok := kernel.DescriptorOf(unix.Gettid(), fd); ok != (kernel.Prepare() == nil) || ok && d != (kernel.Descriptor{Flags: shown.Flags, Flocked: true}) {
+		t.Errorf("BPF: %+v, %t", d, ok)
+	}
+	unix.Close(fd)
+	if d, err := State(os.Getpid(), 1<<20); err == nil {
+		t.Errorf("a closed one is %+v", d)
+	}
+}
