@@ -737,6 +737,15 @@ suites:
     args: [-vm]
     needs: [vm-12, debian-12-systemd]
     guards: [pkg/master/internal/control/maintenance]
+  - name: vm-unlike
+    groups: [vm]
+    minutes: 12
+    load: alone
+    packages: [./e2e/vm]
+    tests: [TestUnlikeHosts]
+    args: [-vm]
+    needs: [vm-12, debian-12-systemd]
+    guards: [e2e/census/probes, e2e/fidelity/testdata/template.sh, pkg/node/internal/rlimit]
   - name: vm-networks
     groups: [vm]
     minutes: 4.5

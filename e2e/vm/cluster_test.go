@@ -82,12 +82,12 @@ func (l *lab) seed(create func(), templates ...string) {
 	}
 }
 
-// boot starts all nodes with the kernel of a release.
-func (l *lab) boot(kernel string) {
+// boot starts all nodes with the kernel of a release, or each with its own.
+func (l *lab) boot(kernels ...string) {
 	var starts []uint64
-	for _, h := range l.hosts {
+	for i, h := range l.hosts {
 		starts = append(starts, h.node().AgentStarts)
-		h.powerOn(l.t, kernel)
+		h.powerOn(l.t, kernels[i%len(kernels)])
 	}
 	for i, h := range l.hosts {
 		h.waitSSH(l.t)

@@ -23,13 +23,14 @@ type host struct {
 	root   string // becomes its disk at the first boot
 	ssh    string // a script that runs a command on it
 	memory string // in MiB
+	cpus   string
 	qemu   *process
 }
 
 // addHost prepares the files of a host without the product. It has the modules of all kernels that were built.
 func (l *lab) addHost(release string) *host {
 	t, n := l.t, len(l.hosts)+1
-	h := &host{lab: l, number: n, name: fmt.Sprint("n", n), ip: fmt.Sprint("192.0.2.2", n), memory: "2048"}
+	h := &host{lab: l, number: n, name: fmt.Sprint("n", n), ip: fmt.Sprint("192.0.2.2", n), memory: "2048", cpus: "1"}
 	h.root, h.ssh = l.path("disks", h.name), l.path(h.name)
 	l.hosts = append(l.hosts, h)
 	run(t, "cp", "-a", filepath.Join(cacheDir, "vm", release, "root"), h.root)
@@ -79,7 +80,7 @@ func (h *host) powerOn(t *testing.T, kernel string) {
 	}
 	// qemu64 lacks AES and AVX, which are slower to emulate than the code that replaces them.
 	// After CMPXCHG16B, QEMU 7.2 can have garbage in the flags register, and an interrupt at that moment panics the kernel: hence no cx16.
-	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64,cx16=off", "-m", h.memory,
+	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64,cx16=off", "-m", h.memory, "-smp", h.cpus,
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-device", "virtio-rng-pci",
 		"-kernel", image+"/vmlinux", "-initrd", image+"/initrd",
 		// Without address space randomization QEMU can reuse its translations from one process to the next.

@@ -28,15 +28,18 @@ func TestFileIdentity(t *testing.T) {
 		waitGo   = "until test -e /srv/go; do sleep 10; done"
 	)
 	var before string
+	var mail *mailbox
 	inUse := func(t *testing.T) {
 		out := g.sh(t, client+" -c 'del doc' 2>&1 || true")
 		equal(t, "a sharing violation: "+out, strings.Contains(out, "NT_STATUS_SHARING_VIOLATION"), true)
 		equal(t, "device and inode", g.sh(t, identity), before)
+		mail.deliver(t)
 	}
-	check(t, "a listing, a find and a client of Samba are under way", func(t *testing.T) {
+	check(t, "a listing, a find and clients of Samba and Dovecot are under way", func(t *testing.T) {
 		g.do(t, "start")
 		before = g.sh(t, identity)
 		eventually(t, "smbd answers", func() bool { return g.sh(t, client+" -c ls >/dev/null 2>&1 && echo yes || true") == "yes" })
+		mail = g.openMailbox(t)
 		g.background(t, "{ echo open doc; sleep infinity; } | "+client)
 		g.background(t, "find /srv/d -type f 2>/srv/errors | { read -r _; : >/srv/finding; "+waitGo+"; wc -l >/srv/found; }")
 		g.sh(t, `cat >/srv/list.pl <<'END'
