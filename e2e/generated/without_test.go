@@ -30,6 +30,7 @@ var elsewhere = map[string]string{
 	"log-groups":       "see the probes of the census",
 	"shared-ports":     "see the probes of the census",
 	"file-times":       "see the case directory_times",
+	"socket-creators":  "see the probes of the census",
 	"flight-locks":     "see the probes of the census",
 	"tcp-lock":         "it closes a race between two ends of a connection",
 	"inotify-handles":  "it closes a race with other containers' mounts: see TestWatchesBesideMounts",

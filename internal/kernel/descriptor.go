@@ -35,11 +35,15 @@ func DescriptorOf(tid, fd int) (Descriptor, bool) {
 		return Descriptor{}, false
 	}
 	defer unix.Close(dir)
-	outer := func(member address, f Field) address { return member - min(member, address(v.layout[f].offset)) }
-	pid := v.along(outer(v.along(v.ownFile(dir), fileInode), procInode), procPID)
+	pid := v.along(v.outer(v.along(v.ownFile(dir), fileInode), procInode), procPID)
 	link := v.along(pid, pidTasks)
-	file := v.fileAt(outer(link, taskLinks), fd)
+	file := v.fileAt(v.outer(link, taskLinks), fd)
 	return v.descriptor(file), file != 0 && v.along(pid, pidTasks) == link // else it has ended
+}
+
+// outer finds the structure that embeds a member.
+func (v *view) outer(member address, f Field) address {
+	return member - min(member, address(v.layout[f].offset))
 }
 
 func (v *view) ownFile(fd int) address { return v.fileAt(v.follow(ownTask, field{0, 8}), fd) }

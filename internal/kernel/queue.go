@@ -3,6 +3,7 @@ package kernel
 import (
 	"encoding/binary"
 	"iter"
+	"slices"
 
 	"golang.org/x/sys/unix"
 )
@@ -39,13 +40,18 @@ const (
 	locksWhole      Field = "file_lock_context.flc_flock.next"
 	locksRanges     Field = "file_lock_context.flc_posix.next"
 	locksLeases     Field = "file_lock_context.flc_lease.next"
+	fileMount       Field = "file.f_path.mnt"
+	mountOuter      Field = "mount.mnt"
+	mountID         Field = "mount.mnt_id"
+	mountRoot       Field = "vfsmount.mnt_root"
+	nameParent      Field = "dentry.d_parent"
 	counterFlags    Field = "eventfd_ctx.flags"
 )
 
 var queueFields = []Field{
 	queueHead, queueLength, bufferNext, bufferSender, bufferLength, bufferTime, bufferControl, controlPID, controlFiles, unixAddress, listCount,
 	listFiles, fileInode, fileFlags, fileOffset, fileName, fileOwner, ownerPID, nameText, inodeNumber, inodeMode, inodeUser, inodeLinks,
-	inodeDevice, inodeSuper, inodeLocks, superType, locksWhole, locksRanges, locksLeases, counterFlags,
+	inodeDevice, inodeSuper, inodeLocks, superType, locksWhole, locksRanges, locksLeases, counterFlags, fileMount, mountOuter, mountID, mountRoot, nameParent,
 }
 
 // Message is one that waits in a unix socket.
@@ -67,6 +73,9 @@ type File struct {
 	Deleted      bool
 	Name         string // the first 16 bytes of the last element of its path
 	Semaphore    bool   // it is an eventfd with EFD_SEMAPHORE
+
+	view *view
+	at   address
 }
 
 // Messages yields those of a unix socket. Unlike MSG_PEEK it sees all, moves no offset, fetches no error and holds no file. If the
@@ -100,15 +109,32 @@ func (v *view) file(at address) File {
 	inode := v.along(at, fileInode)
 	device := uint32(v.along(inode, inodeDevice))
 	f := File{
+		view: v, at: at,
 		FileSystem: int64(v.along(inode, inodeSuper, superType)), Inode: uint64(v.along(inode, inodeNumber)),
 		Mode: uint32(v.along(inode, inodeMode)), User: uint32(v.along(inode, inodeUser)), Major: device >> minorBits, Minor: device & (1<<minorBits - 1),
 		Descriptor: v.descriptor(at), Offset: int64(v.along(at, fileOffset)), Deleted: v.along(inode, inodeLinks) == 0,
 	}
-	var name []byte
-	for text := v.along(at, fileName, nameText); text != 0 && len(name) < 16; {
-		name = binary.NativeEndian.AppendUint16(name, uint16(v.number(text, field{uint64(len(name)), 2})))
-	}
-	f.Name = unix.ByteSliceToString(name)
+	f.Name = v.name(v.along(at, fileName), 16)
 	f.Semaphore = f.FileSystem == unix.ANON_INODE_FS_MAGIC && f.Name == "[eventfd]" && v.along(at, fileData, counterFlags)&unix.EFD_SEMAPHORE != 0
 	return f
+}
+
+// name reads the beginning of a dentry's.
+func (v *view) name(dentry address, most int) string {
+	var name []byte
+	for text := v.along(dentry, nameText); text != 0 && len(name) < most && !slices.Contains(name, 0); {
+		name = binary.NativeEndian.AppendUint16(name, uint16(v.number(text, field{uint64(len(name)), 2})))
+	}
+	return unix.ByteSliceToString(name)
+}
+
+// Place returns the ID of the file's mount, and its path below the mount point. A path of more than PATH_MAX bytes lacks its beginning.
+func (f File) Place() (mount int, path string) {
+	v := f.view
+	inner := v.along(f.at, fileMount)
+	root := v.along(inner, mountRoot)
+	for at := v.along(f.at, fileName); at != root && at != 0 && len(path) < unix.PathMax; at = v.along(at, nameParent) {
+		path = "/" + v.name(at, unix.NAME_MAX+1) + path
+	}
+	return int(v.along(v.outer(inner, mountOuter), mountID)), path
 }

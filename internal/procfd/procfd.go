@@ -6,6 +6,7 @@ package procfd
 
 import (
 	"fmt"
+	"iter"
 	"os"
 	"strconv"
 
@@ -16,6 +17,15 @@ import (
 
 // Each calls visit with the open directory /proc/TID/fd, and each name in it.
 func Each(tid int, visit func(dir int, name string)) error {
+	return while(tid, func(dir int, name string) bool { visit(dir, name); return true })
+}
+
+// All yields the same; nothing if the process has ended.
+func All(tid int) iter.Seq2[int, string] {
+	return func(yield func(int, string) bool) { _ = while(tid, yield) }
+}
+
+func while(tid int, visit func(dir int, name string) bool) error {
 	dir, err := -1, error(unix.EINTR)
 	for err == unix.EINTR {
 		dir, err = unix.Open("/proc/"+strconv.Itoa(tid)+"/fd", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
@@ -31,16 +41,10 @@ func Each(tid int, visit func(dir int, name string)) error {
 		if n <= 0 {
 			return err
 		}
-		if _, _, names = unix.ParseDirent(entry[:n], 1, names[:0]); len(names) > 0 {
-			visit(dir, names[0])
+		if _, _, names = unix.ParseDirent(entry[:n], 1, names[:0]); len(names) > 0 && !visit(dir, names[0]) {
+			return nil
 		}
 	}
-}
-
-// Names lists them; none if the process has ended.
-func Names(tid int) (names []string) {
-	_ = Each(tid, func(_ int, name string) { names = append(names, name) })
-	return names
 }
 
 // State fails for a descriptor that is closed. On a kernel without BPF and BTF it knows only the flags, and the rest reads as true.

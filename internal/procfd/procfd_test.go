@@ -3,7 +3,6 @@ package procfd
 import (
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"testing"
 
@@ -20,8 +19,12 @@ func TestState(t *testing.T) {
 	if err := unix.Flock(fd, unix.LOCK_EX); err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Contains(Names(os.Getpid()), strconv.Itoa(fd)) {
-		t.Errorf("%d is not among %v", fd, Names(os.Getpid()))
+	found := false
+	for _, name := range All(os.Getpid()) {
+		found = found || name == strconv.Itoa(fd)
+	}
+	if !found {
+		t.Errorf("%d is not listed", fd)
 	}
 	shown, err := fromInfo(os.Getpid(), fd)
 	if err != nil || shown.Flags&^0o100000 != unix.O_WRONLY|unix.O_APPEND || !shown.Flocked {

@@ -147,6 +147,12 @@ carried_expressions() {
 }
 show_expressions() { nft list table inet every && nft list table netdev every; }
 
+refused_recent_revived() { # firewall: only some of its rules still count
+	iptables-nft -A FORWARD -m recent --name door --rcheck --seconds 1 -j ACCEPT
+	iptables-nft -A FORWARD -m recent --name door --rcheck --seconds 3600 --hitcount 9 -j DROP
+	echo +192.0.2.9 >/proc/net/xt_recent/door
+	sleep 2
+}
 refused_xtables_quota() { # firewall: the iptables extension "quota"
 	iptables-legacy -A FORWARD -m quota --quota 99
 }

@@ -313,14 +313,69 @@ REFUSED(later_empty_message, "socket-busy", "empty message")
 	SYS(socketpair(AF_UNIX, SOCK_SEQPACKET, 0, pair)), put(pair[0], "x"), put(pair[0], ""), put(pair[0], "y"), close(pair[0]);
 }
 
-static void send_second(int fd)
+/* Sends a descriptor with size bytes, behind another message. Returns the sender. */
+static int send_behind(int type, int size, int fd)
 {
 	struct { struct cmsghdr head; int fd; } control = { { CMSG_LEN(sizeof fd), SOL_SOCKET, SCM_RIGHTS }, fd };
 	int pair[2];
 
-	SYS(socketpair(AF_UNIX, SOCK_DGRAM, 0, pair)), put(pair[0], "first");
-	SYS(sendmsg(pair[0], &(struct msghdr){ .msg_iov = &(struct iovec){ "x", 1 }, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control }, 0));
+	SYS(socketpair(AF_UNIX, type, 0, pair)), put(pair[0], "first");
+	SYS(sendmsg(pair[0], &(struct msghdr){ .msg_iov = &(struct iovec){ "x", size }, .msg_iovlen = 1, .msg_control = &control, .msg_controllen = sizeof control }, 0));
 	close(fd);
+	return pair[0];
+}
+
+static void send_second(int fd) { send_behind(SOCK_DGRAM, 1, fd); }
+
+REFUSED(descriptor_behind_data, "socket-busy", "behind other data") { send_behind(SOCK_STREAM, 1, SYS(creat("file", 0600))); }
+
+REFUSED(flock_in_empty_message, "socket-busy", "beyond")
+{
+	int fd = SYS(creat("beyond", 0600));
+
+	SYS(flock(fd, LOCK_EX)), send_behind(SOCK_SEQPACKET, 0, fd);
+}
+
+REFUSED(covered_file_in_flight, "socket-busy", "which no path leads to")
+{
+	SYS(mkdir("d", 0700)), send_second(SYS(creat("d/file", 0600)));
+	SYS(mount("cover", "d", "tmpfs", 0, NULL)), SYS(creat("d/file", 0600));
+}
+
+REFUSED(multicast_device_gone, "socket", "cannot be set again")
+{
+	int fd = make(UDP4);
+
+	SYS(system("/tools/ip link add gone type veth"));
+	SET(fd, SOL_IP, IP_MULTICAST_IF, ((struct ip_mreqn){ .imr_ifindex = if_nametoindex("gone") }));
+	CHECK(!system("/tools/ip link del gone"));
+}
+
+CARRIED(link_local_address_gone)
+{
+	int fd = make(UDP4), in = bound(SOCK_DGRAM, "0.0.0.0", 0);
+	struct in_addr chosen = { inet_addr("169.254.7.8") }, after;
+
+	CHECK(!system("/tools/ip addr add 169.254.7.7/32 dev eth0 && /tools/ip addr add 169.254.7.8/32 dev eth0"));
+	SET(fd, SOL_IP, IP_MULTICAST_IF, chosen), put(connected(SOCK_DGRAM, "169.254.7.7", port_of(in)), "unread");
+	CHECK(!system("/tools/ip addr del 169.254.7.8/32 dev eth0"));
+	migration();
+	SYS(getsockopt(fd, SOL_IP, IP_MULTICAST_IF, &after, &(socklen_t){ sizeof after }));
+	CHECK(after.s_addr == chosen.s_addr && got(in, "unread"));
+}
+
+CARRIED(socket_creator)
+{
+	int in = bound(SOCK_DGRAM, "127.0.0.99", 99), own, others;
+
+	CHECK(!system("nft 'add table inet creators; add chain inet creators out { type filter hook output priority 0; };"
+		      "add rule inet creators out ip daddr 127.0.0.99 meta skuid != 99 drop; add rule inet creators out ip daddr 127.0.0.99 meta skgid != 98 drop'"));
+	others = connected(SOCK_DGRAM, "127.0.0.99", 99);
+	SYS(setgid(98)), SYS(setuid(99));
+	own = connected(SOCK_DGRAM, "127.0.0.99", 99);
+	migration();
+	FAILS(EPERM, write(others, "root", 4));
+	put(own, "user"), CHECK(got(in, "user"));
 }
 
 REFUSED(connection_in_flight, "socket-busy", "descriptor of a socket") { send_second(make(PAIR)); }

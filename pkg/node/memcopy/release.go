@@ -136,10 +136,10 @@ func (c *Copier) unused(ctx context.Context, homes map[uint32]memory.Segment, wi
 
 // eachMemfd visits the links in /proc of those that a process has open.
 func eachMemfd(pid int, visit func(path string)) {
-	_ = procfd.Each(pid, func(dir int, name string) { // it has ended
+	for dir, name := range procfd.All(pid) {
 		var link [len(memfd)]byte
 		if n, err := unix.Readlinkat(dir, name, link[:]); err == nil && strings.HasPrefix(string(link[:n]), memfd) {
 			visit(fmt.Sprintf("/proc/%d/fd/%s", pid, name))
 		}
-	})
+	}
 }

@@ -76,7 +76,7 @@ func openForWriting(pids []int) map[identity]bool {
 		}
 	}
 	for _, pid := range pids {
-		for _, fd := range procfd.Names(pid) {
+		for _, fd := range procfd.All(pid) {
 			note(pid, "fd/"+fd)
 		}
 		maps, _ := proc.Maps(pid)

@@ -345,7 +345,7 @@ func startOf(pid int) (uint64, error) {
 
 // readsDirectly tells whether the process has a file open with O_DIRECT.
 func readsDirectly(pid int) bool {
-	for _, name := range procfd.Names(pid) {
+	for _, name := range procfd.All(pid) {
 		fd, _ := strconv.Atoi(name)
 		if state, err := procfd.State(pid, fd); err == nil && state.Flags&unix.O_DIRECT != 0 {
 			return true

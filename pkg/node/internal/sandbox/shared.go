@@ -98,7 +98,7 @@ func checkShared(shared, mountPoint string, init int, all []int) error {
 	}
 	dev := fmt.Sprintf("%02x:%02x:", unix.Major(root.Dev), unix.Minor(root.Dev))
 	for _, pid := range all {
-		for _, fd := range procfd.Names(pid) {
+		for _, fd := range procfd.All(pid) {
 			b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd)) // it may be closed
 			for line := range strings.Lines(string(b)) {
 				if strings.HasPrefix(line, "lock:") && strings.Contains(line, " "+dev) {

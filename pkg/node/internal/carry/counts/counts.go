@@ -15,6 +15,7 @@ import (
 	"github.com/zeebo/xxh3"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -101,7 +102,7 @@ func (t *tally) process(pid int) error {
 			}
 		}
 	}
-	for _, step := range []func(dir string) error{t.namespaces, t.descriptors, t.timers, t.mappings} {
+	for _, step := range []func(dir string) error{t.namespaces, func(string) error { return t.descriptors(pid) }, t.timers, t.mappings} {
 		if err == nil {
 			err = step(dir)
 		}
@@ -160,27 +161,14 @@ func (t *tally) namespaces(dir string) error {
 	})
 }
 
-func (t *tally) descriptors(dir string) error {
-	fd, err := unix.Open(dir+"fd", unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return nil
-	}
-	defer unix.Close(fd)
-	for {
-		n, _ := unix.Getdents(fd, t.buf[:])
-		if n <= 0 {
-			return nil
-		}
-		_, count, names := unix.ParseDirent(t.buf[:n], -1, nil)
-		size := 0
-		for _, name := range names {
-			n, _ := unix.Readlinkat(fd, name, t.buf[:]) // it was closed
-			size += max(n, 0)
-		}
-		if err := cmp.Or(t.g.Err(), t.Add(census.Descriptors, count), t.Add(census.Paths, size)); err != nil {
+func (t *tally) descriptors(pid int) error {
+	for dir, name := range procfd.All(pid) {
+		n, _ := unix.Readlinkat(dir, name, t.buf[:]) // it was closed
+		if err := cmp.Or(t.g.Err(), t.Add(census.Descriptors, 1), t.Add(census.Paths, max(n, 0))); err != nil {
 			return err
 		}
 	}
+	return nil
 }
 
 func (t *tally) timers(dir string) error {

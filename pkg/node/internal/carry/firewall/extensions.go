@@ -96,6 +96,16 @@ func (u *Unit) namesOwners() bool {
 	return false
 }
 
+// looksAtOwners also finds the expressions of nftables that do so.
+func (u *Unit) looksAtOwners() bool {
+	for x := range u.extensions {
+		if key := nlmsg.Attrs(x.data).BigEndian(unix.NFTA_META_KEY); !x.xtables && x.name == "meta" && (key == unix.NFT_META_SKUID || key == unix.NFT_META_SKGID) {
+			return true
+		}
+	}
+	return u.namesOwners()
+}
+
 // reindex changes the rules and sets that know a device by its index, as `iif` and `oif` do.
 func (u *Unit) reindex(to func(uint32) uint32) {
 	const typeIndex = 20 // nft's number for the type iface_index

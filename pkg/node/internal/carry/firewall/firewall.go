@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
@@ -101,6 +102,15 @@ func blocker(reason string) cluster.Blocker {
 func (u *Unit) refusals(g *carry.Guest) (found []cluster.Blocker, err error) {
 	for _, what := range u.uncarried() {
 		found = append(found, blocker("its firewall uses "+what+", whose state cannot be carried"))
+	}
+	if !g.CRIUHas("socket-creators") && u.looksAtOwners() {
+		all, err := g.Sockets()
+		if err != nil {
+			return nil, err
+		}
+		if i := slices.IndexFunc(all, func(s *carry.Socket) bool { return s.IP() && (s.UID != g.IDBase() || s.GID != g.IDBase()) }); i >= 0 {
+			found = append(found, g.Stable(all[i].Process.Blocker("firewall", "has a socket that the firewall's rules about owners would take for root's", carry.NeedsCRIU)))
+		}
 	}
 	changed, err := changedBridgeTables(g)
 	for _, name := range changed {

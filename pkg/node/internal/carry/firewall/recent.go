@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net/netip"
 	"os"
@@ -14,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -22,7 +24,7 @@ import (
 const recentDir = "net/xt_recent/"
 
 // Lists is the unit for the lists of the match `recent`. It follows [Unit], whose rules create them. The kernel gives each hit
-// that is written the present time, so only those are carried that a rule would still count.
+// that is written the present time, so only those are carried that a rule would still count, and none that another rule no longer counts.
 //
 // An agent that has this unit also restores rules that match owners.
 type Lists struct{ Recent map[string][]sighting }
@@ -32,6 +34,7 @@ type sighting struct {
 	Hits    int
 	left    time.Duration // until no rule counts its last hit
 	last    uint64
+	revived bool // a hit would count again for a rule
 }
 
 // Name implements [carry.Unit].
@@ -40,21 +43,26 @@ func (*Lists) Name() string { return "firewall-lists" }
 // forever is how long a hit counts for a rule without --seconds.
 const forever = time.Duration(math.MaxInt64)
 
-// windows returns, for each list, how long a hit counts for some rule.
-func (u *Unit) windows() map[string]time.Duration {
+// window is how long a hit counts: for all rules, and for some.
+type window struct{ shortest, longest time.Duration }
+
+// windows returns that of each list.
+func (u *Unit) windows() map[string]window {
 	const modeAt, nameAt, nameSize, checkOrUpdate = 8, 10, 200, 1 | 4 // struct xt_recent_mtinfo
-	all := map[string]time.Duration{}
+	all := map[string]window{}
 	for x := range u.extensions {
 		if x.xtables && x.name == "recent" && len(x.data) >= nameAt+nameSize {
-			name, window := unix.ByteSliceToString(x.data[nameAt:][:nameSize]), time.Duration(0)
+			name := unix.ByteSliceToString(x.data[nameAt:][:nameSize])
+			w := all[name]
 			if x.data[modeAt]&checkOrUpdate != 0 {
-				window = cmp.Or(time.Duration(native.Uint32(x.data))*time.Second, forever)
+				own := cmp.Or(time.Duration(native.Uint32(x.data))*time.Second, forever)
+				w = window{min(cmp.Or(w.shortest, own), own), max(w.longest, own)}
 			}
-			all[name] = max(all[name], window)
+			all[name] = w
 		}
 	}
-	for name, window := range all {
-		all[name] = cmp.Or(window, forever) // no rule reads it, but a program may
+	for name, w := range all {
+		all[name] = cmp.Or(w, window{forever, forever}) // no rule reads it, but a program may
 	}
 	return all
 }
@@ -72,7 +80,7 @@ func jiffies() (now uint64, tick time.Duration, err error) {
 }
 
 // parseRecent returns all addresses of a list, the one that was last seen last.
-func parseRecent(text string, now uint64, tick, window time.Duration) (all []sighting, err error) {
+func parseRecent(text string, now uint64, tick time.Duration, w window) (all []sighting, err error) {
 	const firstHit = 7 // src=ADDRESS ttl: N last_seen: N oldest_pkt: N HIT, HIT...
 	for line := range strings.Lines(text) {
 		var s sighting
@@ -88,8 +96,8 @@ func parseRecent(text string, now uint64, tick, window time.Duration) (all []sig
 			if err != nil {
 				return nil, err
 			}
-			if left := window - time.Duration(now-min(hit, now))*tick; left >= 0 {
-				s.Hits, s.left, s.last = s.Hits+1, max(s.left, left), max(s.last, hit)
+			if age := time.Duration(now-min(hit, now)) * tick; age <= w.longest {
+				s.Hits, s.left, s.last, s.revived = s.Hits+1, max(s.left, w.longest-age), max(s.last, hit), s.revived || age > w.shortest
 			}
 		}
 		all = append(all, s)
@@ -120,9 +128,30 @@ func readRecent(g *carry.Guest) (map[string][]sighting, error) {
 	return all, nil
 }
 
+// Detect implements [carry.Detector].
+func (*Lists) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
+	all, _ := readRecent(g) // [Unit] reports its rules, which may just be changing
+	return revivals(all), nil
+}
+
+func revivals(lists map[string][]sighting) (found []cluster.Blocker) {
+	for _, name := range slices.Sorted(maps.Keys(lists)) {
+		if slices.ContainsFunc(lists[name], func(s sighting) bool { return s.revived }) {
+			found = append(found, cluster.Blocker{
+				Code: "firewall", Reason: fmt.Sprintf("the list %q of recent has a hit that only some of its rules still count, and all would count it again", name),
+				Remedy: "give rules with different --seconds lists of their own, or " + carry.RestartRemedy,
+			})
+		}
+	}
+	return found
+}
+
 // Save implements [carry.Saver].
 func (u *Lists) Save(g *carry.Guest) (err error) {
 	if u.Recent, err = readRecent(g); err != nil {
+		return err
+	}
+	if err := carry.Refuse(revivals(u.Recent), nil); err != nil {
 		return err
 	}
 	for name, list := range u.Recent {

@@ -12,12 +12,12 @@ src=192.0.2.2 ttl: 64 last_seen: 100 oldest_pkt: 1 100
 `
 
 func TestParseRecent(t *testing.T) {
-	all, err := parseRecent(recentList, 1000, time.Second, time.Minute)
+	all, err := parseRecent(recentList, 1000, time.Second, window{45 * time.Second, time.Minute})
 	var got string
 	for _, s := range all {
-		got += fmt.Sprintln(s.Address, s.Hits, s.left)
+		got += fmt.Sprintln(s.Address, s.Hits, s.left, s.revived)
 	}
-	if want := "192.0.2.2 0 0s\n2001:db8::1 1 20s\n192.0.2.1 2 50s\n"; err != nil || got != want {
+	if want := "192.0.2.2 0 0s false\n2001:db8::1 1 20s false\n192.0.2.1 2 50s true\n"; err != nil || got != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)
 	}
 }
@@ -25,7 +25,7 @@ func TestParseRecent(t *testing.T) {
 func FuzzParseRecent(f *testing.F) {
 	f.Add(recentList)
 	f.Fuzz(func(t *testing.T, text string) {
-		all, _ := parseRecent(text, 1000, time.Second, forever)
+		all, _ := parseRecent(text, 1000, time.Second, window{forever, forever})
 		for _, s := range all {
 			if !s.Address.IsValid() || s.Hits > len(text) {
 				t.Errorf("%q gives %+v", text, s)

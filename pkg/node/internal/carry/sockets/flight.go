@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path"
 	"slices"
 
+	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/fstree"
@@ -41,8 +43,8 @@ func EachInFlight(g *carry.Guest, visit func(s *carry.Socket, fd int)) error {
 }
 
 // uncarriedInFlight describes a file that was sent and cannot move in its message. No unit reaches it there, so it must have nothing
-// that one carries, or a process must hold it too.
-func uncarriedInFlight(g *carry.Guest, f kernel.File) string {
+// that one carries, or a process must hold it too. peekable: [EachInFlight] finds it.
+func uncarriedInFlight(g *carry.Guest, f kernel.File, peekable bool) string {
 	const memMajor = 1 // null, zero, full, random, urandom
 	kind := f.Mode & unix.S_IFMT
 	switch {
@@ -62,12 +64,31 @@ func uncarriedInFlight(g *carry.Guest, f kernel.File) string {
 		}
 	case f.FileSystem == unix.ANON_INODE_FS_MAGIC && f.Name == "[eventfd]" && !f.Semaphore:
 	case kind == unix.S_IFCHR && f.Major == memMajor && slices.Contains([]uint32{3, 5, 7, 8, 9}, f.Minor):
-	case f.Locked || f.Flocked && (kind != unix.S_IFREG || f.FileSystem == unix.NFS_SUPER_MAGIC || f.FileSystem == unix.CEPH_SUPER_MAGIC || !g.Supported(&FlightLocks{})):
+	case f.Locked || f.Flocked && (!peekable || kind != unix.S_IFREG || f.FileSystem == unix.NFS_SUPER_MAGIC || f.FileSystem == unix.CEPH_SUPER_MAGIC || !g.Supported(&FlightLocks{})):
 		return "the locked file " + fstree.Quote(f.Name)
 	case f.Deleted || slices.Contains(pseudoFileSystems, f.FileSystem) || kind != unix.S_IFREG && kind != unix.S_IFIFO && (kind != unix.S_IFDIR || f.Offset != 0):
 		return fstree.Quote(f.Name)
+	case !reachable(g, f):
+		return fstree.Quote(f.Name) + ", which no path leads to,"
 	}
 	return ""
+}
+
+// reachable tells whether CRIU would find a file again by its path.
+func reachable(g *carry.Guest, f kernel.File) bool {
+	id, below := f.Place()
+	roots, _ := g.Roots() // the caller has a socket of these processes
+	for _, p := range roots {
+		mounts, _ := g.Mounts(p) // the check of mounts reports an error
+		if i := slices.IndexFunc(mounts, func(m *mountinfo.Info) bool { return m.ID == id }); i >= 0 {
+			var st unix.Statx_t
+			err := p.At(path.Join(mounts[i].Mountpoint, below), func(dir int, base string) error {
+				return unix.Statx(dir, base, unix.AT_SYMLINK_NOFOLLOW|unix.AT_STATX_DONT_SYNC, unix.STATX_INO|unix.STATX_MNT_ID, &st)
+			})
+			return err == nil && st.Ino == f.Inode && st.Mnt_id == uint64(id)
+		}
+	}
+	return false
 }
 
 var pseudoFileSystems = []int64{

@@ -59,6 +59,9 @@ func (*Options) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	err = errors.Join(err, g.EachSocket(func(s *carry.Socket) bool { return !unknown[s.Kind] }, func(s *carry.Socket, fd int) error {
 		what, err := uncarried(g, s.Kind, fd, false)
+		if what == "" && err == nil {
+			what, err = rejected(g, s.Kind, fd)
+		}
 		if what != "" {
 			found = append(found, optionBlocker(s, what))
 		}
@@ -110,21 +113,14 @@ func (u *Options) Save(g *carry.Guest) (err error) {
 			return cluster.Blockers{optionBlocker(s, what)}
 		}
 		saved := settings{Ref: s.Ref(), UID: s.UID, GID: s.GID}
-		var state [1]byte
 		var err error
-		if s.TCP() {
-			_, err = carry.GetOption(fd, unix.SOL_TCP, unix.TCP_INFO, state[:])
-			if state[0] == unix.BPF_TCP_CLOSE && !hasHadPeer(fd) { // nothing is derived yet, as in a listener
-				state[0] = unix.BPF_TCP_LISTEN
+		if s.IP() && !s.TCP() {
+			if saved.Options, err = memberships(g, fd); err != nil {
+				return err
 			}
-		} else if s.IP() {
-			saved.Options, err = memberships(g, fd)
 		}
-		if err != nil {
-			return err
-		}
-		changed, err := differences(g, s.Kind, fd, func(o option) bool { return o.carried() && !(s.TCP() && o.derived(state[0])) })
-		saved.Options = slices.Concat(saved.Options, changed, unreadable(s.Kind, fd))
+		changed, err := carried(g, s.Kind, fd)
+		saved.Options = append(saved.Options, changed...)
 		if offset := u.peekOffsets[s.Inode]; offset != nil {
 			saved.Options = append(saved.Options, option{unix.SOL_SOCKET, unix.SO_PEEK_OFF, offset})
 		}
@@ -141,6 +137,49 @@ func (u *Options) Save(g *carry.Guest) (err error) {
 			u.Sockets = append(u.Sockets, saved)
 		}
 		return err
+	})
+}
+
+// carried returns the options to set on the target.
+func carried(g *carry.Guest, k carry.Kind, fd int) ([]option, error) {
+	var state [1]byte
+	if k.TCP() {
+		if _, err := carry.GetOption(fd, unix.SOL_TCP, unix.TCP_INFO, state[:]); err != nil {
+			return nil, err
+		}
+		if state[0] == unix.BPF_TCP_CLOSE && !hasHadPeer(fd) { // nothing is derived yet, as in a listener
+			state[0] = unix.BPF_TCP_LISTEN
+		}
+	}
+	hidden := unreadable(k, fd) // these say more than getsockopt does of the same option
+	changed, err := differences(g, k, fd, func(o option) bool {
+		return o.carried() && !(k.TCP() && o.derived(state[0])) && !slices.ContainsFunc(hidden, o.is)
+	})
+	return append(changed, hidden...), err
+}
+
+// rejected tries the options of an IP socket on a new one: the kernel may no longer accept a value, such as a device that has gone.
+func rejected(g *carry.Guest, k carry.Kind, fd int) (string, error) {
+	if !k.IP() || isPing(k) { // the agent may not create that
+		return "", nil
+	}
+	options, err := carried(g, k, fd)
+	if err != nil || len(options) == 0 {
+		return "", err
+	}
+	type key string
+	return carry.Snapshot(g, key(fmt.Sprintf("%v %#v", k, options)), func() (string, error) {
+		trial, err := g.Socket(k.Family, k.Type, k.Protocol)
+		if err != nil {
+			return "", err
+		}
+		defer unix.Close(trial)
+		for _, o := range options {
+			if err := carry.SetOption(trial, o.Level, o.Name, o.Value); err != nil {
+				return fmt.Sprintf("%v, whose value cannot be set again (%v)", o, err), nil
+			}
+		}
+		return "", nil
 	})
 }
 

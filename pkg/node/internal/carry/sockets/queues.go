@@ -190,7 +190,7 @@ func (u *Queues) add(m message) error {
 			}
 		}
 	}
-	if local := d.Flow.Local.Addr(); !local.IsGlobalUnicast() && !local.IsLoopback() {
+	if local := d.Flow.Local.Addr(); !local.IsGlobalUnicast() && !local.IsLoopback() && !(local.Unmap().Is4() && local.IsLinkLocalUnicast()) {
 		return nil
 	}
 	for at := 0; at == 0 || at < len(m.data); at += max(size, 1) {

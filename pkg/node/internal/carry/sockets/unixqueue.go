@@ -22,13 +22,18 @@ func unreadInUnix(g *carry.Guest, s *carry.Socket, fd int) (reason string, err e
 	if !readable && (queued(fd, unix.SIOCINQ) || s.Type != unix.SOCK_STREAM && s.Events == unix.POLLIN) {
 		return says("unread messages that this kernel does not show")
 	}
-	first := true
+	first, afterData := true, false
+	peekable := s.Events&unix.POLLERR == 0 // see [EachInFlight]
 	for m := range inside.Messages() {
 		if err := g.Err(); err != nil {
 			return "", err
 		}
+		if len(m.Files) > 0 && afterData && s.Type == unix.SOCK_STREAM { // CRIU would join the two, and a read of that data would drop them
+			return says("not received descriptors that wait behind other data")
+		}
+		afterData, peekable = len(m.Files) == 0, peekable && !(m.Empty && s.Type == unix.SOCK_SEQPACKET)
 		for _, f := range m.Files {
-			if what := uncarriedInFlight(g, f); what != "" {
+			if what := uncarriedInFlight(g, f, peekable); what != "" {
 				return "has not received the descriptor of " + what + " that was sent to it", nil
 			}
 		}
