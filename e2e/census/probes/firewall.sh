@@ -150,7 +150,8 @@ show_expressions() { nft list table inet every && nft list table netdev every; }
 refused_recent_revived() { # firewall: only some of its rules still count
 	iptables-nft -A FORWARD -m recent --name door --rcheck --seconds 1 -j ACCEPT
 	iptables-nft -A FORWARD -m recent --name door --rcheck --seconds 3600 --hitcount 9 -j DROP
-	echo +192.0.2.9 >/proc/net/xt_recent/door
+	iptables-nft -A OUTPUT -p icmp --icmp-type 8 -m recent --name door --rdest --set
+	ping -c 1 127.0.0.9 >/dev/null
 	sleep 2
 }
 refused_xtables_quota() { # firewall: the iptables extension "quota"
