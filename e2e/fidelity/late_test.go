@@ -12,12 +12,13 @@ import (
 )
 
 // migrateWithLate starts fixtures between a migration's last check and its freeze, and then runs a script. Nobody may enter the container by then.
+// One whose name begins with gated_ starts at once, and waits for /gate/open.
 func migrateWithLate(t *testing.T, then string, fixtures ...string) (*guest, harness.Result) {
 	gate := t.TempDir()
 	harness.Check(t, os.Chmod(gate, 0o777))
 	g := newGuest(t, "--bind="+gate+":/gate,shared")
-	g.sh(`setsid sh -c 'until test -e /gate/open; do usleep 20000; done
-		for c in ` + strings.Join(fixtures, " ") + `; do
+	g.sh(`setsid sh -c 'for c in ` + strings.Join(fixtures, " ") + `; do
+			until test -e /gate/open -o $c != ${c#gated_}; do usleep 20000; done
 			mkdir -p /cases/$c; cd /cases/$c; : >../$c.out; setsid cases $c >>../$c.out 2>&1 &
 			until test -s ../$c.out; do usleep 20000; done
 		done; : >/gate/ready; ` + then + `' </dev/null >/dev/null 2>&1 &`)
@@ -58,6 +59,14 @@ func TestLateBlockerIsRefused(t *testing.T) {
 	if found := g.check(g.name); len(found) > 0 {
 		t.Errorf("without the processes: %v", found)
 	}
+}
+
+func TestLateLockIsCarried(t *testing.T) {
+	g, r := migrateWithLate(t, "", "gated_mapped_lock")
+	if r.Code != 0 {
+		t.Errorf("%+v", r)
+	}
+	g.finish("gated_mapped_lock")
 }
 
 func TestLateBlockerIsWaitedOut(t *testing.T) {

@@ -34,7 +34,7 @@ func while(tid int, visit func(dir int, name string) bool) error {
 		return err
 	}
 	defer unix.Close(dir)
-	var entry [32]byte // holds one
+	var entry [32 + 7]byte // holds one, however it is aligned
 	var names []string
 	for {
 		n, err := unix.Getdents(dir, entry[:])

@@ -11,6 +11,23 @@ import (
 	"github.com/vzcluster/vzcluster/internal/kernel"
 )
 
+// An entry with five digits is longer than the others.
+func TestHighNumberIsListed(t *testing.T) {
+	var limit unix.Rlimit
+	if err := unix.Getrlimit(unix.RLIMIT_NOFILE, &limit); err != nil {
+		t.Fatal(err)
+	}
+	fd, err := unix.FcntlInt(2, unix.F_DUPFD_CLOEXEC, int(min(limit.Cur-1, 10000)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer unix.Close(fd)
+	var last string
+	if err := Each(os.Getpid(), func(_ int, name string) { last = name }); err != nil || last != strconv.Itoa(fd) {
+		t.Errorf("the last is %q, want %d: %v", last, fd, err)
+	}
+}
+
 func TestState(t *testing.T) {
 	fd, err := unix.Open(filepath.Join(t.TempDir(), "file"), unix.O_CREAT|unix.O_WRONLY|unix.O_APPEND|unix.O_CLOEXEC, 0o600)
 	if err != nil {

@@ -154,6 +154,12 @@ refused_recent_revived() { # firewall: only some of its rules still count
 	ping -c 1 127.0.0.9 >/dev/null
 	sleep 2
 }
+refused_supplementary_groups() { # firewall: the supplementary groups of a socket's creator
+	iptables-nft -A OUTPUT -m owner --gid-owner 2000 --suppl-groups -j DROP
+}
+refused_recent_ttl() { # firewall: the TTL of an address
+	iptables-nft -A FORWARD -m recent --name same --rcheck --rttl -j ACCEPT
+}
 refused_xtables_quota() { # firewall: the iptables extension "quota"
 	iptables-legacy -A FORWARD -m quota --quota 99
 }

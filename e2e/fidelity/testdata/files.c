@@ -39,6 +39,17 @@ CASE(locks_on_mapped_file)
 	}
 }
 
+CASE(lock_shared_with_mapping)
+{
+	int mapped = create("file"), fd = create("file");
+
+	put(fd, "ab"), SYS(flock(mapped, LOCK_SH)), SYS(flock(fd, LOCK_SH)), SYS(dup(fd));
+	SYS(mmap(NULL, 2, PROT_READ | PROT_WRITE, MAP_SHARED, mapped, 0)), close(mapped);
+	migration();
+	SYS(flock(fd, LOCK_UN));
+	CHECK(flock(fd, LOCK_EX | LOCK_NB) == -1);
+}
+
 CASE(lock_held_by_mapping)
 {
 	int fd = create("file");
@@ -50,6 +61,17 @@ CASE(lock_held_by_mapping)
 	fd = create("file"), text[1] = 'y';
 	CHECK(flock(fd, LOCK_SH | LOCK_NB) == -1 && got(fd, "xy"));
 	munmap(text, 2), SYS(flock(fd, LOCK_EX | LOCK_NB));
+}
+
+FIXTURE(gated_mapped_lock)
+{
+	while (access("/gate/open", F_OK))
+		usleep(20000);
+	int fd = create("file");
+
+	put(fd, "ab"), SYS(flock(fd, LOCK_EX)), SYS(mmap(NULL, 2, PROT_READ, MAP_SHARED, fd, 0)), close(fd);
+	migration();
+	CHECK(flock(create("file"), LOCK_SH | LOCK_NB) == -1);
 }
 
 CASE(watched_symlink)

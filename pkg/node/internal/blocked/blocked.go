@@ -53,16 +53,7 @@ func read(tid int, name string) string {
 
 // Threads lists the threads of processes.
 func Threads(pids []int) []int {
-	return slices.Concat(quick.Map(pids, func(pid int) (tids []int) {
-		names, _ := quick.Names("/proc/" + strconv.Itoa(pid) + "/task") // none if it has exited
-		slices.Sort(names)
-		for _, name := range names {
-			if tid, err := strconv.Atoi(name); err == nil {
-				tids = append(tids, tid)
-			}
-		}
-		return tids
-	})...)
+	return slices.Concat(quick.Map(pids, proc.Threads)...)
 }
 
 // Stopped tells whether a signal has stopped a thread. Unlike its state, this shows in a frozen cgroup too.

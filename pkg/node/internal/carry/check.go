@@ -73,7 +73,7 @@ func Check(ctx context.Context, g *Guest, units []Unit, patience time.Duration) 
 			return nil, err
 		}
 		lasting, err := detect(g, units)
-		if g.cleared = 0; len(lasting) == 0 {
+		if g.cleared = nil; len(lasting) == 0 {
 			g.cleared = outline(g)
 		}
 		if i := slices.IndexFunc(lasting, func(b cluster.Blocker) bool { return b.Code == cluster.BlockerNesting }); i >= 0 {

@@ -41,7 +41,8 @@ type Guest struct {
 	unsupported []string        // units that the target lacks
 	target      []string        // all that it carries
 	required    cluster.Blockers
-	cleared     uint64 // the outline at the last look of a check; 0: that look found a blocker
+	cleared     map[member]bool // the outline at the last look of a check; nil: that look found a blocker
+	late        bool            // see Checked
 	snapshot    map[any]any
 	kept        map[any]any
 	onRefresh   []func()

@@ -1,7 +1,7 @@
 package carry
 
 import (
-	"hash/maphash"
+	"fmt"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -10,33 +10,59 @@ import (
 // A blocker may appear between the last check and the freeze. A whole check under each freeze would lengthen all of them, so only the units
 // that judge processes and their descriptors look again, and only if the container has others than those that they have found in order.
 
-var outlineSeed = maphash.MakeSeed()
+// member is a descriptor of a process or, with the number -1, its tracer and threads.
+type member struct {
+	host, fd int
+	what     string
+}
 
-// outline is a digest of the snapshot's processes and descriptors; 0 if they cannot be listed.
-func outline(g *Guest) uint64 {
+// outline lists the members of the snapshot; nil if it cannot.
+func outline(g *Guest) map[member]bool {
 	all, err := g.Processes()
 	if err != nil {
-		return 0
+		return nil
 	}
-	var h maphash.Hash
-	h.SetSeed(outlineSeed)
+	members := map[member]bool{}
 	for _, p := range all {
-		maphash.WriteComparable(&h, p.Host)
-		for _, field := range []string{"Threads", "TracerPid"} {
-			maphash.WriteComparable(&h, proc.Field(p.Status, field))
-		}
+		members[member{p.Host, -1, fmt.Sprint(proc.Field(p.Status, "TracerPid"), g.Threads(p))}] = true
 		for _, f := range p.Files {
-			maphash.WriteComparable(&h, File{FD: f.FD, Link: f.Link})
+			members[member{p.Host, f.FD, f.Link}] = true
 		}
 	}
-	return h.Sum64()
+	return members
+}
+
+// Threads is a snapshot of the threads of a process, by their ids on this host.
+func (g *Guest) Threads(p *Process) []int {
+	if proc.Field(p.Status, "Threads") == "1" {
+		return []int{p.Host}
+	}
+	type key int
+	tids, _ := Snapshot(g, key(p.Host), func() ([]int, error) { return proc.Threads(p.Host), nil })
+	return tids
+}
+
+// Checked tells a [Detector] that looks again at the freeze that the last check has found a descriptor in order. One whose work for each is long skips it.
+func (g *Guest) Checked(f File) bool {
+	return g.late && g.cleared[member{f.Process.Host, f.FD, f.Link}]
 }
 
 // obstacles takes a new snapshot, and lists what is in the way of a dump.
 func (s *Source) obstacles() (cluster.Blockers, error) {
-	found, err := busy(s.guest, s.units)
-	if err != nil || len(found) > 0 || s.guest.cleared != 0 && s.guest.cleared == outline(s.guest) {
+	g := s.guest
+	found, err := busy(g, s.units)
+	if err != nil || len(found) > 0 {
 		return found, err
 	}
-	return detect(s.guest, s.again)
+	now := outline(g)
+	changed := len(now) != len(g.cleared)
+	for m := range now {
+		changed = changed || !g.cleared[m]
+	}
+	if !changed {
+		return nil, nil
+	}
+	g.late = true
+	defer func() { g.late = false }()
+	return detect(g, s.again)
 }

@@ -94,7 +94,7 @@ func (e *Engine) units(b *sandbox.Box) []carry.Unit {
 // judgesProcesses tells whether a unit finds blockers that come and go with a process or a descriptor.
 func judgesProcesses(u carry.Unit) bool {
 	switch u.(type) {
-	case *dumpable, *tasks.Kinds, *descriptors.Kinds, *descriptors.Epoll, *sockets.Options, *sockets.States, *ipc.Modes, *ipc.MessageQueues,
+	case *dumpable, *tasks.Kinds, *descriptors.Kinds, *descriptors.Epoll, *sockets.Options, *sockets.States, *ipc.Modes, *ipc.MessageQueues, *ipc.Nested,
 		*files.Locks, *files.Unlinked, *files.Inotify:
 		return true
 	}

@@ -61,6 +61,9 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	for p := range carry.While(g, all) {
 		for f := range carry.While(g, p.Files) {
+			if g.Checked(f) {
+				continue
+			}
 			if no := v.descriptor(f); no.reason != "" && f.Unchanged() { // else its number was reused
 				found = append(found, no.against(p)...)
 			}
@@ -71,7 +74,7 @@ func (*Kinds) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	for _, p := range all {
 		own[p] = true
 	}
-	err = g.EachSocket(func(s *carry.Socket) bool { return s.Family == unix.AF_UNIX && own[s.Process] }, func(s *carry.Socket, fd int) error {
+	err = g.EachSocket(func(s *carry.Socket) bool { return s.Family == unix.AF_UNIX && own[s.Process] && !g.Checked(s.File) }, func(s *carry.Socket, fd int) error {
 		found = append(found, v.socketFile(s, fd).against(s.Process)...)
 		return nil
 	})

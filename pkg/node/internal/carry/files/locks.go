@@ -65,7 +65,7 @@ func isLeased(f carry.File) bool {
 		return false
 	}
 	info, _ := f.Info()
-	return strings.Contains(info, " LEASE ")
+	return strings.Contains(info, " LEASE ") || strings.Contains(info, " DELEG ")
 }
 
 func lockable(f carry.File) bool { return f.Link != "/dev/null" }

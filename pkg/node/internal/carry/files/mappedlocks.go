@@ -3,12 +3,14 @@ package files
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/kernel"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry/inject"
@@ -44,7 +46,7 @@ func (m mapping) link(p *carry.Process) string {
 // Name implements [carry.Unit].
 func (*MappedLocks) Name() string { return "mapped-locks" }
 
-// withoutDescriptor returns the host's locks on mapped files that no descriptor of the container has a lock on.
+// withoutDescriptor returns the host's locks on mapped files that no descriptor of the container has.
 func withoutDescriptor(g *carry.Guest, processes []*carry.Process) ([]lock, map[string][]mapping, error) {
 	table, err := proc.ReadFile("/proc/locks")
 	all := parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: "))
@@ -56,11 +58,25 @@ func withoutDescriptor(g *carry.Guest, processes []*carry.Process) ([]lock, map[
 		return nil, nil, nil
 	}
 	known, err := readLocks(g, lockable)
-	explained := map[string]bool{}
+	// Several open files can have the same shared lock, and each may have several descriptors.
+	holders := map[lock][]carry.File{}
 	for _, l := range known {
-		explained[l.Kind+l.file] = true
+		if f, err := g.File(l.Ref); err == nil {
+			l.Ref = carry.Ref{}
+			if i, found := slices.BinarySearchFunc(holders[l], f, carry.File.Compare); !found {
+				holders[l] = slices.Insert(holders[l], i, f)
+			}
+		}
 	}
-	return slices.DeleteFunc(all, func(l lock) bool { return explained[l.Kind+l.file] }), byFile, err
+	var rest []lock
+	for _, l := range all {
+		if len(holders[l]) == 0 {
+			rest = append(rest, l)
+		} else {
+			holders[l] = holders[l][1:]
+		}
+	}
+	return rest, byFile, err
 }
 
 // mappingsOf returns the mappings of locked files, by device and inode.
@@ -126,12 +142,17 @@ func onSharedStorage(g *carry.Guest, m mapping) bool {
 // Save looks again only if there is a reason to, because /proc/locks is slow.
 func (u *MappedLocks) Save(g *carry.Guest) error {
 	processes, err := g.Processes()
+	looked := map[string]bool{}
 	suspect := func(p *carry.Process) bool {
-		if u.checked[p.Host] {
-			return false
+		maps, _ := proc.Maps(p.Host) // it is frozen
+		for m := range maps {
+			if file := fmt.Sprint(m.Device, m.Inode, u.checked[p.Host]); strings.HasSuffix(m.Permissions, "s") && !looked[file] {
+				if looked[file] = true; mayBeLocked(p.Proc(m.Link()), !u.checked[p.Host]) {
+					return true
+				}
+			}
 		}
-		maps, _ := proc.ReadFile(p.Proc("maps"))
-		return strings.Contains(maps, " rw-s ")
+		return false
 	}
 	if err != nil || len(u.Locks) == 0 && !slices.ContainsFunc(processes, suspect) {
 		return err
@@ -140,6 +161,18 @@ func (u *MappedLocks) Save(g *carry.Guest) error {
 		g.Require(u, "locks on mapped files")
 	}
 	return err
+}
+
+// mayBeLocked asks the kernel's memory whether a mapped file has a flock. Locks on ranges are mostly a descriptor's, so they count only
+// for a new process, as does a kernel that cannot be asked.
+func mayBeLocked(link string, newProcess bool) bool {
+	fd, err := unix.Open(link, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return newProcess
+	}
+	defer unix.Close(fd)
+	state, known := kernel.DescriptorOf(os.Getpid(), fd)
+	return state.Flocked || newProcess && (state.Locked || !known)
 }
 
 // Restore must precede [Locks]: closing the descriptor releases the process's POSIX locks on the file.

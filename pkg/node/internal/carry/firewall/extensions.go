@@ -69,6 +69,8 @@ func (u *Unit) extensions(yield func(extension) bool) {
 // uncarried lists what the rules use and would not find again.
 func (u *Unit) uncarried() (found []string) {
 	const socketKey, cgroupID = 1, 3
+	const matchAt, supplementary = 16, 8 // struct xt_owner_match_info
+	const modeAt, sameTTL = 8, 16        // struct xt_recent_mtinfo
 	for x := range u.extensions {
 		var what string
 		switch {
@@ -78,6 +80,10 @@ func (u *Unit) uncarried() (found []string) {
 			what = fmt.Sprintf("the nftables expression %q", x.name)
 		case !x.xtables && x.name == "socket" && nlmsg.Attrs(x.data).BigEndian(socketKey) == cgroupID:
 			what = "the id of a cgroup"
+		case x.xtables && x.name == "owner" && len(x.data) > matchAt && x.data[matchAt]&supplementary != 0:
+			what = "the supplementary groups of a socket's creator"
+		case x.xtables && x.name == "recent" && len(x.data) > modeAt && x.data[modeAt]&sameTTL != 0:
+			what = "the TTL of an address in a list of recent"
 		}
 		if what != "" && !slices.Contains(found, what) {
 			found = append(found, what)

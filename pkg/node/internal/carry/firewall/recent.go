@@ -34,7 +34,7 @@ type sighting struct {
 	Hits    int
 	left    time.Duration // until no rule counts its last hit
 	last    uint64
-	revived bool // a hit would count again for a rule
+	oldest  time.Duration // by how much a hit is older than the shortest window, if there is a longer one; it would then count again
 }
 
 // Name implements [carry.Unit].
@@ -83,7 +83,7 @@ func jiffies() (now uint64, tick time.Duration, err error) {
 func parseRecent(text string, now uint64, tick time.Duration, w window) (all []sighting, err error) {
 	const firstHit = 7 // src=ADDRESS ttl: N last_seen: N oldest_pkt: N HIT, HIT...
 	for line := range strings.Lines(text) {
-		var s sighting
+		s := sighting{oldest: -forever}
 		f := strings.Fields(line)
 		if len(f) >= firstHit {
 			s.Address, err = netip.ParseAddr(strings.TrimPrefix(f[0], "src="))
@@ -97,7 +97,10 @@ func parseRecent(text string, now uint64, tick time.Duration, w window) (all []s
 				return nil, err
 			}
 			if age := time.Duration(now-min(hit, now)) * tick; age <= w.longest {
-				s.Hits, s.left, s.last, s.revived = s.Hits+1, max(s.left, w.longest-age), max(s.last, hit), s.revived || age > w.shortest
+				s.Hits, s.left, s.last = s.Hits+1, max(s.left, w.longest-age), max(s.last, hit)
+				if w.shortest < w.longest {
+					s.oldest = max(s.oldest, age-w.shortest)
+				}
 			}
 		}
 		all = append(all, s)
@@ -131,12 +134,15 @@ func readRecent(g *carry.Guest) (map[string][]sighting, error) {
 // Detect implements [carry.Detector].
 func (*Lists) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	all, _ := readRecent(g) // [Unit] reports its rules, which may just be changing
-	return revivals(all), nil
+	return revivals(all, untilFreeze), nil
 }
 
-func revivals(lists map[string][]sighting) (found []cluster.Blocker) {
+// untilFreeze is by how much a hit may age after the last check.
+const untilFreeze = 10 * time.Second
+
+func revivals(lists map[string][]sighting, margin time.Duration) (found []cluster.Blocker) {
 	for _, name := range slices.Sorted(maps.Keys(lists)) {
-		if slices.ContainsFunc(lists[name], func(s sighting) bool { return s.revived }) {
+		if slices.ContainsFunc(lists[name], func(s sighting) bool { return s.oldest > -margin }) {
 			found = append(found, cluster.Blocker{
 				Code: "firewall", Reason: fmt.Sprintf("the list %q of recent has a hit that only some of its rules still count, and all would count it again", name),
 				Remedy: "give rules with different --seconds lists of their own, or " + carry.RestartRemedy,
@@ -151,7 +157,7 @@ func (u *Lists) Save(g *carry.Guest) (err error) {
 	if u.Recent, err = readRecent(g); err != nil {
 		return err
 	}
-	if err := carry.Refuse(revivals(u.Recent), nil); err != nil {
+	if err := carry.Refuse(revivals(u.Recent, 0), nil); err != nil {
 		return err
 	}
 	for name, list := range u.Recent {

@@ -15,7 +15,7 @@ func TestParseRecent(t *testing.T) {
 	all, err := parseRecent(recentList, 1000, time.Second, window{45 * time.Second, time.Minute})
 	var got string
 	for _, s := range all {
-		got += fmt.Sprintln(s.Address, s.Hits, s.left, s.revived)
+		got += fmt.Sprintln(s.Address, s.Hits, s.left, s.oldest > 0)
 	}
 	if want := "192.0.2.2 0 0s false\n2001:db8::1 1 20s false\n192.0.2.1 2 50s true\n"; err != nil || got != want {
 		t.Errorf("got %q, %v; want %q", got, err, want)

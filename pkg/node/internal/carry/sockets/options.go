@@ -57,7 +57,7 @@ func (*Options) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 		}
 		unknown[s.Kind] = len(found) > before
 	}
-	err = errors.Join(err, g.EachSocket(func(s *carry.Socket) bool { return !unknown[s.Kind] }, func(s *carry.Socket, fd int) error {
+	err = errors.Join(err, g.EachSocket(func(s *carry.Socket) bool { return !unknown[s.Kind] && !g.Checked(s.File) }, func(s *carry.Socket, fd int) error {
 		what, err := uncarried(g, s.Kind, fd, false)
 		if what == "" && err == nil {
 			what, err = rejected(g, s.Kind, fd)

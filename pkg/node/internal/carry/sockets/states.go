@@ -35,7 +35,7 @@ func (*States) Detect(g *carry.Guest) (found []cluster.Blocker, err error) {
 	if found, err = unnoticed(g); err != nil {
 		return nil, err
 	}
-	err = g.EachSocket(func(s *carry.Socket) bool { return slices.Contains(own, s.Process) }, func(s *carry.Socket, fd int) error {
+	err = g.EachSocket(func(s *carry.Socket) bool { return !g.Checked(s.File) && slices.Contains(own, s.Process) }, func(s *carry.Socket, fd int) error {
 		reason, err := l.judge(s, fd)
 		if reason != "" {
 			found = append(found, s.Process.Blocker("socket", reason, "have it close the socket, or "+carry.RestartRemedy))

@@ -64,7 +64,7 @@ func (u *ExitWrites) Detect(g *carry.Guest) (found []cluster.Blocker, err error)
 		if len(shared) == 0 {
 			continue
 		}
-		threads := threadsOf(g, p)
+		threads := g.Threads(p)
 		for _, tid := range threads {
 			if len(threads) > 1 { // the last thread clears nothing
 				u.mapped[idOf(p, tid)] = shared

@@ -46,7 +46,7 @@ func checkSessions(g *carry.Guest, all []*carry.Process) []cluster.Blocker {
 		add(p.Host, p, false)
 	}
 	for _, p := range all {
-		for _, tid := range threadsOf(g, p) {
+		for _, tid := range g.Threads(p) {
 			children, _ := proc.Read(p.Host, fmt.Sprintf("task/%d/children", tid))
 			for field := range strings.FieldsSeq(children) {
 				if pid, _ := strconv.Atoi(field); t.members[pid] == nil {

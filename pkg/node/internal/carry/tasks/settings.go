@@ -129,7 +129,7 @@ func (u *Settings) Save(g *carry.Guest) error {
 	}
 	all, err := g.Processes()
 	for p := range carry.While(g, all) {
-		for _, tid := range threadsOf(g, p) {
+		for _, tid := range g.Threads(p) {
 			if s, what := in.differences(p, tid); what != "" {
 				s.PID, s.TID = p.PID, idOf(p, tid)
 				u.Threads = append(u.Threads, s)
@@ -193,7 +193,7 @@ func (u *Settings) Restore(g *carry.Guest, stage carry.Stage) error {
 			return err
 		}
 		if hosts[s.PID] == 0 {
-			for _, tid := range threadsOf(g, p) {
+			for _, tid := range g.Threads(p) {
 				hosts[idOf(p, tid)] = tid
 			}
 		}

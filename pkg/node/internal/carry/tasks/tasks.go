@@ -30,7 +30,7 @@ func (*Kinds) Detect(g *carry.Guest) ([]cluster.Blocker, error) {
 	}
 	all, err := g.Processes()
 	for p := range carry.While(g, all) {
-		threads := threadsOf(g, p)
+		threads := g.Threads(p)
 		for _, tid := range threads {
 			found = append(found, checkThread(g, p, tid)...)
 		}
@@ -48,7 +48,7 @@ func (*Kinds) Busy(g *carry.Guest) (found []cluster.Blocker, err error) {
 		if proc.Mask(p.Status, "SigPnd")&(1<<(unix.SIGKILL-1)) != 0 {
 			found = append(found, p.Blocker("process", "was killed and has not ended", "try again when it has"))
 		}
-		if g.Running() && slices.ContainsFunc(threadsOf(g, p), blocked.Lingers) {
+		if g.Running() && slices.ContainsFunc(g.Threads(p), blocked.Lingers) {
 			found = append(found, Lingering(p.Host))
 		}
 		if sig := pendingFault(g, p); sig != 0 {
@@ -79,7 +79,7 @@ func silentlyLost(g *carry.Guest) (found []cluster.Blocker, err error) {
 	}
 	spaces := newNamespaces(g)
 	for p := range carry.While(g, all) {
-		found = append(found, spaces.checkProcess(p, threadsOf(g, p))...)
+		found = append(found, spaces.checkProcess(p, g.Threads(p))...)
 		found = append(found, checkExitSignal(p)...)
 	}
 	return found, nil

@@ -12,21 +12,10 @@ import (
 
 	"github.com/vzcluster/vzcluster/internal/apparmor"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
 )
-
-// threadsOf is a snapshot of the threads of a process, by their ids on this host.
-func threadsOf(g *carry.Guest, p *carry.Process) []int {
-	if proc.Field(p.Status, "Threads") == "1" {
-		return []int{p.Host}
-	}
-	type key int
-	tids, _ := carry.Snapshot(g, key(p.Host), func() ([]int, error) { return blocked.Threads([]int{p.Host}), nil })
-	return tids
-}
 
 // statusOf is empty for a thread that has exited.
 func statusOf(p *carry.Process, tid int) string {
@@ -67,7 +56,7 @@ var faults = []unix.Signal{unix.SIGTRAP, unix.SIGSEGV, unix.SIGBUS, unix.SIGILL,
 // pendingFault returns one of those that a thread of the process has yet to take, or 0.
 func pendingFault(g *carry.Guest, p *carry.Process) unix.Signal {
 	pending := proc.Mask(p.Status, "ShdPnd") & (1 << (unix.SIGTRAP - 1))
-	for _, own := range quick.Map(threadsOf(g, p), func(tid int) uint64 { return proc.Mask(statusOf(p, tid), "SigPnd") }) {
+	for _, own := range quick.Map(g.Threads(p), func(tid int) uint64 { return proc.Mask(statusOf(p, tid), "SigPnd") }) {
 		pending |= own
 	}
 	for _, sig := range faults {

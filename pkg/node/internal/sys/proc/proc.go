@@ -6,6 +6,7 @@ package proc
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -21,6 +22,18 @@ func ReadFile(path string) (text string, err error) {
 // Read reads a file of a process or thread.
 func Read(pid int, name string) (string, error) {
 	return ReadFile("/proc/" + strconv.Itoa(pid) + "/" + name)
+}
+
+// Threads lists those of a process; none if it has exited.
+func Threads(pid int) (tids []int) {
+	names, _ := quick.Names("/proc/" + strconv.Itoa(pid) + "/task")
+	slices.Sort(names)
+	for _, name := range names {
+		if tid, err := strconv.Atoi(name); err == nil {
+			tids = append(tids, tid)
+		}
+	}
+	return tids
 }
 
 // Field returns the value of a "name: value" line, as in status, smaps and fdinfo.
