@@ -61,6 +61,14 @@ func TestLateBlockerIsRefused(t *testing.T) {
 	}
 }
 
+func TestLateWatchIsRefused(t *testing.T) {
+	g, r := migrateWithLate(t, "", "gated_dnotify")
+	if r.Code == 0 || !strings.Contains(r.Stderr, "F_NOTIFY") {
+		t.Errorf("%+v", r)
+	}
+	g.finish("gated_dnotify")
+}
+
 func TestLateLockIsCarried(t *testing.T) {
 	g, r := migrateWithLate(t, "", "gated_mapped_lock")
 	if r.Code != 0 {

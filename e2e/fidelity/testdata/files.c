@@ -41,10 +41,16 @@ CASE(locks_on_mapped_file)
 
 CASE(lock_shared_with_mapping)
 {
-	int mapped = create("file"), fd = create("file");
+	int fd = create("file"), ready[2];
 
-	put(fd, "ab"), SYS(flock(mapped, LOCK_SH)), SYS(flock(fd, LOCK_SH)), SYS(dup(fd));
-	SYS(mmap(NULL, 2, PROT_READ | PROT_WRITE, MAP_SHARED, mapped, 0)), close(mapped);
+	put(fd, "ab"), SYS(flock(fd, LOCK_SH)), SYS(pipe(ready));
+	if (!SYS(fork())) {
+		close(fd), fd = create("file"), SYS(flock(fd, LOCK_SH));
+		SYS(mmap(NULL, 2, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0)), close(fd), put(ready[1], ".");
+		for (;;)
+			pause();
+	}
+	CHECK(got(ready[0], "."));
 	migration();
 	SYS(flock(fd, LOCK_UN));
 	CHECK(flock(fd, LOCK_EX | LOCK_NB) == -1);
@@ -72,6 +78,16 @@ FIXTURE(gated_mapped_lock)
 	put(fd, "ab"), SYS(flock(fd, LOCK_EX)), SYS(mmap(NULL, 2, PROT_READ, MAP_SHARED, fd, 0)), close(fd);
 	migration();
 	CHECK(flock(create("file"), LOCK_SH | LOCK_NB) == -1);
+}
+
+FIXTURE(gated_dnotify)
+{
+	int fd = SYS(open(".", O_RDONLY));
+
+	while (access("/gate/open", F_OK))
+		usleep(20000);
+	SYS(fcntl(fd, F_NOTIFY, DN_RENAME));
+	migration();
 }
 
 CASE(watched_symlink)

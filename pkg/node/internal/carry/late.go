@@ -2,6 +2,9 @@ package carry
 
 import (
 	"fmt"
+	"strings"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
@@ -47,12 +50,28 @@ func (g *Guest) Checked(f File) bool {
 	return g.late && g.cleared[member{f.Process.Host, f.FD, f.Link}]
 }
 
+// doubt forgets the check of a file that sends signals, as a watched directory does, and of a pipe in packet mode: it may have become so since.
+func (g *Guest) doubt(f File) error {
+	pipe := strings.HasPrefix(f.Link, "pipe:")
+	if !pipe && (!strings.HasPrefix(f.Link, "/") || f.Link == "/dev/null") {
+		return nil
+	}
+	state, err := f.State()
+	if state.Signals || state.Flags&unix.O_ASYNC != 0 || pipe && state.Flags&unix.O_DIRECT != 0 {
+		delete(g.cleared, member{f.Process.Host, f.FD, f.Link})
+	}
+	return err
+}
+
 // obstacles takes a new snapshot, and lists what is in the way of a dump.
 func (s *Source) obstacles() (cluster.Blockers, error) {
 	g := s.guest
 	found, err := busy(g, s.units)
 	if err != nil || len(found) > 0 {
 		return found, err
+	}
+	if err := g.EachFile("", g.doubt); err != nil {
+		return nil, err
 	}
 	now := outline(g)
 	changed := len(now) != len(g.cleared)

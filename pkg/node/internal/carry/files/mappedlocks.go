@@ -48,9 +48,8 @@ func (*MappedLocks) Name() string { return "mapped-locks" }
 
 // withoutDescriptor returns the host's locks on mapped files that no descriptor of the container has.
 func withoutDescriptor(g *carry.Guest, processes []*carry.Process) ([]lock, map[string][]mapping, error) {
-	table, err := proc.ReadFile("/proc/locks")
-	all := parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: "))
-	if all = slices.DeleteFunc(all, func(l lock) bool { return l.Kind != "FLOCK" && l.Kind != "OFDLCK" }); err != nil || len(all) == 0 {
+	all, err := hostLocks()
+	if err != nil || len(all) == 0 {
 		return nil, nil, err
 	}
 	byFile := mappingsOf(processes, all)
@@ -58,26 +57,38 @@ func withoutDescriptor(g *carry.Guest, processes []*carry.Process) ([]lock, map[
 		return nil, nil, nil
 	}
 	known, err := readLocks(g, lockable)
-	// Several open files can have the same shared lock, and each may have several descriptors.
-	holders := map[lock][]carry.File{}
+	explained := map[string]bool{}
 	for _, l := range known {
-		if f, err := g.File(l.Ref); err == nil {
-			l.Ref = carry.Ref{}
-			if i, found := slices.BinarySearchFunc(holders[l], f, carry.File.Compare); !found {
-				holders[l] = slices.Insert(holders[l], i, f)
+		explained[l.Kind+l.file], explained[l.Kind+l.file+" "+l.owner] = true, true
+	}
+	return slices.DeleteFunc(all, func(l lock) bool {
+		if l.Kind == "FLOCK" && l.Mode == "READ" && slices.ContainsFunc(byFile[l.file], l.takenBy) { // another's descriptor may have its own
+			return explained[l.Kind+l.file+" "+l.owner]
+		}
+		return explained[l.Kind+l.file]
+	}), byFile, err
+}
+
+// hostLocks lists those that belong to open files, each once. The kernel prints a page at a time, and repeats or skips a line if a lock changes
+// in between, so a longer table is read several times.
+func hostLocks() (all []lock, _ error) {
+	seen := map[lock]bool{}
+	for range 3 {
+		table, err := proc.ReadFile("/proc/locks")
+		for _, l := range parseLocks(carry.Ref{}, "lock: "+strings.ReplaceAll(table, "\n", "\nlock: ")) {
+			if !seen[l] && (l.Kind == "FLOCK" || l.Kind == "OFDLCK") {
+				seen[l], all = true, append(all, l)
 			}
 		}
-	}
-	var rest []lock
-	for _, l := range all {
-		if len(holders[l]) == 0 {
-			rest = append(rest, l)
-		} else {
-			holders[l] = holders[l][1:]
+		if err != nil || len(table) < os.Getpagesize()-256 {
+			return all, err
 		}
 	}
-	return rest, byFile, err
+	return all, nil
 }
+
+// takenBy tells whether the process of a mapping has taken the lock.
+func (l lock) takenBy(m mapping) bool { return strconv.Itoa(m.process.Host) == l.owner }
 
 // mappingsOf returns the mappings of locked files, by device and inode.
 func mappingsOf(processes []*carry.Process, locks []lock) map[string][]mapping {
@@ -113,7 +124,7 @@ func (u *MappedLocks) Detect(g *carry.Guest) (found []cluster.Blocker, err error
 	}
 	for _, l := range locks {
 		// Nothing tells which mapping has the lock: those of the process that took it, or else of its heirs.
-		all := slices.DeleteFunc(slices.Clone(byFile[l.file]), func(m mapping) bool { return strconv.Itoa(m.process.Host) != l.owner })
+		all := slices.DeleteFunc(slices.Clone(byFile[l.file]), func(m mapping) bool { return !l.takenBy(m) })
 		if len(all) == 0 {
 			all = byFile[l.file]
 		}
