@@ -70,7 +70,7 @@ func (s *Source) obstacles() (cluster.Blockers, error) {
 	if err != nil || len(found) > 0 {
 		return found, err
 	}
-	if err := g.EachFile("", g.doubt); err != nil {
+	if err := g.EachFile("", g.doubt); err != nil && g.cleared != nil { // else nothing counts as checked
 		return nil, err
 	}
 	now := outline(g)
