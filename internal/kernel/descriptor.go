@@ -1,18 +1,11 @@
 package kernel
 
-import (
-	"strconv"
-
-	"golang.org/x/sys/unix"
-)
-
-// The way from a directory of /proc to the descriptors of its task.
+// A lock in the lists of an inode.
 const (
-	procInode Field = "proc_inode.vfs_inode"
-	procPID   Field = "proc_inode.pid"
-	pidTasks  Field = "pid.tasks" // the first list has the one thread with this number
-	taskLinks Field = "task_struct.pid_links"
-	tableSize Field = "fdtable.max_fds"
+	lockLink      Field = "file_lock_core.flc_list"
+	lockFile      Field = "file_lock_core.flc_file"
+	olderLockLink Field = "file_lock.fl_list" // before Linux 6.9
+	olderLockFile Field = "file_lock.fl_file"
 )
 
 // Descriptor is the state of an open file.
@@ -21,24 +14,19 @@ type Descriptor struct {
 	Signals bool // it has an owner, as by F_SETOWN
 	Flocked bool // by any open file of its inode
 	Locked  bool // likewise, in a range or by a lease
+	Leased  bool // likewise, by a lease
+	Locks   int  // those of this open file, of all kinds; -1 if its inode has too many to look
 }
 
 // DescriptorOf reads a descriptor of a thread of this host, and takes no reference to its file. It returns false if that is closed, or if
 // [Prepare] has an error.
 func DescriptorOf(tid, fd int) (Descriptor, bool) {
-	v, err := loadView()
-	if err != nil || len(v.missing) > 0 {
+	t, ok := TableOf(tid)
+	if !ok {
 		return Descriptor{}, false
 	}
-	dir, err := unix.Open("/proc/"+strconv.Itoa(tid), unix.O_PATH|unix.O_CLOEXEC, 0)
-	if err != nil {
-		return Descriptor{}, false
-	}
-	defer unix.Close(dir)
-	pid := v.along(v.outer(v.along(v.ownFile(dir), fileInode), procInode), procPID)
-	link := v.along(pid, pidTasks)
-	file := v.fileAt(v.outer(link, taskLinks), fd)
-	return v.descriptor(file), file != 0 && v.along(pid, pidTasks) == link // else it has ended
+	defer t.Close()
+	return t.Descriptor(fd)
 }
 
 // outer finds the structure that embeds a member.
@@ -65,7 +53,28 @@ func (v *view) descriptor(file address) Descriptor {
 	}
 	if locks := v.along(file, fileInode, inodeLocks); locks != 0 {
 		has := func(list Field) bool { return v.along(locks, list) != locks+address(v.layout[list].offset) }
-		d.Flocked, d.Locked = has(locksWhole), has(locksRanges) || has(locksLeases)
+		d.Flocked, d.Leased = has(locksWhole), has(locksLeases)
+		d.Locked, d.Locks = d.Leased || has(locksRanges), v.locksOf(file, locks)
 	}
 	return d
+}
+
+func (v *view) locksOf(file, context address) (own int) {
+	link, holder := lockLink, lockFile
+	if _, ok := v.layout[link]; !ok {
+		link, holder = olderLockLink, olderLockFile
+	}
+	left := 32
+	for _, list := range []Field{locksWhole, locksRanges, locksLeases} {
+		head := context + address(v.layout[list].offset)
+		for at := v.along(context, list); at != head; at = v.follow(at, field{0, 8}) {
+			if left--; left < 0 { // or a lock was removed just then, and leads to itself
+				return -1
+			}
+			if v.along(v.outer(at, link), holder) == file {
+				own++
+			}
+		}
+	}
+	return own
 }

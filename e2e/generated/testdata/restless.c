@@ -21,10 +21,17 @@ static void reuse_soon(int fd) {
 	for (double end = now() + 20e-6; now() < end;) {}
 }
 
+// Locks are taken again at once: those of flock, and those of an open file on a range.
 static void lock(void) {
-	int fd = MUST(open("/g/lock", O_RDWR | O_CREAT, 0644));
-	if (flock(fd, LOCK_EX | LOCK_NB)) say("a closed file is still locked: %m");
-	reuse_soon(fd);
+	static int all[64];
+	for (unsigned i = 0; i < COUNT(all); i++) {
+		char path[32];
+		sprintf(path, "/g/lock%u", i);
+		if (all[i]) close(all[i]);
+		all[i] = MUST(open(path, O_RDWR | O_CREAT, 0644));
+		if (i % 2 ? flock(all[i], LOCK_EX | LOCK_NB) : fcntl(all[i], F_OFD_SETLK, &(struct flock){F_WRLCK})) say("a closed file is still locked: %m");
+	}
+	usleep(500);
 }
 
 static void program(void) {

@@ -17,7 +17,7 @@ import (
 
 // writesEnded waits for the direct writes through a descriptor. They move the time stamp when they begin; an asynchronous one ends without an
 // event, also under the freeze. If the result is false, the file's time stamp proves nothing.
-func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) bool {
+func (p *process) writesEnded(tid, number int, i inode, st *unix.Statx_t) bool {
 	if !p.tree.stamps() {
 		return p.tree.kind == unix.NFS_SUPER_MAGIC || p.tree.kind == unix.CEPH_SUPER_MAGIC // there a read waits for them
 	}
@@ -27,7 +27,6 @@ func (p *process) writesEnded(tid int, name string, i inode, st *unix.Statx_t) b
 	if p.last.quiet[i] == st.Ctime {
 		return true
 	}
-	number, _ := strconv.Atoi(name)
 	if state, err := procfd.State(tid, number); err == nil && state.Flags&unix.O_DIRECT == 0 { // a duplicate would outlast its close
 		return true
 	}

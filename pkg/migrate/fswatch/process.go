@@ -103,16 +103,16 @@ func (p *process) descriptors(tid int) error {
 			unix.Close(p.pidfd)
 		}
 	}()
-	return procfd.Each(tid, func(dir int, name string) {
+	return procfd.Each(tid, func(l procfd.Link) {
 		var st unix.Statx_t
-		if !follow(dir, name, &st) {
+		if l.Stat(&st) != nil {
 			return
 		}
-		if i, ok := p.writable(dir, name, &st); ok {
-			if p.open[i] = struct{}{}; !p.host && !p.writesEnded(tid, name, i, &st) {
+		if i, ok := p.writable(l, &st); ok {
+			if p.open[i] = struct{}{}; !p.host && !p.writesEnded(tid, l.FD, i, &st) {
 				p.mapped[i] = struct{}{}
 			}
-		} else if !p.brief && p.lost == "" && p.hides(dir, name, &st) {
+		} else if !p.brief && p.lost == "" && p.hides(l.Dir, l.Name, &st) {
 			p.lost = fmt.Sprintf("process %d keeps descriptors in a socket or an io_uring", p.pid)
 		}
 	})
@@ -123,17 +123,11 @@ func follow(dir int, name string, st *unix.Statx_t) bool {
 	return unix.Statx(dir, name, unix.AT_STATX_DONT_SYNC, unix.STATX_BASIC_STATS, st) == nil
 }
 
-// forWriting looks at one of the links in /proc/PID/fd or map_files, whose mode tells how the file was opened.
-func forWriting(dir int, name string) bool {
-	var link unix.Stat_t
-	return unix.Fstatat(dir, name, &link, unix.AT_SYMLINK_NOFOLLOW) == nil && link.Mode&0o200 != 0
-}
-
-// writable tells whether such a link leads to a file that may be in the tree, and is open for writing.
-func (p *process) writable(dir int, name string, st *unix.Statx_t) (inode, bool) {
+// writable tells whether a link in /proc/PID/fd or map_files leads to a file that may be in the tree, and is open for writing.
+func (p *process) writable(l procfd.Link, st *unix.Statx_t) (inode, bool) {
 	i := inode{unix.Mkdev(st.Dev_major, st.Dev_minor), st.Ino}
 	_, was := p.last.open[i] // one too many costs less than asking again
-	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 || !(was && p.tree.stamps()) && !forWriting(dir, name) {
+	if st.Mode&unix.S_IFMT != unix.S_IFREG || st.Nlink == 0 || !(was && p.tree.stamps()) && !l.Writes() {
 		return i, false
 	}
 	switch {
@@ -142,7 +136,7 @@ func (p *process) writable(dir int, name string, st *unix.Statx_t) (inode, bool)
 	case p.host:
 	case p.tree.overlay:
 		p.lost = errLayers.Error()
-	case p.onOverlay(i.dev, dir, name):
+	case p.onOverlay(i.dev, l.Dir, l.Name):
 		p.overlaid = overlaid
 	}
 	return i, p.tree.btrfs && st.Dev_major == 0
@@ -206,11 +200,11 @@ func (p *process) mappings(proc string) error {
 			}
 		}
 		var st unix.Statx_t
-		name := fmt.Sprintf("%x-%x", m.start, m.end)
-		if !forWriting(files, name) || !follow(files, name, &st) {
+		l := procfd.Link{Dir: files, Name: fmt.Sprintf("%x-%x", m.start, m.end)}
+		if !l.Writes() || l.Stat(&st) != nil {
 			return nil
 		}
-		if i, ok := p.writable(files, name, &st); ok && m.shared && !p.host {
+		if i, ok := p.writable(l, &st); ok && m.shared && !p.host {
 			p.mapped[i] = struct{}{}
 		} else if ok {
 			p.open[i] = struct{}{}

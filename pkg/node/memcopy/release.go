@@ -2,15 +2,12 @@ package memcopy
 
 import (
 	"context"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/internal/wait"
@@ -136,10 +133,10 @@ func (c *Copier) unused(ctx context.Context, homes map[uint32]memory.Segment, wi
 
 // eachMemfd visits the links in /proc of those that a process has open.
 func eachMemfd(pid int, visit func(path string)) {
-	for dir, name := range procfd.All(pid) {
+	for l := range procfd.All(pid) {
 		var link [len(memfd)]byte
-		if n, err := unix.Readlinkat(dir, name, link[:]); err == nil && strings.HasPrefix(string(link[:n]), memfd) {
-			visit(fmt.Sprintf("/proc/%d/fd/%s", pid, name))
+		if n, err := l.Target(link[:]); err == nil && strings.HasPrefix(string(link[:n]), memfd) {
+			visit(procfd.Direct(pid, l.FD).Name)
 		}
 	}
 }

@@ -36,7 +36,11 @@ type identity struct {
 func identify(path string) (identity, error) {
 	var st unix.Statx_t
 	err := unix.Statx(unix.AT_FDCWD, path, unix.AT_STATX_DONT_SYNC, unix.STATX_INO|unix.STATX_SIZE|unix.STATX_BTIME, &st)
-	return identity{st.Dev_major, st.Dev_minor, st.Ino, st.Size, st.Btime}, err
+	return identityOf(&st), err
+}
+
+func identityOf(st *unix.Statx_t) identity {
+	return identity{st.Dev_major, st.Dev_minor, st.Ino, st.Size, st.Btime}
 }
 
 func wholePages(bytes uint64) uint64 { return (bytes + memory.PageSize - 1) / memory.PageSize }

@@ -68,21 +68,19 @@ func (w *writers) close() {
 // openForWriting lists files that running processes have open or mapped for writing. It may miss some, so it serves only the estimate.
 func openForWriting(pids []int) map[identity]bool {
 	all := map[identity]bool{}
-	note := func(pid int, name string) {
-		path := fmt.Sprintf("/proc/%d/%s", pid, name)
-		if link, err := os.Lstat(path); err == nil && link.Mode()&0o200 != 0 {
-			id, _ := identify(path) // it may have been closed
-			all[id] = true
+	note := func(l procfd.Link) {
+		if st := new(unix.Statx_t); l.Writes() && l.Stat(st) == nil { // it may have been closed
+			all[identityOf(st)] = true
 		}
 	}
 	for _, pid := range pids {
-		for _, fd := range procfd.All(pid) {
-			note(pid, "fd/"+fd)
+		for l := range procfd.All(pid) {
+			note(l)
 		}
 		maps, _ := proc.Maps(pid)
 		for m := range maps {
 			if m.Shared() {
-				note(pid, m.Link())
+				note(procfd.Link{Dir: unix.AT_FDCWD, Name: fmt.Sprintf("/proc/%d/%s", pid, m.Link())})
 			}
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"slices"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
@@ -345,9 +344,8 @@ func startOf(pid int) (uint64, error) {
 
 // readsDirectly tells whether the process has a file open with O_DIRECT.
 func readsDirectly(pid int) bool {
-	for _, name := range procfd.All(pid) {
-		fd, _ := strconv.Atoi(name)
-		if state, err := procfd.State(pid, fd); err == nil && state.Flags&unix.O_DIRECT != 0 {
+	for l := range procfd.All(pid) {
+		if state, err := procfd.State(pid, l.FD); err == nil && state.Flags&unix.O_DIRECT != 0 {
 			return true
 		}
 	}

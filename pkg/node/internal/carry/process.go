@@ -37,6 +37,8 @@ type File struct {
 	Process *Process
 	FD      int
 	Link    string // target of /proc/PID/fd/FD
+	// lockable: the process runs, and may be about to release a lock by closing the file.
+	lockable bool
 }
 
 // Ref names a descriptor on both hosts.
@@ -93,11 +95,14 @@ func (g *Guest) readProcess(pid, depth int) (p *Process, err error) {
 	}
 	p.PID = ids[depth-1]
 	var buf [unix.PathMax]byte
-	err = procfd.Each(pid, func(dir int, name string) {
-		n, err := unix.Readlinkat(dir, name, buf[:])
+	each := procfd.EachFrozen
+	if g.Running() {
+		each = procfd.Each
+	}
+	err = each(pid, func(l procfd.Link) {
+		n, err := l.Target(buf[:])
 		if p.LongPaths = p.LongPaths || n > MaxPath || err == unix.ENAMETOOLONG; err == nil { // else it was closed meanwhile
-			fd, _ := strconv.Atoi(name)
-			p.Files = append(p.Files, File{p, fd, string(buf[:n])})
+			p.Files = append(p.Files, File{p, l.FD, string(buf[:n]), l.Lockable})
 		}
 	})
 	if p.listed = time.Now(); err != nil {
@@ -205,12 +210,29 @@ func (p *Process) Blocker(code, reason, remedy string) cluster.Blocker {
 // Ref names the descriptor.
 func (f File) Ref() Ref { return Ref{f.Process.PID, f.FD} }
 
-// Path is the descriptor's link in /proc.
+// Path is the descriptor's link in /proc. For any file of a running process, use [File.Look].
 func (f File) Path() string { return f.Process.Proc("fd/" + strconv.Itoa(f.FD)) }
+
+// Look calls use with a link that leads to the file, and keeps none of its locks beyond a close. Its name is an absolute path.
+func (f File) Look(use func(procfd.Link) error) error {
+	if !f.lockable {
+		return use(procfd.Direct(f.Process.Host, f.FD))
+	}
+	err := error(unix.ENOENT)
+	procfd.ByName(f.Process.Host, f.FD, func(l procfd.Link) { err = use(l) })
+	return err
+}
+
+// Stat asks no file server.
+func (f File) Stat() (st unix.Statx_t, err error) {
+	err = f.Look(func(l procfd.Link) error { return l.Stat(&st) })
+	return st, err
+}
 
 // Unchanged tells whether the descriptor still has its link.
 func (f File) Unchanged() bool {
-	link, err := os.Readlink(f.Path())
+	var link string
+	err := f.Look(func(l procfd.Link) (err error) { link, err = os.Readlink(l.Name); return err })
 	return err == nil && link == f.Link
 }
 

@@ -108,10 +108,10 @@ func (extraDevices) blockers(b *Box, g *carry.Guest) (found []cluster.Blocker, e
 		return nil, nil
 	}
 	err = g.EachFile("/dev/", func(f carry.File) error {
-		var st unix.Stat_t
-		err := unix.Stat(f.Path(), &st)
-		if st.Mode&unix.S_IFMT == unix.S_IFCHR && slices.ContainsFunc(nodes, func(n devdir.Node) bool { return unix.Mkdev(n.Major, n.Minor) == st.Rdev }) {
-			switch tun := f.Link == netstate.TunPath && st.Rdev == unix.Mkdev(10, 200); {
+		st, err := f.Stat()
+		device := unix.Mkdev(st.Rdev_major, st.Rdev_minor)
+		if st.Mode&unix.S_IFMT == unix.S_IFCHR && slices.ContainsFunc(nodes, func(n devdir.Node) bool { return unix.Mkdev(n.Major, n.Minor) == device }) {
+			switch tun := f.Link == netstate.TunPath && device == unix.Mkdev(10, 200); {
 			case !tun:
 				found = append(found, f.Process.Blocker("device", "has "+f.Link+" open", "stop it, or "+carry.RestartRemedy))
 			case !g.CRIUHas(netstate.TunFeature):

@@ -98,11 +98,14 @@ func checkShared(shared, mountPoint string, init int, all []int) error {
 	}
 	dev := fmt.Sprintf("%02x:%02x:", unix.Major(root.Dev), unix.Minor(root.Dev))
 	for _, pid := range all {
-		for _, fd := range procfd.All(pid) {
-			b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%s", pid, fd)) // it may be closed
+		for l := range procfd.All(pid) {
+			if st := new(unix.Statx_t); l.Lockable && l.Stat(st) == nil && unix.Mkdev(st.Dev_major, st.Dev_minor) != root.Dev {
+				continue
+			}
+			b, _ := os.ReadFile(fmt.Sprintf("/proc/%d/fdinfo/%d", pid, l.FD)) // it may be closed
 			for line := range strings.Lines(string(b)) {
 				if strings.HasPrefix(line, "lock:") && strings.Contains(line, " "+dev) {
-					to, _ := os.Readlink(fmt.Sprintf("/proc/%d/fd/%s", pid, fd))
+					to, _ := os.Readlink(procfd.Direct(pid, l.FD).Name)
 					if mountPoint != "/" && !strings.HasPrefix(to, mountPoint+"/") { // elsewhere on the same file system
 						continue
 					}

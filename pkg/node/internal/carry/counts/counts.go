@@ -162,8 +162,8 @@ func (t *tally) namespaces(dir string) error {
 }
 
 func (t *tally) descriptors(pid int) error {
-	for dir, name := range procfd.All(pid) {
-		n, _ := unix.Readlinkat(dir, name, t.buf[:]) // it was closed
+	for l := range procfd.All(pid) {
+		n, _ := l.Target(t.buf[:]) // it was closed
 		if err := cmp.Or(t.g.Err(), t.Add(census.Descriptors, 1), t.Add(census.Paths, max(n, 0))); err != nil {
 			return err
 		}
@@ -224,11 +224,8 @@ func (t *tally) descriptor(f carry.File) error {
 		return nil
 	default:
 		state, _ := f.State() // it was closed
-		switch err := t.file(f); {
-		case err != nil, !state.Locked && !state.Flocked:
-			return err
-		case !state.Locked && t.first(census.Locks, f.Link):
-			return t.Add(census.Locks, 1) // most have only one descriptor
+		if err := t.file(f); err != nil || state.Locks >= 0 {
+			return cmp.Or(err, t.Add(census.Locks, max(state.Locks, 0)))
 		}
 	}
 	return t.lines(f.Process.Proc("fdinfo/"+strconv.Itoa(f.FD)), func(line []byte) error {
@@ -240,8 +237,8 @@ func (t *tally) descriptor(f carry.File) error {
 }
 
 func (t *tally) file(f carry.File) error {
-	var st unix.Statx_t
-	if unix.Statx(unix.AT_FDCWD, f.Path(), unix.AT_STATX_DONT_SYNC, unix.STATX_TYPE|unix.STATX_INO, &st) != nil {
+	st, err := f.Stat()
+	if err != nil {
 		return nil // it was closed, or another unit has an objection
 	}
 	name := fmt.Sprintf("%02x:%02x %d", st.Dev_major, st.Dev_minor, st.Ino) // as in a mapping's line

@@ -128,7 +128,7 @@ func (v *view) descriptor(f carry.File) objection {
 	}
 	kind, _, _ := strings.Cut(o.Link, ":")
 	if kind != "pipe" && kind != "socket" {
-		if o.stat, err = statx(unix.AT_FDCWD, f.Path()); err != nil {
+		if o.stat, err = f.Stat(); err != nil {
 			return objection{} // likewise, or its file system is at fault, as the copy of files will report
 		}
 	}

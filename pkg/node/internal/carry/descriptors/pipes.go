@@ -13,6 +13,7 @@ import (
 	"github.com/moby/sys/mountinfo"
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/internal/census"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
@@ -65,9 +66,11 @@ func (all pipes) add(holder *carry.Process, path, link string, measure func(inod
 func runningPipes(g *carry.Guest) (pipes, error) {
 	all := pipes{}
 	return all, g.EachFile("", func(f carry.File) error {
-		return all.add(f.Process, f.Path(), f.Link, func(inode uint64) (size, held int, _ error) {
-			size, held = g.Tasks().Pipe(f.Process.PID, f.FD, inode)
-			return size, held, nil
+		return f.Look(func(l procfd.Link) error {
+			return all.add(f.Process, l.Name, f.Link, func(inode uint64) (size, held int, _ error) {
+				size, held = g.Tasks().Pipe(f.Process.PID, f.FD, inode)
+				return size, held, nil
+			})
 		})
 	})
 }

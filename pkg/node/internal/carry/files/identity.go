@@ -5,6 +5,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 )
 
@@ -21,7 +22,11 @@ func (o opened) isDir() bool { return o.st.Mode&unix.S_IFMT == unix.S_IFDIR }
 
 // reopen opens the same regular file for reading. By now the descriptor may be another one, which must not be opened.
 func (o opened) reopen() (int, error) {
-	path, err := unix.Open(o.Path(), unix.O_PATH|unix.O_CLOEXEC, 0)
+	var path int
+	err := o.Look(func(l procfd.Link) (err error) {
+		path, err = unix.Open(l.Name, unix.O_PATH|unix.O_CLOEXEC, 0)
+		return err
+	})
 	if err != nil {
 		return -1, err
 	}
@@ -47,10 +52,11 @@ func changing(g *carry.Guest) ([]opened, error) {
 			if f.Link == "/dev/null" || f.Link == "/proc" || strings.HasPrefix(f.Link, "/proc/") {
 				return nil
 			}
-			o := opened{File: f}
-			if err := quickStat(f.Path(), &o.st); err != nil {
+			st, err := f.Stat()
+			if err != nil {
 				return err
 			}
+			o := opened{File: f, st: st}
 			if o.st.Nlink == 0 || !o.isDir() && o.st.Mode&unix.S_IFMT != unix.S_IFREG {
 				return nil
 			}

@@ -61,7 +61,7 @@ func readLocks(g *carry.Guest, match func(carry.File) bool) (all []lock, err err
 }
 
 func isLeased(f carry.File) bool {
-	if state, _ := f.State(); !state.Locked { // or it was closed
+	if state, _ := f.State(); !state.Leased { // or it was closed
 		return false
 	}
 	info, _ := f.Info()

@@ -108,7 +108,7 @@ func serviceRows(g *carry.Guest) (rows []serviceRow, found []cluster.Blocker, er
 func scans(p *carry.Process, children []*carry.Process) bool {
 	dirs := 0
 	for _, f := range p.Files {
-		if st := new(unix.Statx_t); quickStat(f.Path(), st) == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
+		if st, err := f.Stat(); err == nil && st.Mode&unix.S_IFMT == unix.S_IFDIR {
 			dirs++
 		}
 	}

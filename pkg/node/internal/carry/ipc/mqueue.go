@@ -85,8 +85,7 @@ func (*MessageQueues) Detect(g *carry.Guest) (found []cluster.Blocker, err error
 	}
 	var fs unix.Stat_t
 	err = errors.Join(unix.Fstat(dir, &fs), g.EachFile("/", func(f carry.File) error {
-		var st unix.Stat_t
-		if unix.Stat(f.Path(), &st) == nil && st.Dev == fs.Dev && st.Ino != fs.Ino {
+		if st, err := f.Stat(); err == nil && unix.Mkdev(st.Dev_major, st.Dev_minor) == fs.Dev && st.Ino != fs.Ino {
 			found = append(found, f.Process.Blocker("mqueue", fmt.Sprintf("has the POSIX message queue %q open", f.Link), "end it, or "+carry.RestartRemedy))
 		}
 		return nil
