@@ -140,3 +140,21 @@ func TestRegistersThatCRIUHasNoFieldFor(t *testing.T) {
 		g.sh(`: >/migrated; cd /cases; until grep -qE '^(ok|failed)' vector_registers.out; do usleep 50000; done; grep memcmp vector_registers.out`)
 	})
 }
+
+// Without "same-vdso" each restore makes a proxy, as one on another kernel does.
+func TestVDSOOfAnotherKernel(t *testing.T) {
+	without(t, "same-vdso")
+	g := newGuest(t)
+	g.start("clock_reader")
+	g.must("migrate", g.name, "--to", "n2", "--rehearse", "--audit")
+	for _, mode := range []string{"precopy", "stopcopy", "postcopy", "precopy"} {
+		g.migrate("--mode", mode)
+	}
+	g.migrate("--audit")
+	g.must("suspend", g.name)
+	g.must("resume", g.name)
+	if maps := g.sh("grep -F '[vdso]' /proc/1/maps"); strings.HasPrefix(maps, "7ff") {
+		t.Errorf("there is no proxy: %s", maps)
+	}
+	g.finish("clock_reader")
+}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -183,6 +184,9 @@ func start(cfg Config, features []string) (*Worker, error) {
 	// PATH is for tar, which CRIU runs for a tmpfs that the container mounted itself.
 	// All symbols are bound at once: otherwise every process of a restore looks up the same ones again.
 	w.cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/nonexistent", "LD_BIND_NOW=1", "CRIU_WITHOUT=" + strings.Join(cfg.Without, ",")}
+	if slices.Contains(cfg.Without, "same-vdso") {
+		w.cmd.Env = append(w.cmd.Env, "CRIU_FAULT=127") // FI_VDSO_TRAMPOLINES
+	}
 	w.shows = cfg.Pages && cfg.Dir != "" && w.has("shown-pages")
 	w.cmd.Dir = "/"
 	spawn := cfg.Spawn

@@ -1,6 +1,8 @@
 package checkpoint
 
 import (
+	"slices"
+
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/criu"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
@@ -24,6 +26,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/rlimit"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sandbox"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/storage"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/vdso"
 )
 
 // units returns new units for one dump, restore or check, in the order in which they run.
@@ -135,6 +138,9 @@ func (e *Engine) Carries() []string {
 	kinds = append(kinds, rlimit.Here().Words()...)
 	kinds = append(kinds, sockets.KernelLacks()...)
 	kinds = append(kinds, mappings.PossibleCPUs())
+	if !slices.Contains(turnedOff(), sameVDSO) {
+		kinds = append(kinds, vdso.Word())
+	}
 	for _, f := range criu.Features(e.cfg.CRIU) {
 		if kinds = append(kinds, carry.CRIUFeature(f)); f == criu.FeatureHold {
 			kinds = append(kinds, audit.Name)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -14,8 +15,10 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/pkg/node/internal/blocked"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/vdso"
 )
 
 // Who starts a program by vfork or posix_spawn, as most shells do, sleeps until the child has got that far, and no signal reaches him meanwhile. If both
@@ -26,10 +29,11 @@ const (
 	vforkPause = 200 * time.Microsecond // grows up to ten times that
 )
 
-// freezeWhole freezes a container at a moment when nobody waits for such a child, and notes the system calls that this interrupts.
+// freezeWhole freezes a container at a moment when nobody waits for such a child or stands in a vDSO that will change, and notes the system calls that this interrupts.
 // before is from just before the call.
 func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error {
 	fr, m := s.dump.freezer, s.dump.cgroup
+	same := slices.Contains(s.Readers, vdso.Word())
 	for try := 1; ; try++ {
 		if err := fr.Freeze(ctx); err != nil {
 			return err
@@ -38,23 +42,26 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		if err != nil {
 			return err
 		}
-		var vforking atomic.Int64
+		var obstacle atomic.Pointer[error]
 		s.calls, err = noteCalls(ctx, func() blocked.Calls {
 			return before.Visit(blocked.Threads(all), !fr.V2, func(tid int, line string) {
 				if isVfork(line, func(addr uint64) (uint64, error) { return peek(tid, addr) }) {
-					vforking.Store(int64(tid))
+					obstacle.Store(new(fmt.Errorf("process %d is starting another one, and makes no progress", tid)))
+				} else if vdso.Endangers(tid, line, same) {
+					obstacle.Store(new(fmt.Errorf("thread %d reads the clock at every freeze, in kernel code (the vDSO) that a restore would replace: "+
+						"try again when it is less busy, or "+carry.RestartRemedy, tid)))
 				}
 			})
 		})
 		if err != nil {
 			return err
 		}
-		who := vforking.Load()
-		if who == 0 {
+		found := obstacle.Load()
+		if found == nil {
 			return nil
 		}
 		if try == vforkTries {
-			return fmt.Errorf("process %d is starting another one, and makes no progress", who)
+			return *found
 		}
 		if err := s.thawTasks(fr, m); err != nil {
 			return err

@@ -13,6 +13,9 @@ import (
 // In a build with failpoints a test can turn off units and features of CRIU, to prove that their loss is noticed. It names them in the
 // file "without" among the failpoints, one in a line. The agent then writes the names of the units that carry state to "units" beside it.
 
+// sameVDSO is among those names. Without it CRIU restores as if the kernel were another.
+const sameVDSO = "same-vdso"
+
 func turnedOff() []string {
 	dir := os.Getenv(failpoint.Env)
 	if !failpoint.Enabled || dir == "" {

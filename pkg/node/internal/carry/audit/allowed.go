@@ -18,6 +18,8 @@ var allowances = []allowance{
 	{fields: "status/Specul*", only: notPerThread, when: "a host offers no choice", reason: "**The host decides**, by its processor and its kernel's options."},
 	{fields: "* */* */*/*", only: oneKernelShows, when: "only one of two kernels has it, with the value of a new thread, mapping or socket",
 		reason: "Nobody has set it."},
+	{fields: "presence smaps/* VmFlags/* status/VmSize status/VmLib", only: proxiedVDSO, when: "of the vDSO and its data, where the target's has other bounds",
+		reason: "**The old one becomes [a proxy](fidelity.md#processes-and-memory)** for that of the target's kernel."},
 	{fields: "fdinfo/*", only: newLine, when: "only the target's kernel shows it", reason: "The source has nothing to compare."},
 	{fields: "stack wchan stat/wchan stat/kstkesp stat/kstkeip status/TracerPid", reason: "They tell where and by whom the thread is held."},
 	{fields: "stat/exit_code", only: func(d difference) bool { return !zombie(d) }, when: "not of a zombie", reason: "It tells the tracer why the thread has stopped."},

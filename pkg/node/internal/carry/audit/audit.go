@@ -84,6 +84,7 @@ type difference struct {
 	source, target map[string]string // all fields of the subject
 	subjects       Facts             // all of the source
 	usual          [2]Usual          // of the source and of the target
+	movedVDSO      map[string]bool   // see [movedVDSOs]
 }
 
 const (
@@ -136,8 +137,9 @@ func (all differences) Error() string {
 }
 
 func compare(source, target Facts, usual [2]Usual) (found differences) {
+	moved := movedVDSOs(source, target)
 	for _, subject := range union(source, target) {
-		d := difference{subject: subject, source: source[subject], target: target[subject], subjects: source, usual: usual}
+		d := difference{subject: subject, source: source[subject], target: target[subject], subjects: source, usual: usual, movedVDSO: moved}
 		if d.source == nil || d.target == nil {
 			if d.field = presence; !allowed(d) {
 				found = append(found, d)
