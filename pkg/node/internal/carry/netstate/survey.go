@@ -175,7 +175,11 @@ func (s *survey) addFiles(g *carry.Guest) error {
 		}
 		defer file.Close()
 		text, _ := io.ReadAll(io.LimitReader(file, mostBytes)) // then likewise in a new namespace
-		s.tables["entries in /proc/net/"+name] = fmt.Sprint(strings.Count(string(text), "\n"))
+		what := "entries in /proc/net/" + name
+		if strings.Contains(name, "_mr_") {
+			what = "multicast routing, with " + what
+		}
+		s.tables[what] = fmt.Sprint(strings.Count(string(text), "\n"))
 		return nil
 	})
 }
