@@ -156,5 +156,18 @@ func TestVDSOOfAnotherKernel(t *testing.T) {
 	if maps := g.sh("grep -F '[vdso]' /proc/1/maps"); strings.HasPrefix(maps, "7ff") {
 		t.Errorf("there is no proxy: %s", maps)
 	}
+	without(t)
+	g.migrate("--audit") // the proxy fits this kernel, and is replaced
 	g.finish("clock_reader")
+}
+
+func TestProcessStoppedInTheVDSO(t *testing.T) {
+	g := newGuest(t)
+	g.start("stopped_in_vdso")
+	g.migrate()
+	without(t, "same-vdso")
+	if out := g.fails("migrate", g.name, "--to", g.destination); !strings.Contains(out, "SIGCONT") {
+		t.Errorf("not refused before the freeze: %s", out)
+	}
+	g.finish("stopped_in_vdso")
 }

@@ -121,7 +121,7 @@ func (g *guest) load(t *testing.T, ip string, s service) {
 		nice = "0"
 	}
 	g.sh(t, "cd "+dir+"; : >runs; : >errors; systemd-run --nice "+nice+" -u load-"+s.name+` --same-dir sh -c \
-		'while :; do bash -e request >/dev/null 2>last || { echo failed:; cat last; } >>errors; echo >>runs; sleep 0.05; done'`)
+		'while :; do bash -e request >said 2>last || { echo failed:; cat last; tail -c 300 said; } >>errors; echo >>runs; sleep 0.05; done'`)
 }
 
 // progress waits until every load has begun and ended another request.

@@ -69,7 +69,6 @@ type File struct {
 	Inode        uint64
 	Mode, User   uint32
 	Major, Minor uint32 // of a device
-	Offset       int64
 	Deleted      bool
 	Name         string // the first 16 bytes of the last element of its path
 	Semaphore    bool   // it is an eventfd with EFD_SEMAPHORE
@@ -112,7 +111,7 @@ func (v *view) file(at address) File {
 		view: v, at: at,
 		FileSystem: int64(v.along(inode, inodeSuper, superType)), Inode: uint64(v.along(inode, inodeNumber)),
 		Mode: uint32(v.along(inode, inodeMode)), User: uint32(v.along(inode, inodeUser)), Major: device >> minorBits, Minor: device & (1<<minorBits - 1),
-		Descriptor: v.descriptor(at), Offset: int64(v.along(at, fileOffset)), Deleted: v.along(inode, inodeLinks) == 0,
+		Descriptor: v.descriptor(at), Deleted: v.along(inode, inodeLinks) == 0,
 	}
 	f.Name = v.name(v.along(at, fileName), 16)
 	f.Semaphore = f.FileSystem == unix.ANON_INODE_FS_MAGIC && f.Name == "[eventfd]" && v.along(at, fileData, counterFlags)&unix.EFD_SEMAPHORE != 0

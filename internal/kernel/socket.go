@@ -44,9 +44,7 @@ func (v *view) findSockets(spec *btf.Spec) {
 		ZeroCopyCounter, PortProgram, MulticastDevice, FragmentSize, AnycastGroups, PacketInfo, SavedSYN)
 	v.missing = append(v.missing, v.layout.add(spec, queueFields...)...)
 	v.missing = append(v.missing, v.layout.add(spec, tableFields...)...)
-	if len(v.layout.add(spec, lockLink, lockFile)) > 0 {
-		v.missing = append(v.missing, v.layout.add(spec, olderLockLink, olderLockFile)...)
-	}
+	v.missing = append(v.missing, v.layout.addLocks(spec)...)
 	v.layout.add(spec, PollBudget, IPsecPolicies, MD5Keys, AOKeys, TellsUnread, KeepsRights, fileOwnerInline) // by version or configuration
 	if len(v.layout.add(spec, FlowLabels, OlderFlowLabels)) == 2 {
 		v.missing = append(v.missing, string(FlowLabels))

@@ -135,12 +135,17 @@ func list(tid, dir int, buf []byte, visit func(Link) bool) error {
 	}
 }
 
-// State fails for a descriptor that is closed. On a kernel without BPF and BTF it knows only the flags, and the rest reads as true or unknown.
+// State fails for a descriptor that is closed. On a kernel without BPF and BTF it knows only the flags and the offset, and the rest reads as true or unknown.
 func State(tid, fd int) (kernel.Descriptor, error) {
-	if d, ok := kernel.DescriptorOf(tid, fd); ok {
+	table, ok := kernel.TableOf(tid)
+	if !ok {
+		return fromInfo(tid, fd)
+	}
+	defer table.Close()
+	if d, open := table.Descriptor(fd); open {
 		return d, nil
 	}
-	return fromInfo(tid, fd)
+	return kernel.Descriptor{}, unix.ENOENT
 }
 
 func fromInfo(tid, fd int) (kernel.Descriptor, error) {
@@ -153,7 +158,7 @@ func fromInfo(tid, fd int) (kernel.Descriptor, error) {
 	var head [64]byte
 	n, err := info.Read(head[:])
 	if err == nil {
-		_, err = fmt.Sscanf(string(head[:n]), "pos: %d\nflags: %o", new(int64), &d.Flags)
+		_, err = fmt.Sscanf(string(head[:n]), "pos: %d\nflags: %o", &d.Offset, &d.Flags)
 	}
 	d.Flags &^= unix.O_CLOEXEC
 	return d, err

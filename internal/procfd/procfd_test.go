@@ -55,8 +55,8 @@ func TestState(t *testing.T) {
 	if err != nil || shown.Flags&^0o100000 != unix.O_WRONLY|unix.O_APPEND || !shown.Flocked {
 		t.Errorf("fdinfo: %+v, %v", shown, err)
 	}
-	if d, ok := kernel.DescriptorOf(unix.Gettid(), fd); ok != (kernel.Prepare() == nil) || ok && d != (kernel.Descriptor{Flags: shown.Flags, Flocked: true, Locks: 1}) {
-		t.Errorf("BPF: %+v, %t", d, ok)
+	if d, err := State(unix.Gettid(), fd); err != nil || kernel.Prepare() == nil && d != (kernel.Descriptor{File: d.File, Flags: shown.Flags, Flocked: true, Locks: 1}) {
+		t.Errorf("BPF: %+v, %v", d, err)
 	}
 	unix.Close(fd)
 	if d, err := State(os.Getpid(), 1<<20); err == nil {
@@ -150,6 +150,7 @@ func TestLookKeepsNoLock(t *testing.T) {
 			for l := range All(os.Getpid()) {
 				_, _ = l.Target(make([]byte, 256))
 				_ = l.Stat(new(unix.Statx_t))
+				_, _ = State(l.TID, l.FD)
 			}
 		}
 	})

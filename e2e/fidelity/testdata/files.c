@@ -56,6 +56,22 @@ CASE(lock_shared_with_mapping)
 	CHECK(flock(fd, LOCK_EX | LOCK_NB) == -1);
 }
 
+/* Neither the process that took a lock nor the file's other mappings tell whose it is. */
+CASE(locks_of_one_process)
+{
+	int fd = create("file"), mapped = create("file");
+
+	put(fd, "ab"), SYS(flock(fd, LOCK_SH)), SYS(flock(mapped, LOCK_SH));
+	SYS(mmap(NULL, 2, PROT_READ, MAP_SHARED, fd, 0));
+	void *holder = (void *)SYS(mmap(NULL, 2, PROT_READ, MAP_SHARED, mapped, 0));
+	close(mapped), mapped = create("file");
+	SYS(mmap(NULL, 2, PROT_READ, MAP_SHARED, mapped, 0)), close(mapped);
+	migration();
+	SYS(flock(fd, LOCK_UN));
+	CHECK(flock(fd, LOCK_EX | LOCK_NB) == -1);
+	munmap(holder, 2), SYS(flock(fd, LOCK_EX | LOCK_NB));
+}
+
 CASE(lock_held_by_mapping)
 {
 	int fd = create("file");

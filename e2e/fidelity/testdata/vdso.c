@@ -1,6 +1,7 @@
 /* The kernel's code in each process. */
 #include "case.h"
 #include <pthread.h>
+#include <sys/auxv.h>
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <time.h>
@@ -42,4 +43,25 @@ FIXTURE(clock_reader)
 	moved = 1, pthread_join(thread, NULL);
 	SYS(clock_getres(CLOCK_MONOTONIC, &fast)), SYS(syscall(SYS_clock_getres, CLOCK_MONOTONIC, &slow));
 	CHECK(fast.tv_nsec == slow.tv_nsec);
+}
+
+FIXTURE(stopped_in_vdso)
+{
+	pid_t child = SYS(fork());
+	char path[32];
+
+	if (!child)
+		read_clocks(NULL);
+	sprintf(path, "/proc/%d/syscall", child);
+	for (unsigned long at = 0; at - getauxval(AT_SYSINFO_EHDR) >= 8192;) {
+		kill(child, SIGCONT), usleep(1000), kill(child, SIGSTOP), SYS(waitpid(child, NULL, WUNTRACED));
+		FILE *file = fopen(path, "r");
+		if (fscanf(file, "-1 %*x %lx", &at) != 1)
+			at = 0;
+		fclose(file);
+	}
+	migration();
+	kill(child, SIGCONT), usleep(100000);
+	CHECK(waitpid(child, NULL, WNOHANG) == 0);
+	kill(child, SIGKILL);
 }

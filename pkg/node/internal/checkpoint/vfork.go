@@ -27,6 +27,8 @@ import (
 const (
 	vforkTries = 200
 	vforkPause = 200 * time.Microsecond // grows up to ten times that
+	// On a slow host there are fewer.
+	fewestTries, triesLimit = 20, 5 * time.Second
 )
 
 // freezeWhole freezes a container at a moment when nobody waits for such a child or stands in a vDSO that will change, and notes the system calls that this interrupts.
@@ -34,6 +36,7 @@ const (
 func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error {
 	fr, m := s.dump.freezer, s.dump.cgroup
 	same := slices.Contains(s.Readers, vdso.Word())
+	start := time.Now()
 	for try := 1; ; try++ {
 		if err := fr.Freeze(ctx); err != nil {
 			return err
@@ -60,7 +63,7 @@ func (s *Dumper) freezeWhole(ctx context.Context, before blocked.Sleepers) error
 		if found == nil {
 			return nil
 		}
-		if try == vforkTries {
+		if try == vforkTries || try >= fewestTries && time.Since(start) > triesLimit {
 			return *found
 		}
 		if err := s.thawTasks(fr, m); err != nil {

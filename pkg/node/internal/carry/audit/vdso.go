@@ -34,10 +34,10 @@ func movedVDSOs(source, target Facts) map[string]bool {
 	return moved
 }
 
-// proxiedVDSO accepts what a new vDSO beside the old one changes: those mappings, and the sums of all.
+// proxiedVDSO accepts what a new vDSO beside the old one changes, or in the place of a proxy: those mappings, and the sums of all.
 func proxiedVDSO(d difference) bool {
 	if thread, _, isMapping := strings.Cut(d.subject, " mapping "); isMapping {
-		return d.movedVDSO[thread] && (isVDSO(d.source) || d.source == nil && isVDSO(d.target))
+		return d.movedVDSO[thread] && (isVDSO(d.source) || d.source["smaps/file"] == "" && isVDSO(d.target))
 	}
 	return d.movedVDSO[d.source["shares/memory"]] && strings.HasPrefix(d.field, "status/")
 }

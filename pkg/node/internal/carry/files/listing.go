@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"strconv"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/vzcluster/vzcluster/internal/procfd"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
-	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
 
 // BlockerDirectory is the code of a listing or a walk that is under way.
@@ -64,7 +63,7 @@ func listingOf(g *carry.Guest, f opened) (_ *listing, err error) {
 		return nil, nil
 	}
 	var fs unix.Statfs_t
-	if err := unix.Statfs(f.Path(), &fs); err != nil {
+	if err := f.Look(func(l procfd.Link) error { return unix.Statfs(l.Name, &fs) }); err != nil {
 		return nil, err
 	}
 	l := &listing{File: f.File, empty: fs.Type == unix.RAMFS_MAGIC && offset == 2}
@@ -82,9 +81,8 @@ func listingOf(g *carry.Guest, f opened) (_ *listing, err error) {
 
 // offsetOf returns 0 for a descriptor that was closed meanwhile.
 func offsetOf(f opened) int64 {
-	info, _ := f.Info()
-	offset, _ := strconv.ParseInt(proc.Field(info, "pos"), 10, 64)
-	return offset
+	state, _ := f.State()
+	return state.Offset
 }
 
 // endsAt reads a directory from an offset on, with a descriptor of its own. Watches see that, so it is done once for each state of the directory.
@@ -95,7 +93,11 @@ func endsAt(g *carry.Guest, f opened, offset int64) (bool, error) {
 		offset        int64
 	}
 	return carry.Keep(g, key{deviceOf(&f.st), f.st.Ino, f.st.Ctime, offset}, func() (bool, error) {
-		fd, err := unix.Open(f.Path(), unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOATIME|unix.O_CLOEXEC, 0)
+		var fd int
+		err := f.Look(func(l procfd.Link) (err error) {
+			fd, err = unix.Open(l.Name, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_NOATIME|unix.O_CLOEXEC, 0)
+			return err
+		})
 		if err != nil {
 			return false, err
 		}

@@ -15,6 +15,7 @@ import (
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/quick"
+	"github.com/vzcluster/vzcluster/pkg/node/internal/vdso"
 )
 
 // statusOf is empty for a thread that has exited.
@@ -75,6 +76,13 @@ func checkThread(g *carry.Guest, p *carry.Process, tid int) (found []cluster.Blo
 	selinux, _ := proc.Read(tid, "attr/current")
 	if reason, remedy := judgeLabels(initLabel(g), apparmor.Of(tid), selinux); reason != "" {
 		found = append(found, p.Blocker("label", reason, remedy))
+	}
+	if strings.HasPrefix(proc.Field(status, "State"), "T") {
+		line, _ := proc.Read(tid, "syscall") // it has ended
+		if vdso.Endangers(tid, line, g.TargetWords() == nil || slices.Contains(g.TargetWords(), vdso.Word())) {
+			found = append(found, p.Blocker("thread", "was stopped while it read the clock, in kernel code (the vDSO) that a restore would replace",
+				"let it continue with SIGCONT, or "+endIt))
+		}
 	}
 	if tracer, _ := strconv.Atoi(proc.Field(status, "TracerPid")); tid != p.Host && tracer != 0 {
 		if by, _ := proc.Read(tracer, "status"); len(proc.IDs(by)) >= len(proc.IDs(status)) { // not the agent
