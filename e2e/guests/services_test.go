@@ -122,7 +122,7 @@ var createArgs = map[string]string{"openvpn": "--device=tun"}
 // clientSetup runs in the client before a service's first request.
 var clientSetup = map[string]string{
 	// Whatever -t says, smbclient gives connect() 5 s, and all services together can pause for longer. The relay connects once, and waits
-	// as the other clients do.
+	// as the other clients do. Nothing changes the 20 s that it gives the negotiation: a pause on a loaded machine can be longer.
 	"samba":    "systemd-run -u samba-relay socat TCP-LISTEN:445,bind=127.0.0.1,fork TCP:$IP:445,connect-timeout=60",
 	"krb5-kdc": realm("$IP"),
 	"openvpn":  vpn("client", `ifconfig 172.30.0.2 172.30.0.1\nremote $IP`) + "\nip addr add 172.31.0.2 dev lo; systemctl start openvpn-client@vpn",
