@@ -11,6 +11,8 @@ import (
 	"unsafe"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/vzcluster/vzcluster/internal/procmap"
 )
 
 func self() ([]int, error) { return []int{os.Getpid()}, nil }
@@ -218,17 +220,17 @@ func TestMappingsBothWays(t *testing.T) {
 	b, err := unix.Mmap(int(f.Fd()), 0, 4096, unix.PROT_READ|unix.PROT_WRITE, unix.MAP_SHARED)
 	must(t, err)
 	defer unix.Munmap(b)
-	var got [2][]mapping
-	for i, find := range []func(int, bool, func(mapping) error) error{fileMappings, printedMappings} {
+	var got [2][]procmap.Mapping
+	for i, find := range []func(int, bool, func(procmap.Mapping) error) error{procmap.Files, procmap.Printed} {
 		maps, err := os.Open("/proc/self/maps")
 		must(t, err)
-		must(t, find(int(maps.Fd()), false, func(m mapping) error {
+		must(t, find(int(maps.Fd()), false, func(m procmap.Mapping) error {
 			got[i] = append(got[i], m)
 			return nil
 		}))
 		maps.Close()
 	}
-	if !slices.Equal(got[0], got[1]) || !slices.ContainsFunc(got[0], func(m mapping) bool { return m.shared && m.start == uint64(uintptr(unsafe.Pointer(&b[0]))) }) {
+	if !slices.Equal(got[0], got[1]) || !slices.ContainsFunc(got[0], func(m procmap.Mapping) bool { return m.Shared && m.Start == uint64(uintptr(unsafe.Pointer(&b[0]))) }) {
 		t.Errorf("asked: %v, printed: %v", got[0], got[1])
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/procfd"
+	"github.com/vzcluster/vzcluster/internal/procmap"
 )
 
 // process is one look at the files of a process.
@@ -159,7 +160,7 @@ func (p *process) hides(dir int, name string, st *unix.Statx_t) bool {
 		return !ended(err)
 	}
 	defer unix.Close(info)
-	n, _ := reader(info).Read(p.buf) // it may be closed by now
+	n, _ := procmap.Reader(info).Read(p.buf) // it may be closed by now
 	_, count, found := bytes.Cut(p.buf[:n], []byte(key))
 	if !found { // a socket of another family, or a ring that is too busy to tell
 		return st.Mode&unix.S_IFMT == 0
@@ -181,17 +182,17 @@ func (p *process) mappings(proc string) error {
 			unix.Close(files)
 		}
 	}()
-	return fileMappings(maps, p.brief, func(m mapping) error {
-		if !m.shared && !p.tree.btrfs { // one look at the file costs less than one at each of its mappings
-			if m.file.dev == p.tree.dev {
-				p.open[m.file] = struct{}{}
+	return procmap.Files(maps, p.brief, func(m procmap.Mapping) error {
+		if !m.Shared && !p.tree.btrfs { // one look at the file costs less than one at each of its mappings
+			if m.Device == p.tree.dev {
+				p.open[inode{m.Device, m.Inode}] = struct{}{}
 				return nil
 			}
 			if p.tree.overlay || p.overlay != "" { // else it may be all that shows an overlay
 				return nil
 			}
 		}
-		if !p.tree.btrfs && !p.tree.overlay && m.file.dev != p.tree.dev && p.noOverlay(m.file.dev) {
+		if !p.tree.btrfs && !p.tree.overlay && m.Device != p.tree.dev && p.noOverlay(m.Device) {
 			return nil
 		}
 		if files < 0 {
@@ -200,11 +201,11 @@ func (p *process) mappings(proc string) error {
 			}
 		}
 		var st unix.Statx_t
-		l := procfd.Link{Dir: files, Name: fmt.Sprintf("%x-%x", m.start, m.end)}
+		l := procfd.Link{Dir: files, Name: m.Link()}
 		if !l.Writes() || l.Stat(&st) != nil {
 			return nil
 		}
-		if i, ok := p.writable(l, &st); ok && m.shared && !p.host {
+		if i, ok := p.writable(l, &st); ok && m.Shared && !p.host {
 			p.mapped[i] = struct{}{}
 		} else if ok {
 			p.open[i] = struct{}{}

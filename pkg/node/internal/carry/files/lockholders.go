@@ -1,6 +1,7 @@
 package files
 
 import (
+	"errors"
 	"os"
 	"slices"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/vzcluster/vzcluster/internal/kernel"
+	"github.com/vzcluster/vzcluster/internal/procmap"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/carry"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/sys/proc"
 )
@@ -65,6 +67,29 @@ func findHolders(g *carry.Guest, processes []*carry.Process, looks func(proc.Map
 		return err
 	})
 	return slices.DeleteFunc(all, func(l heldLock) bool { return open[l.File] }), err
+}
+
+// sharesLockedFile is true unless [findHolders] would find nothing among shared mappings. It is faster.
+func sharesLockedFile(g *carry.Guest, processes []*carry.Process) bool {
+	locked, seen := errors.New("locked"), map[[2]uint64]bool{}
+	for p := range carry.While(g, processes) {
+		maps, err := unix.Open(p.Proc("maps"), unix.O_RDONLY|unix.O_CLOEXEC, 0)
+		if err == nil {
+			err = procmap.Files(maps, true, func(m procmap.Mapping) error {
+				file := [2]uint64{m.Device, m.Inode}
+				again := seen[file]
+				if seen[file] = true; !again && len(readLockedFile(p.Proc("map_files/"+m.Link())).locks) > 0 {
+					return locked
+				}
+				return nil
+			})
+			unix.Close(maps)
+		}
+		if err != nil {
+			return true
+		}
+	}
+	return false
 }
 
 type lockedFile struct {

@@ -87,10 +87,11 @@ func onSharedStorage(g *carry.Guest, m mapping) bool {
 
 // Save looks only at shared mappings, which are few. Without BPF it does not look for new locks, because /proc/locks is slow.
 func (u *MappedLocks) Save(g *carry.Guest) error {
-	if len(u.Locks) == 0 && kernel.Prepare() != nil {
-		return nil
+	processes, err := g.Processes()
+	if err != nil || len(u.Locks) == 0 && (kernel.Prepare() != nil || !sharesLockedFile(g, processes)) {
+		return err
 	}
-	err := carry.Refuse(u.collect(g, proc.Mapping.Shared))
+	err = carry.Refuse(u.collect(g, proc.Mapping.Shared))
 	if len(u.Locks) > 0 {
 		g.Require(u, "locks on mapped files")
 	}

@@ -1,4 +1,5 @@
-package fswatch
+// Package procmap lists the mappings of files in a process, without having the kernel print all of them where it can.
+package procmap
 
 import (
 	"bufio"
@@ -11,11 +12,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mapping is a range of addresses. Its file has the device number of the whole file system, which on btrfs is no subvolume's.
-type mapping struct {
-	start, end uint64
-	shared     bool
-	file       inode
+// Mapping is a range of addresses. Its file has the device number of the whole file system, which on btrfs is no subvolume's.
+type Mapping struct {
+	Start, End    uint64
+	Shared        bool
+	Device, Inode uint64
 }
 
 // procmapQuery is struct procmap_query of linux/fs.h (Linux 6.11): it finds one mapping without printing all of them.
@@ -35,8 +36,8 @@ const (
 	queryFileBacked = 0x20
 )
 
-// fileMappings calls f for each mapping of a file. maps is an opened /proc/PID/maps.
-func fileMappings(maps int, onlyShared bool, f func(mapping) error) error {
+// Files calls f for each mapping of a file. maps is an opened /proc/PID/maps.
+func Files(maps int, onlyShared bool, f func(Mapping) error) error {
 	q := procmapQuery{size: uint64(unsafe.Sizeof(procmapQuery{})), flags: queryFileBacked | queryNext}
 	if onlyShared {
 		q.flags |= queryShared
@@ -45,7 +46,7 @@ func fileMappings(maps int, onlyShared bool, f func(mapping) error) error {
 		_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(maps), procmapQueryIoctl, uintptr(unsafe.Pointer(&q)))
 		switch errno {
 		case 0:
-			if err := f(mapping{q.start, q.end, q.perms&queryShared != 0, inode{unix.Mkdev(q.major, q.minor), q.inode}}); err != nil {
+			if err := f(Mapping{q.start, q.end, q.perms&queryShared != 0, unix.Mkdev(q.major, q.minor), q.inode}); err != nil {
 				return err
 			}
 			q.addr = q.end
@@ -53,16 +54,16 @@ func fileMappings(maps int, onlyShared bool, f func(mapping) error) error {
 			return nil
 		case unix.EINTR:
 		case unix.ENOTTY:
-			return printedMappings(maps, onlyShared, f)
+			return Printed(maps, onlyShared, f)
 		default:
 			return errno
 		}
 	}
 }
 
-// printedMappings is for older kernels.
-func printedMappings(maps int, onlyShared bool, f func(mapping) error) error {
-	lines := bufio.NewReader(reader(maps))
+// Printed is for older kernels.
+func Printed(maps int, onlyShared bool, f func(Mapping) error) error {
+	lines := bufio.NewReader(Reader(maps))
 	any := false
 	for {
 		line, err := lines.ReadString('\n')
@@ -91,16 +92,21 @@ func printedMappings(maps int, onlyShared bool, f func(mapping) error) error {
 		if err := errors.Join(err1, err2, err3, err4, err5); err != nil {
 			return err
 		}
-		if err := f(mapping{start, end, field[1][3] == 's', inode{unix.Mkdev(uint32(major), uint32(minor)), ino}}); err != nil {
+		if err := f(Mapping{start, end, field[1][3] == 's', unix.Mkdev(uint32(major), uint32(minor)), ino}); err != nil {
 			return err
 		}
 	}
 }
 
-// reader reads a descriptor.
-type reader int
+// Link is the name of its file in /proc/PID/map_files.
+func (m Mapping) Link() string {
+	return strconv.FormatUint(m.Start, 16) + "-" + strconv.FormatUint(m.End, 16)
+}
 
-func (r reader) Read(b []byte) (int, error) {
+// Reader reads a descriptor.
+type Reader int
+
+func (r Reader) Read(b []byte) (int, error) {
 	for {
 		switch n, err := unix.Read(int(r), b); {
 		case err == unix.EINTR:
