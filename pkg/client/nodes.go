@@ -18,12 +18,14 @@ type NodeStatus struct {
 	Live *cluster.NodeLive `json:"live,omitempty"` // absent if it is not connected
 	// Gossip is what the other members say of it: a hint. Absent if the master that answers takes no part.
 	Gossip *cluster.Gossip `json:"gossip,omitempty"`
+	// Exchange says with which nodes it can exchange containers live. Absent in the answer to a change, and from older masters.
+	Exchange *cluster.Exchange `json:"exchange,omitempty"`
 }
 
 // NodeOf reads an answer of [Query] or [Submit].
 func NodeOf(r *vzpb.NodeResponse) (NodeStatus, error) {
 	var s NodeStatus
-	err := cmp.Or(Decode(r.GetJson(), &s.Node), Decode(r.GetLiveJson(), &s.Live), Decode(r.GetGossipJson(), &s.Gossip))
+	err := cmp.Or(Decode(r.GetJson(), &s.Node), Decode(r.GetLiveJson(), &s.Live), Decode(r.GetGossipJson(), &s.Gossip), Decode(r.GetExchangeJson(), &s.Exchange))
 	return s, err
 }
 

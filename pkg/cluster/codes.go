@@ -72,6 +72,7 @@ const (
 	CodeNoFailover       = "no-failover"
 	CodeLongPause        = "long-pause"
 	CodeIdentityChanges  = "identity-changes"
+	CodeOneWay           = "one-way"
 	CodeLimited          = "limited"
 	CodeNotFound         = "not-found"
 	CodeCopyMissing      = "copy-missing"

@@ -30,7 +30,7 @@ const (
 // MaxHostPaths is how many paths the nodes report on.
 const MaxHostPaths = 128
 
-// DumpRevision is the latest revision of the scheduler's text format. It adds host paths.
+// DumpRevision is the latest revision of the scheduler's text format. It adds host paths and CPUID.
 const DumpRevision = 2
 
 // IsDirectory tells whether the node has found one.

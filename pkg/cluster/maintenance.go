@@ -228,6 +228,8 @@ type PlannedMove struct {
 	RoomFor string `json:"room_for,omitempty"`
 	// Relaxed are the rules that it breaks on its target. The list is replaced, never changed.
 	Relaxed []RuleKind `json:"relaxed,omitempty"`
+	// OneWay: it moves live, and could not return live. Since [Format6].
+	OneWay bool `json:"one_way,omitempty"`
 
 	Estimate MoveCost `json:"estimate,omitzero"`
 	Actual   MoveCost `json:"actual,omitzero"`

@@ -174,6 +174,8 @@ type Migration struct {
 	// Plan is the rebalancing plan that it belongs to, empty if an operator asked for it. Predicted is what it was expected to cost.
 	Plan      string     `json:"plan,omitempty"`
 	Predicted Prediction `json:"predicted,omitzero"`
+	// NoWayBack is why the container could not return live. Only a dry run has it.
+	NoWayBack string `json:"no_way_back,omitempty"`
 	// Priority and Job, the ID of the job that ordered it, are stored from Format4 on.
 	Priority Priority `json:"priority,omitempty"`
 	Job      string   `json:"job,omitempty"`

@@ -25,6 +25,9 @@ type Features struct {
 	NotLive string `json:"not_live,omitempty"`
 	// XSaveSize is the size of the CPU's register state in bytes; 0: not reported. Since [Format4].
 	XSaveSize uint32 `json:"xsave_size,omitempty"`
+	// CPUID has the words of CPUID that announce instructions, as LEAF.SUBLEAF.REGISTER with the leaf in hex, and beside them xcr0, the kernel's hwcap2,
+	// and avx10 with a bit for each version. Bits that only some cores have are under WORD.some. Nil: CPUFlags are compared. Since [Format6].
+	CPUID map[string]uint32 `json:"cpuid,omitempty"`
 	// Format is the newest store format whose parameters the agent applies; 0: one before [Format4], from which on these four are stored.
 	Format  int    `json:"format,omitempty"`
 	CPUs    string `json:"cpus,omitempty"`     // that containers can run on, as 0-3,8

@@ -188,6 +188,8 @@ type PlanStep struct {
 	Error     string        `json:"error,omitempty"`     // of one that is done: what was lost by it
 	Frozen    time.Duration `json:"frozen,omitempty"`    // what it did cost
 	Bytes     uint64        `json:"bytes,omitempty"`
+	// OneWay: the container could not return live. Since [Format6].
+	OneWay bool `json:"one_way,omitempty"`
 
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"` // of Error
 }

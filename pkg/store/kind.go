@@ -193,6 +193,7 @@ func cloneNode(n cluster.Node) cluster.Node {
 	n.Labels = maps.Clone(n.Labels)
 	n.Maintenance.Evacuations = slices.Clone(n.Maintenance.Evacuations)
 	n.Info.Features.CPUFlags = slices.Clone(n.Info.Features.CPUFlags)
+	n.Info.Features.CPUID = maps.Clone(n.Info.Features.CPUID)
 	n.Info.Features.Transfer = slices.Clone(n.Info.Features.Transfer)
 	n.Info.Certificate.Trusts = slices.Clone(n.Info.Certificate.Trusts)
 	n.Info.Net = n.Info.Net.Clone()

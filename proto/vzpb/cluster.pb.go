@@ -1358,9 +1358,10 @@ func (x *ListNodesResponse) GetNextPageToken() string {
 
 type NodeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                               // cluster.Node
-	LiveJson      []byte                 `protobuf:"bytes,2,opt,name=live_json,json=liveJson,proto3" json:"live_json,omitempty"`       // cluster.NodeLive: from the leader's memory; empty if not connected
-	GossipJson    []byte                 `protobuf:"bytes,3,opt,name=gossip_json,json=gossipJson,proto3" json:"gossip_json,omitempty"` // cluster.Gossip: what the other members say of it; empty if this master takes no part in the gossip
+	Json          []byte                 `protobuf:"bytes,1,opt,name=json,proto3" json:"json,omitempty"`                                     // cluster.Node
+	LiveJson      []byte                 `protobuf:"bytes,2,opt,name=live_json,json=liveJson,proto3" json:"live_json,omitempty"`             // cluster.NodeLive: from the leader's memory; empty if not connected
+	GossipJson    []byte                 `protobuf:"bytes,3,opt,name=gossip_json,json=gossipJson,proto3" json:"gossip_json,omitempty"`       // cluster.Gossip: what the other members say of it; empty if this master takes no part in the gossip
+	ExchangeJson  []byte                 `protobuf:"bytes,4,opt,name=exchange_json,json=exchangeJson,proto3" json:"exchange_json,omitempty"` // cluster.Exchange; only from ListNodes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1412,6 +1413,13 @@ func (x *NodeResponse) GetLiveJson() []byte {
 func (x *NodeResponse) GetGossipJson() []byte {
 	if x != nil {
 		return x.GossipJson
+	}
+	return nil
+}
+
+func (x *NodeResponse) GetExchangeJson() []byte {
+	if x != nil {
+		return x.ExchangeJson
 	}
 	return nil
 }
@@ -5938,12 +5946,13 @@ const file_cluster_proto_rawDesc = "" +
 	"\x04page\x18\x02 \x01(\v2\v.vz.v1.PageR\x04page\"f\n" +
 	"\x11ListNodesResponse\x12)\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x13.vz.v1.NodeResponseR\x05nodes\x12&\n" +
-	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"`\n" +
+	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"\x85\x01\n" +
 	"\fNodeResponse\x12\x12\n" +
 	"\x04json\x18\x01 \x01(\fR\x04json\x12\x1b\n" +
 	"\tlive_json\x18\x02 \x01(\fR\bliveJson\x12\x1f\n" +
 	"\vgossip_json\x18\x03 \x01(\fR\n" +
-	"gossipJson\"n\n" +
+	"gossipJson\x12#\n" +
+	"\rexchange_json\x18\x04 \x01(\fR\fexchangeJson\"n\n" +
 	"\x11CordonNodeRequest\x12\x15\n" +
 	"\x06op_key\x18\x01 \x01(\tR\x05opKey\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x16\n" +

@@ -28,7 +28,11 @@ func (r *Runtime) Info(ctx context.Context) (cluster.NodeInfo, error) {
 	}
 	f := &info.Features
 	f.Kernel, f.Arch, f.Cgroup, f.CPUFlags = unix.ByteSliceToString(uts.Release[:]), runtime.GOARCH, cgroup.Mode(), cpuFlags()
-	f.XSaveSize = cpuid.XSaveSize()
+	words, err := cpuid.Words()
+	if err != nil {
+		return info, fmt.Errorf("probe CPU: %w", err)
+	}
+	f.XSaveSize, f.CPUID = cpuid.XSaveSize(), words
 	online, _ := os.ReadFile("/sys/devices/system/cpu/online") // without it any mask is tried
 	f.CPUs, f.Quota = strings.TrimSpace(string(online)), r.copies.Storage.Quota()
 	if err := storage.CheckImages(); err != nil {

@@ -36,6 +36,9 @@ var (
 		if len(f.CPUFlags) == 0 {
 			f.CPUFlags = nil
 		}
+		if words := rapid.MapOfN(anyText, rapid.Uint32(), 0, 3).Draw(t, "cpuid"); len(words) > 0 {
+			f.CPUID = words
+		}
 		for range rapid.IntRange(0, 2).Draw(t, "transfers") {
 			f.Transfer = append(f.Transfer, rapid.Int32().Draw(t, "transfer"))
 		}

@@ -87,7 +87,7 @@ function MoveTable({ job, preview }: { job: Job; preview?: boolean }) {
     const flight = job.in_flight?.find((f) => f.ctid === m.ctid);
     return (
       <>
-        <JobBadge state={m.state} /> {m.fallback ?? (m.mode === "auto" ? "live" : m.mode)}
+        <JobBadge state={m.state} /> {m.fallback ?? (m.mode === "auto" ? `live${m.one_way ? ", one way" : ""}` : m.mode)}
         <Note text={m.reason} />
         {flight && <MoveMeter move={flight} />}
       </>

@@ -56,7 +56,8 @@ type Verdict = { plan?: Migration; problems: string[] };
 async function forecast(c: Container, v: Values): Promise<Verdict> {
   try {
     const plan = await send(c, v, true);
-    return { plan, problems: plan.stats.identity_warning ? [plan.stats.identity_warning] : [] };
+    const warnings = [plan.stats.identity_warning, plan.no_way_back && `It has no live way back: ${plan.no_way_back}`];
+    return { plan, problems: warnings.flatMap((w) => w || []) };
   } catch (e) {
     const refusal = toError(e).message;
     if (diagnosticOf(e)?.code !== "blocked") return { problems: [refusal] };

@@ -13,7 +13,7 @@ import { CreateDialog } from "./create";
 import { Drained } from "./drained";
 import { useFindings } from "./findings";
 import { Maintenance } from "./maintenance";
-import { labelsOf, NodeBadges, ShareMeter, shares } from "./nodes";
+import { labelsOf, liveGroupOf, NodeBadges, ShareMeter, shares } from "./nodes";
 import { Outages, RemoveDialog } from "./outage";
 import { Usage } from "./usage";
 
@@ -98,6 +98,13 @@ function Host({ node }: { node: Node }) {
           Address: node.info.address,
           Kernel: `${features.kernel}, cgroup ${features.cgroup}`,
           CRIU: features.criu || features.not_live,
+          "Live moves": liveGroupOf(node),
+          ...Object.fromEntries(
+            (node.exchange?.obstacles ?? []).flatMap((o) => [
+              [`Not to group ${o.group}`, o.to],
+              [`Not from group ${o.group}`, o.from],
+            ]),
+          ),
           Agent: node.info.version,
         }}
       />

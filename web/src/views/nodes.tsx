@@ -20,6 +20,12 @@ export const NodeBadges = ({ node }: { node: Node }) => (
   </span>
 );
 
+/** The node's group for live migration, and the other groups that take its containers. */
+export function liveGroupOf({ exchange: e }: Node) {
+  if (!e?.group) return e && "none";
+  return `group ${e.group}${e.to ? `, also to ${e.to.join(", ")}` : ""}${e.more_to ? ` and ${e.more_to} more` : ""}`;
+}
+
 type Share = (n: Node) => [used: number | undefined, of: number];
 
 /** What a node uses is not known while it is silent. */
@@ -68,6 +74,7 @@ export function NodesView() {
             State: { by: (n) => `${n.state} ${serviceOf(n) || ""}`, cell: (n) => <NodeBadges node={n} /> },
             Running: (n) => live(n)?.running,
             ...Object.fromEntries(Object.entries(shares).map(([label, share]) => [label, shareColumn(share)])),
+            "Live moves": liveGroupOf,
             Labels: (n) => labelsOf(n) || undefined,
           }}
         />

@@ -151,7 +151,7 @@ function PlanCard({ plan }: { plan: Plan }) {
           Move: moveColumn((s) => s),
           State: stateColumn(
             (s) => s.state,
-            (s) => s.error || s.why,
+            (s) => s.error || `${s.why}${s.one_way ? "; one way" : ""}`,
           ),
           Data: bytesColumn((s) => s.bytes ?? s.predicted.bytes),
           "Est. downtime": durationColumn((s) => s.predicted.frozen),

@@ -48,12 +48,15 @@ func leaseText(d client.NodeStatus) string {
 }
 
 func nodeListCommand(a *app.Invocation) *cobra.Command {
-	cmd := &cobra.Command{Use: "list", Short: "list the nodes"}
+	cmd := &cobra.Command{Use: "list", Short: "list the nodes, and which of them can exchange containers live"}
 	return app.Listing(a, cmd, nodeColumns(), "name,status,lease,gossip,cordoned,running,cpus,ram,disk,criu,kernel,address",
 		func(ctx context.Context, _ []string, l *app.ListFlags) ([]client.NodeStatus, error) {
 			docs, err := client.Collect(a.API().Nodes(ctx))
 			if slices.ContainsFunc(docs, func(d client.NodeStatus) bool { return d.Maintenance.State != "" }) {
 				l.Standard += ",maintenance"
+			}
+			if slices.ContainsFunc(docs, func(d client.NodeStatus) bool { return d.Exchange != nil }) {
+				l.Standard += ",live"
 			}
 			return docs, err
 		})
@@ -86,6 +89,7 @@ func nodeColumns() []cli.Column[client.NodeStatus] {
 		app.TextColumn("kernel", "KERNEL", "kernel", func(r d) string { return r.Info.Features.Kernel }),
 		app.TextColumn("cgroup", "CGROUP", "v1, hybrid or v2", func(r d) string { return r.Info.Features.Cgroup }),
 		app.TextColumn("arch", "ARCH", "architecture", func(r d) string { return r.Info.Features.Arch }),
+		app.TextColumn("live", "LIVE", "its group: nodes with one number exchange containers live; after ->, other groups that take its containers; no: none can move live", liveText),
 		app.TextColumn("address", "ADDRESS", "of its agent", func(r d) string { return r.Info.Address }),
 		app.TextColumn("version", "VERSION", "of its agent", func(r d) string { return r.Info.Version }),
 		app.TextColumn("reason", "REASON", "why it is cordoned", func(r d) string { return r.CordonReason }),
@@ -114,7 +118,7 @@ func nodeShow(ctx context.Context, a *app.Invocation, name string) error {
 		{"arch", d.Info.Features.Arch}, {"version", d.Info.Version}, {"boot id", d.BootID},
 		{"agent starts", fmt.Sprint(d.AgentStarts)}, {"changed", app.Stamp(d.Changed)},
 	}
-	rows.AddIf(d.Info.Features.NotLive != "", "live migration", "no: %s", d.Info.Features.NotLive)
+	rows = append(rows, exchangeRows(d)...)
 	rows = append(rows, hostNetRows(d.Info.Net)...)
 	for _, s := range d.Info.Storage {
 		rows.Add("shared storage", s.Name+", id "+s.ID)

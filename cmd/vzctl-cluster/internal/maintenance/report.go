@@ -71,7 +71,7 @@ func moveGrid(planned, rehearsal bool, moves []cluster.PlannedMove) *app.Grid {
 
 func moveMode(mv cluster.PlannedMove) string {
 	if mv.Mode == cluster.ModeAuto {
-		return "live"
+		return "live" + app.When(mv.OneWay, ", one way")
 	}
 	return cmp.Or(string(mv.Fallback), mv.Mode)
 }

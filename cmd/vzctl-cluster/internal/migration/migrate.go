@@ -130,6 +130,11 @@ func migrate(ctx context.Context, a *app.Invocation, o *app.Order, req *vzpb.Mig
 func Migrated(a *app.Invocation, d Doc) error {
 	a.Say("%s", migratedLine(d))
 	d.warned = warnOfIdentity(a, d.CTID, d.Stats.IdentityWarning)
+	if d.NoWayBack != "" {
+		text := "it has no live way back: " + d.NoWayBack
+		a.Warn("container %s: %s", d.CTID, text)
+		cluster.Diagnose(cluster.CodeOneWay, cluster.ContainerRef(d.CTID)).AddTo(&d.Warnings, &d.WarningDiagnostics, text)
+	}
 	switch {
 	case d.Detached:
 	case a.Brief():

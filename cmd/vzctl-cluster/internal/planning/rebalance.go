@@ -194,7 +194,7 @@ func printPlan(a *app.Invocation, p cluster.Plan) {
 	for i, s := range p.Steps {
 		cost := s.Predicted
 		bytes, frozen = bytes+cost.Bytes, frozen+cost.Frozen
-		g.Add(fmt.Sprintf("%d.", i+1), app.Title(s.CTID, s.Name), s.From+" => "+s.To, s.Objective, cli.Millis(cost.Frozen), cli.HumanSize(cost.Bytes), s.State, s.Why)
+		g.Add(fmt.Sprintf("%d.", i+1), app.Title(s.CTID, s.Name), s.From+" => "+s.To+app.When(s.OneWay, ", one way"), s.Objective, cli.Millis(cost.Frozen), cli.HumanSize(cost.Bytes), s.State, s.Why)
 	}
 	total := fmt.Sprintf("%d moves, %s, containers frozen for %s in all", len(p.Steps), cli.HumanSize(bytes), cli.Millis(frozen))
 	if !a.Brief() {

@@ -71,7 +71,7 @@ func (s *Server) migrate(ctx context.Context, method string, r *vzpb.MigrateRequ
 		}
 		if r.DryRun {
 			planned = m
-			planned.ID = ""
+			planned.ID, planned.NoWayBack = "", record.NoWayBack(tx.State(), m.Mode, m.Source, m.Target)
 			return "", record.ErrDryRun
 		}
 		if !rehearse {

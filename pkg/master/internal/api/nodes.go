@@ -21,9 +21,12 @@ func (s *Server) ListNodes(ctx context.Context, r *vzpb.ListNodesRequest) (*vzpb
 	}
 	page := newPager(r.Page)
 	listed := st.Nodes().Where(func(n *cluster.Node) bool { return (r.Name == "" || n.Name == r.Name) && page.take(n.Name) })
-	now := s.present(st, seen)
+	now, groups := s.present(st, seen), s.groups.of(st.Nodes())
 	nodes, err := answerEach(listed, func(n cluster.Node) (*vzpb.NodeResponse, error) {
 		one, err := now.node(n)
+		if err == nil {
+			one.ExchangeJson, err = record.Encode(groups.exchange(n, r.Name != ""))
+		}
 		page.weigh(one)
 		return one, err
 	})

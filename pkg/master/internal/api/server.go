@@ -69,6 +69,7 @@ type Server struct {
 	guard   *auth.Guard
 	term    atomic.Pointer[Term] // nil: not leading
 	watches share.Places
+	groups  groupCache
 	pipe    *bufconn.Listener // see self.go
 }
 

@@ -209,6 +209,7 @@ var embedded = map[string]reflect.Type{
 	"MaintenanceResponse.json":                   reflect.TypeFor[cluster.MaintenanceStatus](),
 	"MigrationResponse.json":                     reflect.TypeFor[cluster.Migration](),
 	"NetworkResponse.json":                       reflect.TypeFor[cluster.NetworkStatus](),
+	"NodeResponse.exchange_json":                 reflect.TypeFor[cluster.Exchange](),
 	"NodeResponse.gossip_json":                   reflect.TypeFor[cluster.Gossip](),
 	"NodeResponse.json":                          reflect.TypeFor[cluster.Node](),
 	"NodeResponse.live_json":                     reflect.TypeFor[cluster.NodeLive](),

@@ -112,6 +112,9 @@ func decode(r *vzpb.Report, now time.Time) (*Report, error) {
 	if len(out.Info.Features.CPUFlags) == 0 {
 		out.Info.Features.CPUFlags = nil // as it comes back from the store
 	}
+	if len(out.Info.Features.CPUID) == 0 {
+		out.Info.Features.CPUID = nil
+	}
 	if len(r.HostJson) > 0 {
 		if err := json.Unmarshal(r.HostJson, &out.Host); err != nil {
 			return nil, fmt.Errorf("host_json: %w", err)

@@ -1,13 +1,13 @@
 package cpuid
 
-func cpuid(leaf uint32) (ebx, ecx uint32)
+func cpuid(leaf, subleaf uint32) (eax, ebx, ecx, edx uint32)
 
 func xsaveSize() uint32 {
 	const osxsave = 1 << 27
-	if _, ecx := cpuid(1); ecx&osxsave == 0 {
+	if _, _, ecx, _ := cpuid(1, 0); ecx&osxsave == 0 {
 		return 512 // the FXSAVE area
 	}
-	size, _ := cpuid(0xd)
+	_, size, _, _ := cpuid(0xd, 0)
 	return size
 }
 

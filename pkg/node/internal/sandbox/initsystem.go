@@ -110,6 +110,9 @@ func (initSystem) blockers(b *Box, _ *carry.Guest) ([]cluster.Blocker, error) {
 // agentsAreCurrent tells whether every agent of the cluster restores what those before store format 5 could not.
 func (h *Host) agentsAreCurrent() bool { return h.agentsFormat.Load() >= cluster.Format5 }
 
+// AgentsFormat is the value of [Host.SetAgentsFormat].
+func (h *Host) AgentsFormat() int { return int(h.agentsFormat.Load()) }
+
 // SetAgentsFormat notes the lowest store format among the cluster's agents. Guests that start from now on do without what those cannot restore.
 func (h *Host) SetAgentsFormat(format int) { h.agentsFormat.Store(int64(format)) }
 

@@ -115,6 +115,14 @@ func (t *taskRun) dumpAndThaw(ctx context.Context, files *capture.Mirror) error 
 	return err
 }
 
+// savedHost is what a memory archive says of its host. Earlier agents refuse a manifest with a field that they do not know.
+func savedHost(f cluster.Features, agentsFormat int) *cluster.Features {
+	if agentsFormat < cluster.Format6 {
+		f.CPUID = nil
+	}
+	return &f
+}
+
 // packMemory writes the images to the task's memory archive. before is called when it is complete and has no name yet.
 func (t *taskRun) packMemory(ctx context.Context, before func() error) error {
 	if err := t.checkpoints.TryImages(t.c, t.imagesDir(), filepath.Join(t.dir, "trial")); err != nil {
@@ -125,7 +133,7 @@ func (t *taskRun) packMemory(ctx context.Context, before func() error) error {
 		return err
 	}
 	m := backup.ManifestOf(t.c)
-	m.Host = &info.Features
+	m.Host = savedHost(info.Features, t.boxes.AgentsFormat())
 	var total uint64
 	all, _ := os.ReadDir(t.imagesDir()) // only for the progress
 	for _, e := range all {

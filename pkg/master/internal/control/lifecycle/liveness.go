@@ -106,6 +106,7 @@ func storable(r *session.Report, format int) *session.Report {
 		return r
 	}
 	older := *r
+	older.Info.Features.CPUID = nil
 	if older.Info.Paths, older.Inventory.Lacks = nil, nil; format == cluster.Format5 {
 		return &older
 	}

@@ -122,6 +122,7 @@ func (r *run) begin(mv *cluster.PlannedMove, bandwidth uint64) (m cluster.Migrat
 		return m, err
 	}
 	mv.State, mv.To, mv.Mode, mv.Migration = cluster.MoveRunning, m.Target, m.Mode, m.ID
+	r.markOneWay(mv, new(record.OneWayMoves))
 	mv.RetryAt, mv.RefusedSince = time.Time{}, time.Time{}
 	return m, nil
 }

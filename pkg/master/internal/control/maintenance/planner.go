@@ -10,6 +10,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/rpcerr"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -272,10 +273,12 @@ func (p *planner) estimate(mv *cluster.PlannedMove) {
 func (p *planner) finish(moves []cluster.PlannedMove) {
 	var blocked []string
 	var first cluster.Diagnostic
+	var oneWay record.OneWayMoves
 	own := 0
 	for i := range moves {
 		mv := &moves[i]
 		p.estimate(mv)
+		p.markOneWay(mv, &oneWay)
 		if limit := p.job.Options.MaxDowntime; limit > 0 && mv.Estimate.Downtime > limit {
 			explain(mv, about(mv, cluster.CodeLongPause, "may exceed --max-downtime; its agent decides before the freeze"))
 		}
@@ -299,9 +302,15 @@ func (p *planner) finish(moves []cluster.PlannedMove) {
 			len(moves), cluster.MaxMaintenanceMoves).Parts()
 	}
 	p.warnOfIdentities()
+	p.job.Warn(cluster.CodeOneWay, cluster.Ref{}, oneWay.Warnings()...)
 	if most := perNode(p.tx.State(), p.job) * len(p.job.Nodes); p.job.Options.Parallel > most {
 		p.job.Warn(cluster.CodeLimited, cluster.Ref{}, fmt.Sprintf("the cluster's migration limits allow only %d moves at a time", most))
 	}
+}
+
+// markOneWay notes in mv and in all whether its container could return live from its present target.
+func (p *planner) markOneWay(mv *cluster.PlannedMove, all *record.OneWayMoves) {
+	mv.OneWay = all.Mark(p.tx.State(), mv.CTID, mv.Mode, mv.From, mv.To)
 }
 
 // warnOfIdentities passes on the agents' warnings about the job's live moves.

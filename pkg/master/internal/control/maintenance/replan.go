@@ -7,6 +7,7 @@ import (
 	"github.com/vzcluster/vzcluster/internal/diag"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/placement"
+	"github.com/vzcluster/vzcluster/pkg/master/internal/record"
 	"github.com/vzcluster/vzcluster/pkg/scheduler"
 )
 
@@ -122,6 +123,7 @@ func (r *run) adopt(found scheduler.Relocation) {
 		if r.assign(mv, c, s); mv.Estimate.Bytes == 0 {
 			r.estimate(mv)
 		}
+		r.markOneWay(mv, new(record.OneWayMoves))
 		planned[c.CTID], last = true, max(last, s.Stage+1)
 	}
 	// A move that has never been tried, and makes no room any more, is no part of the job.

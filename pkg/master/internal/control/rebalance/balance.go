@@ -141,6 +141,7 @@ func (ctl *Controller) look(ctx context.Context, now time.Time) {
 	}
 	p := Record(plan, now)
 	ctl.balance.screening.Warn(&p, plan)
+	markOneWay(st, &p)
 	p.Nodes = Effect(st, v.Snapshot, p.Steps)
 	p.Auto, p.Cause, p.State = true, d.Cause, cluster.PlanAdvised
 	if set.Mode == cluster.RebalanceAuto {

@@ -36,6 +36,7 @@ func (ctl *Controller) Propose(ctx context.Context, st *store.State, maxMoves in
 	plan := Record(moves, now)
 	plan.Reason, plan.Diagnostic = diag.About(cluster.CodeNoGain, cluster.Ref{}, whyNot).Parts()
 	screening.Warn(&plan, moves)
+	markOneWay(st, &plan)
 	plan.Nodes = Effect(st, v.Snapshot, plan.Steps)
 	return plan
 }
