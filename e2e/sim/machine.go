@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/health"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate/pagestore"
 )
@@ -47,6 +48,7 @@ type machine struct {
 	shutsDown bool // why its agent was last told to end
 
 	alter    func(*cluster.NodeInfo) // makes it unlike the others
+	prober   health.Prober           // of its next agent; nil: that runs no health checks
 	diskUsed uint64                  // bytes, by each of its containers
 	diskFree uint64                  // bytes; 0: plenty
 

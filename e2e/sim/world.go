@@ -19,6 +19,7 @@ import (
 
 	"github.com/zeebo/blake3"
 
+	"github.com/vzcluster/vzcluster/internal/health"
 	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/audit"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
@@ -243,6 +244,7 @@ func (w *World) boot(m *machine) {
 		m.boots++
 		w.must(os.MkdirAll(m.runDir(), 0o755), os.WriteFile(filepath.Join(m.runDir(), "boot-id"), fmt.Appendf(nil, "%s-%d\n", m.name, m.boots), 0o600))
 	}
+	prober := m.prober
 	m.mu.Unlock()
 	p := newProcess(m.name)
 	e := &engine{m, p}
@@ -253,6 +255,12 @@ func (w *World) boot(m *machine) {
 		Jitter: func(d time.Duration) time.Duration {
 			return time.Duration(luck(w.seed, m.name) % uint64(d))
 		}}
+	if prober != nil {
+		cfg.Runtime = struct {
+			*engine
+			health.Provider
+		}{e, health.Provide(prober)}
+	}
 	if w.replicas && !m.oldAgent {
 		cfg.Runtime = replicator{e}
 	}

@@ -90,6 +90,9 @@ func (r *Runner) Run(ctx context.Context) (err error) {
 func advance(b *cluster.Batch, reports []report) {
 	for _, r := range reports {
 		b.Items[r.index] = r.item
+		if it := r.item; it.Diagnostic.Code == cluster.CodeUnhealthyAfterMove && Shift(b, cluster.JobQueued, cluster.JobCancelled) {
+			b.Reason, b.Diagnostic = "not moved, since container "+it.CTID+" is unhealthy after its move; to go on, name the others in a new 'migrate'", it.Diagnostic
+		}
 	}
 	states := map[cluster.JobState]worklist.State{cluster.JobQueued: worklist.Waiting, cluster.JobRunning: worklist.Running}
 	var list worklist.List

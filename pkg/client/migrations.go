@@ -26,7 +26,7 @@ type MigrateOptions struct {
 }
 
 // Migrate moves a container to another node. Waiting fails with [Conflict] if the container stays where it was, and with [Partial] if it
-// has moved but had to be restarted.
+// has moved but had to be restarted, or was healthy before and is not now.
 func (c *Client) Migrate(ctx context.Context, name string, o MigrateOptions) (*Operation[cluster.Migration], error) {
 	req := &vzpb.MigrateRequest{OpKey: Key(ctx), Name: name, To: o.To, Mode: o.Mode, Bwlimit: o.Bandwidth, MaxDowntimeNs: int64(o.MaxDowntime),
 		CloseSessions: o.CloseSessions, With: o.With}
@@ -66,6 +66,12 @@ func MigrationError(m cluster.Migration) error {
 	switch {
 	case m.Lost() && m.Stats.NotStarted:
 		e = clienterr.Errorf(Partial, "container %s does not run: %s; correct that and 'start %[1]s', or move it back: 'migrate %[1]s --to %[3]s'", m.CTID, m.Stats.Lost, m.Source)
+	case m.Health.State == cluster.HealthFailed:
+		note, d := m.HealthNote()
+		if m.Lost() {
+			note += "; the move was not live: " + m.Stats.Lost
+		}
+		e = clienterr.Errorf(Partial, "container %s %s; look at it with 'enter %[1]s', or move it back: 'migrate %[1]s --to %[3]s'", m.CTID, note, m.Source).Because(d)
 	case m.Lost():
 		e = clienterr.Errorf(Partial, "migration %s of %s to %s is done, but not live: %s", m.ID, m.CTID, m.Target, m.Stats.Lost)
 	case m.Phase == cluster.PhaseDone, m.Rehearsed():

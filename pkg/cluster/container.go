@@ -75,6 +75,8 @@ type Spec struct {
 	AllowInodeChange bool          `json:"allow_inode_change,omitempty"`
 	FullSandbox      bool          `json:"full_sandbox,omitempty"`
 	Fallback         Fallback      `json:"fallback,omitempty"`
+	HealthCheck      string        `json:"health_check,omitempty"`
+	HealthWait       time.Duration `json:"health_wait,omitempty"`
 	NoRebalance      bool          `json:"no_rebalance,omitempty"`
 	Volumes          []Volume      `json:"volumes,omitempty"`
 	Binds            []Bind        `json:"binds,omitempty"`
@@ -146,6 +148,8 @@ type Container struct {
 	Omitted string `json:"omitted,omitempty"`
 	// Uncarried keeps unattended moves from freezing it again. Store format 5.
 	Uncarried Uncarried `json:"uncarried,omitzero"`
+	// Unhealthy stays until a later migration finds it healthy, or its check is set again. Store format 6.
+	Unhealthy Unhealthy `json:"unhealthy,omitzero"`
 	// Warning is its node's, about a start or stop that has succeeded. Store format 5.
 	Warning Warning `json:"warning,omitzero"`
 

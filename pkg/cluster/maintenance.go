@@ -76,6 +76,8 @@ type MaintenanceOptions struct {
 	NoRetain bool `json:"no_retain,omitempty"`
 	// Throttle is [Migration.Throttle] for each live move. Since [Format5]: a job that was made before never throttles.
 	Throttle bool `json:"throttle,omitempty"`
+	// IgnoreHealth: it neither waits for health checks nor pauses for their results. Since [Format6].
+	IgnoreHealth bool `json:"ignore_health,omitempty"`
 }
 
 // Validate returns an [InvalidError] for the first bad option.

@@ -198,6 +198,8 @@ type Migration struct {
 	// KeepGoal: the container is not frozen if its estimate exceeds Downtime. Unlike MaxDowntime it has no margin, and ends no freeze that
 	// has begun. From Format5 on.
 	KeepGoal bool `json:"keep_goal,omitempty"`
+	// Health is checked in phase done, which is not closed before the result. From Format6 on.
+	Health MoveHealth `json:"health,omitzero"`
 	// Closed: both sides have cleaned up (or one is offline and will when it returns); the container's lock is off.
 	Closed  bool      `json:"closed"`
 	Created time.Time `json:"created"`

@@ -19,7 +19,7 @@ const (
 
 // Topics lists those that a target can choose.
 func Topics() []Topic {
-	return []Topic{TopicBackupFailed, TopicFailover, TopicReplicaStale, TopicMaintenanceEnded}
+	return []Topic{TopicBackupFailed, TopicFailover, TopicReplicaStale, TopicMaintenanceEnded, TopicUnhealthy}
 }
 
 // MaxNotifyTargets is how many targets a cluster may have.

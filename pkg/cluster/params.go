@@ -151,6 +151,11 @@ var params = located([]Param{
 		Doc: "The guest may use sandboxing that cannot be checkpointed, so it moves only by restart."},
 	{Field: FieldFallback, Flag: "fallback", Arg: "POLICY", None: "inherit", By: ByMasters, Format: Format4, check: func(_ Param, s *Spec) error { return s.Fallback.Validate() },
 		Doc: "What an evacuation does if it cannot move live: `refuse` to begin, `leave` it running, `restart` it elsewhere, or `stop` it until the node returns. Without one, the job decides."},
+	{Field: FieldHealthCheck, Flag: "health-check", Arg: "COMMAND|auto|none", None: "auto", By: ByMasters, Format: Format6, check: checkHealthCheck,
+		Doc: "A shell command that runs as the guest's root before and after each move, and exits with 0 if the guest is healthy. " +
+			"Without one, no unit of systemd may newly fail; `none` turns that off."},
+	{Field: FieldHealthWait, Flag: "health-wait", Default: "30s, or 2m after a restart", By: ByMasters, Format: Format6, check: checkHealthWait,
+		Doc: "How long the health check may keep failing after a move, from a second to 10 minutes."},
 	{Field: FieldInodes, Flag: "allow-inode-change", Format: Format4,
 		Doc: "Migrate it live although SQLite, Samba or a find depends on inode or device numbers. A database is then read-only until it is opened again."},
 	{Field: FieldNoRebalance, Flag: "rebalance", Arg: "no|yes", Default: "yes", By: ByMasters, Format: Format5,

@@ -97,6 +97,8 @@ type Setting struct {
 	AntiSpoofing bool `json:"anti_spoofing,omitempty"` // see [SettingDefaultNetwork]
 
 	Network string `json:"network,omitempty"` // see [SettingNewContainers]
+
+	Paused string `json:"paused,omitempty"` // see [RebalanceStatus.Paused]. Since [Format6]
 }
 
 // SettingRebalance is the name of the setting that has [Rebalance].
@@ -213,6 +215,8 @@ type RebalanceStatus struct {
 	Looked  time.Time `json:"looked"` // when it has looked last; zero: not since it leads
 	Moved   int       `json:"moved"`  // moves that count against the budget now
 	Plans   []Plan    `json:"plans"`  // open ones, and with history the finished ones, newest first
+	// Paused says why the cluster has changed the mode from auto to advise, until an operator sets the mode.
+	Paused string `json:"paused,omitempty"`
 	// Until is when the wait that Verdict names ends; zero: it names none, or no time is known.
 	Until time.Time `json:"until,omitzero"`
 	// Waiting are the first of the containers that would be moved if they could, the soonest first.

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"sync"
 
 	"google.golang.org/grpc"
 
@@ -40,6 +41,9 @@ type migration struct {
 	target *migrate.Target // likewise
 	latest *desiredMigration
 	failed string // it can't even begin
+
+	health   *cluster.MoveHealth // what this side's check has found
+	endCheck context.CancelFunc  // of the target's; nil: it has not begun
 
 	settled  bool // the side's last action is done: the container is again what it looks like
 	over     bool // Run has returned
@@ -77,6 +81,9 @@ func (m *migration) assign(d desiredMigration) {
 
 func (m *migration) report() (*vzpb.MigrationReport, error) {
 	out := &vzpb.MigrationReport{Id: m.begin.Attempt.ID, Role: m.begin.Role, Error: m.failed, Ctid: m.ctid(), Epoch: uint64(m.begin.Attempt.Epoch)}
+	if m.health != nil {
+		out.HealthJson, _ = json.Marshal(m.health) // it has only strings and flags
+	}
 	if m.runner == nil || m.failed != "" {
 		return out, nil
 	}
@@ -137,9 +144,14 @@ func (a *Agent) startMigrations() {
 		a.workers.add(mg)
 		a.tasks.Go(func() error {
 			a.pauseSender(m.CTID)
+			var check sync.WaitGroup
+			if m.Health.State == cluster.HealthRequested && d.role == migrate.RoleSource {
+				check.Go(func() { a.checkBefore(mg) })
+			}
 			if m.CloseSessions && d.role == migrate.RoleSource {
 				a.closeSessions(mg)
 			}
+			check.Wait()
 			if err := a.open(mg); err != nil {
 				a.log.Error("migration can't begin", "migration", id, "err", err)
 				a.mu.Lock()

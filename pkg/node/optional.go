@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 
+	"github.com/vzcluster/vzcluster/internal/health"
 	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/migrate"
@@ -63,6 +64,7 @@ type optional struct {
 	inventory  inventory.Keeper
 	starts     inventory.StartChecker
 	room       inventory.RoomKeeper
+	prober     health.Prober
 }
 
 func optionalOf(rt Runtime) (o optional) {
@@ -83,7 +85,7 @@ func optionalOf(rt Runtime) (o optional) {
 	o.reserver, _ = rt.(Reserver)
 	o.shutdowner, _ = rt.(Shutdowner)
 	o.tasks, _ = rt.(TaskRunner)
-	o.inventory = inventory.Of(rt)
+	o.inventory, o.prober = inventory.Of(rt), health.Of(rt)
 	o.room, _ = o.inventory.(inventory.RoomKeeper)
 	o.starts, _ = o.inventory.(inventory.StartChecker)
 	return o

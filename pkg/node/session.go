@@ -321,6 +321,7 @@ func (a *Agent) take(d *vzpb.Directive) error {
 	for m := range a.workers.migrations {
 		if dm, ok := moves[m.begin.Attempt.ID]; ok {
 			m.assign(dm)
+			a.checkAfter(m)
 		}
 	}
 	a.pruneTemplates(d.Templates)

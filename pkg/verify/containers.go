@@ -140,7 +140,7 @@ func lost(s *Snapshot, f found) {
 
 func stuckMigrations(s *Snapshot, f found) {
 	for _, m := range s.Migrations {
-		if m.Closed || m.Waiting() || m.Deadline.IsZero() || s.Now.Sub(m.Deadline) < stuckAfter {
+		if m.Closed || m.Waiting() || m.Checking() || m.Deadline.IsZero() || s.Now.Sub(m.Deadline) < stuckAfter {
 			continue
 		}
 		var away []string

@@ -71,6 +71,7 @@ type check func(s *Snapshot, f found)
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, containersDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
 	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
+	unhealthyGuests,
 	backups, missingBackups, unknownRepositories, prunes, sparedBackups, notifications,
 	rules, hostPaths,
 	disagreements, strangers, keysOfRemoved, unfinishedRotation,

@@ -75,6 +75,9 @@ func TestChecks(t *testing.T) {
 		{"read-only root", func(s *Snapshot) {
 			s.Counters = map[string]*cluster.Counters{s.Containers[0].CTID: {RootReadOnly: true}}
 		}, "root-read-only container 101 (web)"},
+		{"unhealthy after a move", func(s *Snapshot) {
+			s.Containers[0].Unhealthy = cluster.Unhealthy{Migration: "1", RunGen: s.Containers[0].RunGen}
+		}, "unhealthy-after-move container 101 (web)"},
 		{"a master's full disk", func(s *Snapshot) { s.Gossip[0].Load.Disk = 95 }, "disk-full master m1"},
 		{"clock ahead", func(s *Snapshot) { s.Nodes[1].Live.Host.Drift = time.Hour }, "clock-drift node n2"},
 		{"clock behind", func(s *Snapshot) { s.Masters[1].Drift = -3 * time.Second }, "clock-drift master m2"},

@@ -102,11 +102,12 @@ type MaintenanceOptions struct {
 	DeadlineNs    int64                  `protobuf:"varint,6,opt,name=deadline_ns,json=deadlineNs,proto3" json:"deadline_ns,omitempty"`       // from the start
 	KeepSessions  bool                   `protobuf:"varint,7,opt,name=keep_sessions,json=keepSessions,proto3" json:"keep_sessions,omitempty"` // an open exec or enter session is a blocker and is not closed
 	Reason        string                 `protobuf:"bytes,8,opt,name=reason,proto3" json:"reason,omitempty"`
-	NoMakeRoom    bool                   `protobuf:"varint,9,opt,name=no_make_room,json=noMakeRoom,proto3" json:"no_make_room,omitempty"` // no other container is moved
-	Relax         []string               `protobuf:"bytes,10,rep,name=relax,proto3" json:"relax,omitempty"`                               // rules that the job may break: anti-affinity, affinity, constraint
-	Audit         bool                   `protobuf:"varint,11,opt,name=audit,proto3" json:"audit,omitempty"`                              // audit each live move. Masters before store format 5 ignore it: see Status
-	NoRetain      bool                   `protobuf:"varint,12,opt,name=no_retain,json=noRetain,proto3" json:"no_retain,omitempty"`        // an evacuated node keeps no copies for the way back
-	NoThrottle    bool                   `protobuf:"varint,13,opt,name=no_throttle,json=noThrottle,proto3" json:"no_throttle,omitempty"`  // no container gets less CPU time to meet the downtime goal. Before store format 5 none does
+	NoMakeRoom    bool                   `protobuf:"varint,9,opt,name=no_make_room,json=noMakeRoom,proto3" json:"no_make_room,omitempty"`      // no other container is moved
+	Relax         []string               `protobuf:"bytes,10,rep,name=relax,proto3" json:"relax,omitempty"`                                    // rules that the job may break: anti-affinity, affinity, constraint
+	Audit         bool                   `protobuf:"varint,11,opt,name=audit,proto3" json:"audit,omitempty"`                                   // audit each live move. Masters before store format 5 ignore it: see Status
+	NoRetain      bool                   `protobuf:"varint,12,opt,name=no_retain,json=noRetain,proto3" json:"no_retain,omitempty"`             // an evacuated node keeps no copies for the way back
+	NoThrottle    bool                   `protobuf:"varint,13,opt,name=no_throttle,json=noThrottle,proto3" json:"no_throttle,omitempty"`       // no container gets less CPU time to meet the downtime goal. Before store format 5 none does
+	IgnoreHealth  bool                   `protobuf:"varint,14,opt,name=ignore_health,json=ignoreHealth,proto3" json:"ignore_health,omitempty"` // do not pause for a guest that a move has left unhealthy. Before store format 6 no job does
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -228,6 +229,13 @@ func (x *MaintenanceOptions) GetNoRetain() bool {
 func (x *MaintenanceOptions) GetNoThrottle() bool {
 	if x != nil {
 		return x.NoThrottle
+	}
+	return false
+}
+
+func (x *MaintenanceOptions) GetIgnoreHealth() bool {
+	if x != nil {
+		return x.IgnoreHealth
 	}
 	return false
 }
@@ -872,7 +880,7 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x1a\n" +
 	"\bfallback\x18\x03 \x01(\tR\bfallback\x12\x1f\n" +
 	"\vdeadline_ns\x18\x04 \x01(\x03R\n" +
-	"deadlineNs\"\xfe\x03\n" +
+	"deadlineNs\"\xa3\x04\n" +
 	"\x12MaintenanceOptions\x12\x1a\n" +
 	"\bfallback\x18\x01 \x01(\tR\bfallback\x12F\n" +
 	"\toverrides\x18\x02 \x03(\v2(.vz.v1.MaintenanceOptions.OverridesEntryR\toverrides\x12&\n" +
@@ -890,7 +898,8 @@ const file_maintenance_proto_rawDesc = "" +
 	"\x05audit\x18\v \x01(\bR\x05audit\x12\x1b\n" +
 	"\tno_retain\x18\f \x01(\bR\bnoRetain\x12\x1f\n" +
 	"\vno_throttle\x18\r \x01(\bR\n" +
-	"noThrottle\x1a<\n" +
+	"noThrottle\x12#\n" +
+	"\rignore_health\x18\x0e \x01(\bR\fignoreHealth\x1a<\n" +
 	"\x0eOverridesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xb6\x01\n" +

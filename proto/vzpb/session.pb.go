@@ -504,9 +504,10 @@ type MigrationReport struct {
 	StatsJson     []byte                 `protobuf:"bytes,8,opt,name=stats_json,json=statsJson,proto3" json:"stats_json,omitempty"` // cluster.MigrationStats, the side's own part
 	Ctid          string                 `protobuf:"bytes,9,opt,name=ctid,proto3" json:"ctid,omitempty"`                            // what is being moved, at which epoch: for a leader whose records were restored from before it
 	Epoch         uint64                 `protobuf:"varint,10,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Advancing     bool                   `protobuf:"varint,11,opt,name=advancing,proto3" json:"advancing,omitempty"`                 // the source copies, and gets on: no deadline ends that
-	Uncarried     bool                   `protobuf:"varint,12,opt,name=uncarried,proto3" json:"uncarried,omitempty"`                 // the error is about the frozen container's state, and will come again
-	ErrorCode     string                 `protobuf:"bytes,13,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"` // of error: one of cluster.Codes
+	Advancing     bool                   `protobuf:"varint,11,opt,name=advancing,proto3" json:"advancing,omitempty"`                    // the source copies, and gets on: no deadline ends that
+	Uncarried     bool                   `protobuf:"varint,12,opt,name=uncarried,proto3" json:"uncarried,omitempty"`                    // the error is about the frozen container's state, and will come again
+	ErrorCode     string                 `protobuf:"bytes,13,opt,name=error_code,json=errorCode,proto3" json:"error_code,omitempty"`    // of error: one of cluster.Codes
+	HealthJson    []byte                 `protobuf:"bytes,14,opt,name=health_json,json=healthJson,proto3" json:"health_json,omitempty"` // cluster.MoveHealth: what this side's check has found; absent: nothing yet
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -630,6 +631,13 @@ func (x *MigrationReport) GetErrorCode() string {
 		return x.ErrorCode
 	}
 	return ""
+}
+
+func (x *MigrationReport) GetHealthJson() []byte {
+	if x != nil {
+		return x.HealthJson
+	}
+	return nil
 }
 
 // Directive is what the leader wants of one node, whole.
@@ -1323,7 +1331,7 @@ const file_session_proto_rawDesc = "" +
 	"warningGen\x12\x1d\n" +
 	"\n" +
 	"error_code\x18? \x01(\tR\terrorCode\x12!\n" +
-	"\fwarning_code\x18@ \x01(\tR\vwarningCode\"\xf2\x02\n" +
+	"\fwarning_code\x18@ \x01(\tR\vwarningCode\"\x93\x03\n" +
 	"\x0fMigrationReport\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x12\n" +
 	"\x04role\x18\x02 \x01(\tR\x04role\x12\x12\n" +
@@ -1340,7 +1348,9 @@ const file_session_proto_rawDesc = "" +
 	"\tadvancing\x18\v \x01(\bR\tadvancing\x12\x1c\n" +
 	"\tuncarried\x18\f \x01(\bR\tuncarried\x12\x1d\n" +
 	"\n" +
-	"error_code\x18\r \x01(\tR\terrorCode\"\xbb\x06\n" +
+	"error_code\x18\r \x01(\tR\terrorCode\x12\x1f\n" +
+	"\vhealth_json\x18\x0e \x01(\fR\n" +
+	"healthJson\"\xbb\x06\n" +
 	"\tDirective\x12\x10\n" +
 	"\x03ack\x18\x01 \x01(\x04R\x03ack\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x19\n" +

@@ -48,7 +48,7 @@ func ExitCodes() []ExitCode {
 		{5, Unreachable, "no master can be reached, or the masters have no quorum; for 'template pull' and 'search' also the image server, and for 'import' the ssh connection"},
 		{6, Denied, "not allowed"},
 		{7, UnknownOutcome, "the outcome is not known: the text has the operation's key; see 'job show KEY', 'job wait KEY'"},
-		{8, Partial, "partly done: the text says what was and what was not (a migration: the container was moved, but had to be restarted)"},
+		{8, Partial, "partly done: the text says what was and what was not (a migration: the container was moved, but had to be restarted or is no longer healthy)"},
 		{9, Findings, "verify has found problems: stdout says which, and what to do"},
 		{130, Interrupted, "interrupted before any request was sent to the cluster"},
 	}

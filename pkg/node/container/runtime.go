@@ -10,6 +10,7 @@ import (
 
 	"github.com/opencontainers/runc/libcontainer/seccomp"
 
+	"github.com/vzcluster/vzcluster/internal/health"
 	"github.com/vzcluster/vzcluster/internal/inventory"
 	"github.com/vzcluster/vzcluster/pkg/node"
 	"github.com/vzcluster/vzcluster/pkg/node/internal/cgroup"
@@ -50,6 +51,7 @@ type Runtime struct {
 	*migrations // the methods of [migrate.SourceEngine], [migrate.TargetEngine] and their optional interfaces
 	*networks   // those of [node.Networker], [node.GatewayHost], [node.Reserver] and [node.NetworkWatcher]
 	provider
+	probing
 
 	cfg         Config
 	log         *slog.Logger
@@ -71,6 +73,7 @@ type (
 	migrations = move.Engine
 	networks   = hostnet.Service
 	provider   = inventory.Provider
+	probing    = health.Provider
 )
 
 // The agent and its migrations find most of these by type assertion.
@@ -110,6 +113,7 @@ func New(cfg Config) (*Runtime, error) {
 	r.tasks = task.New(cfg, r.copies, r.boxes, r.meters, r.checkpoints, r.Info)
 	r.migrations = move.New(cfg, r.copies, r.boxes, links, r.consoles, r.meters, r.checkpoints, r.standby,
 		move.Lifecycle{Stop: r.Stop, Remove: r.remove, Demote: r.demote, Keep: r.Keep, KeepStaged: r.keepStaged, Forget: r.forget})
+	r.probing = health.Provide(r.boxes)
 	r.provider, r.copies.MakeWay = inventory.Provide(records{r}), r.makeWay
 	return r, nil
 }

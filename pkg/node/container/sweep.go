@@ -37,6 +37,7 @@ func (r *Runtime) Sweep(ctx context.Context, keep map[string]bool) error {
 			}
 		}
 	}
+	r.boxes.EndProbes()
 	remains, err := r.boxes.Remains()
 	errs = append(errs, err)
 	for ctid := range remains {

@@ -10,7 +10,7 @@ const tones: Record<string, string> = Object.fromEntries(
     good: "online running done moved drained rehearsed armed ready current leader ok",
     busy: "creating destroying draining restoring prepare copy switch committed moving migrating advised starting stopping filling",
     warn: "unknown cordoned paused incomplete fell-back left aborting frozen skipped rehearsal-failed disarmed stale",
-    bad: "offline failed blocked problem lost unreachable denied",
+    bad: "offline failed blocked problem lost unhealthy unreachable denied",
   }).flatMap(([tone, states]) => states.split(" ").map((state) => [state, tone])),
 );
 

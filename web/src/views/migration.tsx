@@ -3,7 +3,7 @@ import { bytes, duration, instant, time } from "../format";
 import { usePoll } from "../hooks";
 import { Badge, Card, Facts, Heading, Meter, MoveMeter, Stat } from "../ui/layout";
 import { ContainerLink, Path } from "../ui/links";
-import { Alert, Pending } from "../ui/prose";
+import { Alert, Pending, Warnings } from "../ui/prose";
 import { Table } from "../ui/table";
 import { CancelJob } from "./jobs";
 import { downtimeOf, moved, outcome } from "./migrations";
@@ -23,6 +23,7 @@ export function MigrationView({ id }: { id: string }) {
         )}
       </Heading>
       <Alert error={error ?? (stats.lost || (m.would_commit ? undefined : m.reason))} />
+      {m.health?.detail && m.health.state !== "unhealthy" && <Warnings of={[`Health: ${m.health.state}; ${m.health.detail}`]} />}
       <div class="stats">
         <Stat label="Container" value={<ContainerLink of={m} />}>
           <Path from={m.source} to={m.target} />

@@ -9,6 +9,7 @@ import { Table } from "../ui/table";
 export function outcome(m: Migration) {
   if (m.rehearse && m.phase === "failed")
     return m.would_commit && m.from.step === "thawed" && !m.stats.lost ? "rehearsed" : "rehearsal-failed";
+  if (m.health?.state === "unhealthy" && !m.stats.not_started) return "unhealthy";
   return m.phase === "done" && m.stats.lost ? (m.stats.not_started ? "failed" : "lost") : m.phase;
 }
 export const moved = ({ stats: s }: Migration) => s.rootfs_bytes + s.image_bytes + (s.memory_bytes ?? 0) + (s.memory_late ?? 0);

@@ -43,6 +43,7 @@ export function RebalanceView({ id }: { id: string }) {
           <Facts
             of={{
               Mode: settings.mode,
+              Paused: data.paused,
               Verdict: <Prose text={data.verdict} />,
               Until: data.until && time(data.until),
               Waiting: data.waiting?.map((w) => `${title(w)} ${w.why}${w.until ? `, until ${time(w.until)}` : ""}`).join("; "),

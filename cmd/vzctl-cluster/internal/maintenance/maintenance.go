@@ -50,6 +50,7 @@ func maintenanceFlags(f *pflag.FlagSet, defaultFallback cluster.Fallback) *vzpb.
 	f.Int32Var(&o.Parallel, "parallel", 0, "at most `N` moves at a time (default: as many as the cluster's migration limits allow)")
 	f.Var(app.DurationFlag(&o.DeadlineNs), "deadline", "cancel the moves that have not finished after this time")
 	f.BoolVar(&o.KeepSessions, "keep-sessions", false, "treat open exec and enter sessions as blockers instead of closing them")
+	f.BoolVar(&o.IgnoreHealth, "ignore-health", false, "do not pause when a guest that was healthy fails its health check after its move")
 	LatitudeFlags(f, &o.NoMakeRoom, func(k cluster.RuleKind) { o.Relax = append(o.Relax, string(k)) })
 	f.StringVarP(&o.Reason, "reason", "m", "", "the reason, shown to other users, `TEXT`")
 	return o

@@ -94,6 +94,7 @@ func migrationColumns() []cli.Column[Doc] {
 		app.TextColumn("changed", "CHANGED", "when its record changed last", func(r d) string { return app.Stamp(r.Changed) }),
 		app.TextColumn("source_step", "SOURCE_STEP", "what the source reported last", func(r d) string { return fmt.Sprint(r.From.Step) }),
 		app.TextColumn("target_step", "TARGET_STEP", "what the target reported last", func(r d) string { return fmt.Sprint(r.To.Step) }),
+		app.TextColumn("health", "HEALTH", "the state of its health check; empty: there is none", func(r d) string { return string(r.Health.State) }),
 		app.TextColumn("reason", "REASON", "why it was aborted, or what was lost by it", func(r d) string { return r.Reason }),
 	}
 }

@@ -33,6 +33,7 @@ func MigrateCommand(a *app.Invocation) *cobra.Command {
 Until the container is committed to the new node any failure leaves it running on the source (exit code 4).
 If its memory is lost after that, because a node dies, it is restarted from its disk, and the message says so (exit code 8).
 If it cannot be started there, it is left failed and can be moved back (exit code 8).
+If it passed its health check before the move and fails it afterwards, the exit code is 8 too, and later containers of the command stay.
 One that cannot move live, for example because it uses a device or runs containers itself, can be moved with --mode restart.
 A terminal gets a bar, and at the end the downtime. A script gets one line on stderr for each phase, and at the end what took
 how long, as does --verbose. Ctrl-C detaches, the migration continues. Several containers are moved one after the other;
@@ -135,6 +136,10 @@ func Migrated(a *app.Invocation, d Doc) error {
 		a.Warn("container %s: %s", d.CTID, text)
 		cluster.Diagnose(cluster.CodeOneWay, cluster.ContainerRef(d.CTID)).AddTo(&d.Warnings, &d.WarningDiagnostics, text)
 	}
+	if note, found := d.HealthNote(); note != "" && d.Health.State != cluster.HealthFailed { // that is an error
+		a.Warn("container %s %s", d.CTID, note)
+		found.AddTo(&d.Warnings, &d.WarningDiagnostics, "it "+note)
+	}
 	switch {
 	case d.Detached:
 	case a.Brief():
@@ -176,6 +181,7 @@ func migratedLine(d Doc) string {
 }
 
 // migrateAll moves containers one after the other. One that can't be moved, or has lost its memory by that, doesn't stop the others.
+// One that is left unhealthy does.
 func migrateAll(ctx context.Context, a *app.Invocation, o *app.Order, rehearse bool, r *vzpb.RunBatchRequest) error {
 	if r.Action = cluster.BatchMigrate; rehearse {
 		r.Action = cluster.BatchRehearse
@@ -197,7 +203,7 @@ func migrateAll(ctx context.Context, a *app.Invocation, o *app.Order, rehearse b
 		default:
 			d, err = Follow(ctx, a, o, it.Migration)
 		}
-		if d.Op, d.DryRun, d.Detached = o.Key(), o.DryRun, o.Detach && !o.DryRun; err == nil || d.Lost() && a.JSON {
+		if d.Op, d.DryRun, d.Detached = o.Key(), o.DryRun, o.Detach && !o.DryRun; err == nil || (d.Lost() || d.Health.State == cluster.HealthFailed) && a.JSON {
 			err = cmp.Or(Migrated(a, d), err)
 		}
 		return err

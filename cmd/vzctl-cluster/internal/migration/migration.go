@@ -1,6 +1,7 @@
 package migration
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,13 +76,16 @@ func Follow(ctx context.Context, a *app.Invocation, o *app.Order, id string) (Do
 	_, err := a.API().AwaitMigration(wctx, id, func(m cluster.Migration, p *vzpb.Progress) {
 		last = Doc{Migration: m, Progress: progressOf(p)}
 		before := frame.Done
-		if frame = app.Transfer(fmt.Sprintf("%s %s>%s %s", m.CTID, m.Source, m.Target, m.Outcome()), p); m.Phase == cluster.PhaseDone {
+		if frame = app.Transfer(fmt.Sprintf("%s %s>%s %s", m.CTID, m.Source, m.Target, cmp.Or(app.When(m.Checking(), "health check"), m.Outcome())), p); m.Phase == cluster.PhaseDone {
 			frame.Done = 1
 		} else if p == nil { // between the long parts
 			frame.Done = before
 		}
 		if bar.Draw(frame); !bar.Drawn() {
 			bar.Tell("phase", string(m.Phase), Headline(last))
+		}
+		if m.Checking() && !bar.Drawn() {
+			bar.Tell("health", "checking", fmt.Sprintf("migration %s: checking the guest's health", m.ID))
 		}
 		if why := m.CleanupError(); why != "" {
 			bar.Tell("cleanup", why, fmt.Sprintf("migration %s: cleanup failed and is being retried (Ctrl-C detaches): %s", m.ID, why))
@@ -146,14 +150,18 @@ func printStages(a *app.Invocation, d Doc) error {
 	}
 	a.PrintGrid(g)
 	s := d.Stats
-	return a.Details(d, app.Rows{
+	figures := app.Rows{
 		{"frozen", frozenLine(s)},
 		{"total", cli.Millis(d.Changed.Sub(d.Created))},
 		{"files", fmt.Sprintf("%s in %d files, %d rounds, %s of it while frozen", cli.HumanSize(s.RootfsBytes), s.RootfsFiles, s.Rounds, cli.HumanSize(s.FinalBytes))},
 		{"way", wayLine(d)},
 		{"memory", memoryLine(s)},
 		{"images", cli.HumanSize(s.ImageBytes)},
-	})
+	}
+	if h := d.Health; h.State != "" {
+		figures.Add("health", strings.TrimSuffix(string(h.State)+": "+h.Detail, ": "))
+	}
+	return a.Details(d, figures)
 }
 
 func frozenLine(s cluster.MigrationStats) string {

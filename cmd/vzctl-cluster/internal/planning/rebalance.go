@@ -144,12 +144,16 @@ func followPlan(ctx context.Context, a *app.Invocation, o *app.Order, d planDoc)
 func planEnded(a *app.Invocation, d planDoc) error {
 	done := app.Count(d.Steps, moved)
 	lost := app.Count(d.Steps, func(s cluster.PlanStep) bool { return moved(s) && s.Error != "" })
+	unhealthy := app.Count(d.Steps, func(s cluster.PlanStep) bool { return s.Diagnostic.Code == cluster.CodeUnhealthyAfterMove })
 	if done == len(d.Steps) && lost == 0 {
 		return a.Result(d, "plan %s is done: %d containers were moved", d.ID, done)
 	}
 	e := cli.Errorf(cli.Partial, "plan %s: %d of %d containers were moved", d.ID, done, len(d.Steps))
-	if lost > 0 {
-		e.Message += fmt.Sprintf(", and %d of them had to be restarted", lost)
+	if lost > unhealthy {
+		e.Message += fmt.Sprintf(", and %d of them had to be restarted", lost-unhealthy)
+	}
+	if unhealthy > 0 {
+		e.Message += fmt.Sprintf(", and %d of them failed the health check", unhealthy)
 	}
 	if d.Reason != "" {
 		e.Message += " (" + d.Reason + ")"

@@ -57,6 +57,9 @@ func settingRows(st cluster.RebalanceStatus) app.Rows {
 		{"budget", fmt.Sprintf("%d moves an hour, %d used", s.Budget, st.Moved)}, {"throttle", strconv.FormatBool(!s.NoThrottle)},
 		{"downtime", cmp.Or(app.When(s.Downtime > 0, s.Downtime.String()), "the masters' --migration-downtime")}, {"assessment", st.Verdict}, {"until", app.Stamp(st.Until)},
 	}
+	if st.Paused != "" {
+		rows.Add("paused", st.Paused)
+	}
 	for _, w := range st.Waiting {
 		text := app.Title(w.CTID, w.Name) + " " + w.Why
 		if !w.Until.IsZero() {

@@ -30,6 +30,9 @@ func migrationJob(m cluster.Migration) cluster.Job {
 	switch {
 	case m.Phase == cluster.PhasePending:
 		job.State = cluster.JobQueued
+	case m.Checking():
+		job.State = cluster.JobRunning
+		job.Summary += ": health check"
 	case !m.Closed:
 		job.State = cluster.JobRunning
 		job.Summary += ": " + string(m.Phase)

@@ -40,8 +40,9 @@ func maintenanceOptions(st *store.State, in *vzpb.MaintenanceOptions) (cluster.M
 	}
 	// Before format 5 no job makes room.
 	o.NoMakeRoom = in.GetNoMakeRoom() && st.FormatInForce() >= cluster.Format5
-	o.NoRetain = in.GetNoRetain() && st.FormatInForce() >= cluster.Format5    // nor retains copies
-	o.Throttle = !in.GetNoThrottle() && st.FormatInForce() >= cluster.Format5 // nor throttles
+	o.NoRetain = in.GetNoRetain() && st.FormatInForce() >= cluster.Format5         // nor retains copies
+	o.Throttle = !in.GetNoThrottle() && st.FormatInForce() >= cluster.Format5      // nor throttles
+	o.IgnoreHealth = in.GetIgnoreHealth() && st.FormatInForce() >= cluster.Format6 // before, no guest is checked
 	if o.Audit = in.GetAudit(); o.Audit {
 		if err := record.RequireFormat(st, cluster.Format5, "--audit"); err != nil {
 			return o, err
@@ -248,7 +249,7 @@ func maintenanceResponse(st *store.State, seen session.Snapshot, job cluster.Mai
 
 func maintenanceJobs(st *store.State) (jobs []cluster.Job) {
 	for m := range st.Maintenance().All() {
-		if m.Paused {
+		if m.Paused && m.Reason == "" {
 			m.Reason, m.Diagnostic = diag.Say(cluster.CodePaused, "paused").Parts()
 		} else if m.Reason == "" && m.State.Open() {
 			m.Reason, m.Diagnostic = diag.About(cluster.CodeWaiting, cluster.Ref{}, maintenance.Waits(m)).Parts()

@@ -112,6 +112,9 @@ func (s *Server) SetRebalance(ctx context.Context, r *vzpb.SetRebalanceRequest) 
 				}
 			}
 		}
+		if slices.Contains(r.Fields, cluster.FieldMode) {
+			set.Paused = ""
+		}
 		set.Rebalance, set.Changed = next, now
 		tx.Settings().Put(set)
 		return cluster.SettingRebalance, nil
@@ -133,6 +136,8 @@ func (s *Server) RebalanceStatus(ctx context.Context, r *vzpb.RebalanceStatusReq
 		d, looked := t.Rebalance.Assessment()
 		out.Verdict, out.Until, out.Waiting, out.Looked = d.Verdict, d.Until.UTC(), d.Waiting, looked
 	}
+	set, _ := st.Settings().Get(cluster.SettingRebalance)
+	out.Paused = set.Paused
 	out.Moved = balance.Remember(slices.Collect(st.Migrations().Values()), out.Settings, time.Now()).Moved
 	for p := range st.Plans().All() {
 		if p.State.Open() || r.History {

@@ -73,6 +73,9 @@ func (s *Server) SetContainer(ctx context.Context, r *vzpb.SetContainerRequest) 
 		if err := tx.CheckNetworks(c, spec.Net); err != nil {
 			return "", err
 		}
+		if slices.Contains(r.Fields, cluster.FieldHealthCheck) {
+			c.Unhealthy = cluster.Unhealthy{}
+		}
 		c.AwaitGuard(spec.HA)
 		was := c.Spec
 		c.Spec, c.Changed = spec, now

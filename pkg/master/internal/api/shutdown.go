@@ -28,8 +28,9 @@ func (s *shutdown) EvacuateSelf(ctx context.Context, r *vzpb.EvacuateSelfRequest
 	if job, err := maintenance.Find(st, "", r.Node); err == nil && job.Kind == cluster.Evacuation && job.State.Open() {
 		return maintenanceResponse(st, seen, job)
 	}
+	// A pause would leave the other containers to be stopped.
 	request := &vzpb.EvacuateRequest{OpKey: r.OpKey, Nodes: []string{r.Node},
-		Options: &vzpb.MaintenanceOptions{Fallback: r.Fallback, DeadlineNs: r.DeadlineNs, Reason: "host shutdown"}}
+		Options: &vzpb.MaintenanceOptions{Fallback: r.Fallback, DeadlineNs: r.DeadlineNs, Reason: "host shutdown", IgnoreHealth: true}}
 	return s.api.evacuate(ctx, "Evacuate", request, (*maintenance.Controller).SurveyBestEffort, (*maintenance.Controller).PlanEvacuation)
 }
 

@@ -26,6 +26,7 @@ func between(old, st *store.State, now time.Time) []cluster.Event {
 		changes("container", old.Containers(), st.Containers(), replicaStatus),
 		oomKills(old.Containers(), st.Containers()),
 		changes("migration", old.Migrations(), st.Migrations(), migrationStatus),
+		healthChecks(old.Migrations(), st.Migrations()),
 		changes("plan", old.Plans(), st.Plans(), planStatus),
 		changes("batch", old.Batches(), st.Batches(), batchStatus),
 		changes("maintenance", old.Maintenance(), st.Maintenance(), maintenanceStatus),

@@ -46,6 +46,7 @@ var enums = []enum{
 		cluster.MoveLeft, cluster.MoveGone, cluster.MoveRehearsed, cluster.MoveSkipped),
 	enumOf(cluster.PhasePending, cluster.PhasePrepare, cluster.PhaseCopy, cluster.PhaseSwitch, cluster.PhaseCommitted, cluster.PhaseDone,
 		cluster.PhaseAborting, cluster.PhaseFailed),
+	enumOf(cluster.HealthRequested, cluster.HealthPending, cluster.HealthPassed, cluster.HealthFailed, cluster.HealthFailedBefore, cluster.HealthUnknown),
 	enumOf(cluster.SourceNone, cluster.SourcePrepared, cluster.SourceCopied, cluster.SourceShipped, cluster.SourceThawed, cluster.SourceDestroyed),
 	enumOf(cluster.TargetNone, cluster.TargetPrepared, cluster.TargetHeld, cluster.TargetRunning, cluster.TargetDiscarded),
 	enumOf(cluster.DriverBridged, cluster.DriverRouted, cluster.DriverVXLAN),

@@ -47,6 +47,8 @@ type SideReport struct {
 	Progress *vzpb.Progress
 	// Advancing: see [migrate.Seen].
 	Advancing bool
+	// Health is what its check has found; nil: nothing yet.
+	Health *cluster.MoveHealth
 	// Uncarried: see [migrate.Status].
 	Uncarried bool
 	// Diagnostic is that of Error.
@@ -170,7 +172,7 @@ func decodeSide(m *vzpb.MigrationReport) (SideReport, error) {
 		return SideReport{}, fmt.Errorf("role %.20q", m.Role)
 	}
 	s := SideReport{Role: m.Role, Step: m.Step, CTID: record.ClipText(m.Ctid), Epoch: cluster.Epoch(m.Epoch), Digest: record.ClipText(m.Digest), Error: record.ClipText(m.Error), Progress: m.Progress, Advancing: m.Advancing, Uncarried: m.Uncarried}
-	s.Diagnostic = diagnose(m.ErrorCode, m.Ctid)
+	s.Diagnostic, s.Health = diagnose(m.ErrorCode, m.Ctid), decodeHealth(m.Role, m.HealthJson)
 	if len(m.StatsJson) > 0 {
 		if err := json.Unmarshal(m.StatsJson, &s.Stats); err != nil {
 			return SideReport{}, fmt.Errorf("stats_json: %w", err)

@@ -2,6 +2,7 @@
 package enter
 
 import (
+	"cmp"
 	"context"
 	"io"
 	"os"
@@ -42,8 +43,25 @@ type stdio interface {
 }
 
 // Run returns the process's exit code. When ctx ends the process is killed. entered is called when it runs.
-func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit, entered func()) (_ int, err error) {
+func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit, entered func()) (int, error) {
 	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd, Rlimits: limits, SubCgroupPaths: cgroup.ForExec(lc.Config().Cgroups.Path)}
+	return run(ctx, lc, p, e, entered, func() {})
+}
+
+// RunIn is Run in a cgroup of its own, in which nothing outlives the process. It also finds the programs of NixOS.
+func RunIn(ctx context.Context, group cgroup.Probe, lc *libcontainer.Container, e node.ExecSpec, limits []configs.Rlimit, entered func()) (int, error) {
+	e.Env = append(e.Env, rootPath+":/run/current-system/sw/bin")
+	sub, err := group.Create()
+	if err != nil {
+		return 0, err
+	}
+	p := &libcontainer.Process{Args: e.Argv, Env: execEnv(e), Cwd: e.Cwd, Rlimits: limits, SubCgroupPaths: sub}
+	code, err := run(ctx, lc, p, e, entered, func() { _ = group.Remove() }) // a child may hold the output open
+	return code, cmp.Or(err, group.Remove())
+}
+
+// run calls ended when the process has ended, before the rest of its output is read.
+func run(ctx context.Context, lc *libcontainer.Container, p *libcontainer.Process, e node.ExecSpec, entered, ended func()) (_ int, err error) {
 	var streams stdio
 	if e.TTY {
 		streams, err = ttyStdio(p, e)
@@ -66,6 +84,7 @@ func Run(ctx context.Context, lc *libcontainer.Container, e node.ExecSpec, limit
 	entered()
 	streams.started()
 	defer streams.finish()
+	defer ended()
 	return waitProcess(ctx, p, e, streams)
 }
 
@@ -171,9 +190,11 @@ func say(e node.ExecSpec, text string) {
 	}
 }
 
+const rootPath = "PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
+
 // execEnv is the usual environment of root, overridden by the caller's.
 func execEnv(e node.ExecSpec) []string {
-	env := []string{"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root", "USER=root", "LOGNAME=root"}
+	env := []string{rootPath, "HOME=/root", "USER=root", "LOGNAME=root"}
 	if e.TTY {
 		env = append(env, "TERM=xterm")
 	}

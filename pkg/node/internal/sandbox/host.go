@@ -50,6 +50,7 @@ type Host struct {
 
 	agentsFormat atomic.Int64
 	pauses       sync.Map // by CTID: see Pausing
+	probes       sync.Map // the CTIDs in which a health check runs
 
 	mu       sync.Mutex
 	sessions map[string]int // running Exec calls by CTID

@@ -54,6 +54,7 @@ func (r *run) observeMigration(mv *cluster.PlannedMove, c cluster.Container) {
 		mv.State = cluster.MovePending
 		return
 	}
+	r.pauseForHealth(mv, m)
 	if !m.Closed && !r.stalled(m) && r.job.Abort.State == "" {
 		return
 	}
@@ -71,6 +72,9 @@ func (r *run) observeMigration(mv *cluster.PlannedMove, c cluster.Container) {
 		mark(mv, cluster.MoveLeft, cmp.Or(jobReason(r.job), record.MigrationReason(m)))
 	default:
 		r.retry(mv, c, m)
+	}
+	if !mv.State.Open() {
+		noteHealth(mv, m)
 	}
 }
 

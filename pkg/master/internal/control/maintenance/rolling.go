@@ -182,6 +182,9 @@ func (p rollingPass) advanceNode(tx *placement.Txn, job *cluster.Rolling, rn *cl
 		return rpcerr.UnknownNode(rn.Name)
 	}
 	latest, _ := st.Maintenance().Get(n.Maintenance.Job)
+	if pausedForHealth(latest) {
+		markRolling(job, job.State, jobReason(&latest))
+	}
 	if latest.State.Open() {
 		return nil
 	}

@@ -56,14 +56,15 @@ func (ctl *Controller) advance(tx *placement.Txn, seen session.Snapshot, id stri
 	switch settled := r.handOverGateways(); {
 	case job.Abort.State != "":
 		err = r.unwind()
-	case !job.Paused && settled:
+	case !job.Paused && settled && !r.awaitsHealth():
 		r.addArrivals()
 		err = r.dispatch()
 	}
 	if err != nil {
 		return nil, err
 	}
-	if job.Count(cluster.MovePending, cluster.MoveRunning) == 0 && !r.awaitsGateways() && (job.Abort.State != "" || r.startStopped() && !r.awaitsOthers()) {
+	holdsRolling := job.Rolling != "" && pausedForHealth(job) // which would go on to the next node
+	if job.Count(cluster.MovePending, cluster.MoveRunning) == 0 && !holdsRolling && !r.awaitsGateways() && (job.Abort.State != "" || r.startStopped() && !r.awaitsOthers()) {
 		r.end()
 	}
 	if diag.Gate(&job, r.st.FormatInForce()); !reflect.DeepEqual(was, job) {
@@ -134,6 +135,7 @@ func (r *run) unwind() error {
 			continue
 		}
 		switch m, _ := r.st.Migrations().Get(mv.Migration); {
+		case m.Checking(): // that ends by itself
 		case m.Phase.Decided() && cluster.Come(r.job.Abort.Since.Add(abortGrace), r.now, abortGrace):
 			mark(mv, cluster.MoveFailed, diag.Say(cluster.CodeMoveFailed, "migration %s is still open (%s)", cluster.Ref{Kind: "migration", Name: m.ID}, m.Phase))
 		case !m.Phase.Decided() && r.spend():
@@ -151,7 +153,7 @@ func (r *run) unwind() error {
 // end closes the job and sets the state of its nodes.
 func (r *run) end() {
 	job := r.job
-	why := cmp.Or(unfinished(*job), brief(r.brokenRules()))
+	why := cmp.Or(endUnhealthy(job), unfinished(*job), brief(r.brokenRules()))
 	delete(r.ctl.nextReplan, job.ID)
 	for _, name := range job.Nodes {
 		n, ok := r.tx.Nodes().Get(name)
@@ -227,6 +229,9 @@ func Control(tx *store.Tx, id, action, by string, now time.Time) error {
 	case job.Abort.State != "":
 		return rpcerr.Refuse("job %s is ending: %s", JobID(id), job.Reason)
 	default:
+		if action == "resume" && pausedForHealth(job) {
+			job.Reason, job.Diagnostic = "", cluster.Diagnostic{}
+		}
 		job.Paused = action == "pause"
 		for i := range job.Moves {
 			job.Moves[i].RefusedSince = time.Time{}

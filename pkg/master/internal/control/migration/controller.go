@@ -34,6 +34,7 @@ type decision struct {
 	admitted cluster.Phase // the phase that it may leave, if it is waiting
 	obsolete error         // why it is not to start
 	retry    time.Time     // when to decide again if nothing changes
+	checked  bool          // it gets a health check
 }
 
 // advance merges the reports into m and takes every step that is due, so that a vote and the commit that follows from it are one
@@ -44,13 +45,17 @@ func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes
 	sourceNode, _ := nodes.Get(m.Source)
 	targetNode, _ := nodes.Get(m.Target)
 	source, target := seen.Nodes[m.Source].Seen(sourceNode, *m, session.RoleSource), seen.Nodes[m.Target].Seen(targetNode, *m, session.RoleTarget)
+	check := healthPass{m, c, sourceNode, targetNode, seen, now}
 	for range 8 { // a migration has fewer edges
 		view := *m
 		if len(taken) == 0 {
 			view.Changed, view.Deadline = own.changed, own.deadline
 		}
+		ended, giveUp := check.merge(view.Changed)
+		changed, view.Health = changed || ended, m.Health
 		var steps []migrate.Change
-		if steps, wake = ctl.next(view, source, target, d, now); len(steps) == 0 {
+		steps, wake = ctl.next(view, source, target, d, now)
+		if steps, wake = awaitHealth(view, steps), reconcile.Soonest(wake, giveUp); len(steps) == 0 {
 			break
 		}
 		for _, ch := range steps {
@@ -59,6 +64,9 @@ func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes
 			}
 			if ch.To == cluster.PhaseAborting && view.Phase == cluster.PhasePending {
 				m.Diagnostic = diag.Of(d.obsolete)
+			}
+			if ch.To == cluster.PhasePrepare && d.checked {
+				m.Health.State = cluster.HealthRequested
 			}
 			remember(c, *m, ch, seen)
 			if ch.To == cluster.PhaseCommitted {
@@ -70,6 +78,7 @@ func (ctl *Controller) advance(m *cluster.Migration, c *cluster.Container, nodes
 		}
 		changed, taken = true, append(taken, steps...)
 	}
+	explainHealth(m)
 	return noteReboot(m, source.BootID) || changed, taken, wake, nil
 }
 
@@ -78,6 +87,7 @@ func (ctl *Controller) next(m cluster.Migration, source, target migrate.Seen, d 
 	if m.Waiting() {
 		m.Deadline = now.Add(ctl.Timeouts.Of(m))
 	}
+	m.Deadline = m.Deadline.Add(healthDelay(m))
 	ch, wake := migrate.Next(m, source, target, now, ctl.Timeouts)
 	switch {
 	case ch == nil:
@@ -124,7 +134,7 @@ func decide(st *store.State, open []cluster.Migration, nodes nodeCache, seen ses
 	out := make(map[string]decision, len(queue))
 	for _, m := range queue {
 		target, _ := nodes.Get(m.Target)
-		d := decision{obsolete: obsolete(st, m, target, seen.Nodes[m.Source])}
+		d := decision{obsolete: obsolete(st, m, target, seen.Nodes[m.Source]), checked: checked(st, m)}
 		if m.Phase == cluster.PhaseCopy {
 			d.retry = reconcile.Soonest(busy[m.Source], busy[m.Target])
 		}

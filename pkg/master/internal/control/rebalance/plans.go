@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/vzcluster/vzcluster/internal/diag"
@@ -72,6 +73,7 @@ func (ctl *Controller) execute(ctx context.Context, id string, now time.Time) (w
 		was = p
 		was.Steps = slices.Clone(p.Steps)
 		changed := settle(&p, tx.Migrations())
+		stopForHealth(tx.Tx, was, &p, now)
 		if job, _ := tx.State().Rollings().Get(p.Rolling); p.Rolling != "" && p.State == cluster.PlanRunning && !job.State.Open() {
 			Finish(&p, cluster.PlanStopped, diag.Say(cluster.CodeCancelled, "job rolling/%s has ended", p.Rolling), now)
 			changed = true
@@ -110,9 +112,13 @@ func settle(p *cluster.Plan, migrations record.Getter[cluster.Migration]) (chang
 		case !ok:
 			s.State, changed = cluster.StepFailed, true
 			s.Error, s.Diagnostic = diag.Say(cluster.CodeUnknownOutcome, "its migration is not known any more").Parts()
+		case m.Checking():
 		case m.Phase == cluster.PhaseDone:
 			s.State, s.Frozen, s.Bytes, changed = cluster.StepDone, m.Stats.Frozen, m.Stats.Moved(), true
 			s.Error, s.Diagnostic = diag.About(cluster.CodeMemoryLost, cluster.ContainerRef(s.CTID), m.Stats.Lost).Parts()
+			if note, d := m.HealthNote(); m.Health.State == cluster.HealthFailed {
+				s.Error, s.Diagnostic = strings.TrimSuffix("it "+note+"; "+s.Error, "; "), d
+			}
 		case m.Phase == cluster.PhaseFailed:
 			s.State, changed = cluster.StepFailed, true
 			s.Error, s.Diagnostic = cmp.Or(record.MigrationReason(m), diag.Say(cluster.CodeMoveFailed, "it was aborted")).Parts()
@@ -155,6 +161,9 @@ func failuresInARow(p cluster.Plan) string {
 
 // begin starts the migrations that may start now, in the order of the plan.
 func (ctl *Controller) begin(tx *placement.Txn, p *cluster.Plan, now time.Time) (changed bool, wake time.Time) {
+	if awaitsHealth(tx.State(), *p) {
+		return false, wake
+	}
 	states := map[cluster.StepState]worklist.State{cluster.StepWaiting: worklist.Waiting, cluster.StepMoving: worklist.Running}
 	list := worklist.List{PerNode: perNode, InOrder: true}
 	for _, s := range p.Steps {
