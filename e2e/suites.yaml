@@ -314,6 +314,13 @@ suites:
     packages: [./e2e/guests]
     needs: [lab, debian-12-systemd, debian-13-systemd]
     guards: [pkg/node/internal/guest, pkg/node/internal/guestnet]
+  - name: health
+    minutes: 2.5
+    load: waits
+    packages: [./e2e/guests]
+    tests: [TestHealthCheck]
+    needs: [lab, debian-12-systemd, debian-13-systemd]
+    guards: [internal/health, pkg/node/internal/enter]
   - name: writers
     minutes: 1
     load: alone
