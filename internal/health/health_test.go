@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
+	"github.com/vzcluster/vzcluster/internal/wait"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
@@ -83,6 +85,18 @@ func TestBeforeAndAfter(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestTryLimit(t *testing.T) {
+	limit := time.Duration(limittest.Value(t, "time of one try of a health check"))
+	synctest.Test(t, func(t *testing.T) {
+		for took, failed := range map[time.Duration]bool{limit - time.Millisecond: false, limit + time.Millisecond: true} {
+			slow := answers(func(ctx context.Context, _ []string) (string, int, error) { return "", 0, wait.Sleep(ctx, took) })
+			if h := Before(t.Context(), slow, cluster.Container{Spec: cluster.Spec{HealthCheck: "x"}}); h.FailedBefore != failed {
+				t.Errorf("after %v: %+v", took, h)
+			}
+		}
+	})
 }
 
 func FuzzUnitNames(f *testing.F) {

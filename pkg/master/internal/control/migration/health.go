@@ -106,7 +106,7 @@ func awaitHealth(m cluster.Migration, steps []migrate.Change) []migrate.Change {
 // explainHealth makes a failed check the migration's reason, if it has no other. Clients of any age show that.
 func explainHealth(m *cluster.Migration) {
 	if m.Health.State == cluster.HealthFailed && m.Reason == "" {
-		m.Reason, m.Diagnostic = m.HealthNote()
-		m.Reason = "the guest " + m.Reason
+		note, d := m.HealthNote()
+		m.Reason, m.Diagnostic = "the guest "+note, d
 	}
 }
