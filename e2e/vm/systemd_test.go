@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"testing"
+
+	"github.com/vzcluster/vzcluster/pkg/cluster"
 )
 
 // createSystemd seeds a stock Debian container with Redis, which accepts the lab's ssh key.
@@ -52,7 +54,8 @@ func TestSystemdGuest(t *testing.T) {
 	c, boot := g.connect(t), g.sh(t, bootID)
 	for _, where := range []string{"to another host", "back"} {
 		check(t, "the systemd guest moves "+where+" with its connection, and works", func(t *testing.T) {
-			g.move(t)
+			equal(t, "health", g.move(t).Health, cluster.MoveHealth{State: cluster.HealthPassed})
+			g.sh(t, "test ! -e /sys/fs/cgroup/vzcluster-health")
 			c.alive(t)
 			serviceLimits(t, g)
 			g.systemdWorks(t)
