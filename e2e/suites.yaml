@@ -489,6 +489,14 @@ suites:
     tests: [TestDisasters]
     needs: [failpoints, restic]
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule, pkg/master/internal/control/recovery, pkg/master/internal/control/notify]
+  - name: restarts
+    groups: [long]
+    minutes: 3
+    load: waits
+    packages: [./e2e/backup]
+    tests: [TestRestarts]
+    needs: [failpoints]
+    guards: [pkg/node/internal/monitor, pkg/master/internal/control/lifecycle, pkg/master/internal/control/notify]
   - name: archives
     groups: [long]
     minutes: 4

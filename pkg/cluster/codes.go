@@ -55,6 +55,8 @@ const (
 	CodeUnhealthy        = "unhealthy"
 	CodeCommandFailed    = "command-failed"
 	CodeExited           = "exited"
+	CodeCrashed          = "crashed"
+	CodeNotRestarted     = "not-restarted"
 	CodeHostBooted       = "host-booted"
 	CodeFenced           = "fenced"
 	CodeMemoryLost       = "memory-lost"

@@ -61,6 +61,7 @@ type Spec struct {
 	Init             []string      `json:"init,omitempty"`
 	Storage          string        `json:"storage,omitempty"`
 	HA               bool          `json:"ha,omitempty"`
+	Restart          RestartPolicy `json:"restart,omitempty"`
 	HAPriority       int           `json:"ha_priority,omitempty"`
 	Rules            Rules         `json:"rules,omitzero"`
 	BootOrder        uint64        `json:"bootorder,omitempty"`
@@ -172,6 +173,8 @@ type Container struct {
 	// StopPending is the RunGen of a stop that was ordered during a start, until the node has carried it out. State says "stopped" even
 	// before. Since [Format6].
 	StopPending uint64 `json:"stop_pending,omitempty"`
+	// Restarts has its crashes, and the state of its restart policy. Since [Format6].
+	Restarts Restarts `json:"restarts,omitzero"`
 	// Diagnostic is that of Reason. Since [Format6].
 	Diagnostic Diagnostic `json:"diagnostic,omitzero"`
 }

@@ -14,12 +14,24 @@ const (
 	TopicFailover         Topic = "failover"
 	TopicReplicaStale     Topic = "replica-stale"
 	TopicMaintenanceEnded Topic = "maintenance-ended"
+	TopicNodeOffline      Topic = "node-offline"
+	TopicCrash            Topic = "crash"
+	TopicContainerDown    Topic = "container-down"
 	TopicTest             Topic = "test" // sent only on request
 )
 
 // Topics lists those that a target can choose.
 func Topics() []Topic {
-	return []Topic{TopicBackupFailed, TopicFailover, TopicReplicaStale, TopicMaintenanceEnded, TopicUnhealthy}
+	return []Topic{TopicBackupFailed, TopicFailover, TopicReplicaStale, TopicMaintenanceEnded, TopicNodeOffline, TopicCrash, TopicContainerDown, TopicUnhealthy}
+}
+
+// Subscribed lists what the target is told. One that was given no topics gets those of later releases too.
+func (t NotifyTarget) Subscribed() []Topic {
+	lacks := func(topic Topic) bool { return !slices.Contains(t.Topics, topic) }
+	if t.Chosen || slices.ContainsFunc([]Topic{TopicBackupFailed, TopicFailover, TopicReplicaStale, TopicMaintenanceEnded}, lacks) { // all of format 5
+		return t.Topics
+	}
+	return Topics()
 }
 
 // MaxNotifyTargets is how many targets a cluster may have.
@@ -30,6 +42,8 @@ type NotifyTarget struct {
 	Name   string    `json:"name"`
 	Topics []Topic   `json:"topics"`
 	Since  time.Time `json:"since"` // it is told nothing earlier
+	// Chosen: its topics were named, so it gets no others. Store format 6.
+	Chosen bool `json:"chosen,omitempty"`
 
 	Webhook string       `json:"webhook,omitempty"` // the scheme and host of its URL; empty: it gets mail
 	Mail    MailSettings `json:"mail,omitzero"`

@@ -20,6 +20,7 @@ const (
 	FieldRate        = "net.rate"
 	FieldInterfaces  = "net.interfaces"
 	FieldOnBoot      = "onboot"
+	FieldRestart     = "restart"
 	FieldBootOrder   = "bootorder"
 	FieldDescription = "description"
 	FieldPostCopy    = "postcopy"
@@ -121,6 +122,8 @@ var params = located([]Param{
 		Doc: "It has no user namespace, so its root is root of the node. Needs an admin."},
 	{Field: FieldOnBoot, Flag: "onboot", Format: Format1,
 		Doc: "Start it again after its node has booted, if it was meant to run."},
+	{Field: FieldRestart, Flag: "restart", Arg: "no|on-failure|always", None: "auto", By: ByMasters, Format: Format6, check: func(_ Param, s *Spec) error { return s.Restart.Validate() },
+		Doc: "Start it again when its init ends: `no`, `on-failure` after a crash, or `always`, also after a poweroff inside. At most 5 times in a row. Without one, `on-failure` with high availability, and else `no`."},
 	{Field: FieldBootOrder, Flag: "bootorder", Unit: UnitRank, Max: 1<<32 - 1, Example: "10", Format: Format4,
 		Doc: "On its node, containers with a higher one start first. Usually 0."},
 	{Field: FieldDescription, Flag: "description", Arg: "TEXT", By: ByMasters, Format: Format4, check: checkDescription,

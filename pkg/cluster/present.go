@@ -11,7 +11,8 @@ const CopyUnknown CopyState = "unknown"
 // Reporting tells whether a node's last report counts as the present.
 func (s NodeState) Reporting() bool { return s == NodeOnline }
 
-// StartFailed tells whether the container should run and its node could not start it. Reason says why.
+// StartFailed tells whether the container should run and its node could not start it, or it has ended and its [RestartPolicy] applies.
+// Reason says why.
 func (c Container) StartFailed() bool {
 	return c.State == ContainerStopped && c.Want == WantRunning && c.Failed != 0 && c.Failed == c.RunGen
 }

@@ -2,7 +2,8 @@ package cluster
 
 import "slices"
 
-// Warning is what a node has to say about a start or stop that it has carried out, such as that it had to kill the container.
+// Warning is what a node has to say about a start or stop that it has carried out, such as that it had to kill the container. Of a container
+// that has ended by itself it says how, with [CodeExited] or [CodeCrashed].
 type Warning struct {
 	RunGen uint64 `json:"run_gen"` // of the order
 	Text   string `json:"text"`

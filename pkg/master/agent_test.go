@@ -183,7 +183,7 @@ func (a *agent) report(seq uint64) *vzpb.Report {
 	}
 	for _, c := range a.copies {
 		r.Copies = append(r.Copies, &vzpb.CopyReport{Ctid: c.Ctid, Epoch: c.Epoch, Usage: &vzpb.Usage{Pids: 2}, State: c.State, RunGen: c.RunGen, SpecGen: c.SpecGen, Error: c.Error, ErrorGen: c.ErrorGen,
-			Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn, ErrorCode: c.ErrorCode})
+			Guarded: c.Guarded, Fenced: c.Fenced, Torn: c.Torn, ErrorCode: c.ErrorCode, Warning: c.Warning, WarningCode: c.WarningCode, WarningGen: c.WarningGen})
 		if a.usage != nil && c.State == string(cluster.CopyRunning) {
 			r.Copies[len(r.Copies)-1].Usage = a.usage(c.Ctid)
 		}
@@ -318,6 +318,7 @@ func (a *agent) assign(as *vzpb.Assignment) {
 	cp.Epoch, cp.SpecGen = as.Epoch, c.SpecGen
 	if c.RunGen > cp.RunGen && !a.slow {
 		cp.RunGen, cp.State, cp.Fenced, cp.Torn = c.RunGen, string(c.Want), false, false
+		cp.Warning, cp.WarningCode = "", ""
 		if a.stuck["start"] && c.Want == cluster.WantRunning {
 			cp.State, cp.Error, cp.ErrorGen = string(cluster.CopyStopped), "no such init", c.RunGen
 		}

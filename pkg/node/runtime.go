@@ -21,7 +21,7 @@ type Copy struct {
 	Torn    bool // that was since its memory could not be completed after a migration
 	// Omitted says which attributes its files did not get when it was made here.
 	Omitted string
-	// Warning is about its last start or stop.
+	// Warning is about its last start or stop, or says how its init has ended by itself.
 	Warning cluster.Warning
 }
 

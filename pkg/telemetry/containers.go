@@ -30,6 +30,8 @@ var (
 	limitDesc    = containerDesc("resource_limit", "What a container may use. Absent without a limit.", "resource")
 	failuresDesc = containerDesc("resource_failures_total", "How often a container has hit a limit.", "resource")
 	oomDesc      = containerDesc("oom_kills_total", "Processes that the kernel has killed for lack of memory.")
+	crashesDesc  = containerDesc("crashes_total", "How often its init was killed, or exited with a status other than 0.")
+	restartsDesc = containerDesc("restarts_total", "How often its restart policy has started it.")
 	cpuDesc      = containerDesc("cpu_seconds_total", "CPU time used.")
 	diskDesc     = containerDesc("disk_bytes_total", "Bytes read from and written to a container's disk.", "direction")
 	networkDesc  = containerDesc("network_bytes_total", "Bytes received and sent.", "direction")
@@ -39,7 +41,7 @@ type containers struct{ list Counters }
 
 // Describe implements prometheus.Collector.
 func (containers) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{infoDesc, heldDesc, peakDesc, limitDesc, failuresDesc, oomDesc, cpuDesc, diskDesc, networkDesc} {
+	for _, d := range []*prometheus.Desc{infoDesc, heldDesc, peakDesc, limitDesc, failuresDesc, oomDesc, crashesDesc, restartsDesc, cpuDesc, diskDesc, networkDesc} {
 		ch <- d
 	}
 }
@@ -65,6 +67,8 @@ func (x containers) Collect(ch chan<- prometheus.Metric) {
 			}
 		}
 		send(oomDesc, counter, float64(c.OOMKills))
+		send(crashesDesc, counter, float64(ct.Restarts.Crashes))
+		send(restartsDesc, counter, float64(ct.Restarts.Total))
 		send(cpuDesc, counter, float64(c.CPUNanos)/1e9)
 		send(diskDesc, counter, float64(c.ReadBytes), "read")
 		send(diskDesc, counter, float64(c.WriteBytes), "write")

@@ -99,6 +99,9 @@ func notRunning(s *Snapshot, f found) {
 		if c.Want != cluster.WantRunning || c.State != cluster.ContainerStopped || c.Migration != "" || c.Missing || c.Adopt {
 			continue
 		}
+		if c.AwaitsRestart() || c.NotRestarted() {
+			continue // see crashes
+		}
 		if n, ok := s.node(c.Node); ok && n.State == cluster.NodeOffline {
 			continue // that is said of the node
 		}

@@ -70,7 +70,7 @@ type check func(s *Snapshot, f found)
 
 var checks = []check{
 	quorum, silentMasters, alarms, nodesDown, containersDown, fullDisks, readOnlyRoots, quotas, clocks, versions,
-	copies, missingCopies, notRunning, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
+	copies, missingCopies, notRunning, crashes, failed, lost, stuckMigrations, frozenContainers, failedCleanups, noLiveMigration,
 	unhealthyGuests,
 	backups, missingBackups, unknownRepositories, prunes, sparedBackups, notifications,
 	rules, hostPaths,

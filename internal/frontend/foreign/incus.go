@@ -136,6 +136,12 @@ func (c *Container) incusSetting(s Setting) (err error) {
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.OnBoot = on })
 	case key == "boot.autostart.priority" && cluster.AllDigits(s.Value):
 		return c.setNumber(s, cli.ParseCount, func(spec *cluster.Spec, n uint64) { spec.BootOrder = n })
+	case key == "boot.autorestart": // Incus does not tell a poweroff from a crash
+		return c.setSwitch(s, func(spec *cluster.Spec, on bool) {
+			if on {
+				spec.Restart = cluster.RestartAlways
+			}
+		})
 	case key == "security.nesting":
 		return c.setSwitch(s, func(spec *cluster.Spec, on bool) { spec.Nesting = on })
 	case key == "security.protection.delete":

@@ -100,7 +100,7 @@ var examples = map[string]string{
 	"ipv4.gateway": "192.0.2.1", "ipv6.gateway": "2001:db8::1", "limits.memory": "1GiB", "limits.processes": "99", "boot.autostart": "false",
 	"security.privileged": "true", "security.nesting": "true", "security.protection.delete": "true", "volatile.eth0.hwaddr": "02:00:00:00:00:01",
 	"volatile.eth0.name": "eth1", "volatile.idmap.current": incusMap, "volatile.idmap.next": incusMap, "source": "/dev/a", "readonly": "true", "required": "false",
-	"shift": "true", "incus disk size": "9GB", "limits.max": "1Gbit",
+	"boot.autorestart": "true", "shift": "true", "incus disk size": "9GB", "limits.max": "1Gbit",
 }
 
 const incusMap = `[{"Isuid":true,"Isgid":true,"Hostid":1000000,"Nsid":0,"Maprange":1000000000}]`

@@ -104,6 +104,10 @@ func (s *Flags) syntaxes() map[string]syntax {
 			spec.Fallback = cluster.Fallback(v)
 			return errors.Join(NonEmpty(v), spec.Fallback.Validate())
 		}},
+		cluster.FieldRestart: {set: func(v string) error {
+			spec.Restart = cluster.RestartPolicy(v)
+			return errors.Join(NonEmpty(v), spec.Restart.Validate())
+		}},
 		cluster.FieldLayout: {hint: "a new one gets the cluster's (default: see 'layout')", set: func(v string) error {
 			if spec.Layout = cluster.Layout(v); v == "" || spec.Layout.Validate() != nil {
 				return errors.New("not dir or image")

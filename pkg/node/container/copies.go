@@ -1,6 +1,7 @@
 package container
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io/fs"
@@ -90,13 +91,15 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 	if _, starting := r.starting.Load(ctid); starting {
 		st, lc = libcontainer.Stopped, nil // the start may still fail
 	}
+	var exit cluster.Warning
 	switch st {
 	case libcontainer.Stopped:
 		var patience time.Duration
 		if lc != nil { // it has only just ended
 			patience = sandbox.StatusPatience
 		}
-		if r.boxes.WantsReboot(rec, patience) {
+		var reboot bool
+		if exit, reboot = r.boxes.Exit(rec, patience); reboot {
 			c.RunGen--
 		} else if now, ok := again(); ok { // the restart after a reboot may have begun since the first look
 			c.RunGen = min(c.RunGen, now.RunGen)
@@ -107,7 +110,7 @@ func (r *Runtime) liveCopy(ctid string) (c node.Copy, ok bool) {
 		c.State, c.Pid = cluster.CopyFrozen, pid
 	}
 	if now, ok := again(); ok { // a warning is recorded before the state that it is about
-		c.Warning = now.Warning
+		c.Warning = cmp.Or(exit, now.Warning)
 	}
 	c.Torn = c.State == cluster.CopyStopped && lazypages.Lost(r.boxes.MemoryRecord(ctid))
 	c.Fenced = c.Torn

@@ -70,6 +70,9 @@ func (r *Runtime) start(ctx context.Context, c cluster.Container) error {
 	if err != nil && ctx.Err() != nil {
 		return err // it was the agent that ended, not the order
 	}
+	if err != nil { // an init that the clean-up has killed has not crashed
+		err = errors.Join(err, sys.RemoveIfThere(r.boxes.StatusFile(c.CTID)))
+	}
 	rec.RunGen = c.RunGen
 	return errors.Join(err, r.copies.Record(ctx, rec))
 }

@@ -87,6 +87,7 @@ function Lock({ c }: Props) {
 
 function Summary({ c }: Props) {
   const { resources, tags } = c.spec;
+  const crash = c.restarts?.last_crash;
   const load = () => ok(api.GET("/v1/containers/{container}/usage", onContainer(c.ctid)));
   const findings = useFindings(`${c.node} ${c.status} ${c.node_state}`, c.ctid);
   return (
@@ -115,6 +116,8 @@ function Summary({ c }: Props) {
                 Backups: describeSchedule(c.backups),
                 Replica: c.replica?.node && <NodeLink name={c.replica.node} />,
                 "High availability": c.spec.ha && <HAState c={c} />,
+                Crashes: crash && `${c.restarts?.crashes}, the last at ${time(crash.at)} on ${crash.node}: ${crash.how}`,
+                Restarts: c.restarts?.total,
                 Privileged: c.spec.privileged && `yes: only an admin may change or enter ${title(c)}`,
                 Created: time(c.created),
               }}

@@ -1,5 +1,6 @@
 import type { Container, Schema } from "../api";
 import { title } from "../format";
+import { optionsOf, Select } from "../ui/fields";
 import { Card, Facts } from "../ui/layout";
 import { NetworkSelect } from "./choices";
 import { EditDialog, factsOf, flag, lines, list, type Setting } from "./editor";
@@ -25,6 +26,13 @@ const general: Setting[] = [
     (c) => c.spec.onboot,
     (onboot) => ({ onboot }),
   ),
+  {
+    label: "Restart",
+    hint: "When its init ends. auto: on-failure with high availability, and else no",
+    show: (c) => c.spec.restart ?? "auto",
+    read: (policy) => ({ restart: (policy === "auto" ? "" : policy) as Schema["SpecInput"]["restart"] }),
+    field: (p) => <Select {...p} options={optionsOf(["auto", "no", "on-failure", "always"])} />,
+  },
   flag(
     "Protected",
     (c) => c.spec.protect,

@@ -75,7 +75,7 @@ func show(ctx context.Context, a *app.Invocation, name string) error {
 	if found := d.Remembered(); len(found) > 0 {
 		rows.Add("blocker", found.Error())
 	}
-	rows = slices.Concat(rows, attachmentRows(ctx, a, d.Container), replicaRows(d), taskRows(d.Container))
+	rows = slices.Concat(rows, attachmentRows(ctx, a, d.Container), restartRows(d.Container), replicaRows(d), taskRows(d.Container))
 	if u := d.Usage; u != nil {
 		if c := u.Counters; c != nil { // over all nodes
 			u.CPUNanos, u.NetRxBytes, u.NetTxBytes = c.CPUNanos, c.NetRxBytes, c.NetTxBytes
@@ -109,6 +109,15 @@ func haText(c cluster.Container) string {
 		text += fmt.Sprintf("; taken over from %s at %s", f.From, app.Stamp(f.At))
 	}
 	return text
+}
+
+// restartRows are the lines of 'show' about crashes and automatic restarts.
+func restartRows(c cluster.Container) (rows app.Rows) {
+	r := c.Restarts
+	rows.AddIf(r.Crashes > 0, "crashes", "%d, the last at %s on %s: %s", r.Crashes, app.Stamp(r.LastCrash.At), r.LastCrash.Node, r.LastCrash.How)
+	rows.AddIf(r.Total > 0, "restarts", "%d, the last at %s", r.Total, app.Stamp(r.Last))
+	rows.AddIf(c.AwaitsRestart(), "next restart", "%s", app.Stamp(r.Next))
+	return rows
 }
 
 // taskRows are the lines of 'show' about tasks, snapshots and scheduled backups.

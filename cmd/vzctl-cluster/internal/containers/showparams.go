@@ -22,6 +22,7 @@ func paramRows(d lookup.ContainerDoc) (rows app.Rows) {
 		cluster.FieldInterfaces: strings.Join(app.Texts(s.Net.Interfaces, cluster.Interface.String), " "),
 		cluster.FieldHA:         haText(d.Container), cluster.FieldPostCopy: app.When(s.PostCopy, "allowed"), cluster.FieldInodes: app.When(s.AllowInodeChange, "allowed"),
 		cluster.FieldReplica: "", cluster.FieldReplicaInterval: "", // see replicaRows
+		cluster.FieldRestart:  app.When(s.Restart != "" || s.HA, string(s.RestartPolicy())),
 		cluster.FieldUserData: "", // it may have secrets
 	}
 	unenforced := map[string]bool{cluster.FieldDisk: c.DiskSpace.Unenforced, cluster.FieldDiskInodes: c.DiskInodes.Unenforced,

@@ -163,7 +163,7 @@ func orderStop(tx *store.Tx, c *cluster.Container, force bool, timeout time.Dura
 	}
 	stopping := c.Transition() == "stopping"
 	if stopping && (c.Force || !force) || !stopping && c.Want == cluster.WantStopped && c.State != cluster.ContainerRunning {
-		if maintenance.WouldStart(tx.State(), *c) {
+		if maintenance.WouldStart(tx.State(), *c) || c.StoppedByCrash() {
 			record.OrderStop(c, force || c.Force, timeout) // the stop is the operator's now
 		}
 		if stopping {

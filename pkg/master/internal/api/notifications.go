@@ -31,7 +31,8 @@ func (s *Server) SetNotifyTarget(ctx context.Context, r *vzpb.SetNotifyTargetReq
 		if !exists && tx.State().NotifyTargets().Len() >= cluster.MaxNotifyTargets {
 			return "", rpcerr.Refuse("there are %d targets, which is the limit; delete one", cluster.MaxNotifyTargets)
 		}
-		if t.Since = now; slices.Equal(was.Topics, t.Topics) {
+		t.Chosen = len(r.Topics) > 0 && tx.State().FormatInForce() >= cluster.Format6
+		if t.Since = now; slices.Equal(was.Subscribed(), t.Subscribed()) {
 			t.Since = was.Since
 		}
 		tx.NotifyTargets().Put(t)
@@ -82,7 +83,7 @@ func (s *Server) ListNotifyTargets(ctx context.Context, _ *vzpb.ListNotifyTarget
 func notifyTargets(_ context.Context, st *store.State) (*vzpb.NotifyTargetsResponse, error) {
 	all := []cluster.NotifyTarget{}
 	for t := range st.NotifyTargets().All() {
-		t.Sealed, t.Pending = "", len(notify.Pending(st, t.Name))
+		t.Topics, t.Sealed, t.Pending = t.Subscribed(), "", len(notify.Pending(st, t.Name))
 		all = append(all, t)
 	}
 	return withJSON(&vzpb.NotifyTargetsResponse{}, all)

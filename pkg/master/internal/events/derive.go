@@ -22,7 +22,9 @@ type status struct {
 func between(old, st *store.State, now time.Time) []cluster.Event {
 	all := slices.Concat(
 		changes("node", old.Nodes(), st.Nodes(), nodeStatus),
-		changes("container", old.Containers(), st.Containers(), containerStatus),
+		outages(old, st, now),
+		crashes(old.Containers(), st.Containers()),
+		changes("container", old.Containers(), st.Containers(), presentStatus(st, now)),
 		changes("container", old.Containers(), st.Containers(), replicaStatus),
 		oomKills(old.Containers(), st.Containers()),
 		changes("migration", old.Migrations(), st.Migrations(), migrationStatus),
@@ -101,6 +103,9 @@ func containerStatus(c cluster.Container) status {
 	s := status{c.CTID, string(c.State) + " on " + c.Node, c.Reason, c.Changed}
 	if c.IsSuspended() {
 		s.what = "suspended on " + c.Node
+	}
+	if c.NotRestarted() {
+		s.what = "stays down on " + c.Node
 	}
 	switch t := c.Task; {
 	case t.Open:

@@ -9,11 +9,11 @@ import (
 // DefaultStopTimeout is how long init may take to end before it is killed.
 const DefaultStopTimeout = 60 * time.Second
 
-// OrderStart orders c to run in the present boot of its node n.
+// OrderStart orders c to run in the present boot of its node n. Its automatic restarts are counted anew.
 func OrderStart(c *cluster.Container, n cluster.Node) {
 	DoubtGuard(c)
 	c.Want, c.BootID, c.Force, c.Reason, c.Diagnostic, c.Failed = cluster.WantRunning, n.BootID, false, "", cluster.Diagnostic{}, 0
-	c.RunGen, c.Reboot = c.RunGen+1, false
+	c.RunGen, c.Reboot, c.Restarts.Count = c.RunGen+1, false, 0
 }
 
 // OrderStop orders c to stop.

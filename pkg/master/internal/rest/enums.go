@@ -41,6 +41,7 @@ var enums = []enum{
 	enumOf(cluster.JobPlanned, cluster.JobQueued, cluster.JobRunning, cluster.JobDone, cluster.JobFailed, cluster.JobCancelled),
 	enumOf(cluster.NodeDraining, cluster.NodeDrained, cluster.NodeIncomplete, cluster.NodeRestoring),
 	enumOf(cluster.FallbackRefuse, cluster.FallbackLeave, cluster.FallbackRestart, cluster.FallbackStop),
+	enumOf(cluster.RestartNo, cluster.RestartOnFailure, cluster.RestartAlways),
 	enumOf(cluster.Evacuation, cluster.Restoration, cluster.Rehearsal),
 	enumOf(cluster.MoveBlocked, cluster.MovePending, cluster.MoveRunning, cluster.MoveDone, cluster.MoveFellBack, cluster.MoveFailed,
 		cluster.MoveLeft, cluster.MoveGone, cluster.MoveRehearsed, cluster.MoveSkipped),

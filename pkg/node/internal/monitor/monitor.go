@@ -97,6 +97,11 @@ type Status syscall.WaitStatus
 // Reboot tells whether the container asked to be restarted. No real SIGHUP can kill the init of a pid namespace.
 func (s Status) Reboot() bool { return syscall.WaitStatus(s).Signal() == syscall.SIGHUP }
 
+// Crashed tells whether init has ended against the container's will. The kernel reports a poweroff or halt inside as SIGINT.
+func (s Status) Crashed() bool {
+	return s != 0 && !s.Reboot() && syscall.WaitStatus(s).Signal() != syscall.SIGINT
+}
+
 func (s Status) String() string {
 	switch w := syscall.WaitStatus(s); {
 	case s.Reboot():

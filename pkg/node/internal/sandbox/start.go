@@ -138,8 +138,24 @@ const (
 // WantsReboot tells whether a stopped container ended by a reboot inside. Its last start order then counts as not carried out, so the
 // agent starts it again under the usual rules for leases and migrations.
 func (h *Host) WantsReboot(rec copies.Record, patience time.Duration) bool {
+	_, reboot := h.Exit(rec, patience)
+	return reboot
+}
+
+// Exit says how the init of a stopped container has ended, if that was by itself and is no reboot.
+func (h *Host) Exit(rec copies.Record, patience time.Duration) (how cluster.Warning, reboot bool) {
 	status, ok := monitor.Read(h.StatusFile(rec.CTID), patience)
-	return ok && status.Reboot() && rec.RunGen > 0
+	if !ok || rec.RunGen == 0 {
+		return how, false
+	}
+	if status.Reboot() {
+		return how, true
+	}
+	code := cluster.CodeExited
+	if status.Crashed() {
+		code = cluster.CodeCrashed
+	}
+	return cluster.Warning{RunGen: rec.RunGen, Text: "init " + status.String(), Diagnostic: cluster.Diagnostic{Code: code}}, false
 }
 
 // survivesStart watches a new init for a moment.

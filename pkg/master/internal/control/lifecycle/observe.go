@@ -25,6 +25,7 @@ type observed struct {
 	gone bool      // the record is to be replaced by a tombstone
 	torn bool      // its last migration has cost it its memory, which nobody knew before
 	wake time.Time // look again
+	exit bool      // its init has ended by itself
 }
 
 // observe is the containers reconciler for one container: its record after what its owner reported. m is its open migration, nil if none.
@@ -65,6 +66,7 @@ func observe(c cluster.Container, owner cluster.Node, m *cluster.Migration, r *s
 		return out
 	}
 	out.wake = observeCopy(&out.c, cp, now)
+	out.exit = c.Want == cluster.WantRunning && out.c.Want == cluster.WantStopped && out.c.State == cluster.ContainerStopped
 	observeRestart(&out.c, cp)
 	observeDisk(&out.c, cp)
 	observeAttachments(&out.c, cp, c.SpecGen)
@@ -118,6 +120,8 @@ func rebooted(c cluster.Container, owner cluster.Node) bool {
 func coldStart(c *cluster.Container, owner cluster.Node) {
 	if c.State == cluster.ContainerRunning {
 		move(c, cluster.ContainerStopped, cluster.CodeHostBooted, "host "+owner.Name+" booted")
+	} else if c.AwaitsRestart() {
+		record.Explain(c, cluster.CodeHostBooted, "host "+owner.Name+" booted before its restart")
 	}
 	if !c.Spec.OnBoot {
 		c.Want, c.BootID = cluster.WantStopped, ""
@@ -178,7 +182,7 @@ func observeCopy(c *cluster.Container, cp session.CopyReport, now time.Time) (wa
 		}
 		move(c, cluster.ContainerStopped, code, reason)
 	case cp.State == cluster.CopyStopped && c.State == cluster.ContainerStopped && ordered && c.Failed != c.RunGen:
-		if again := c.Changed.Add(startGrace); !cluster.Come(again, now, startGrace) {
+		if again := c.Changed.Add(startGrace); !tellsExit(cp.Warning) && !cluster.Come(again, now, startGrace) {
 			return again
 		}
 		c.Want, c.BootID = cluster.WantStopped, ""
@@ -231,7 +235,13 @@ func observeAll(st *store.State, c cluster.Container, owner cluster.Node, m *clu
 	if st.FormatInForce() < cluster.Format6 { // as diag.Gate does, which is too slow for each container in each pass
 		var none cluster.Diagnostic
 		o.c.Diagnostic, o.c.Task.Diagnostic, o.c.Warning.Diagnostic = none, none, none
+		return o
 	}
+	if o.exit {
+		cp, _ := r.Find(c.CTID)
+		observeExit(&o.c, c, owner, cp, now)
+	}
+	o.wake = reconcile.Soonest(o.wake, followPolicy(&o.c, owner, r, now))
 	return o
 }
 

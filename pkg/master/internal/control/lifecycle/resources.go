@@ -20,7 +20,9 @@ func observeDisk(c *cluster.Container, cp session.CopyReport) {
 		record.Explain(c, cluster.CodeChangeFailed, strings.TrimPrefix(cp.Error, "apply: "))
 		c.SpecGen++
 	} else if cp.SpecGen >= c.SpecGen {
-		c.DiskBefore, c.Reason, c.Diagnostic = nil, "", cluster.Diagnostic{}
+		if c.DiskBefore = nil; !c.StartFailed() {
+			record.Explain(c, "", "")
+		}
 	}
 }
 
@@ -49,7 +51,7 @@ func observeRemarks(c *cluster.Container, st *store.State, r *session.Report) {
 		return
 	}
 	c.Omitted = cmp.Or(c.Omitted, cp.Omitted)
-	if cp.Warning.RunGen == c.RunGen {
+	if cp.Warning.RunGen == c.RunGen && !tellsExit(cp.Warning) {
 		c.Warning = cp.Warning
 	}
 	if c.CurrentWarning() == "" {

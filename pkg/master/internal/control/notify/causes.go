@@ -27,7 +27,7 @@ func event(topic cluster.Topic, object string, at time.Time, detail, format stri
 }
 
 func causes(st *store.State, seen session.Snapshot, now time.Time, l session.Leases) []cause {
-	return slices.Concat(failedBackups(st), failovers(st), staleReplicas(st, seen, now, l), endedJobs(st), unhealthyGuests(st))
+	return slices.Concat(offlineNodes(st, now), crashes(st, now), downContainers(st, now), failedBackups(st), failovers(st), staleReplicas(st, seen, now, l), endedJobs(st), unhealthyGuests(st))
 }
 
 func failedBackups(st *store.State) (all []cause) {

@@ -19,7 +19,12 @@ import (
 const giveUp = 24 * time.Hour
 
 // calm is how long a condition that comes and goes is not told again.
-const calm = time.Hour
+func calm(topic cluster.Topic) time.Duration {
+	if topic == cluster.TopicNodeOffline || topic == cluster.TopicContainerDown {
+		return 5 * time.Minute
+	}
+	return time.Hour
+}
 
 // Outbox writes the deliveries.
 type Outbox struct{ Leases session.Leases }
@@ -32,9 +37,10 @@ func (o Outbox) Reconcile(st *store.State, seen session.Snapshot, now time.Time)
 		all, wake = causes(st, seen, now, o.Leases), now.Add(lookPeriod)
 	}
 	for t := range st.NotifyTargets().All() {
+		topics := t.Subscribed()
 		for _, c := range all {
 			d := cluster.Delivery{Target: t.Name, Notification: c.Notification, Queued: now.UTC()}
-			if !slices.Contains(t.Topics, c.Topic) || c.Time.Before(t.Since) {
+			if !slices.Contains(topics, c.Topic) || c.Time.Before(t.Since) {
 				continue
 			}
 			current[d.ID()] = true
@@ -50,7 +56,7 @@ func (o Outbox) Reconcile(st *store.State, seen session.Snapshot, now time.Time)
 		case wanted && d.Done && !d.Over && !current[d.ID()]:
 			d.Over = true
 			steps = append(steps, put(d))
-		case !wanted || d.Over && now.Sub(d.Queued) >= calm:
+		case !wanted || d.Over && now.Sub(d.Queued) >= calm(d.Topic):
 			steps = append(steps, reconcile.Step{What: "end of notification " + d.ID(), Do: func(tx *store.Tx) (func(), error) {
 				tx.Deliveries().Delete(d.ID())
 				return nil, nil

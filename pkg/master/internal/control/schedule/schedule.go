@@ -110,6 +110,8 @@ func Queue(st *store.State, seen session.Snapshot, now time.Time) (due []Due, ne
 		switch err := record.CanOpenTask(st, st.Migrations(), d.Container, n, cluster.TaskBackup); {
 		case err != nil:
 			d.Wait = rpcerr.Message(err)
+		case d.AwaitsRestart():
+			d.Wait = "it is about to be restarted"
 		case n.Maintenance.State == cluster.NodeDraining:
 			d.Wait = "its node " + d.Node + " is being evacuated"
 		case slots[d.Node] != "":
