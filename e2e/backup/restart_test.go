@@ -14,7 +14,7 @@ import (
 // killer returns kill -9 of a container's init, on its host.
 func (s site) killer(name string) func() {
 	c := s.record(name)
-	var node struct{ Live cluster.NodeLive }
+	var node harness.Node
 	harness.Check(s.t, s.JSON(s.ctx, &node, "node", "show", c.Node))
 	i := slices.IndexFunc(node.Live.Copies, func(cp cluster.CopyInfo) bool { return cp.CTID == c.CTID && cp.Pid > 1 })
 	if i < 0 {

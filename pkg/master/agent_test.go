@@ -303,7 +303,7 @@ func (a *agent) assign(as *vzpb.Assignment) {
 	}
 	cp := a.copy(as.Ctid, cluster.CopyRunning, cluster.CopyStopped)
 	if cp == nil {
-		if attach := c.Spec.Storage != "" && c.State == cluster.ContainerStopped && !a.stuck["attach"]; attach {
+		if attach := c.Spec.Storage != "" && c.State == cluster.ContainerStopped && !a.stuck["attach"]; attach && a.copy(as.Ctid, cluster.CopyStaged) == nil {
 			a.copies = append(a.copies, &vzpb.CopyReport{Ctid: as.Ctid, Epoch: as.Epoch, State: string(cluster.CopyStopped), SpecGen: c.SpecGen})
 		}
 		if c.State == cluster.ContainerCreating && a.copy(as.Ctid, cluster.CopyFailed) == nil && !a.stuck["create"] {

@@ -187,7 +187,7 @@ func TestCrashLoopIsGivenUp(t *testing.T) {
 			w.settle(time.Second)
 			switch i {
 			case 1:
-				w.succeeds(w.c.Migrate(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: w.id, Target: "n2"}))
+				w.succeeds(w.c.Migrate(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: w.id, To: "n2"}))
 			case 2:
 				w.log.Elect((w.log.Leader() + 1) % 3)
 			}
@@ -241,7 +241,7 @@ func TestOrdersBeforeARestart(t *testing.T) {
 		"stop":    {func(w crashWorld) { w.succeeds(w.c.StopContainer(w.ctx, w.order())) }, "", ""},
 		"set":     {func(w crashWorld) { w.policy(cluster.RestartNo) }, "", ""},
 		"migrate": {func(w crashWorld) {
-			w.succeeds(w.c.Migrate(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: w.id, Target: "n2"}))
+			w.succeeds(w.c.Migrate(w.ctx, &vzpb.MigrateRequest{OpKey: w.opKey(), Name: w.id, To: "n2"}))
 		}, "n2", "n2"},
 		"evacuate": {func(w crashWorld) {
 			w.succeeds(w.c.Evacuate(w.ctx, &vzpb.EvacuateRequest{OpKey: w.opKey(), Nodes: []string{"n1"}}))
