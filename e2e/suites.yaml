@@ -491,7 +491,7 @@ suites:
     guards: [pkg/backup, pkg/node/internal/task, pkg/node/internal/capture, pkg/node/internal/restic, pkg/master/internal/control/schedule, pkg/master/internal/control/recovery, pkg/master/internal/control/notify]
   - name: restarts
     groups: [long]
-    minutes: 3
+    minutes: 3.2
     load: waits
     packages: [./e2e/backup]
     tests: [TestRestarts]

@@ -307,6 +307,11 @@ func TestDeadNodeIsToldOnce(t *testing.T) {
 			w.succeeds(w.c.StartContainer(w.ctx, &vzpb.ContainerOpRequest{OpKey: w.opKey(), Name: fmt.Sprint("web", i)}))
 		}
 		w.succeeds(w.c.CordonNode(w.ctx, &vzpb.CordonNodeRequest{OpKey: w.opKey(), Name: "n2", Cordon: true}))
+		w.succeeds(w.leader().store.Update(w.ctx, func(tx *store.Tx) error {
+			tx.Nodes().Put(cluster.Node{Name: "enrolled", State: cluster.NodeOffline})
+			tx.Nodes().Put(cluster.Node{Name: "serviced", State: cluster.NodeOffline, BootID: "b", Cordoned: true, Maintenance: cluster.NodeMaintenance{State: cluster.NodeDrained}})
+			return nil
+		}))
 		w.settle(3 * time.Second)
 		w.stop("n1")
 		w.settle(30 * time.Second)

@@ -37,7 +37,7 @@ func offlineNodes(st *store.State, now time.Time) (all []cause) {
 				down = append(down, c)
 			}
 		}
-		if n.Maintenance.State != cluster.NodeDrained {
+		if n.Maintenance.State != cluster.NodeDrained && n.BootID != "" { // a new node is offline until its first report
 			detail := fmt.Sprintf("Its lease is over. %d container(s) should run there.", len(down))
 			if n.Parked {
 				detail += " Its agent was stopped cleanly, or failover was disarmed."
