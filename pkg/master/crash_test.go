@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/vzcluster/vzcluster/internal/limittest"
 	"github.com/vzcluster/vzcluster/pkg/cluster"
 	"github.com/vzcluster/vzcluster/pkg/master/internal/control/notify"
 	"github.com/vzcluster/vzcluster/pkg/store"
@@ -223,9 +224,10 @@ func TestFailingRestartsCount(t *testing.T) {
 		a.do(func() { a.stuck["start"] = true })
 		w.end(cluster.CodeCrashed)
 		w.settle(3 * time.Minute)
-		if c := w.db(); !c.NotRestarted() || c.Restarts.Total != cluster.MaxRestarts || !strings.Contains(c.Reason, "no such init") {
+		if c := w.db(); !c.NotRestarted() || !strings.Contains(c.Reason, "no such init") {
 			w.t.Errorf("%+v", c)
 		}
+		limittest.Measured(w.t, "automatic restarts in a row", int(w.db().Restarts.Total))
 	})
 }
 
