@@ -24,7 +24,7 @@ func crashes(s *Snapshot, f found) {
 			one.Code, one.Text, one.Since = cluster.CodeNotRestarted, "it should run, and is not restarted"+reason(c.Reason), c.Changed
 			one.Do += decide
 		case c.AwaitsRestart():
-			one.Code, one.Text, one.Passing = "restarting", "it should run, and waits for its restart"+reason(c.Reason), true
+			one = cluster.Finding{Code: "restarting", Object: one.Object, Do: one.Do, Passing: true, Text: "it should run, and waits for its restart" + reason(c.Reason)}
 			if c.Task.Open {
 				one.Text += "; its " + c.Task.Title() + " has to end first"
 			}
