@@ -761,6 +761,15 @@ suites:
     args: [-vm]
     needs: [vm-12, debian-12-systemd]
     guards: [e2e/census/probes, e2e/fidelity/testdata/template.sh, pkg/node/internal/rlimit]
+  - name: vm-cpus
+    groups: [vm]
+    minutes: 5
+    load: emulates
+    packages: [./e2e/vm]
+    tests: [TestUnlikeCPUs]
+    args: [-vm, -short]
+    needs: [vm-13]
+    guards: [pkg/node/internal/cpuid, pkg/cluster/cpu*.go]
   - name: vm-networks
     groups: [vm]
     minutes: 4.5

@@ -25,6 +25,8 @@ type host struct {
 	memory string // in MiB
 	cpus   string
 	qemu   *process
+
+	cpuFeatures, bootOptions string // appended to those of all hosts
 }
 
 // addHost prepares the files of a host without the product. It has the modules of all kernels that were built.
@@ -80,11 +82,11 @@ func (h *host) powerOn(t *testing.T, kernel string) {
 	}
 	// qemu64 lacks AES and AVX, which are slower to emulate than the code that replaces them.
 	// After CMPXCHG16B, QEMU 7.2 can have garbage in the flags register, and an interrupt at that moment panics the kernel: hence no cx16.
-	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64,cx16=off", "-m", h.memory, "-smp", h.cpus,
+	h.qemu = spawn(h.lab.t, h.lab.path(h.name+".console.log"), "qemu-system-x86_64", "-accel", "tcg", "-cpu", "qemu64,cx16=off"+h.cpuFeatures, "-m", h.memory, "-smp", h.cpus,
 		"-nodefaults", "-display", "none", "-no-reboot", "-serial", "stdio", "-device", "virtio-rng-pci",
 		"-kernel", image+"/vmlinux", "-initrd", image+"/initrd",
 		// Without address space randomization QEMU can reuse its translations from one process to the next.
-		"-append", "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off norandmaps cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0",
+		"-append", "console=ttyS0 quiet panic=-1 net.ifnames=0 mitigations=off norandmaps cryptomgr.notests no_timer_check tsc=reliable init_on_alloc=0"+h.bootOptions,
 		"-drive", "if=virtio,format=raw,cache=unsafe,file="+disk,
 		"-virtfs", "local,mount_tag=shared,security_model=passthrough,path="+h.lab.path("shared"),
 		"-netdev", "tap,id=n,script=no,downscript=no,ifname="+h.name, "-device", "virtio-net-pci,netdev=n,romfile=,mac="+h.mac())
